@@ -1,6 +1,6 @@
 //! Errors in the data that a replica reads.
 
-/// Bytes from a disk or a peer that cannot be decoded.
+/// Bytes from a disk or a peer that cannot be decoded. The text names the kind of record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed {0}")]
 pub struct Malformed(pub &'static str);
@@ -16,7 +16,8 @@ pub enum Error {
     #[error("{0}; was it written by a newer rusty-kv?")]
     Malformed(#[from] Malformed),
 
-    /// Older versions may apply entries in another way than the other members, and their states would differ.
+    /// The data has a higher feature level than this version supports. If this version continued, it might
+    /// apply entries differently from the other members, and their states would diverge.
     #[error(
         "the data was written by a newer version of rusty-kv (feature level {level}, and this version \
          understands {}); install the version that ran here before or a newer one",

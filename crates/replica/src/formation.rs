@@ -16,9 +16,9 @@
 //! Limit: 2N boards with the same cluster name, in two groups that do not see each other, can form two
 //! clusters. So each cluster needs a name of its own.
 //!
-//! This module is pure: the nodes seen come in, what to write comes out. A sighting is what a node itself has
-//! just answered, never what mDNS says about it. A wiped board is a new node, and the caller must forget the
-//! old node's answer.
+//! This module does no I/O: it takes sightings of other nodes, and returns the record to write. A *sighting*
+//! is a node's own recent answer, never its mDNS announcement. A wiped board is a new node, and the caller
+//! must forget the old node's answer.
 
 use raft::{
     Membership, NodeId,
@@ -34,9 +34,9 @@ pub enum Plan {
     /// Also waits, because an earlier node lost its data on this board: a new cluster would look healthy but
     /// be empty.
     Forgot,
-    /// This node and the nodes at a fixed list of this many addresses.
+    /// Forms a cluster with the nodes at a fixed list of addresses, of which `addresses` is the length.
     Peers { addresses: usize },
-    /// This many nodes, including this one, found on the LAN.
+    /// Forms a cluster of `nodes` nodes, including this one, that are found on the LAN.
     Expect { nodes: usize },
 }
 
@@ -45,11 +45,13 @@ pub enum Plan {
 pub struct Sighting {
     pub id: NodeId,
     pub cluster_name: String,
+    /// The cluster that the node belongs to; `None` while it is pending.
     pub cluster_id: Option<[u8; 16]>,
+    /// The nodes with which it has promised to form a cluster, including itself.
     pub promised: Option<Vec<NodeId>>,
 }
 
-/// What to do next.
+/// The caller's next step in forming a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Write and sync the promise, then call [`Formation::written`].
@@ -80,11 +82,12 @@ impl Formation {
         &self.record
     }
 
-    /// The next step, given all other nodes that currently answer.
+    /// Decides the next step, given all other nodes that currently answer.
     pub fn step(&self, seen: &[Sighting]) -> Step {
         if self.record.started.is_some() {
             return Step::Formed;
         }
+
         match &self.record.promised {
             Some(_)
                 if is_planted(Bug::SecondPromise)
@@ -114,7 +117,7 @@ impl Formation {
         }
     }
 
-    /// The record with the promise in it, to be written.
+    /// Returns the record to write for a `Step::Promise`. Panics if this node has promised or started before.
     pub fn with_promise(&self, promised: Vec<NodeId>) -> Record {
         let may_promise = self.record.promised.is_none() || is_planted(Bug::SecondPromise);
         assert!(may_promise && self.record.started.is_none(), "one promise in a node's life");
@@ -125,7 +128,7 @@ impl Formation {
         Record { promised: Some(promised), ..self.record.clone() }
     }
 
-    /// The record with the start in it, to be written.
+    /// Returns the record to write for a `Step::Start`. Panics if this node already belongs to a cluster.
     pub fn with_start(&self, started: Started) -> Record {
         assert!(self.record.started.is_none(), "a node belongs to one cluster, once");
         Record { started: Some(started), ..self.record.clone() }
@@ -136,6 +139,7 @@ impl Formation {
         self.record = record;
     }
 
+    /// Decides whether this node can promise to form a cluster with exactly the nodes that it sees.
     fn consider_promise(&self, seen: &[Sighting]) -> Step {
         let wanted = match self.plan {
             Plan::Wait => return Step::Wait(self.advice_without_plan(seen)),
@@ -143,6 +147,7 @@ impl Formation {
             Plan::Peers { addresses } => addresses + 1,
             Plan::Expect { nodes } => nodes,
         };
+
         let has_peer_list = matches!(self.plan, Plan::Peers { .. });
         if let Some(other) =
             seen.iter().find(|other| has_peer_list && other.cluster_name != self.record.cluster_name)
@@ -153,6 +158,7 @@ impl Formation {
                 other.id, other.cluster_name, self.record.cluster_name
             ));
         }
+
         let namesakes = || seen.iter().filter(|other| other.cluster_name == self.record.cluster_name);
         if let Some(formed) = namesakes().find(|other| other.cluster_id.is_some()) {
             return Step::Wait(format!(
@@ -162,11 +168,13 @@ impl Formation {
                 formed.id, formed.cluster_name, self.record.node
             ));
         }
+
         let mut ids: Vec<NodeId> = namesakes().map(|other| other.id).chain([self.record.node]).collect();
         ids.sort_unstable();
         ids.dedup();
         let promised_elsewhere =
             namesakes().find(|other| other.promised.as_ref().is_some_and(|promised| *promised != ids));
+
         match (ids.len(), promised_elsewhere) {
             // That node has already made its only promise, so this list would never be complete, and this
             // node's promise would be wasted too.
@@ -188,6 +196,7 @@ impl Formation {
         }
     }
 
+    /// Starts the promised cluster if all its nodes have promised it too, or else names the missing ones.
     fn collect_promises(&self, promised: &[NodeId], seen: &[Sighting]) -> Step {
         // A node of the list that has started had every promise, including those of nodes that no longer
         // answer.
@@ -197,6 +206,7 @@ impl Formation {
         {
             return self.start(promised);
         }
+
         // A promise of the same nodes under another name is for another cluster.
         let agrees = |other: &Sighting| {
             other.promised.as_deref() == Some(promised) && other.cluster_name == self.record.cluster_name
@@ -208,6 +218,7 @@ impl Formation {
         if awaited.is_empty() {
             return self.start(promised);
         }
+
         Step::Wait(format!(
             "has promised to form a cluster of {} and waits for the promise of {}; if such a board is gone \
              for good or was wiped, stop this \
@@ -228,6 +239,7 @@ impl Formation {
         cluster_id(promised, &self.record.cluster_name)
     }
 
+    /// Tells the user how to continue under `Plan::Forgot`.
     fn advice_after_loss(&self, seen: &[Sighting]) -> String {
         let sees_cluster = seen
             .iter()
@@ -235,12 +247,14 @@ impl Formation {
         if sees_cluster {
             return self.advice_without_plan(seen);
         }
+
         "pending: this board has lost what a node held here, and a new cluster would be an \
          empty one; start the other boards of the old one. If all of them have forgotten, see \
          \"All boards lost data at once\" in docs/recovery.md"
             .into()
     }
 
+    /// Tells the user how to join the cluster in sight, or else how to create or join one.
     fn advice_without_plan(&self, seen: &[Sighting]) -> String {
         match seen
             .iter()
@@ -269,6 +283,7 @@ fn cluster_id(sorted: &[NodeId], name: &str) -> [u8; 16] {
     for id in sorted {
         hasher.update(&id.0.to_be_bytes());
     }
+
     let mut id = [0; 16];
     id.copy_from_slice(&hasher.finalize().as_bytes()[..16]);
     id
@@ -278,6 +293,7 @@ fn cluster_id(sorted: &[NodeId], name: &str) -> [u8; 16] {
 mod tests {
     use super::*;
 
+    /// Returns the record of a new node, which has promised nothing.
     fn blank(id: u64) -> Record {
         Record { node: NodeId(id), cluster_name: "home".into(), promised: None, started: None }
     }
@@ -321,11 +337,13 @@ mod tests {
             matches!(&wait, Step::Wait(why) if why.contains("0000000000000003") && why.contains("--forget-formation")),
             "{wait:?}"
         );
+
         let Step::Start(started) = one.step(&[sighting(2, Some(&[1, 2, 3])), sighting(3, Some(&[1, 2, 3]))])
         else {
             panic!("all have promised")
         };
         assert_eq!(started.membership.voters.len(), 3);
+
         one.written(one.with_start(started));
         assert_eq!(one.step(&[]), Step::Formed);
     }
@@ -334,6 +352,7 @@ mod tests {
     fn a_started_node_of_the_promised_list_is_enough() {
         let mut one = Formation::new(blank(1), Plan::Expect { nodes: 2 });
         let id = cluster_id(&[NodeId(1), NodeId(2)], "home");
+
         let promised_nothing = one.clone();
         assert!(
             matches!(promised_nothing.heard_started(NodeId(2), id, "garden"), Step::Wait(_)),
@@ -343,6 +362,7 @@ mod tests {
             panic!("its members take it in")
         };
         assert_eq!(started.membership, Membership::default(), "who is a member it learns from the log");
+
         promise(&mut one, &[1, 2]);
         assert!(matches!(one.heard_started(NodeId(2), [9; 16], "home"), Step::Wait(_)), "another cluster");
         assert!(
@@ -366,6 +386,7 @@ mod tests {
         promise(&mut one, &[1, 2, 3]);
         let started = |id, cluster_id| Sighting { cluster_id: Some(cluster_id), ..sighting(id, None) };
         let ours = cluster_id(&[NodeId(1), NodeId(2), NodeId(3)], "home");
+
         assert!(matches!(one.step(&[started(2, [9; 16])]), Step::Wait(_)), "another cluster");
         assert!(matches!(one.step(&[started(4, ours)]), Step::Wait(_)), "a node that is not named");
         assert!(matches!(one.step(&[started(2, ours)]), Step::Start(_)));

@@ -1,5 +1,5 @@
-//! Comparing the members' states. Each member reports the hash that its state had at the newest multiple of
-//! the period, and the leader compares the hashes.
+//! Detects members whose states have diverged. Each member reports the hash that its state had at the newest
+//! index that is a multiple of `HASH_PERIOD`, and the leader compares the hashes.
 //!
 //! Invariants:
 //! - the hash that a majority of all voters has is right. A member with another hash at the same index has a
@@ -13,9 +13,10 @@ use raft::{Index, Membership, NodeId, StateHash};
 /// How many of its own hashes a member remembers, to compare them with the majority's hash that the leader
 /// reports.
 const OWN_MAX: usize = 16;
-/// How many indices reports are collected for at a time.
+/// The leader keeps the reports for this many indexes, and drops those for older ones.
 const REPORTED_INDEXES_MAX: usize = 4;
 
+/// This member's recent state hashes and, on the leader, those that the members have reported.
 #[derive(Clone, Debug, Default)]
 pub struct StateHashes {
     own: VecDeque<StateHash>,
@@ -25,6 +26,7 @@ pub struct StateHashes {
 /// The result of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashComparison {
+    /// A majority of the voters has this hash.
     Agreed(StateHash),
     /// All voters have reported, and no majority agrees.
     Discord(Index),
@@ -38,6 +40,7 @@ impl StateHashes {
         }
     }
 
+    /// Returns this member's own newest hash.
     pub fn newest(&self) -> Option<StateHash> {
         self.own.back().copied()
     }
@@ -47,7 +50,7 @@ impl StateHashes {
         self.own.iter().any(|own| own.index == agreed.index && own.digest != agreed.digest)
     }
 
-    /// On the leader: records what a member reports.
+    /// Records the hash that a member has reported to this leader.
     pub fn report(&mut self, from: NodeId, hash: StateHash) {
         self.reports_by_index.entry(hash.index).or_default().insert(from, hash.digest);
         if self.reports_by_index.len() > REPORTED_INDEXES_MAX {
@@ -55,13 +58,14 @@ impl StateHashes {
         }
     }
 
-    /// The result for the newest index that has enough reports for one.
+    /// Compares the hashes at the newest index that has enough reports for a verdict; `None` if no index has.
     pub fn compare(&self, membership: &Membership) -> Option<HashComparison> {
         self.reports_by_index.iter().rev().find_map(|(index, reports)| {
             let has_majority = |digest: u64| membership.has_quorum(|id| reports.get(&id) == Some(&digest));
             if let Some(digest) = reports.values().copied().find(|digest| has_majority(*digest)) {
                 return Some(HashComparison::Agreed(StateHash { index: *index, digest }));
             }
+
             let all_reported =
                 membership.voters.iter().chain(&membership.outgoing).all(|id| reports.contains_key(id));
             all_reported.then_some(HashComparison::Discord(*index))

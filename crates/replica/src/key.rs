@@ -1,11 +1,12 @@
-//! A key: any bytes, 1 B to 4 KiB.
+//! The key type, which guarantees a valid length.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-/// Longest key.
+/// The maximum length of a key.
 pub const KEY_MAX_BYTES: usize = 4 << 10;
 
-/// `B` holds the bytes, either owned or borrowed from where they are stored.
+/// A key of 1 B to 4 KiB of arbitrary bytes. `B` holds the bytes, either owned or borrowed from where they
+/// are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key<B = Vec<u8>>(B);
 
@@ -36,7 +37,7 @@ impl<B: AsRef<[u8]>> Key<B> {
 }
 
 impl<'a> Key<&'a [u8]> {
-    /// The bytes with the lifetime of their storage, not of this key.
+    /// Returns the bytes with the lifetime of their storage, not of this key.
     pub(crate) fn borrowed(self) -> &'a [u8] {
         self.0
     }

@@ -4,18 +4,21 @@
 //!
 //! A released level never changes.
 
-/// What the first version understood: values, blobs and tokens.
+/// The features of the first version: values, blobs and tokens.
 pub const BASE: u32 = 0;
 
 /// Metadata of values, buckets, access keys, multipart uploads and the expiry clock.
 pub const OBJECTS: u32 = 1;
 
+/// Buckets can limit the age and the total size of their values.
 pub const BUCKET_RULES: u32 = 2;
 
 pub const TRANSACTIONS: u32 = 3;
+/// Keys can have a time to live.
 pub const EXPIRY: u32 = 3;
 pub const LOCKS: u32 = 3;
 pub const WATCHES: u32 = 3;
+/// The state records the last complete backup.
 pub const BACKUPS: u32 = 3;
 
 /// Larger inline values are stored separately from the records of their keys.
@@ -23,23 +26,30 @@ pub const SEPARATE_VALUES: u32 = 4;
 
 /// The id of a revoked access key cannot be added again.
 pub const REVOKED_KEYS: u32 = 5;
+/// A restore can raise the fencing numbers of future locks.
 pub const FENCE_FLOOR: u32 = 5;
 /// Apply rejects a value that is larger than its whole bucket.
 pub const OVERSIZED_VALUES: u32 = 5;
 
+/// The index of pictures by camera and time.
 pub const PICTURES: u32 = 6;
 pub const CAMERAS: u32 = 6;
 pub const CORS: u32 = 6;
 /// The authority for https may have an intermediate, and can be replaced.
 pub const HTTPS_ROTATION: u32 = 6;
 
+/// The state records when alerts began and ended.
 pub const INCIDENTS: u32 = 7;
+/// Receivers of notifications.
 pub const RECEIVERS: u32 = 7;
 pub const LOGINS: u32 = 7;
+/// The state records when each login and access key was last used.
 pub const USES: u32 = 7;
+/// The secret of an access key can be replaced.
 pub const KEY_ROTATION: u32 = 7;
 
 pub const MOVES: u32 = 8;
+/// The state records when each camera's pictures arrive, to detect a silent camera.
 pub const ARRIVALS: u32 = 8;
 /// Receivers with the formats of Slack, Discord and Telegram.
 pub const CHAT_RECEIVERS: u32 = 8;
@@ -57,6 +67,7 @@ pub const TRASH_ORDER: u32 = 9;
 pub const SETTINGS: u32 = 9;
 /// Mirrors record what their checks have found.
 pub const MIRROR_PROOFS: u32 = 9;
+/// The state lists the backups that are kept because many files were lost after them.
 pub const PROTECTED_BACKUPS: u32 = 9;
 /// A node that supports this level verifies the parts of blobs that it sends, even before the level is active.
 pub const VERIFIED_RANGES: u32 = 9;

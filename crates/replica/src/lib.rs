@@ -4,12 +4,12 @@
 //! requests, completions of work that threads did), [`Effects`] go out (what to persist, send, apply, read
 //! from the log, and which clients to answer). It calls no disk itself, so its clock never waits for one.
 //!
-//! - [`Command`], [`Key`]: what clients ask for, in the form that the log keeps;
+//! - [`Command`], [`Key`]: the clients' writes, as the log stores them;
 //! - [`CommandProperties`], [`levels`]: when and by whom each command may be proposed, and how it is applied;
-//! - [`state`]: the layout of the state, applying entries to it, reading it;
+//! - [`state`]: the layout of the state, and the functions that apply entries to it and read it;
 //! - [`TrustChange`], [`Trust`]: which nodes and clients the cluster admits, kept in the same state;
-//! - [`Metadata`]: what is known of a value besides its bytes;
-//! - [`blobs`]: which blobs a member lacks, and which ones it may not need any more;
+//! - [`Metadata`]: a value's write time, ETag and HTTP headers;
+//! - [`blobs`]: which blobs (large values, stored as files) a member lacks, and which it may no longer need;
 //! - [`Formation`]: how new nodes form a cluster.
 //!
 //! Not included: threads, sockets, files, wire types and the bytes of blobs (here it only matters whether a

@@ -1,4 +1,5 @@
-//! How much of the log is kept after it has been applied.
+//! Decides how much of the log is kept after it has been applied. To *cut* the log is to drop its oldest
+//! entries; its *mark* is the position just before the first entry that remains.
 //!
 //! A peer that was off for an evening can catch up from the log alone, as long as the log still has what the
 //! peer missed. Otherwise the whole state has to be sent. So the log keeps a certain number of bytes and
@@ -37,7 +38,7 @@ pub struct LogRetention {
     bytes: u64,
     applied: Index,
     mark: Index,
-    /// `(index, bytes up to it)`, ascending.
+    /// The positions at which the log can be cut, as `(index, bytes up to it)`, in ascending order.
     samples: VecDeque<(Index, u64)>,
 }
 
@@ -55,15 +56,18 @@ impl LogRetention {
             u64::try_from(u128::from(total) * u128::from(number) / u128::from(SAMPLES_AT_START))
                 .expect("a part")
         };
+
         self.bytes = bytes;
         self.samples = (0..=SAMPLES_AT_START)
             .map(|number| (self.mark + part(entries, number), part(bytes, number)))
             .collect();
     }
 
+    /// Records that another `bytes` of entries were applied, up to `index`.
     pub fn applied(&mut self, index: Index, bytes: usize) {
         self.bytes += bytes as u64;
         self.applied = index;
+
         let (sampled_index, sampled_bytes) = self.samples.back().copied().unwrap_or((0, 0));
         let bytes_step = self.keep.bytes / STEP_DIVISOR;
         let entries_step = self.keep.entries / STEP_DIVISOR;
@@ -75,7 +79,8 @@ impl LogRetention {
         }
     }
 
-    /// The last position up to which nothing has to be kept; `None` if the log is already cut there.
+    /// Returns the newest sampled index up to which the limits allow a cut; `None` if there is none after the
+    /// mark.
     pub fn target(&self) -> Option<Index> {
         let is_dispensable = |(index, bytes): &&(Index, u64)| {
             self.bytes - bytes >= self.keep.bytes || self.applied - index >= self.keep.entries
@@ -84,6 +89,7 @@ impl LogRetention {
         target.filter(|index| *index > self.mark)
     }
 
+    /// Records that the log was cut at `mark`.
     pub fn cut(&mut self, mark: Index) {
         self.mark = mark;
         while self.samples.len() > 1 && self.samples[0].0 < mark {
@@ -91,7 +97,7 @@ impl LogRetention {
         }
     }
 
-    /// A snapshot has replaced everything up to `mark`.
+    /// Starts over after a snapshot has replaced everything up to `mark`.
     pub fn restart_at(&mut self, mark: Index) {
         *self = LogRetention::new(self.keep, mark, mark);
     }
@@ -105,6 +111,7 @@ mod tests {
     fn the_log_keeps_its_bound_and_at_most_a_step_more() {
         let mut retention = LogRetention::new(LogLimits { bytes: 8_000, entries: u64::MAX }, 0, 0);
         let mut mark = 0;
+
         for index in 1..=1_000 {
             retention.applied(index, 100);
             if let Some(target) = retention.target() {
@@ -114,6 +121,7 @@ mod tests {
             }
             assert!(index - mark <= 80 + 2 * 10, "{index} {mark}");
         }
+
         assert!(mark > 800);
     }
 
@@ -133,6 +141,7 @@ mod tests {
             let mut retention =
                 LogRetention::new(LogLimits { bytes: 8_000, entries: u64::MAX }, mark, applied);
             retention.set_initial_bytes((applied - mark) * 100);
+
             for _ in 0..20 {
                 applied += 1;
                 retention.applied(applied, 100);

@@ -1,7 +1,10 @@
-//! Blobs on this disk that nothing may refer to any more.
+//! Tracks the blobs on this disk that may be unreferenced.
 //!
-//! A blob that apply has released, or that has arrived and got no key, stays on this list until a collection has
-//! removed it or found a reference. The list only says where to look: it never permits a removal (safety rule 18).
+//! An *arrival* is a newly stored blob whose key may still be on its way. A blob becomes a *candidate* when
+//! apply releases a reference to it, or when it has arrived and got no key in time. A *collection* checks the
+//! candidates after a `collect` log entry, and each stays one until it is removed or has a reference.
+//!
+//! The list only says where to look: it never permits a removal (rule 18 in `docs/safety.md`).
 
 use std::{collections::BTreeSet, mem};
 
@@ -21,15 +24,17 @@ pub struct GarbageCandidates {
     pub folders: BTreeSet<Folder>,
 }
 
+/// The candidates for the next collection, and the arrivals that may become candidates.
 #[derive(Debug, Default)]
 pub struct GarbageBlobs {
-    /// The limit on the candidates, and that on the arrivals.
+    /// The most candidates that are listed by hash. The same limit applies separately to the arrivals.
     blobs_max: usize,
     candidates: GarbageCandidates,
     /// Blobs that were stored since the last [`take_overdue`](GarbageBlobs::take_overdue), and in the period before.
     arrivals: [BTreeSet<Hash>; 2],
     is_collecting: bool,
     applied: Index,
+    /// The result of `swept()` while there are candidates or a collection is running.
     swept: Index,
 }
 
@@ -44,13 +49,16 @@ impl GarbageCandidates {
 }
 
 impl GarbageBlobs {
-    /// For a state that is applied up to `applied`.
+    /// Creates an empty list for a state that is applied up to `applied`.
     pub fn new(blobs_max: usize, applied: Index) -> GarbageBlobs {
         GarbageBlobs { blobs_max, applied, ..GarbageBlobs::default() }
     }
 
+    /// Updates the list after a run of entries: drops the blobs that they refer to, and adds those that they
+    /// release.
     pub fn applied(&mut self, applied: &Applied) {
         self.swept = self.swept();
+
         // In this order, because a run of entries may refer to a blob and then release it.
         for blob in &applied.blobs {
             self.candidates.blobs.remove(&blob.hash);
@@ -59,10 +67,12 @@ impl GarbageBlobs {
             }
         }
         applied.released.iter().for_each(|hash| self.add(*hash));
+
         self.applied = applied.through.index;
     }
 
-    /// A snapshot has replaced the state, and nobody knows which blobs the skipped entries released.
+    /// Handles a snapshot that has replaced the state. Every folder becomes a candidate, because it is
+    /// unknown which blobs the skipped entries released.
     pub fn replaced(&mut self, applied: Index) {
         if !is_planted(Bug::SnapshotHidesGarbage) {
             self.candidates = GarbageCandidates { blobs: BTreeSet::new(), folders: all_folders() };
@@ -70,11 +80,12 @@ impl GarbageBlobs {
         self.applied = applied;
     }
 
-    /// Leaves the blob to the next collection.
+    /// Makes the blob a candidate for the next collection, or its whole folder if the list is full.
     pub fn add(&mut self, hash: Hash) {
         if self.candidates.contains(&hash) {
             return;
         }
+
         if self.candidates.blobs.len() < self.blobs_max {
             self.candidates.blobs.insert(hash);
         } else if !is_planted(Bug::GarbageOverflowForgotten) {
@@ -87,12 +98,13 @@ impl GarbageBlobs {
         candidates.blobs.into_iter().for_each(|hash| self.add(hash));
     }
 
-    /// Records a blob on this disk whose key may still be on its way. It does not ask for a collection yet, because
-    /// each one makes the uploads in progress ask for their acknowledgements again.
+    /// Records an arrival. Unless there are too many, it does not become a candidate yet, because each
+    /// collection makes the uploads in progress ask for their acknowledgements again.
     pub fn arrived(&mut self, hash: Hash) {
         if is_planted(Bug::ArrivalForgotten) {
             return;
         }
+
         if self.arrivals.iter().map(BTreeSet::len).sum::<usize>() < self.blobs_max {
             self.arrivals[0].insert(hash);
         } else {
@@ -104,8 +116,8 @@ impl GarbageBlobs {
         self.arrivals.iter().any(|arrivals| !arrivals.is_empty())
     }
 
-    /// The blobs that arrived before the previous call, and that no entry has referred to since. The caller
-    /// [`add`](GarbageBlobs::add)s those that the state does not refer to.
+    /// Takes the blobs that arrived before the previous call, and that no entry has referred to since. The
+    /// caller [`add`](GarbageBlobs::add)s those that the state does not refer to.
     pub fn take_overdue(&mut self) -> BTreeSet<Hash> {
         self.arrivals.swap(0, 1);
         mem::take(&mut self.arrivals[0])
@@ -120,12 +132,15 @@ impl GarbageBlobs {
         &self.candidates
     }
 
+    /// Takes all candidates for a collection. The caller must report the result with `end_collection`.
     pub fn begin_collection(&mut self) -> GarbageCandidates {
         self.is_collecting = true;
         mem::take(&mut self.candidates)
     }
 
-    /// `kept`: what is still on the disk and may be unreferenced. `swept`: the `collect` entry, if its space is free.
+    /// Ends a collection. The blobs in `kept` are still on the disk and may be unreferenced, so they become
+    /// candidates again. `swept` is the index of the `collect` entry, or `None` if its space is not all free
+    /// yet.
     pub fn end_collection(&mut self, kept: GarbageCandidates, swept: Option<Index>) {
         if !is_planted(Bug::KeptGarbageForgotten) {
             self.add_all(kept);
@@ -134,12 +149,12 @@ impl GarbageBlobs {
         self.is_collecting = false;
     }
 
-    /// The blobs that the entries up to this index released have been removed.
+    /// Returns the index up to which the garbage that entries released has been removed.
     pub fn swept(&self) -> Index {
         if self.exists() || self.is_collecting { self.swept } else { self.applied }
     }
 
-    /// The candidates and the arrivals, for the next process.
+    /// Returns the candidates together with the arrivals, to be saved across a restart.
     pub fn to_save(&self) -> GarbageCandidates {
         let mut all = self.candidates.clone();
         all.blobs.extend(self.arrivals.iter().flatten());
@@ -152,6 +167,7 @@ mod tests {
     use super::*;
     use crate::state::BlobRef;
 
+    /// Builds the result of a run of entries. Each blob is given by the byte that its hash repeats.
     fn applied(through: Index, referenced: &[u8], released: &[u8]) -> Applied {
         Applied {
             through: raft::LogId::new(raft::Term(1), through),
@@ -168,8 +184,10 @@ mod tests {
         assert_eq!((garbage.exists(), garbage.swept()), (false, 4));
         garbage.applied(&applied(6, &[2], &[2]));
         assert_eq!((garbage.exists(), garbage.swept()), (true, 4));
+
         assert_eq!(garbage.begin_collection().blobs, [[2; 32]].into());
         assert_eq!(garbage.swept(), 4);
+
         garbage.applied(&applied(7, &[], &[1]));
         garbage.end_collection(GarbageCandidates::default(), Some(6));
         assert_eq!((garbage.exists(), garbage.swept()), (true, 6));
@@ -181,6 +199,7 @@ mod tests {
         garbage.arrived([1; 32]);
         garbage.arrived([2; 32]);
         assert!(garbage.take_overdue().is_empty() && !garbage.exists());
+
         garbage.applied(&applied(1, &[1], &[]));
         assert_eq!(garbage.take_overdue(), [[2; 32]].into());
         assert!(!garbage.has_arrivals());

@@ -1,4 +1,5 @@
-//! Blobs that the state refers to but this disk lacks, and the index through which the blobs are complete.
+//! Tracks the blobs that the state refers to but this disk lacks. A node is *complete* through an index if it
+//! has every blob that is referenced up to there.
 //!
 //! That index advances only while every folder has been checked and nothing is missing. So it may be too low but
 //! never too high: others rely on it when a voter leaves the cluster. Files can vanish unnoticed, so the index
@@ -18,25 +19,29 @@ use raft::{
 use super::{Folder, all_folders};
 use crate::state::{Applied, BlobRef};
 
+/// The blobs that have to be looked for on this disk, or fetched from peers.
 #[derive(Debug, Default)]
 pub struct MissingBlobs {
-    /// The limit on `to_check`, and that on `lacking`.
+    /// The most blobs in `to_check`. The same limit applies separately to `lacking`.
     blobs_max: usize,
     /// Referenced blobs that have not been looked for on the disk yet.
     to_check: BTreeSet<BlobRef>,
+    /// Blobs that are known to be missing.
     lacking: BTreeMap<BlobRef, FetchState>,
     /// Folders whose files have not been compared with the references.
     unchecked: BTreeSet<Folder>,
     /// The missing blobs of a folder that did not fit into `lacking`.
     overflow: BTreeMap<Folder, Overflow>,
-    /// The searches for the next blob and the next overflowed folder continue after these. So blobs that nobody
-    /// can provide do not keep the others waiting.
+    /// The blob whose fetch began last. The next search continues after it, so that blobs that nobody can
+    /// provide do not keep the others waiting.
     last_begun: Option<BlobRef>,
+    /// The overflowed folder that was taken last, for the same round-robin order.
     last_listed: Folder,
     applied: Index,
     complete_through: Index,
 }
 
+/// The number and total size of a folder's missing blobs that are not listed one by one.
 #[derive(Debug, Default)]
 struct Overflow {
     blobs: u64,
@@ -52,22 +57,25 @@ impl Overflow {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FetchState {
-    /// At this time of the caller's clock.
+    /// The first attempt is due at this time of the caller's clock.
     Due(u64),
-    /// The same after a failure.
+    /// An attempt has failed, and the next one is due at this time.
     Retry(u64),
     Running,
-    /// The blob was found missing again meanwhile, so a success may be out of date.
+    /// A fetch is running, but the blob was found missing again meanwhile, so a success may be out of date.
     Repeat,
 }
 
 impl MissingBlobs {
-    /// For a state that is applied up to `applied`. The folders in `complete` are known to lack none of its blobs.
+    /// Creates the list for a state that is applied up to `applied`. The folders in `complete` are known to
+    /// lack no blob; all others have to be checked.
     pub fn new(blobs_max: usize, applied: Index, complete: &BTreeSet<Folder>) -> MissingBlobs {
         let unchecked = &all_folders::<BTreeSet<Folder>>() - complete;
         MissingBlobs { blobs_max, unchecked, applied, ..MissingBlobs::default() }
     }
 
+    /// Queues a check of the blobs that a run of entries refers to, and of all folders if a joint phase
+    /// began.
     pub fn applied(&mut self, applied: &Applied) {
         applied.blobs.iter().for_each(|blob| self.queue_check(*blob));
         if applied.begins_joint {
@@ -76,7 +84,7 @@ impl MissingBlobs {
         self.applied = applied.through.index;
     }
 
-    /// A snapshot has replaced the state.
+    /// Handles a snapshot that has replaced the state: all folders have to be checked again.
     pub fn replaced(&mut self, applied: Index) {
         if !is_planted(Bug::SnapshotKeepsChecks) {
             self.unchecked = all_folders();
@@ -84,6 +92,7 @@ impl MissingBlobs {
         self.applied = applied;
     }
 
+    /// Queues the blob to be looked for on the disk, or its whole folder if the queue is full.
     pub fn queue_check(&mut self, blob: BlobRef) {
         if self.to_check.len() < self.blobs_max {
             self.to_check.insert(blob);
@@ -96,17 +105,19 @@ impl MissingBlobs {
         self.unchecked.insert(folder);
     }
 
-    /// Data may be gone that was counted as being here. Nothing is complete until everything is again.
+    /// Resets the complete index to 0, because data that was counted as present may be gone. The index stays
+    /// there until nothing is missing or unchecked.
     pub fn withdraw_complete(&mut self) {
         self.complete_through = 0;
     }
 
-    /// The caller reports those that are not on the disk with [`lacks`](MissingBlobs::lacks).
+    /// Takes the blobs to look for on the disk. The caller reports the missing ones with
+    /// [`lacks`](MissingBlobs::lacks).
     pub fn take_unchecked_blobs(&mut self) -> BTreeSet<BlobRef> {
         mem::take(&mut self.to_check)
     }
 
-    /// The next folder to compare with the references. The caller reports its missing blobs with
+    /// Takes the next folder to compare with the references. The caller reports its missing blobs with
     /// [`lacks`](MissingBlobs::lacks), or a failure with [`check_again`](MissingBlobs::check_again).
     pub fn take_folder(&mut self) -> Option<Folder> {
         let folder = self.next_folder()?;
@@ -117,6 +128,8 @@ impl MissingBlobs {
         Some(folder)
     }
 
+    /// Returns the folder that `take_folder` would take. Unchecked folders come first; overflowed ones wait
+    /// until the list of missing blobs is half empty.
     pub fn next_folder(&self) -> Option<Folder> {
         let mut overflowed =
             self.overflow.range((Excluded(self.last_listed), Unbounded)).chain(&self.overflow);
@@ -129,7 +142,8 @@ impl MissingBlobs {
         2 * self.lacking.len() <= self.blobs_max
     }
 
-    /// `due`: when to fetch the blob, unless that is planned already.
+    /// Records that the blob is missing, and schedules its fetch for the time `due` unless it has one
+    /// already.
     pub fn lacks(&mut self, blob: BlobRef, due: u64) {
         let has_space = self.lacking.len() < self.blobs_max;
         match self.lacking.get_mut(&blob) {
@@ -141,8 +155,9 @@ impl MissingBlobs {
         }
     }
 
-    /// The next blob that is due, if the caller `accepts` it. First attempts come before retries. The caller reports
-    /// the result with [`end_fetch`](MissingBlobs::end_fetch).
+    /// Returns the next blob that is due and marks its fetch as running; `None` if none is due, or if
+    /// `accepts` declines that blob. First attempts come before retries. The caller reports the result with
+    /// [`end_fetch`](MissingBlobs::end_fetch).
     pub fn begin_fetch(&mut self, now: u64, accepts: impl FnOnce(&BlobRef) -> bool) -> Option<BlobRef> {
         let later = self.lacking.range((self.last_begun.map_or(Unbounded, Excluded), Unbounded));
         let mut in_turn = later.chain(&self.lacking).take(self.lacking.len());
@@ -151,13 +166,16 @@ impl MissingBlobs {
         let next = first_attempt
             .or_else(|| in_turn.find(|(_, fetch)| matches!(fetch, FetchState::Retry(due) if *due <= now)));
         let blob = next.map(|(blob, _)| *blob).filter(accepts)?;
+
         self.lacking.insert(blob, FetchState::Running);
         self.last_begun = Some(blob);
         Some(blob)
     }
 
-    /// `retry`: when to try again. `None` if the blob is durable here now, or nothing refers to it any more.
+    /// Records the end of a fetch. `retry` is the time of the next attempt, or `None` if the blob is durable
+    /// here now, or nothing refers to it any more.
     pub fn end_fetch(&mut self, blob: BlobRef, retry: Option<u64>) {
+        // In a crowded list, a blob whose fetch failed gives up its place to the overflowed ones.
         let must_make_space = !self.overflow.is_empty() && !self.is_half_empty();
         match (self.lacking.remove(&blob), retry) {
             (_, Some(_)) if must_make_space => self.overflow.entry(blob.hash[0]).or_default().add(blob),
@@ -167,7 +185,8 @@ impl MissingBlobs {
         }
     }
 
-    /// The applied index up to which nothing is missing. Everything that was taken must have been reported on.
+    /// Updates and returns the applied index up to which no blob is missing. The caller must have reported on
+    /// every blob and folder that it took for a check.
     pub fn complete_through(&mut self) -> Index {
         if self.is_settled() {
             self.complete_through = self.applied;
@@ -175,7 +194,8 @@ impl MissingBlobs {
         self.complete_through
     }
 
-    /// The folders that lack no blob of the state as it is now, under the same condition.
+    /// Returns the folders that lack no blob of the current state. Has the precondition of
+    /// `complete_through`.
     pub fn complete_folders(&self) -> BTreeSet<Folder> {
         let mut folders = &all_folders::<BTreeSet<Folder>>() - &self.unchecked;
         if !is_planted(Bug::StopHidesMissing) {
@@ -196,7 +216,8 @@ impl MissingBlobs {
         self.lacking.len() as u64 + self.overflow.values().map(|folder| folder.blobs).sum::<u64>()
     }
 
-    /// Their size. It includes blobs that were deleted since, until it is their turn to be fetched.
+    /// The total size of the missing blobs. A blob that was deleted since counts until its turn to be
+    /// fetched.
     pub fn bytes(&self) -> u64 {
         let listed = self.lacking.keys().map(|blob| blob.size);
         listed.chain(self.overflow.values().map(|folder| folder.bytes)).sum()
@@ -239,8 +260,10 @@ mod tests {
         missing.applied(&Applied { through, blobs: vec![blob(1)], ..Applied::default() });
         assert_eq!(missing.complete_through(), 7);
         assert_eq!(missing.take_unchecked_blobs(), [blob(1)].into());
+
         missing.lacks(blob(1), 20);
         assert!(!missing.complete_folders().contains(&1));
+
         assert_eq!(missing.begin_fetch(19, |_| true), None);
         assert_eq!(missing.begin_fetch(20, |_| true), Some(blob(1)));
         assert_eq!((missing.begin_fetch(20, |_| true), missing.complete_through()), (None, 7));
@@ -252,6 +275,7 @@ mod tests {
     fn a_joint_phase_trusts_no_earlier_check() {
         let mut missing = MissingBlobs::new(8, 7, &all_folders());
         assert_eq!(missing.complete_through(), 7);
+
         let through = raft::LogId::new(raft::Term(1), 8);
         missing.applied(&Applied { through, begins_joint: true, ..Applied::default() });
         for folder in 0..=Folder::MAX {
@@ -276,8 +300,10 @@ mod tests {
         missing.lacks(blob(1), 0);
         missing.lacks(blob(2), 0);
         assert_eq!((missing.count(), missing.take_folder()), (2, None));
+
         missing.check_again(9);
         assert_eq!(missing.take_folder(), Some(9), "a full list must not hide the garbage of a full disk");
+
         missing.begin_fetch(0, |_| true).unwrap();
         missing.end_fetch(blob(1), None);
         assert_eq!((missing.complete_through(), missing.take_folder()), (0, Some(2)));
@@ -289,6 +315,7 @@ mod tests {
             let mut missing = MissingBlobs::new(limit, 1, &all_folders());
             let mut absent: BTreeSet<u8> = (0..40).collect();
             absent.iter().for_each(|byte| missing.lacks(blob(*byte), 0));
+
             for now in 0..200 {
                 if let Some(folder) = missing.take_folder().filter(|folder| absent.contains(folder)) {
                     missing.lacks(blob(folder), 0);
@@ -297,6 +324,7 @@ mod tests {
                 let is_fetched = next.hash[0] >= 30 && absent.remove(&next.hash[0]);
                 missing.end_fetch(next, (!is_fetched).then_some(now + 2));
             }
+
             assert_eq!((absent.len(), missing.count(), missing.complete_through()), (30, 30, 0), "{limit}");
         }
     }

@@ -1,9 +1,12 @@
-//! What a member knows about the difference between the blobs on its disk and those that its state refers to.
+//! Tracks how the blobs on a member's disk differ from those that its state refers to. A *blob* is a large
+//! value or one part of an upload, stored as a file named by its hash.
 //!
-//! Both lists follow apply, so their cost depends on what changes and not on what is stored. Both are bounded: what
-//! does not fit is remembered by its [`Folder`], and found again by listing that folder.
+//! `MissingBlobs` lists the blobs to fetch, and `GarbageBlobs` those that may be unreferenced. Both lists are
+//! updated as entries are applied, so their cost depends on the changes and not on the amount stored. Both
+//! are bounded: a blob that does not fit is remembered by its [`Folder`], and found again by listing that
+//! folder.
 //!
-//! The caller does the work on the disk. It takes items from a list, and hands back those that are not settled.
+//! The caller does the work on the disk. It takes items from a list, and hands back the unfinished ones.
 
 mod garbage;
 mod missing;
@@ -11,7 +14,7 @@ mod missing;
 pub use garbage::{GarbageBlobs, GarbageCandidates};
 pub use missing::MissingBlobs;
 
-/// The first byte of a blob's hash.
+/// One of the 256 folders of blobs, identified by the first byte of their hashes.
 pub type Folder = u8;
 /// The hash of a blob.
 pub type Hash = [u8; 32];

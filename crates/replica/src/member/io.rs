@@ -1,4 +1,8 @@
-//! What a [`Replica`](super::Replica) and its driver exchange: inputs, effects, and the replies to clients.
+//! The types that a [`Replica`](super::Replica) and its driver exchange: inputs, effects, and the replies to
+//! clients.
+//!
+//! The *driver* is the caller, which does all I/O. A *checkpoint* is a frozen copy of the state, which peers
+//! fetch as a snapshot. A *generation* numbers a state database; each installed snapshot starts a new one.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +28,7 @@ pub enum SuspectReason {
     StateDiffers { index: Index },
 }
 
-/// The cluster continues with another history than the one that is committed here.
+/// A committed entry of this node that the leader lacks: the cluster continues with a different history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the leader lacks what is committed here as entry {0}: the other nodes have lost acknowledged writes, \
@@ -42,43 +46,51 @@ pub enum Input {
     Message(Envelope),
     /// There is a new connection to this peer.
     Connected(NodeId),
+    /// The batch with this number, from `Effects::persist`, is durable.
     Persisted(Seq),
+    /// An apply job has applied entries.
     Applied(Applied),
+    /// The answer to a request in `Effects::need_entries`.
     EntriesRead(EntriesRead),
     DiskSpace(DiskSpace),
+    /// Proposes a command. One that refers to a new blob needs the `acks` of a quorum.
     Write {
         ticket: Ticket,
         command: Command,
         acks: Option<BlobAcks>,
     },
+    /// Requests a linearizable read. Answered with `Reply::ReadNow` once the local state is recent enough.
     Read {
         ticket: Ticket,
     },
-    /// Answered when the change's entry is committed.
+    /// Changes the membership. Answered when the change's entry is committed.
     Change {
         ticket: Ticket,
         change: Change,
     },
-    /// Answered when the successor has been chosen.
+    /// Transfers the leadership to `to`, or else to the best voter. Answered when the successor has been
+    /// chosen.
     Transfer {
         ticket: Ticket,
         to: Option<NodeId>,
     },
-    /// Cut the log as far as the state is flushed.
+    /// Flushes the state, and cuts the log as far as the state is flushed.
     Compact {
         ticket: Ticket,
     },
     /// The entries of an [`ApplyJob::FromLog`] are no longer in the log: a snapshot has replaced them.
     NothingApplied,
-    /// The first entry of the job needs a damaged value, and no copy was available. The job is given again.
+    /// The first entry of the apply job needs a damaged value, and no copy was available. The replica will
+    /// issue the job again.
     ApplyPostponed,
     /// The state is durable up to this entry and would survive a power cut.
     Flushed(LogId),
-    /// A frozen copy of the state at this position can be fetched from this node.
+    /// A checkpoint at this position can be fetched from this node.
     Checkpointed(LogId),
-    /// The frozen copy cannot be read to its end, or is too large for a peer. A newer one is made for those that need it.
+    /// The checkpoint cannot be read to its end, or is too large for a peer. A newer one is made if a peer
+    /// needs it.
     CheckpointUnusable,
-    /// Whether the disk needs the space that a frozen copy holds. Meanwhile, peers wait for their snapshot.
+    /// True while the disk needs the space that a checkpoint holds. Meanwhile, peers wait for their snapshot.
     CheckpointsPaused(bool),
     /// A fetched snapshot is verified, and durable under its generation.
     Staged(Snapshot),
@@ -101,28 +113,30 @@ pub struct BlobAcks {
     pub nodes: BTreeSet<NodeId>,
 }
 
-/// What a member asks its driver to do. Start `persist` first.
+/// The work that a member asks its driver to do. Start `persist` first.
 #[derive(Debug, Default)]
 pub struct Effects {
+    /// Write this batch to the log and sync it, then give `Input::Persisted`.
     pub persist: Option<(Seq, Batch)>,
     pub send: Vec<Envelope>,
     pub apply: Option<ApplyJob>,
+    /// Read these entries from the log, then give `Input::EntriesRead`.
     pub need_entries: Vec<NeedEntries>,
     pub replies: Vec<(Ticket, Reply)>,
     /// Make the state durable up to this entry at least, then give [`Input::Flushed`].
     pub flush: Option<Index>,
-    /// Make a frozen copy of the state, then give [`Input::Checkpointed`].
+    /// Make a checkpoint, then give [`Input::Checkpointed`].
     pub checkpoint: bool,
-    /// The frozen copy is no longer needed.
+    /// The checkpoint is no longer needed.
     pub release_checkpoint: bool,
-    /// Fetch this snapshot, stage it as [`next_generation`](super::Replica::next_generation), then give [`Input::Staged`]. Repeated
-    /// as long as the snapshot is needed.
+    /// Fetch this snapshot, stage it as [`next_generation`](super::Replica::next_generation), then give
+    /// [`Input::Staged`]. Repeated as long as the snapshot is needed.
     pub fetch: Option<Fetch>,
     /// Stop for good: this node no longer counts under its id, and nothing more is sent.
     pub suspect: Option<SuspectReason>,
     /// Stop, and keep the data.
     pub contradiction: Option<Contradiction>,
-    /// The members' states differ and no majority agrees.
+    /// A message for the user that the members' states differ and no majority agrees.
     pub alarm: Option<String>,
     /// A `collect` entry at this index is applied: unreferenced blobs may be deleted once the state is
     /// flushed up to there.
@@ -148,8 +162,9 @@ pub enum ApplyJob {
 /// The answer to a client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
+    /// The write's entry was applied. The outcome says whether it changed anything.
     Written(Outcome),
-    /// Everything acknowledged before the read was requested is applied here.
+    /// The caller may read the state now: every write acknowledged before the request is applied here.
     ReadNow,
     /// The change's entry is committed.
     Changed(LogId),
@@ -171,13 +186,15 @@ pub enum Failure {
     Overloaded,
     /// The leader or a quorum is short of disk space.
     NoSpace,
-    /// The remaining disk space is for the buckets that delete their oldest values. The driver decides that.
+    /// The remaining disk space is reserved for the buckets that delete their oldest values. Decided by the
+    /// driver.
     SpaceReserved,
-    /// The login that asks for it is revoked. The driver decides that.
+    /// The requesting login is revoked. Decided by the driver.
     Revoked,
-    /// The leader cannot check the login before it has applied the first entry of its term. The driver decides that.
+    /// The leader cannot check the login until it has applied the first entry of its term. Decided by the
+    /// driver.
     NewLeader,
-    /// Another leader's entry replaced it in the log.
+    /// Another leader's entry replaced the request's entry in the log.
     Overwritten,
     /// As far as this leader has applied its log, the feature level of the command is not active.
     LevelInactive,

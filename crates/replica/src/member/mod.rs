@@ -1,5 +1,8 @@
 //! A member: the Raft core, the requests that wait for it, and the work in progress.
 //!
+//! A *manifest* is a log entry that assigns a blob to a key. After a `collect` entry, unreferenced blobs may
+//! be deleted. A *checkpoint* is a frozen copy of the state, which peers fetch as a snapshot.
+//!
 //! Invariants:
 //! - entries are applied in order, each once, and only when they are committed and durable here; one apply
 //!   job is in progress at a time;
@@ -35,7 +38,7 @@ use crate::{
     state::{Applied, Outcome, Position},
 };
 
-/// Size of the entries in one apply job.
+/// The limit on the total size of the entries in one apply job.
 const APPLY_MAX_BYTES: usize = 4 << 20;
 
 /// Ticks between two comparisons of the members' states.
@@ -44,6 +47,7 @@ const COMPARE_TICKS: u64 = 10;
 /// Limits of one member.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
+    /// How much of the applied log is kept for peers that have to catch up.
     pub keep: LogLimits,
     /// Minimum number of ticks between two `collect` entries; a tenth of it while new data is refused
     /// for lack of disk space. [`Input::CollectSoon`] is an exception.
@@ -63,19 +67,22 @@ impl Default for Limits {
 #[derive(Debug)]
 pub struct Replica {
     node: Node,
-    /// The buffer in which commands are encoded.
+    /// Reused to encode each command.
     encode_buffer: Vec<u8>,
     /// Writes that this node appended as leader. The same index can occur with several terms: an entry that a
     /// truncation has removed from this log can still be committed from another member's log, so the outcome
     /// of its write is open until that index is applied.
     writes: BTreeMap<(Index, Term), Ticket>,
+    /// Membership changes that this node appended as leader, keyed like `writes`.
     changes: BTreeMap<(Index, Term), Ticket>,
     /// Confirmed reads that wait for their index to be applied.
     reads: BTreeMap<Index, Vec<Ticket>>,
     applied: Index,
+    /// The state hash at the applied index.
     hash: [u8; 32],
     /// The active feature level at the applied index.
     level: u32,
+    /// An apply job is in progress.
     applying: bool,
     replies: Vec<(Ticket, Reply)>,
     limits: Limits,
@@ -84,11 +91,14 @@ pub struct Replica {
     flushing: bool,
     /// Requests that wait for the log to be cut as far as the state is flushed.
     compact_requests: Vec<Ticket>,
+    /// The driver is making a checkpoint.
     checkpointing: bool,
-    /// Set while a frozen copy of the state exists: the tick at which a peer last needed it.
+    /// The tick at which a peer last needed the checkpoint; `None` if there is no checkpoint.
     checkpoint_used_at: Option<u64>,
+    /// The next effects tell the driver to release the checkpoint.
     release_checkpoint: bool,
     checkpoints_paused: bool,
+    /// The number of the newest state database. Each installed snapshot starts a new one.
     generation: u64,
     installing: Option<SnapshotInstall>,
     hashes: StateHashes,
@@ -97,11 +107,14 @@ pub struct Replica {
     /// The newest `collect` entry that this node appended as leader. Another leader may have truncated it
     /// since.
     collect_proposed: LogId,
+    /// The tick from which the next `collect` entry may be proposed.
     collect_due: u64,
     ticks: u64,
     suspect: Option<SuspectReason>,
     alarm: Option<String>,
+    /// The index of the last alarm about differing states, so that it is not repeated.
     alarmed_at: Option<Index>,
+    /// A newly applied `collect` entry, to be reported in the next effects.
     collected: Option<Index>,
 }
 
@@ -116,8 +129,8 @@ struct SnapshotInstall {
 }
 
 impl Replica {
-    /// Continues from the log and the state, all of which must have been synced by this process. The caller
-    /// must check before whether the disk has lost anything.
+    /// Opens a member from its log and its state, both of which this process must have synced. The caller
+    /// must first check whether the disk has lost anything.
     ///
     /// Fails if log and state contradict each other.
     pub fn open(
@@ -140,6 +153,8 @@ impl Replica {
         if image.hard.term < image.last.term {
             return Err(Error::TermTooOld { term: image.hard.term, last: image.last.term });
         }
+
+        // Raft needs the membership at the applied index, and all later ones in the log.
         let started = image.formation.started.expect("only a member of a formed cluster has a replica");
         let base = position.membership.unwrap_or((0, started.membership));
         let newer = image
@@ -148,6 +163,7 @@ impl Replica {
             .map(|(id, membership)| (id.index, membership))
             .filter(|(index, _)| *index > applied.index && !is_planted(Bug::MembershipFromState));
         let memberships = std::iter::once(base).chain(newer).collect();
+
         let retention = LogRetention::new(limits.keep, image.mark.index, applied.index);
         let recovered =
             Recovered { hard: image.hard, terms, tail: image.tail, applied: applied.index, memberships };
@@ -241,7 +257,7 @@ impl Replica {
         }
     }
 
-    /// Returns what follows from the inputs since the last call.
+    /// Returns the work and the replies that the inputs since the last call have caused.
     pub fn effects(&mut self) -> Effects {
         let mut output = self.node.output();
         if let (Some(installing), Some((seq, _))) =
@@ -249,6 +265,8 @@ impl Replica {
         {
             installing.seq = Some(*seq);
         }
+
+        // A suspect node must not send anything under its id again.
         if let Some(agreed) = output.agreed.filter(|agreed| self.hashes.contradicts(*agreed)) {
             self.suspect = Some(SuspectReason::StateDiffers { index: agreed.index });
         }
@@ -258,14 +276,18 @@ impl Replica {
         if self.suspect.is_some() {
             output.send.clear();
         }
+
+        // A cut of the log begins with a flush of the state, and ends in `cut_log`.
         let wanted_cut = if self.compact_requests.is_empty() { self.due_cut() } else { Some(self.applied) };
         let flush = if self.flushing || self.installing.is_some() { None } else { wanted_cut };
         self.flushing |= flush.is_some();
+
         let checkpoint = output.need_snapshot
             && !self.checkpointing
             && !self.checkpoints_paused
             && self.installing.is_none();
         self.checkpointing |= checkpoint;
+
         for read in output.reads {
             match read.result {
                 Ok(index) if index <= self.applied => self.replies.push((read.token, Reply::ReadNow)),
@@ -273,6 +295,7 @@ impl Replica {
                 Err(refusal) => self.replies.push((read.token, Reply::NotExecuted(refusal.into()))),
             }
         }
+
         Effects {
             persist: output.persist,
             send: output.send,
@@ -322,8 +345,8 @@ impl Replica {
         self.generation + 1
     }
 
-    /// The newest `collect` entry that this member's log can hold. `None` on a new leader that does not know
-    /// it yet; such a leader does not yet ask which nodes hold a blob.
+    /// Returns the index of the newest `collect` entry that this member's log can hold. `None` on a new
+    /// leader that does not know it yet; such a leader does not yet ask which nodes hold a blob.
     pub fn collect_index(&self) -> Option<Index> {
         match self.node.leads_since() {
             Some(since) if self.applied < since => None,
@@ -346,10 +369,12 @@ impl Replica {
         }
     }
 
+    /// Appends the command to the log if this node leads and may accept it, and returns the id of its entry.
     fn write(&mut self, command: &Command, acks: Option<BlobAcks>) -> Result<LogId, Failure> {
         if !self.node.is_leader() {
             return Err(Failure::NotLeader(self.node.leader()));
         }
+
         let spec = command.spec();
         if spec.level > self.level {
             return Err(Failure::LevelInactive);
@@ -363,6 +388,7 @@ impl Replica {
         {
             return Err(Failure::BlobNotHeld);
         }
+
         self.encode_buffer = command.encode_into(std::mem::take(&mut self.encode_buffer));
         Ok(self.node.propose(self.encode_buffer[..].into())?)
     }
@@ -370,19 +396,23 @@ impl Replica {
     /// Returns whether a quorum has confirmed the blob in this term, and since the last `collect` entry.
     fn quorum_holds_blob(&self, acks: Option<BlobAcks>) -> bool {
         let Some(acks) = acks else { return false };
+
         let is_current = acks.term == self.node.term()
             && (Some(acks.collect) == self.collect_index() || is_planted(Bug::OldHaveCounted));
         if !is_current {
             return false;
         }
+
         // A peer whose disk has lost acknowledged data does not count.
         let peers = self.node.status().peers;
         let has_lost_data = |id: NodeId| peers.iter().any(|peer| peer.id == id && peer.forgot);
         self.node.membership().has_quorum(|id| acks.nodes.contains(&id) && !has_lost_data(id))
     }
 
+    /// Takes over the result of an apply job, and answers the requests that waited for its entries.
     fn handle_applied(&mut self, applied: Applied) {
         assert!(self.applying && applied.through.index > self.applied, "an apply job that nobody asked for");
+
         self.applying = false;
         self.applied = applied.through.index;
         self.hash = applied.hash;
@@ -393,6 +423,7 @@ impl Replica {
             self.node.set_state_hash(hash);
         }
         self.record_collect(applied.collect);
+
         for (id, outcome) in applied.outcomes {
             self.settle_writes(id, outcome);
         }
@@ -400,7 +431,8 @@ impl Replica {
         self.release_reads();
     }
 
-    /// Answers the writes that waited for this index.
+    /// Answers the writes that waited for the index of the applied entry `id`. Only the write of the same
+    /// term gets the outcome; the others were overwritten.
     fn settle_writes(&mut self, id: LogId, outcome: Option<Outcome>) {
         while let Some(((index, term), ticket)) =
             self.writes.first_key_value().map(|(key, ticket)| (*key, *ticket))
@@ -408,6 +440,7 @@ impl Replica {
             if index > id.index {
                 break;
             }
+
             self.writes.pop_first();
             let reply = match outcome {
                 Some(Outcome::Superseded) if (index, term) == (id.index, id.term) => Reply::Unknown,
@@ -418,6 +451,7 @@ impl Replica {
         }
     }
 
+    /// Answers the membership changes whose index has been applied.
     fn settle_changes(&mut self) {
         while let Some(((index, term), ticket)) =
             self.changes.first_key_value().map(|(key, ticket)| (*key, *ticket))
@@ -425,6 +459,7 @@ impl Replica {
             if index > self.applied {
                 break;
             }
+
             self.changes.pop_first();
             let reply = match self.node.term_at(index) {
                 Some(logged_term) if logged_term == term => Reply::Changed(LogId::new(term, index)),
@@ -435,14 +470,15 @@ impl Replica {
         }
     }
 
+    /// Answers the reads whose read index has been applied.
     fn release_reads(&mut self) {
         let waiting = self.reads.split_off(&(self.applied + 1));
         let ready = std::mem::replace(&mut self.reads, waiting);
         self.answer_all(ready.into_values().flatten(), Reply::ReadNow);
     }
 
-    /// A removed member never learns the outcome of the writes that were still in progress when it led, so it
-    /// answers them as unknown.
+    /// Answers all waiting writes and membership changes as unknown once this node has been removed and no
+    /// longer leads, because it will never learn their outcomes.
     fn abandon_proposals_if_removed(&mut self) {
         let has_proposals = !self.writes.is_empty() || !self.changes.is_empty();
         let is_removed = !self.node.is_changing() && !self.node.membership().contains(self.node.id());
@@ -453,8 +489,8 @@ impl Replica {
         }
     }
 
-    /// Every member restarts the waiting time, so the next leader waits as long for the next collection as
-    /// this one would.
+    /// Records an applied `collect` entry, if it is new. Every member restarts the waiting time, so the next
+    /// leader waits as long for the next collection as this one would.
     fn record_collect(&mut self, collect: Index) {
         if collect > self.collect {
             self.collect = collect;
@@ -463,6 +499,8 @@ impl Replica {
         }
     }
 
+    /// Compares the state hashes that this leader knows. It announces the majority's hash, becomes suspect if
+    /// its own differs, or raises an alarm if no majority agrees.
     fn compare_states(&mut self) {
         if let Some(own) = self.hashes.newest() {
             self.hashes.report(self.node.id(), own);
@@ -472,6 +510,7 @@ impl Replica {
                 self.hashes.report(peer.id, hash);
             }
         }
+
         match self.hashes.compare(self.node.membership()) {
             Some(HashComparison::Agreed(agreed)) if self.hashes.contradicts(agreed) => {
                 self.suspect = Some(SuspectReason::StateDiffers { index: agreed.index });
@@ -492,7 +531,7 @@ impl Replica {
         let peers = self.node.status().peers;
         let has_garbage = self.node.has_garbage()
             || peers.iter().any(|peer| peer.report.is_some_and(|report| report.garbage));
-        // Writes may be refused only because blobs that have been replaced fill the disks.
+        // Collect sooner while writes are refused: the disks may be full only because of garbage.
         let early_ticks = if self.node.is_refusing() { self.limits.collect_ticks / 10 * 9 } else { 0 };
         if !has_garbage
             || self.ticks < self.collect_due.saturating_sub(early_ticks)
@@ -500,6 +539,7 @@ impl Replica {
         {
             return;
         }
+
         let collect: Command = Command { session: None, operation: Operation::Collect, origin: None };
         if let Ok(id) = self.node.propose(collect.encode().into()) {
             self.collect_proposed = id;
@@ -507,11 +547,15 @@ impl Replica {
         }
     }
 
+    /// Starts the next apply job: the switch to a snapshot that is being installed, or else the entries up to
+    /// `through`. Returns `None` if a job is in progress or none is ready.
     fn next_apply(&mut self, through: Index) -> Option<ApplyJob> {
         if self.applying {
             return None;
         }
+
         if let Some(installing) = &mut self.installing {
+            // The log must durably name the new generation before the state switches to it.
             let is_logged = installing.seq.is_some_and(|seq| seq <= self.node.completed());
             if !is_logged || installing.switching {
                 return None;
@@ -520,9 +564,11 @@ impl Replica {
             self.applying = true;
             return Some(ApplyJob::Switch { generation: installing.generation });
         }
+
         if through <= self.applied {
             return None;
         }
+
         self.applying = true;
         let first = self.applied + 1;
         let last = through;

@@ -1,4 +1,5 @@
-//! Compacts the log, keeps a frozen copy of the state while peers fetch it, and installs a fetched snapshot.
+//! Compacts the log, keeps a checkpoint (a frozen copy of the state) while peers fetch it, and installs a
+//! fetched snapshot.
 
 use raft::{
     Index, LogId, Snapshot, Term,
@@ -8,17 +9,19 @@ use raft::{
 use super::{Replica, Reply, SnapshotInstall};
 use crate::state::Position;
 
-/// Ticks after which a frozen copy of the state that no peer needs is released.
+/// Ticks after which a checkpoint that no peer needs is released.
 const CHECKPOINT_IDLE_TICKS: u64 = 3_000;
 
 impl Replica {
-    /// The state is durable up to `flushed`, so only peers still need the log up to there.
+    /// Cuts the log after a flush, and answers the requests for compaction. The state is durable up to
+    /// `flushed`, so only peers still need the log up to there.
     pub(super) fn cut_log(&mut self, flushed: LogId) {
         self.flushing = false;
         let requests = std::mem::take(&mut self.compact_requests);
         let wanted = if requests.is_empty() { self.due_cut() } else { Some(self.cut_bound()) };
         let durable = if is_planted(Bug::CutPastFlushed) { self.applied } else { flushed.index };
         let target = wanted.map(|index| index.min(durable));
+
         // While a snapshot is being installed, the log already belongs to the new state.
         if let Some(index) =
             target.filter(|index| self.installing.is_none() && *index > self.node.mark().index)
@@ -27,12 +30,13 @@ impl Replica {
             self.node.compact(LogId { term, index });
             self.retention.cut(index);
         }
+
         let mark = self.node.mark();
         self.answer_all(requests, Reply::Compacted(mark));
     }
 
-    /// A frozen copy keeps files of the state from being freed, so it is released some time after its last
-    /// use.
+    /// Releases the checkpoint some time after its last use, or at once if checkpoints are paused or this
+    /// node no longer leads. A checkpoint keeps files of the state from being freed.
     pub(super) fn release_idle_checkpoint(&mut self) {
         let Some(used_at) = self.checkpoint_used_at else { return };
         if self.checkpoints_paused && !self.checkpointing {
@@ -50,8 +54,8 @@ impl Replica {
         self.node.snapshot_gone();
     }
 
-    /// Where the log's size calls for a cut, as far as the peers allow one. Each cut costs a flush, so it waits for
-    /// a peer that is catching up, instead of following it entry by entry.
+    /// Returns the index at which the log's size calls for a cut, if the peers allow one. Each cut costs a
+    /// flush, so the cut waits for a peer that is catching up, instead of following it entry by entry.
     pub(super) fn due_cut(&self) -> Option<Index> {
         let target = self.retention.target()?.min(self.cut_bound());
         let is_due = target > self.node.mark().index && !self.node.is_needed_to_catch_up(target);
@@ -64,11 +68,14 @@ impl Replica {
         self.node.offer_in_use().map_or(Index::MAX, |offer| offer.index)
     }
 
+    /// Begins to install a staged snapshot. Ignores it if another one is being installed, if it is not of the
+    /// next generation, or if Raft has no use for it.
     pub(super) fn install(&mut self, snapshot: Snapshot) {
         let generation = snapshot.generation;
         if self.installing.is_some() || generation != self.next_generation() || !self.node.install(snapshot) {
             return;
         }
+
         self.generation = generation;
         self.installing = Some(SnapshotInstall { generation, seq: None, switching: false });
     }
@@ -81,12 +88,14 @@ impl Replica {
             "a switch that nobody asked for"
         );
         assert!(position.applied.index >= self.applied, "a snapshot leads forward");
+
         self.applying = false;
         self.applied = position.applied.index;
         self.hash = position.hash;
         self.level = position.level;
         self.record_collect(position.collect);
         self.retention.restart_at(self.applied);
+
         let waiting = self.writes.split_off(&(self.applied + 1, Term(0)));
         let skipped_writes = std::mem::replace(&mut self.writes, waiting);
         self.answer_all(skipped_writes.into_values(), Reply::Unknown);

@@ -1,8 +1,8 @@
-//! Access keys, with which HTTP clients prove who they are, and the authority for certificates of https.
+//! Access keys, with which HTTP, S3 and FTP clients authenticate, and the certificate authority for https.
 //!
-//! Signatures of S3 are made with the secret itself, so the state has to keep it, as it keeps the private key
-//! of the cluster's authority. An access key is a credential of its own and opens nothing but the HTTP
-//! listener.
+//! S3 signatures are made with the secret itself, so the state has to keep it, as it keeps the private key of
+//! the cluster's authority. An access key is a credential of its own, and opens only the HTTP and FTP
+//! listeners.
 //!
 //! From feature level 5 on, a revoked id cannot be added again, so a restore does not revive its key. Adding
 //! never overwrites a key, so a restore does not undo a rotation either.
@@ -20,22 +20,24 @@ use crate::{Error, KEY_MAX_BYTES, WallTime, levels};
 
 /// How many access keys a cluster can have.
 pub const ACCESS_KEYS_MAX: usize = 256;
-/// Total length of the id, the secret and the name of an access key.
+/// The limit on the total length of the id, the secret and the name of an access key.
 pub const ACCESS_KEY_TEXTS_MAX_BYTES: usize = 512;
 /// How many revoked ids are remembered. Beyond that, the oldest ones are forgotten.
 pub const REVOKED_KEYS_MAX: usize = 1_024;
 
 const ACCESS_KEYS: Table<str, AccessKey> = Table::new(layout::ACCESS_KEYS, "access key");
 const ROTATIONS: Table<str, Rotation> = Table::new(layout::ROTATIONS, "rotation");
-/// The oldest first.
+/// The digests of the revoked ids, the oldest first.
 const REVOKED: Table<(), Vec<[u8; 16]>> = Table::new(layout::REVOKED_KEYS, "list of revoked keys");
 const AUTHORITY: Table<(), AuthorityRecord> = Table::new(layout::HTTPS_AUTHORITY, "authority for https");
 const UPLOAD_SECRET: Table<(), [u8; 32]> = Table::new(layout::UPLOAD_SECRET, "secret for upload ids");
-/// BLAKE3 derives different secrets from one key for different contexts. This one must never change.
+/// The BLAKE3 context for deriving the upload secret. It must never change, or the secret would too.
 const UPLOAD_SECRET_CONTEXT: &str = "rusty-kv 2026-12-20 ids of uploads in parts";
 
+/// A command that changes an access key or the authority for https.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessChange {
+    /// Adds the key, unless its id exists or was revoked.
     Add(AccessKey),
     Revoke {
         id: String,
@@ -55,38 +57,41 @@ pub enum AccessChange {
     },
 }
 
+/// The secret that a rotation sets, wrapped to keep it out of debug output.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewSecret(pub String);
 
 /// The last change of an access key's secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rotation {
-    /// Counts from 1.
+    /// The key's first rotation has number 1.
     pub number: u64,
     /// The client's id of the request, by which a retry is recognized.
     pub request: u64,
     pub at: WallTime,
 }
 
+/// A credential for HTTP, S3 and FTP, with the rights that it grants.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessKey {
-    /// What clients call the access key or the user name.
+    /// The public part, which clients call the access key or the user name.
     pub id: String,
     pub secret: String,
-    /// For people: what the key is for.
+    /// A label that tells people what the key is for.
     pub name: String,
     pub role: AccessRole,
-    /// Only keys that begin with it.
+    /// Access is limited to the keys that begin with this prefix.
     pub prefix: Vec<u8>,
-    /// The secret may cross the network in clear.
+    /// Whether the secret may cross the network unencrypted.
     pub allow_http: bool,
+    /// When the access key was created.
     pub made: WallTime,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessRole {
     Read,
-    /// Store new objects, and nothing else: neither read, nor overwrite, nor delete.
+    /// May store new objects, but not read, overwrite or delete any.
     Add,
     Write,
 }
@@ -125,8 +130,8 @@ pub fn http_authority(store: &dyn StateStore) -> Result<Option<AuthorityRecord>,
     AUTHORITY.get(store, &())
 }
 
-/// The secret for the ids of multipart uploads. It is derived from the key of the first authority for https, and
-/// outlives that authority, so that a rotation aborts no upload.
+/// Returns the secret for the ids of multipart uploads; `None` until there is an authority for https. It is
+/// derived from the key of the first such authority and outlives it, so that a rotation aborts no upload.
 pub fn upload_secret(store: &dyn StateStore) -> Result<Option<[u8; 32]>, Error> {
     // In this order, a rotation between the two reads does no harm.
     let authority = http_authority(store)?;
@@ -138,23 +143,27 @@ pub(super) fn is_revoked(store: &dyn StateStore, id: &str) -> Result<bool, Error
     Ok(REVOKED.get(store, &())?.is_some_and(|revoked| revoked.contains(&digest(id))))
 }
 
-/// Ids can be long; their digests keep the record small.
+/// Hashes an id for the list of revoked ids, which long ids would make large.
 fn digest(id: &str) -> [u8; 16] {
     *blake3::hash(id.as_bytes()).as_bytes().first_chunk().expect("a hash has 32 bytes")
 }
 
 impl ApplyBatch<'_> {
-    /// Deletes the access key if it exists, and remembers its id. At most once per entry.
+    /// Deletes the access key if it exists, and remembers its id as revoked. Call this at most once per
+    /// entry: it reads the list of revoked ids from the store, so a second call would undo the first one's
+    /// addition.
     pub(super) fn revoke(&mut self, id: &str) -> Result<(), Error> {
         self.writes.push(ACCESS_KEYS.delete(id));
+
         let credential = Credential::AccessKey(id.into());
-        // Nodes below level 7 have no such records, and their writes must be the same.
+        // Delete only records that exist: nodes below level 7 have none, and must compute the same writes.
         if last_use(self.store, &credential)?.is_some() {
             self.writes.push(LAST_USED.delete(&credential));
         }
         if last_rotation(self.store, id)?.is_some() {
             self.writes.push(ROTATIONS.delete(id));
         }
+
         let mut revoked = REVOKED.get(self.store, &())?.unwrap_or_default();
         if level(self.store)? >= levels::REVOKED_KEYS && !revoked.contains(&digest(id)) {
             revoked.push(digest(id));
@@ -166,6 +175,7 @@ impl ApplyBatch<'_> {
 
     pub(super) fn change_access(&mut self, change: AccessChange) -> Result<ObjectOutcome, Error> {
         self.changes_access = true;
+
         Ok(match change {
             AccessChange::Add(key) if access_key(self.store, &key.id)?.is_some() => ObjectOutcome::Unchanged,
             AccessChange::Add(key) if is_revoked(self.store, &key.id)? => ObjectOutcome::Unchanged,
@@ -178,12 +188,14 @@ impl ApplyBatch<'_> {
                 self.writes.push(ACCESS_KEYS.put(&key.id, &key));
                 ObjectOutcome::Changed
             }
+
             AccessChange::Revoke { id } if access_key(self.store, &id)?.is_none() => ObjectOutcome::Unchanged,
             AccessChange::Revoke { id } => {
                 self.revoke(&id)?;
                 ObjectOutcome::Changed
             }
             AccessChange::Rotate { id, secret, rotation } => self.rotate_key(&id, secret, rotation)?,
+
             AccessChange::Authority(_) if http_authority(self.store)?.is_some() => ObjectOutcome::Unchanged,
             AccessChange::ReplaceAuthority { old, .. }
                 if http_authority(self.store)?.is_none_or(|current| current.hash != old) =>
@@ -196,7 +208,7 @@ impl ApplyBatch<'_> {
                 ObjectOutcome::TooMany
             }
             AccessChange::Authority(authority) | AccessChange::ReplaceAuthority { new: authority, .. } => {
-                // There is one only if an authority is being replaced.
+                // If this replaces an authority, save the upload secret, which cannot be derived afterwards.
                 if let Some(secret) = upload_secret(self.store)? {
                     self.writes.push(UPLOAD_SECRET.put(&(), &secret));
                 }
@@ -206,6 +218,8 @@ impl ApplyBatch<'_> {
         })
     }
 
+    /// Replaces the key's secret. The outcome is `Unchanged` if the key does not exist, or if `rotation` is
+    /// not its next one.
     fn rotate_key(
         &mut self,
         id: &str,
@@ -217,10 +231,12 @@ impl ApplyBatch<'_> {
         if rotation.number != next {
             return Ok(ObjectOutcome::Unchanged);
         }
+
         let key = AccessKey { secret: secret.0, ..key };
         if key.is_too_large() {
             return Ok(ObjectOutcome::TooMany);
         }
+
         self.writes.push(ACCESS_KEYS.put(id, &key));
         self.writes.push(ROTATIONS.put(id, &rotation));
         Ok(ObjectOutcome::Changed)

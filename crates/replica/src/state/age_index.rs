@@ -1,8 +1,11 @@
 //! The age index: the values of each bucket with rules, the oldest first.
 //!
-//! Which values have become too old, or too many, is decided by the leader, who names their revisions. So
-//! applying needs neither a clock nor a search. For the leader, the state lists the values of such a bucket in
+//! The leader decides which values a bucket's rules delete (*retire*), and names their revisions in a
+//! command. So applying needs neither a clock nor a search. For the leader, this index lists the values in
 //! the order in which they were written, and counts them.
+//!
+//! A *revision* is the log index of a write, and an *ordinal* tells the writes of one transaction apart. An
+//! *expiry time* is a reading of the expiry clock, in seconds (see `features`).
 //!
 //! Invariants:
 //! - a value that is written while its bucket has rules is in the index until it is replaced or deleted.
@@ -27,10 +30,10 @@ use super::{
 };
 use crate::{Error, Malformed, WallTime, levels};
 
-/// How many values one entry adds to the index, and how many bytes are read for that.
+/// The most values that one step of indexing older values reads, and the most bytes.
 const STEP_ITEMS: usize = 1_000;
 const STEP_BYTES: usize = 16 << 20;
-/// An entry that deletes old values ends after so many writes. A value of many parts takes thousands.
+/// A log entry stops deleting old values once it has this many writes. A value of many parts takes thousands.
 pub(super) const RETIRE_WRITES_MAX: usize = 50_000;
 
 /// A value that is in the index.
@@ -44,14 +47,14 @@ pub struct AgeEntry {
     pub at: i64,
 }
 
-/// A bucket with rules, as this batch has changed it.
+/// The rules and the usage of one bucket, including the changes of the current batch.
 pub(super) struct AgeIndex {
     stored_rules: StoredRules,
     usage: BucketUsage,
 }
 
-/// Values of a bucket that were written after the revision `after`, the oldest first. There are a few more than
-/// `max_items` if the last ones were written together.
+/// Returns the values of a bucket that were written after the revision `after`, the oldest first. The result
+/// exceeds `max_items` if it would otherwise split the values of one transaction.
 pub fn age_entries(
     store: &dyn StateStore,
     bucket: &str,
@@ -62,10 +65,11 @@ pub fn age_entries(
     let end = end_of_prefix(&[&usage_key(bucket.as_bytes())[..], b"/"].concat());
     let start = age_entry_key(bucket.as_bytes(), first, 0);
     let mut entries = scan(store, Scan { start, end, max_items, max_bytes: usize::MAX })?;
+
     if entries.len() == max_items
         && let Some((last, AgeEntry { revision, .. })) = entries.last()
     {
-        // The next page begins with another revision.
+        // Read the rest of the last revision, because the next page begins after it.
         let rest = Scan {
             start: [&last[..], &[0]].concat(),
             end: end_of_prefix(&age_entry_key(bucket.as_bytes(), *revision, 0)),
@@ -74,21 +78,24 @@ pub fn age_entries(
         };
         entries.extend(scan(store, rest)?);
     }
+
     Ok(entries.into_iter().map(|(_, entry)| entry).collect())
 }
 
+/// Returns the index entries in the range, each with its database key.
 fn scan(store: &dyn StateStore, range: Scan) -> Result<Vec<(Vec<u8>, AgeEntry)>, Error> {
     let records = store.scan(&range)?;
     records.into_iter().map(|(key, record)| Ok((key, decode(&record, "age of a value")?))).collect()
 }
 
-/// How much a bucket with rules holds.
+/// Reads the usage of a bucket, which is all zeros if it has never had rules.
 pub(super) fn usage(store: &dyn StateStore, bucket: &[u8]) -> Result<BucketUsage, Error> {
     let stored_usage = store.peek(&usage_key(bucket), |record| decode(record, "size of a bucket"))?;
     Ok(stored_usage.transpose()?.unwrap_or_default())
 }
 
 impl AgeIndex {
+    /// Whether the value that `key` got at `revision` is in the index already.
     fn contains(&self, key: &[u8], revision: Index) -> bool {
         revision > self.stored_rules.since
             || self.stored_rules.indexed_through.as_ref().is_none_or(|last| key <= &last[..])
@@ -106,7 +113,8 @@ impl ApplyBatch<'_> {
         Ok(self.grows_beyond(key, old, size, BucketRules::refuses_above)? || self.never_fits(key, size)?)
     }
 
-    /// Whether the value would make the key's bucket grow, and be larger than this limit of its rules.
+    /// Whether replacing `old` by a value of `size` bytes would make the key's bucket grow, and leave it
+    /// above the size that `limit` selects from its rules.
     pub(super) fn grows_beyond(
         &mut self,
         key: &[u8],
@@ -122,8 +130,8 @@ impl ApplyBatch<'_> {
             && limit(&age_index.stored_rules.rules).is_some_and(|max_bytes| bytes_after > max_bytes))
     }
 
-    /// Whether so many bytes of one entry exceed the size of a bucket that deletes its oldest values, which would
-    /// empty it. Below feature level 5, the members do not agree on refusing them.
+    /// Whether `size` bytes alone exceed the size of a bucket that deletes its oldest values, so that storing
+    /// them would empty it. Always false below feature level 5, where not all members would refuse them.
     pub(super) fn never_fits(&mut self, key: &[u8], size: u64) -> Result<bool, Error> {
         let max_bytes =
             self.age_index_of(key)?.and_then(|age_index| age_index.stored_rules.rules.deletes_above());
@@ -132,7 +140,8 @@ impl ApplyBatch<'_> {
         Ok(exceeds && features::level(self.store)? >= levels::OVERSIZED_VALUES)
     }
 
-    /// Whether the present entry, the only one of its batch, has made a bucket too large whose rules forbid that.
+    /// Whether the current log entry has grown a bucket beyond the size above which it refuses values. The
+    /// entry must be the only one of its batch.
     pub(super) fn has_overfilled_a_bucket(&self) -> Result<bool, Error> {
         for (name, age_index) in &self.age_indexes {
             let Some(AgeIndex { stored_rules, usage: new_usage }) = age_index else { continue };
@@ -146,7 +155,8 @@ impl ApplyBatch<'_> {
         Ok(false)
     }
 
-    /// Adds a value that is written or moved now.
+    /// Adds a value that is being written or moved to the index, if its bucket has rules. With `inherited`,
+    /// the value keeps its earlier age and position.
     pub(super) fn index_by_age(
         &mut self,
         key: &[u8],
@@ -157,6 +167,7 @@ impl ApplyBatch<'_> {
         if self.age_index_of(key)?.is_none() {
             return Ok(());
         }
+
         let now = self.now()?;
         let at =
             inherited.and_then(|inherited| inherited.at).unwrap_or(i64::try_from(now).unwrap_or(i64::MAX));
@@ -164,7 +175,8 @@ impl ApplyBatch<'_> {
         self.add_age_entry(AgeEntry { revision, key: key.to_vec(), size: meta.size, at }, ordinal)
     }
 
-    /// The [`AgeEntry::at`] that a value has in the index, or will get there. `None` if its bucket has no rules.
+    /// Returns the [`AgeEntry::at`] that a value has in the index, or will get there; `None` if its bucket
+    /// has no rules.
     pub(super) fn age_of(
         &mut self,
         key: &[u8],
@@ -175,13 +187,14 @@ impl ApplyBatch<'_> {
         if !age_index.contains(key, header.meta.modified) {
             return Ok(Some(age_index.stored_rules.expiry_time_of(written)));
         }
+
         let bucket = buckets::bucket_of(key).expect("it has a list");
         let (revision, ordinal) = self.arrival(key, header.meta, header.ordinal)?;
         let entry = self.record_beside(key, &age_entry_key(bucket, revision, ordinal))?;
         Ok(Some(decode::<AgeEntry>(&entry.ok_or(Malformed("age of a value"))?, "age of a value")?.at))
     }
 
-    /// Removes a value that is replaced or deleted.
+    /// Removes a value that is being replaced or deleted from the index, and from its bucket's usage.
     pub(super) fn unindex_age(&mut self, key: &[u8], header: RecordHeader) -> Result<(), Error> {
         let RecordHeader { meta, ordinal, .. } = header;
         let Some(age_index) =
@@ -192,6 +205,7 @@ impl ApplyBatch<'_> {
         if is_planted(Bug::ReplacedStaysListed) {
             return Ok(());
         }
+
         age_index.usage.shrink(meta.size)?;
         let usage = encode(&age_index.usage);
         let bucket = buckets::bucket_of(key).expect("it has a list");
@@ -201,16 +215,19 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// Adds the next values from before the rules. The bucket is `Unchanged` if there are none.
+    /// Indexes the next page of the values from before the rules. The outcome is `Unchanged` if the index was
+    /// complete already.
     pub(super) fn index_older_values(&mut self, name: &str) -> Result<ObjectOutcome, Error> {
         let Some(mut stored_rules) = buckets::read_rules(self.store, name.as_bytes())? else {
             return Ok(ObjectOutcome::NoBucket);
         };
         let Some(last) = stored_rules.indexed_through.take() else { return Ok(ObjectOutcome::Unchanged) };
+
         let prefix = [&[KEYS], name.as_bytes(), b"/"].concat();
         let start = if last.is_empty() { prefix.clone() } else { [&record_key(&last)[..], &[0]].concat() };
         let end = end_of_prefix(&prefix);
         let page = self.store.scan(&Scan { start, end, max_items: STEP_ITEMS, max_bytes: STEP_BYTES })?;
+
         for (key, record) in &page {
             let key = &key[1..];
             let Head { meta, metadata, ordinal, .. } = Head::decode(record)?;
@@ -220,12 +237,15 @@ impl ApplyBatch<'_> {
                 self.add_age_entry(AgeEntry { revision, key: key.to_vec(), size: meta.size, at }, ordinal)?;
             }
         }
+
+        // An empty page gives `None`, which marks the index as complete.
         stored_rules.indexed_through = page.last().map(|(key, _)| key[1..].to_vec());
         self.writes.push(buckets::put_rules(name.as_bytes(), &stored_rules));
         Ok(ObjectOutcome::Changed)
     }
 
-    /// Deletes the values with these revisions, which ascend, as far as they are still there.
+    /// Deletes the values with these ascending revisions, skipping those that are gone already. Stops early
+    /// after `RETIRE_WRITES_MAX` writes.
     pub(super) fn retire(
         &mut self,
         index: Index,
@@ -242,11 +262,13 @@ impl ApplyBatch<'_> {
                 return Err(Malformed("list of revisions").into());
             }
             last = revision;
+
             for entry in self.entries_of_revision(name, revision)? {
                 let header = self.header(&entry.key)?.ok_or(Malformed("age of a value"))?;
                 if self.arrival(&entry.key, header.meta, header.ordinal)?.0 != revision {
                     return Err(Malformed("age of a value").into());
                 }
+
                 if let Some(age_index) = self.age_index_of(&entry.key)? {
                     age_index.usage.retired_values = age_index.usage.retired_values.saturating_add(1);
                     age_index.usage.retired_bytes =
@@ -256,21 +278,25 @@ impl ApplyBatch<'_> {
                 retired.push((entry.key, header.meta.modified));
             }
         }
+
         self.count_missed(&retired)?;
         Ok(if retired.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed })
     }
 
-    /// The values of a bucket with this revision: one, or those that a transaction wrote together.
+    /// Returns the bucket's index entries with this revision: that of a single write, or those of a
+    /// transaction.
     fn entries_of_revision(&self, name: &str, revision: Index) -> Result<Vec<AgeEntry>, Error> {
         let start = age_entry_key(name.as_bytes(), revision, 0);
         if let Some(one) = self.store.peek(&start, |record| decode(record, "age of a value"))? {
             return Ok(vec![one?]);
         }
+
         let end = end_of_prefix(&start);
         let entries = scan(self.store, Scan { start, end, max_items: usize::MAX, max_bytes: usize::MAX })?;
         Ok(entries.into_iter().map(|(_, entry)| entry).collect())
     }
 
+    /// Writes the index entry, and adds its value to the bucket's usage.
     fn add_age_entry(&mut self, entry: AgeEntry, ordinal: u16) -> Result<(), Error> {
         let Some(age_index) = self.age_index_of(&entry.key)? else { return Ok(()) };
         age_index.usage.grow(entry.size)?;
@@ -281,7 +307,8 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// The bucket of a key, if it has rules.
+    /// Returns the rules and the usage of the key's bucket, cached for this batch; `None` if the key is in no
+    /// bucket with rules.
     pub(super) fn age_index_of(&mut self, key: &[u8]) -> Result<Option<&mut AgeIndex>, Error> {
         let Some(name) = buckets::bucket_of(key) else { return Ok(None) };
         if !self.age_indexes.contains_key(name) {
@@ -295,7 +322,6 @@ impl ApplyBatch<'_> {
     }
 }
 
-/// A state that counts wrongly is damaged.
 impl BucketUsage {
     fn grow(&mut self, size: u64) -> Result<(), Malformed> {
         self.set_counts(self.values.checked_add(1), self.bytes.checked_add(size))
@@ -305,6 +331,7 @@ impl BucketUsage {
         self.set_counts(self.values.checked_sub(1), self.bytes.checked_sub(size))
     }
 
+    /// Sets both counts. `None` stands for an overflow or underflow, which means that the state is damaged.
     fn set_counts(&mut self, values: Option<u64>, bytes: Option<u64>) -> Result<(), Malformed> {
         let (Some(values), Some(bytes)) = (values, bytes) else { return Err(Malformed("size of a bucket")) };
         self.values = values;
@@ -314,7 +341,8 @@ impl BucketUsage {
 }
 
 impl StoredRules {
-    /// The expiry time at which an older value was written, estimated from its date.
+    /// Estimates the expiry time at which a value from before the rules was written, from its wall time.
+    /// Without reliable clocks, the value counts as written when the bucket got its rules.
     pub(super) fn expiry_time_of(&self, written: Option<WallTime>) -> i64 {
         let written = written.filter(|written| written.is_certain).unwrap_or(self.dates_since);
         let age_ms = if self.clock.is_certain && written.is_certain {
@@ -330,7 +358,7 @@ pub(super) fn usage_key(bucket: &[u8]) -> Vec<u8> {
     [&[AGES], bucket].concat()
 }
 
-/// `ordinal`: see [`Record::ordinal`].
+/// Returns the database key of an index entry. `ordinal` is 0 outside a transaction; see `Record::ordinal`.
 pub(super) fn age_entry_key(bucket: &[u8], revision: Index, ordinal: u16) -> Vec<u8> {
     let revision_key = [&usage_key(bucket)[..], b"/", &revision.to_be_bytes()].concat();
     if ordinal == 0 { revision_key } else { [&revision_key[..], &ordinal.to_be_bytes()].concat() }

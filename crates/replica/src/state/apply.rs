@@ -22,12 +22,12 @@ use crate::{Batching, Command, Error, Operation, Origin};
 
 /// Members compare their state hashes at every index that is a multiple of this.
 pub const HASH_PERIOD: Index = 1_024;
-/// Writes kept in memory before they go to the store. A delete can cause thousands, one for each part.
+/// A batch is written to the store once it has this many writes. A delete can cause thousands, one per part.
 const WRITES_MAX: usize = 1 << 18;
 /// How many sessions are remembered. Beyond that, the least recently used ones are forgotten.
 pub const SESSIONS_MAX: usize = 10_000;
-/// Smaller values are stored in the records of their keys, unless they may be shared (`sharing`).
-/// RocksDB keeps larger ones out of its tables.
+/// The size from which a value is stored separately from its key's record, and RocksDB keeps it out of its
+/// tables. Smaller values are separate only if they may be shared (`sharing`).
 pub const SEPARATE_MIN_BYTES: usize = 4 << 10;
 
 /// Settings that must be the same on all members, because they affect the result of applying an entry.
@@ -48,9 +48,11 @@ impl Default for Rules {
 /// The result of applying a run of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
+    /// The last entry that was applied.
     pub through: LogId,
+    /// The state hash after that entry.
     pub hash: [u8; 32],
-    /// One for each entry, in order; `None` for those that are not commands.
+    /// The outcome of each entry, in order; `None` for those that are not commands.
     pub outcomes: Vec<(LogId, Option<Outcome>)>,
     /// Blobs that these entries refer to.
     pub blobs: Vec<BlobRef>,
@@ -59,7 +61,7 @@ pub struct Applied {
     pub released: Vec<[u8; 32]>,
     /// The shards in which these entries may have changed a [`Holder`](super::Holder).
     pub touched: Vec<Shard>,
-    /// Whether these entries may have changed how clients get in: an access key, the CA for https, or the settings.
+    /// Whether these entries may have changed an access key, the CA for https, or the settings.
     pub changes_access: bool,
     /// The highest feature level that these entries activated, 0 if none.
     pub raised_level: u32,
@@ -67,9 +69,9 @@ pub struct Applied {
     pub begins_joint: bool,
     /// The ids of the logins that these entries revoked.
     pub revoked_logins: Vec<u64>,
-    /// State hashes for comparison between members.
+    /// The state hashes at the multiples of the hash period, for comparison between members.
     pub hashes: Vec<StateHash>,
-    /// Size of the entries.
+    /// The total size of these entries.
     pub bytes: usize,
     /// The newest `collect` entry applied so far, 0 if none.
     pub collect: Index,
@@ -80,16 +82,18 @@ pub struct Applied {
 pub struct Position {
     pub applied: LogId,
     pub hash: [u8; 32],
+    /// The newest `collect` entry applied, 0 if none.
     pub collect: Index,
     /// The active feature level.
     pub level: u32,
+    /// The newest applied configuration and the index of its entry; `None` if there never was one.
     pub membership: Option<(Index, Membership)>,
 }
 
-/// Applies entries, which must continue from the applied position. They are written in one atomic batch, or
-/// in a few, each of which ends with an entry: a crash or an error in between leaves a state of the log.
+/// Applies entries, which must continue from the applied position. They are written in one or more atomic
+/// batches of whole entries, so after a crash or an error the state matches a prefix of the log.
 ///
-/// It stops before an entry that needs a damaged value, and fails if that is the first one.
+/// Stops before an entry that needs a damaged value, and fails if that is the first entry.
 pub fn apply(store: &dyn StateStore, entries: &[Entry]) -> Result<Applied, Error> {
     apply_by(&Rules::default(), store, entries)
 }
@@ -99,7 +103,8 @@ pub fn apply_by(rules: &Rules, store: &dyn StateStore, entries: &[Entry]) -> Res
     apply_cached(rules, store, &mut None, entries)
 }
 
-/// Applies entries to a state that nobody else writes. So it need not read again what it has written.
+/// Applies entries, and caches the records that every write needs between calls. It must be the only writer
+/// of its store.
 pub struct Applier {
     rules: Rules,
     store: Arc<dyn StateStore>,
@@ -132,7 +137,7 @@ impl fmt::Debug for Applier {
     }
 }
 
-/// After an error, the cache is empty.
+/// Implements `apply`, using and refilling `cache`. After an error, the cache is empty.
 fn apply_cached(
     rules: &Rules,
     store: &dyn StateStore,
@@ -142,38 +147,47 @@ fn apply_cached(
     let mut batch = ApplyBatch::new(store, *rules, cache.take(), entries.len())?;
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut hashes = Vec::new();
+
     for entry in entries {
         assert_eq!(entry.id.index, batch.through.index + 1, "entries are applied in order, each once");
         let command = match &entry.payload {
             Payload::Command(bytes) => Some(Command::decode(bytes)?),
             _ => None,
         };
+
+        // A command that bypasses the batch's caches needs a commit before it, and one after it.
         let is_alone =
             command.as_ref().is_some_and(|command| command.operation.spec().batching == Batching::Alone);
         if is_alone {
             batch.commit()?;
         }
+
         let first_write = batch.writes.len();
         let outcome = match batch.apply_entry(entry, command) {
-            // The entries before it are written, and the caller has to learn of them. A copy reads its source before
-            // it changes anything.
+            // Stop without an error: the earlier entries are written, and the caller has to learn of them.
+            // This entry has changed nothing yet, because a copy reads its source first.
             Err(error) if error.is_damaged_value() && is_alone && !outcomes.is_empty() => break,
             outcome => outcome?,
         };
+
         batch.counters.hash = chain(&batch.counters.hash, entry.id, &batch.writes[first_write..]);
         if entry.id.index.is_multiple_of(rules.hash_period) {
             hashes.push(StateHash { index: entry.id.index, digest: digest(&batch.counters.hash) });
         }
         outcomes.push((entry.id, outcome));
         batch.through = entry.id;
+
         if is_alone || batch.writes.len() >= WRITES_MAX {
             batch.commit()?;
         }
     }
     batch.commit()?;
+
     let entries = &entries[..outcomes.len()];
     let bytes = entries.iter().map(Entry::size_bytes).sum();
     let is_joint = |entry: &Entry| matches!(&entry.payload, Payload::Membership(next) if next.is_joint());
+
+    // Evicted sessions are cached as `None`, and would otherwise pile up.
     let mut sessions = batch.sessions;
     if sessions.len() > rules.sessions_max {
         sessions.retain(|_, session| session.is_some());
@@ -185,6 +199,7 @@ fn apply_cached(
         sessions,
         buffers: batch.buffers,
     });
+
     batch.touched.extend(batch.blobs.iter().map(|blob| Shard::of(&blob.hash)));
     batch.touched.extend(batch.released.iter().map(|hash| Shard::of(hash)));
     Ok(Applied {
@@ -205,7 +220,7 @@ fn apply_cached(
     })
 }
 
-/// Fails if the state has what only newer versions understand.
+/// Reads the position of the state. Fails if its feature level is too new for this version.
 pub fn position(store: &dyn StateStore) -> Result<Position, Error> {
     let level = features::level(store)?;
     features::check(level)?;
@@ -236,6 +251,7 @@ impl<'a> ApplyBatch<'a> {
                 buffers: BufferPool::default(),
             },
         };
+
         Ok(ApplyBatch {
             store,
             rules,
@@ -266,17 +282,20 @@ impl<'a> ApplyBatch<'a> {
         })
     }
 
-    /// Writes what was applied since the last call, as one atomic batch.
+    /// Writes the entries applied since the last call as one atomic batch, and clears the caches of that
+    /// batch.
     fn commit(&mut self) -> Result<(), Error> {
         if self.through == self.stored {
             return Ok(());
         }
+
         self.writes.push(Write::Put(COUNTERS.to_vec(), self.counters.encode()));
         self.store.write(&self.writes, self.through)?;
-        // The counters' buffers would shift the order of the others.
+        // Do not recycle the counters' buffers: they would shift the order of the others in the pool.
         self.writes.pop();
         self.buffers.recycle(self.writes.drain(..));
         self.stored = self.through;
+
         self.keys.clear();
         self.age_indexes.clear();
         self.pictures.clear();
@@ -291,7 +310,7 @@ impl<'a> ApplyBatch<'a> {
         Ok(())
     }
 
-    /// `command`: the entry's, if it has one.
+    /// Applies one entry, whose decoded command is `command`. Returns `None` if the entry is not a command.
     fn apply_entry(
         &mut self,
         entry: &'a Entry,
@@ -321,6 +340,7 @@ impl<'a> ApplyBatch<'a> {
         }
     }
 
+    /// Executes the command, unless its session determines the outcome, as it does for a retry.
     fn apply_command(&mut self, id: LogId, command: Command<&'a [u8]>) -> Result<Outcome, Error> {
         self.origin = command.origin.unwrap_or_default();
         let Some(stamp) = command.session else { return self.execute(id, command.operation) };
@@ -334,6 +354,7 @@ impl<'a> ApplyBatch<'a> {
         }
     }
 
+    /// Dispatches the operation to the module of its feature.
     fn execute(&mut self, id: LogId, operation: Operation<&'a [u8]>) -> Result<Outcome, Error> {
         match operation {
             Operation::Put { key, value, condition, expires } => {

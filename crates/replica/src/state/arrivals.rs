@@ -1,7 +1,9 @@
-//! When each camera's pictures arrive (level 8), and after what pause it counts as silent.
+//! Records when each camera's pictures arrive (level 8), and derives its *limit*: the pause between two
+//! pictures after which the camera counts as silent.
 //!
-//! A camera has one record of a fixed size. It does not depend on the camera's folders, and deleting or moving files
-//! leaves it alone. What apply writes is frozen by the feature level; the choice of the limit is not.
+//! A camera has one record of bounded size. The record does not depend on the camera's folders, and deleting
+//! or moving files leaves it alone. The feature level freezes how apply writes the record, but not how the
+//! limit is derived from it.
 
 use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
@@ -14,44 +16,52 @@ use crate::{Error, WallTime, levels};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
-/// Days with pictures whose longest pause is remembered.
+/// The longest pause is remembered for this many days with pictures.
 const DAYS_MAX: usize = 28;
-/// With fewer of them, the camera may not have seen a night yet.
+/// The days needed to derive a limit. With fewer, the camera may not have seen a night yet.
 const DAYS_MIN: usize = 3;
-/// From this many on, the longest pause counts as an outage, and the second longest as the usual one.
+/// With at least this many days, the longest pause counts as an outage, and the second longest as the usual
+/// one.
 const DAYS_FOR_OUTLIER: usize = 5;
-/// A camera is silent after ten of its usual pauses, but not before the minimum.
+/// A camera is silent after this many of its usual pauses, but not before `SILENT_MIN_S`.
 const SHORT_PAUSES: u64 = 10;
 const SILENT_MIN_S: u64 = 15 * 60;
-/// Longer than a weekend. Above this, three usual pauses suffice, up to the maximum.
+/// The limit while too little is known about a camera. It is longer than a weekend.
 const SILENT_DEFAULT_S: u64 = 3 * DAY_S;
+/// Beyond `SILENT_DEFAULT_S`, this many usual pauses suffice, up to `SILENT_MAX_S`.
 const LONG_PAUSES: u64 = 3;
 const SILENT_MAX_S: u64 = 90 * DAY_S;
-/// Folders of one camera that are read while its record cannot answer.
+/// The most folders of one camera that are read while its record is missing or gives no limit.
 const FOLDERS_MAX: usize = 1_000;
 
+/// The stored record of one camera.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Arrivals {
+    /// The time of the last arrival.
     last: WallTime,
-    /// The latest time so far. It is after `last` if the boards' clocks differ.
+    /// The highest arrival time so far. It can be after `last` if the boards' clocks differ.
     latest_ms: u64,
     /// The longest pause that ended on each day with pictures, the oldest first.
     pauses_s: Vec<u64>,
 }
 
-/// What decides whether a camera is silent.
+/// The facts needed to decide whether a camera is silent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CameraWatch {
-    /// When its last picture or video arrived. Without a record, that of each folder.
+    /// When the last picture or video arrived. If the camera has no record, there is one time for each
+    /// folder.
     pub last_writes: Vec<WallTime>,
-    /// The camera's own setting, or else what its pauses suggest.
+    /// The pause after which the camera is silent: its own setting, or else derived from its usual pauses.
     pub limit_s: u64,
 }
 
+/// Returns the camera's last arrival and its limit.
 pub fn camera_watch(store: &dyn StateStore, camera: &Camera) -> Result<CameraWatch, Error> {
     let record = store.peek(&arrivals_key(&camera.name), |record| decode(record, "arrivals of a camera"))?;
     let record: Option<Arrivals> = record.transpose()?;
     let known_limit_s = camera.silent_after_s.or_else(|| record.as_ref()?.limit_s());
+
+    // The picture index stands in for a record that is missing or has too few days.
     let mut folders = Vec::new();
     if record.is_none() || known_limit_s.is_none() {
         folders = camera_totals(store, camera.folder().as_bytes(), FOLDERS_MAX)?;
@@ -62,6 +72,7 @@ pub fn camera_watch(store: &dyn StateStore, camera: &Camera) -> Result<CameraWat
         }
         _ => known_limit_s,
     };
+
     let folder_last_writes = || folders.iter().map(|(_, totals)| totals.last_write).collect();
     Ok(CameraWatch {
         last_writes: record.map_or_else(folder_last_writes, |record| vec![record.last]),
@@ -70,12 +81,14 @@ pub fn camera_watch(store: &dyn StateStore, camera: &Camera) -> Result<CameraWat
 }
 
 impl Arrivals {
+    /// Records an arrival, and the pause before it if that is the longest of its day.
     fn record(&mut self, written: WallTime) {
-        // A clock that was set in between measures no pause.
+        // The pause cannot be measured if the clock was set in between.
         let is_measured = self.last.ms > 0 && self.last.is_certain == written.is_certain;
-        // A return to the clock that is ahead is no pause either.
+        // If the boards' clocks differ, the jump back to the one that is ahead must not count as a pause.
         let before_ms = if written.ms >= self.latest_ms { self.latest_ms } else { self.last.ms };
         let pause_s = if is_measured { written.ms.saturating_sub(before_ms) / 1_000 } else { 0 };
+
         let day = |ms: u64| ms / 1_000 / DAY_S;
         match self.pauses_s.last_mut() {
             Some(longest) if !is_measured || day(written.ms) <= day(before_ms) => {
@@ -86,11 +99,12 @@ impl Arrivals {
         if self.pauses_s.len() > DAYS_MAX {
             self.pauses_s.remove(0);
         }
+
         self.last = written;
         self.latest_ms = written.ms.max(self.latest_ms);
     }
 
-    /// `None` while too little is known.
+    /// Derives the limit from the usual pause; `None` with fewer than `DAYS_MIN` days.
     fn limit_s(&self) -> Option<u64> {
         let mut pauses_s = self.pauses_s.clone();
         pauses_s.sort_unstable();
@@ -104,13 +118,14 @@ impl Arrivals {
     }
 }
 
-/// In whole minutes.
+/// Returns the limit for a camera with this usual pause, rounded up to whole minutes.
 fn limit_for_pause_s(pause_s: u64) -> u64 {
     let max_s = pause_s.saturating_mul(LONG_PAUSES).clamp(SILENT_DEFAULT_S, SILENT_MAX_S);
     pause_s.saturating_mul(SHORT_PAUSES).clamp(SILENT_MIN_S, max_s).next_multiple_of(60)
 }
 
-/// One day suffices to know a camera that sent about the same number of pictures in each of its hours.
+/// Derives the limit from one day, if the camera sent about the same number of pictures in each of its 24
+/// hours. Otherwise returns `None`.
 fn steady_limit_s(per_hour: &[u64]) -> Option<u64> {
     let mut counts: [u64; 24] = per_hour.try_into().ok()?;
     counts.sort_unstable();
@@ -119,7 +134,8 @@ fn steady_limit_s(per_hour: &[u64]) -> Option<u64> {
 }
 
 impl ApplyBatch<'_> {
-    /// Records a picture or a video, if `key` is a camera's. An old one, restored or moved, counts only by its own time.
+    /// Records the arrival of a picture or a video, if `key` is in a camera's folder. An old file (`is_old`),
+    /// such as a restored or moved one, counts only if it was written after the last recorded arrival.
     pub(super) fn record_arrival(
         &mut self,
         key: &[u8],
@@ -133,10 +149,12 @@ impl ApplyBatch<'_> {
         if features::level(self.store)? < levels::ARRIVALS || camera(self.store, name)?.is_none() {
             return Ok(());
         }
+
         let existing: Option<Arrivals> = self.index_record(&arrivals_key(name))?;
         if is_old && existing.as_ref().is_none_or(|existing| written.ms <= existing.last.ms) {
             return Ok(());
         }
+
         let mut arrivals = existing.unwrap_or_default();
         arrivals.record(written);
         self.write_index(arrivals_key(name), Some(encode(&arrivals)));
@@ -151,6 +169,7 @@ impl ApplyBatch<'_> {
     }
 }
 
+/// Returns `NAME` for a key below `cams/NAME/`.
 fn camera_name(key: &[u8]) -> Option<&str> {
     let path = key.strip_prefix(CAMERA_BUCKET.as_bytes())?.strip_prefix(b"/")?;
     str::from_utf8(&path[..path.iter().position(|byte| *byte == b'/')?]).ok()
@@ -171,7 +190,8 @@ mod tests {
         WallTime { ms: (START_S + seconds) * 1_000, is_certain: true }
     }
 
-    /// The limit after these arrivals. No pause among them may have reached the limit of its time.
+    /// Returns the limit after these arrivals, and asserts that none of their pauses would have raised an
+    /// alarm.
     fn learn(times_s: impl Iterator<Item = u64>) -> u64 {
         let mut arrivals = Arrivals::default();
         let limit_s = |arrivals: &Arrivals| arrivals.limit_s().unwrap_or(SILENT_DEFAULT_S);
@@ -192,6 +212,7 @@ mod tests {
             assert_eq!(learn(every(90)), SILENT_MIN_S);
             assert_eq!(learn(every(3_600)), 10 * HOUR_S);
             assert_eq!(learn(every(2 * DAY_S as usize)), 6 * DAY_S);
+
             // Days are those of UTC, so daylight may span two.
             for zone_s in [0, 10 * HOUR_S] {
                 let is_light = |time_s: &u64| (8..17).contains(&((time_s + zone_s) % DAY_S / HOUR_S));

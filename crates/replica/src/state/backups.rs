@@ -1,4 +1,6 @@
-//! What the cluster remembers of backups, so that it can warn when the last one is old, or has found a loss.
+//! Reports about backups, from which the cluster warns when the last backup is old, or has found a loss.
+//!
+//! A backup is *protected* if its directory keeps it because many files were lost after it.
 
 use serde::{Deserialize, Serialize};
 use storage::StateStore;
@@ -10,22 +12,24 @@ const BACKUP: Table<(), BackupNote> = Table::new(layout::BACKUP, "note of a back
 const PROTECTED: Table<(), Vec<ProtectedBackup>> = Table::new(layout::PROTECTED_BACKUPS, "protected backups");
 const FINDINGS: Table<(), Vec<BackupFindings>> = Table::new(layout::BACKUP_FINDINGS, "findings of backups");
 
-/// Directories with findings. Those that were reported longest ago are forgotten.
+/// The most directories whose findings are stored. Those that were reported longest ago are dropped.
 pub const BACKUP_FINDINGS_MAX: usize = 16;
-/// Of all directories. Those that were reported longest ago are forgotten.
+/// The most protected backups that are listed, over all directories. Those that were reported longest ago are
+/// dropped.
 pub const PROTECTED_BACKUPS_MAX: usize = 16;
 
+/// The summary of a complete backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupNote {
-    /// When it was complete, by the clock of the node to which it was reported.
+    /// When the backup was completed, by the clock of the node to which it was reported.
     pub at: WallTime,
-    /// The revision that it has everything up to.
+    /// The backup includes every write up to this revision.
     pub revision: u64,
     pub keys: u64,
     pub bytes: u64,
 }
 
-/// All backups that one directory keeps because many files were lost after them.
+/// A report of all protected backups in one directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProtectionReport {
     pub directory: String,
@@ -42,7 +46,7 @@ pub struct ProtectedBackup {
     pub reported: WallTime,
 }
 
-/// What else the alerts say about one directory.
+/// The damage and the losses found in one backup directory, for the alerts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupFindings {
     pub directory: String,
@@ -62,7 +66,7 @@ pub fn backup_findings(store: &dyn StateStore) -> Result<Vec<BackupFindings>, Er
     Ok(FINDINGS.get(store, &())?.unwrap_or_default())
 }
 
-/// In the order of their last reports.
+/// Returns the protected backups of all directories, in the order of their last reports.
 pub fn protected_backups(store: &dyn StateStore) -> Result<Vec<ProtectedBackup>, Error> {
     Ok(PROTECTED.get(store, &())?.unwrap_or_default())
 }
@@ -72,9 +76,11 @@ pub fn last_backup(store: &dyn StateStore) -> Result<Option<BackupNote>, Error> 
 }
 
 impl ApplyBatch<'_> {
+    /// Replaces the protected backups of the report's directory.
     pub(super) fn record_protected(&mut self, report: &ProtectionReport) -> Result<Outcome, Error> {
         let mut backups = protected_backups(self.store)?;
         backups.retain(|backup| backup.directory != report.directory);
+
         for &(number, lost_files) in &report.losses {
             backups.push(ProtectedBackup {
                 directory: report.directory.clone(),
@@ -86,10 +92,12 @@ impl ApplyBatch<'_> {
                 backups.remove(0);
             }
         }
+
         self.writes.push(PROTECTED.put(&(), &backups));
         Ok(Outcome::Housekeeping)
     }
 
+    /// Replaces the findings of one directory. Empty findings remove it from the list.
     pub(super) fn record_findings(&mut self, findings: BackupFindings) -> Result<Outcome, Error> {
         let mut directories = backup_findings(self.store)?;
         directories.retain(|existing| existing.directory != findings.directory);
@@ -99,11 +107,12 @@ impl ApplyBatch<'_> {
         if directories.len() > BACKUP_FINDINGS_MAX {
             directories.remove(0);
         }
+
         self.writes.push(FINDINGS.put(&(), &directories));
         Ok(Outcome::Housekeeping)
     }
 
-    /// An older one that was completed later changes nothing.
+    /// Records the backup as the last one, unless a backup of a later revision is recorded already.
     pub(super) fn record_backup(&mut self, note: &BackupNote) -> Result<Outcome, Error> {
         if last_backup(self.store)?.is_none_or(|last| last.revision <= note.revision) {
             self.writes.push(BACKUP.put(&(), note));

@@ -1,4 +1,5 @@
-//! Buckets: names under which HTTP clients see keys. The bucket `cams` has the keys that begin with `cams/`.
+//! Buckets: names under which HTTP, S3 and FTP clients see keys. The bucket `cams` has the keys that begin
+//! with `cams/`. A bucket's *rules* limit the age and the total size of its values, using the `age_index`.
 //!
 //! Invariants:
 //! - a bucket is removed only while it has no keys;
@@ -16,13 +17,15 @@ use crate::{Error, Malformed, WallTime};
 
 /// How many buckets a cluster can have.
 pub const BUCKETS_MAX: usize = 1_000;
-/// Longest name, as S3 has it.
+/// The maximum length of a bucket's name, as in S3.
 pub const BUCKET_NAME_MAX_BYTES: usize = 63;
 
+/// The format of a bucket without rules, whose record is only its creation time.
 const FORMAT: u8 = 1;
-/// Level 2: with rules.
+/// The format of a bucket with rules, whose record is `StoredRules` (level 2).
 const RULES_FORMAT: u8 = 2;
 
+/// A command that changes a bucket, its rules or its trash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BucketChange {
     Make {
@@ -32,7 +35,7 @@ pub enum BucketChange {
     Remove {
         name: String,
     },
-    /// `now`: the time by the clock of the node that was asked, for the age of older values.
+    /// Replaces the rules. `now` is the wall time of the node that was asked, for dating the existing values.
     SetRules {
         name: String,
         rules: BucketRules,
@@ -42,7 +45,7 @@ pub enum BucketChange {
     ListOlder {
         name: String,
     },
-    /// Deletes the values with these revisions, in ascending order.
+    /// Deletes the values with these ascending revisions, which the leader has chosen by the bucket's rules.
     Retire {
         name: String,
         revisions: Vec<Index>,
@@ -56,7 +59,7 @@ pub enum BucketChange {
     SetTrash {
         name: String,
         keep_s: u64,
-        /// Otherwise a longer time stays.
+        /// If false, an existing longer time is kept.
         may_shorten: bool,
     },
     /// Deletes entries of the trash for good.
@@ -67,19 +70,21 @@ pub enum BucketChange {
     },
 }
 
+/// A bucket as readers see it, assembled from its records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bucket {
     pub name: String,
+    /// When the bucket was created.
     pub made: WallTime,
     pub rules: BucketRules,
-    /// Known only of buckets that have, or had, rules.
+    /// `None` until the bucket has an age index, which its first rules or its first mirror start.
     pub usage: Option<BucketUsage>,
     /// Values from before the rules are still missing in `usage`, and in the age index.
     pub is_being_indexed: bool,
     pub trash: Option<Trash>,
 }
 
-/// How long a bucket keeps its values, and how many.
+/// How long a bucket keeps its values, and how large it may grow. `None` means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketRules {
     /// Values that were written longer ago are deleted.
@@ -97,11 +102,12 @@ pub enum WhenFull {
     DeleteOldest,
 }
 
+/// The number and the total size of the values in a bucket's age index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketUsage {
     pub values: u64,
     pub bytes: u64,
-    /// What its rules have deleted so far.
+    /// How many values the bucket's rules have deleted so far.
     pub retired_values: u64,
     pub retired_bytes: u64,
 }
@@ -113,12 +119,13 @@ pub(super) struct StoredRules {
     pub rules: BucketRules,
     /// The entry that gave the bucket its first rules. Later values are listed by age when they are written.
     pub since: Index,
-    /// Older ones are listed up to this key, and all of them if it is `None`.
+    /// The key up to which older values are in the age index: empty at first, and `None` once all are.
     pub indexed_through: Option<Vec<u8>>,
-    /// Two times of the same moment, when the bucket got its first rules.
+    /// The wall time at which the bucket got its first rules.
     pub clock: WallTime,
+    /// The expiry time at the same moment. The pair converts wall times into expiry times.
     pub expiry_time: i64,
-    /// Values without a time count as written then.
+    /// The write time that is assumed for values without a reliable one.
     pub dates_since: WallTime,
 }
 
@@ -133,7 +140,7 @@ impl BucketRules {
         if self.when_full == WhenFull::DeleteOldest { self.max_bytes } else { None }
     }
 
-    /// Whether they can delete anything.
+    /// Whether these rules can delete any value.
     pub fn deletes(&self) -> bool {
         self.keep_s.is_some() || self.when_full == WhenFull::DeleteOldest
     }
@@ -155,8 +162,8 @@ pub fn bucket(store: &dyn StateStore, name: &str) -> Result<Option<Bucket>, Erro
     record.map(|record| read_bucket(store, name.as_bytes(), &record)).transpose()
 }
 
-/// The name of the bucket that a key belongs to, if there is such a bucket. Keys may be any bytes, and many
-/// begin with something that no bucket is called, so nobody has to look for those.
+/// Returns the part of the key before its first slash, without checking that such a bucket exists. `None` if
+/// there is no slash, or if that part is too long for a name or not UTF-8, which saves many keys a lookup.
 pub fn bucket_of(key: &[u8]) -> Option<&[u8]> {
     let start = &key[..key.len().min(BUCKET_NAME_MAX_BYTES + 1)];
     let name = &key[..memchr::memchr(b'/', start)?];
@@ -169,7 +176,7 @@ pub fn rules_of(store: &dyn StateStore, key: &[u8]) -> Result<BucketRules, Error
     Ok(read_rules(store, name)?.map(|stored_rules| stored_rules.rules).unwrap_or_default())
 }
 
-/// Whether the bucket exists that a key begins with.
+/// Whether the key is in an existing bucket.
 pub fn has_bucket(store: &dyn StateStore, key: &[u8]) -> Result<bool, Error> {
     let Some(name) = bucket_of(key) else { return Ok(false) };
     Ok(store.peek(&bucket_key(name), |_| ())?.is_some())
@@ -213,12 +220,14 @@ impl ApplyBatch<'_> {
         if name.len() > BUCKET_NAME_MAX_BYTES || buckets(self.store)?.len() >= BUCKETS_MAX {
             return Ok(ObjectOutcome::TooMany);
         }
+
         self.change_trash(name, |trash| trash.admin_rules = None)?;
         self.writes.push(Write::Put(bucket_key(name.as_bytes()), encode(&at)));
         Ok(ObjectOutcome::Changed)
     }
 
-    /// Makes a missing bucket. It gets the rules only if it has no keys, which they might delete.
+    /// Creates the bucket if it is missing. A new bucket gets the rules only if no keys exist under its name,
+    /// because the rules might delete them.
     pub(super) fn make_bucket_with_rules_if_empty(
         &mut self,
         index: Index,
@@ -241,6 +250,7 @@ impl ApplyBatch<'_> {
         if has_keys(self.store, name)? {
             return Ok(ObjectOutcome::BucketNotEmpty);
         }
+
         self.writes.push(Write::Delete(bucket_key(name.as_bytes())));
         self.replace_cors(name, Vec::new())?;
         self.change_trash(name, |trash| trash.record_bucket_deletion(bucket.rules))?;
@@ -261,11 +271,13 @@ impl ApplyBatch<'_> {
         if existing.rules == rules {
             return Ok(ObjectOutcome::Unchanged);
         }
+
         let stored_rules = match read_rules(self.store, name.as_bytes())? {
             Some(stored_rules) => StoredRules { rules, ..stored_rules },
             None => self.first_rules(index, existing.made, rules, now)?,
         };
         self.writes.push(put_rules(name.as_bytes(), &stored_rules));
+
         let is_admin = self.origin.is_admin;
         self.change_trash(name, |trash| trash.update_admin_rules(existing.rules, rules, is_admin))?;
         Ok(ObjectOutcome::Changed)
@@ -277,6 +289,7 @@ impl ApplyBatch<'_> {
         let Some(existing) = name.map(|name| bucket(self.store, name)).transpose()?.flatten() else {
             return Ok(false);
         };
+
         if existing.usage.is_none() {
             let stored_rules = self.first_rules(index, existing.made, existing.rules, now)?;
             self.writes.push(put_rules(existing.name.as_bytes(), &stored_rules));
@@ -284,6 +297,7 @@ impl ApplyBatch<'_> {
         Ok(true)
     }
 
+    /// Builds the record of a bucket that gets its first rules at `index`. None of its values is indexed yet.
     fn first_rules(
         &self,
         index: Index,
@@ -302,7 +316,8 @@ impl ApplyBatch<'_> {
         })
     }
 
-    /// The time when the first bucket was made, which cannot be older than the first value with a time.
+    /// Returns the earliest reliable creation time of any bucket, or the default if there is none. It dates
+    /// the values without a time, because buckets and write times came with the same feature level.
     fn oldest_bucket_time(&self) -> Result<WallTime, Error> {
         let creation_times = buckets(self.store)?.into_iter().map(|bucket| bucket.made);
         Ok(creation_times.filter(|time| time.is_certain).min().unwrap_or_default())
@@ -322,6 +337,7 @@ fn bucket_key(name: &[u8]) -> Vec<u8> {
 fn read_bucket(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Bucket, Error> {
     let text = String::from_utf8(name.to_vec()).map_err(|_| Malformed("bucket name"))?;
     let trash = trash(store, &text)?;
+
     Ok(match decode(record)? {
         Ok(stored_rules) => Bucket {
             name: text,
@@ -338,7 +354,8 @@ fn read_bucket(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Buc
     })
 }
 
-/// A bucket with rules, or else the time when a plain one was made.
+/// Decodes a bucket's record. The inner `Err` is no failure: it is the creation time of a bucket without
+/// rules.
 fn decode(record: &[u8]) -> Result<Result<StoredRules, WallTime>, Malformed> {
     let decoded = match record.split_first() {
         Some((&FORMAT, body)) => postcard::take_from_bytes(body).map(|(made, rest)| (Err(made), rest)),
@@ -347,6 +364,7 @@ fn decode(record: &[u8]) -> Result<Result<StoredRules, WallTime>, Malformed> {
         }
         _ => return Err(Malformed("bucket of an unknown format")),
     };
+
     match decoded {
         Ok((bucket, [])) => Ok(bucket),
         _ => Err(Malformed("bucket")),

@@ -3,19 +3,21 @@
 
 use storage::Write;
 
-/// Enough for 500 small writes with sessions. The rest are freed, and so are larger ones.
+/// The most buffers that are kept: enough for 500 small writes with sessions.
 const BUFFERS_MAX: usize = 2_048;
+/// Buffers of a larger capacity are freed.
 const BUFFER_MAX_BYTES: usize = 2 << 10;
 
 #[derive(Default)]
 pub(super) struct BufferPool(Vec<Vec<u8>>);
 
 impl BufferPool {
-    /// An empty buffer, of any capacity.
+    /// Returns an empty buffer, of any capacity.
     pub fn take(&mut self) -> Vec<u8> {
         self.0.pop().unwrap_or_default()
     }
 
+    /// Builds a database key in a buffer from the pool: the prefix `kind`, followed by `rest`.
     pub fn concat(&mut self, kind: u8, rest: &[u8]) -> Vec<u8> {
         let mut buffer = self.take();
         buffer.reserve_exact(1 + rest.len());
@@ -24,7 +26,8 @@ impl BufferPool {
         buffer
     }
 
-    /// They come back in the order of the writes, so that a similar batch finds the sizes that it needs.
+    /// Puts the buffers of these writes into the pool. `take` returns them in the order of the writes, so
+    /// that a similar batch finds the sizes that it needs.
     pub fn recycle(&mut self, writes: impl DoubleEndedIterator<Item = Write>) {
         for write in writes.rev() {
             let Write::Put(key, value) = write else { continue };
@@ -52,6 +55,7 @@ mod tests {
         let taken = [(); 4].map(|()| buffers.take());
         assert_eq!(taken.each_ref().map(Vec::capacity), [10, 20, 30, 0]);
         assert!(taken.iter().all(Vec::is_empty));
+
         buffers.recycle((0..BUFFERS_MAX).map(|_| Write::Put(vec![1], vec![2])));
         assert_eq!(buffers.0.len(), BUFFERS_MAX);
     }

@@ -1,8 +1,9 @@
-//! Cameras (level 6): a name, the folder `cams/NAME/`, and an access key for it.
+//! Registered cameras (level 6). Each has a name, the folder `cams/NAME/`, and an access key for that folder.
 //!
 //! Invariants:
 //! - one entry adds the camera, its access key and a missing bucket, or none of them;
-//! - only a new bucket that has no keys deletes its oldest values, so no existing file becomes deletable;
+//! - the bucket is set to delete its oldest values only if it is new and has no keys, so no existing file
+//!   becomes deletable;
 //! - an access key that a camera loses counts as revoked even if this cluster never had it, so that a later
 //!   restore does not bring it back;
 //! - a camera outlives its access key, and can then be added again with a new one.
@@ -28,11 +29,11 @@ const CAMERAS: Table<str, Camera> = Table::new(layout::CAMERAS, "camera");
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CameraChange {
-    /// Has no effect while a camera of this name has an access key.
+    /// Adds the camera and its access key. Has no effect while a camera of this name has an access key.
     Add { camera: Camera, key: AccessKey },
-    /// Revokes the access key, and leaves the folder alone.
+    /// Removes the camera and revokes its access key. Its files stay.
     Remove { name: String },
-    /// Adds the record alone, unless the name is taken or the access key was revoked.
+    /// Adds only the camera's record, from a backup, unless the name is taken or the access key was revoked.
     Restore(Camera),
     /// Changes when the camera counts as silent. Has no effect if there is no such camera.
     Set { name: String, silent_after_s: Option<u64> },
@@ -41,9 +42,10 @@ pub enum CameraChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Camera {
     pub name: String,
-    /// The access key may be gone: revoked, or not restored.
+    /// The id of the camera's access key. That key may have been revoked, or not restored.
     pub key_id: String,
-    /// How long the camera may go without a picture before it counts as silent; see [`super::camera_watch`].
+    /// How long the camera may go without a picture before it counts as silent. With `None`,
+    /// [`super::camera_watch`] derives the time from its usual pauses.
     pub silent_after_s: Option<u64>,
     pub added: WallTime,
     /// The client's id of the request that added it, by which a retry is recognized.
@@ -51,7 +53,7 @@ pub struct Camera {
 }
 
 impl Camera {
-    /// With the slash at its end.
+    /// Returns `cams/NAME/`, with the trailing slash.
     pub fn folder(&self) -> String {
         format!("{CAMERA_BUCKET}/{}/", self.name)
     }
@@ -77,6 +79,7 @@ impl ApplyBatch<'_> {
         change: CameraChange,
     ) -> Result<ObjectOutcome, Error> {
         self.changes_access = true;
+
         match change {
             CameraChange::Add { camera, key } => {
                 let first_write = self.writes.len();
@@ -106,7 +109,8 @@ impl ApplyBatch<'_> {
         }
     }
 
-    /// The caller drops the writes unless the outcome is `Changed`.
+    /// Adds the camera, its access key and, if it is missing, the bucket. The caller must drop the writes
+    /// unless the outcome is `Changed`.
     fn add_camera(&mut self, index: Index, mut new: Camera, key: AccessKey) -> Result<ObjectOutcome, Error> {
         let existing = camera(self.store, &new.name)?;
         if let Some(existing) = &existing {
@@ -117,18 +121,21 @@ impl ApplyBatch<'_> {
             self.revoke(&existing.key_id)?;
             new.silent_after_s = new.silent_after_s.or(existing.silent_after_s);
         }
+
         let rules = BucketRules { when_full: WhenFull::DeleteOldest, ..BucketRules::default() };
         if self.make_bucket_with_rules_if_empty(index, CAMERA_BUCKET, key.made, rules)?
             == ObjectOutcome::TooMany
         {
             return Ok(ObjectOutcome::TooMany);
         }
+
         match self.change_access(AccessChange::Add(key))? {
             ObjectOutcome::Changed => self.put_camera(&new, existing.is_none()),
             refusal => Ok(refusal),
         }
     }
 
+    /// Writes the camera's record, unless it is too large, or is new and would exceed `CAMERAS_MAX`.
     fn put_camera(&mut self, camera: &Camera, is_new: bool) -> Result<ObjectOutcome, Error> {
         if camera.is_too_large() || is_new && cameras(self.store)?.len() >= CAMERAS_MAX {
             return Ok(ObjectOutcome::TooMany);

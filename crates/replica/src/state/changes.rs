@@ -1,4 +1,4 @@
-//! What entries changed, for those who watch the keys or keep the locks.
+//! The changes that applied entries have made, for the watchers of keys and the keeper of locks.
 //!
 //! Members do not store changes. Each one derives the same changes from the same entries, in the same order.
 
@@ -8,18 +8,19 @@ use raft::Index;
 use super::{Meta, Record};
 use crate::{Value, WallTime};
 
-/// What a run of entries changed.
+/// The changes made by a run of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
-    /// In order. An entry changes each key once at most.
+    /// The changes of keys, in log order. An entry changes each key at most once.
     pub keys: Vec<Change>,
     /// Whether some lock was taken or freed.
     pub locks: bool,
 }
 
+/// A write or a deletion of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// Index of the entry.
+    /// The index of the entry that made the change.
     pub revision: Index,
     pub key: Bytes,
     pub kind: ChangeKind,
@@ -33,7 +34,7 @@ pub enum ChangeKind {
         inline: Option<Bytes>,
         /// The expiry time at which the key is deleted.
         expires: Option<u64>,
-        /// When it was written, if that is known.
+        /// When the value was written; `None` if it has no metadata.
         at: Option<WallTime>,
     },
     Deleted(DeleteReason),
@@ -42,15 +43,17 @@ pub enum ChangeKind {
 /// Why a key was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeleteReason {
-    /// Somebody deleted it.
+    /// A client deleted it.
     Asked,
     /// Its time to live was over.
     Expired,
-    /// The rules of its bucket.
+    /// The rules of its bucket deleted it.
     Rule,
 }
 
 impl ChangeKind {
+    /// Describes the write of `record`. `share` turns an inline value into `Bytes`, if possible without a
+    /// copy.
     pub(super) fn written<B: AsRef<[u8]>>(record: &Record<B>, share: impl Fn(&[u8]) -> Bytes) -> ChangeKind {
         let inline =
             if let Value::Inline(bytes) = &record.value { Some(share(bytes.as_ref())) } else { None };

@@ -1,8 +1,7 @@
 //! The commands that change the replicated state, and their encoding in the log.
 //!
-//! The encoding is a version byte and a `postcard` struct, which encodes variants and fields by position: a new
-//! variant goes to the end, and a released one never changes. It contains what makes a retried write take effect
-//! once (session id, applied index when the session was opened, serial number).
+//! The encoding is a format byte and a `postcard` struct, which encodes variants and fields by position: a
+//! new variant goes to the end, and a released one never changes.
 //!
 //! [`Operation::spec`] has each command's feature level and other properties.
 //!
@@ -22,15 +21,17 @@ use crate::{Key, Malformed, Metadata, NewData, Origin, WallTime};
 pub const INLINE_VALUE_MAX_BYTES: usize = 64 << 10;
 
 const FORMAT: u8 = 1;
-/// As format 1, followed by the origin.
+/// The format of a command that is followed by its origin.
 const ORIGIN_FORMAT: u8 = 2;
 
+/// The payload of a log entry that changes the state. `B` holds keys and values, either owned or borrowed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(serialize = "B: AsRef<[u8]>", deserialize = "B: Deserialize<'de> + AsRef<[u8]>"))]
 pub struct Command<B = Vec<u8>> {
+    /// Makes a retried write take effect once. Without a stamp, every copy of the command is executed.
     pub session: Option<Stamp>,
     pub operation: Operation<B>,
-    /// From feature level 8 on.
+    /// Who asked for the command and when, from feature level 8 on. It is encoded after the other fields.
     #[serde(skip)]
     pub origin: Option<Origin>,
 }
@@ -38,14 +39,19 @@ pub struct Command<B = Vec<u8>> {
 /// Identifies one write of one session. Every retry has the same stamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
+    /// The random id of the session.
     pub session: u64,
+    /// The applied index that a node gave the client when the session was opened.
     pub opened: u64,
+    /// The number of the write, which increases within the session.
     pub serial: u64,
 }
 
+/// The change that a command makes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(serialize = "B: AsRef<[u8]>", deserialize = "B: Deserialize<'de> + AsRef<[u8]>"))]
 pub enum Operation<B = Vec<u8>> {
+    /// Writes a value without metadata. `expires` is the expiry time at which the key is deleted.
     Put {
         key: Key<B>,
         value: Value<B>,
@@ -56,12 +62,13 @@ pub enum Operation<B = Vec<u8>> {
         key: Key<B>,
         condition: Condition,
     },
-    /// Blobs that nothing refers to any more may be deleted. A node that has reported earlier that it has a
-    /// blob must report it again.
+    /// Allows unreferenced blobs to be deleted. A node that has reported earlier that it has a blob must
+    /// report it again.
     Collect,
-    /// These changes are rare and small, so this variant owns its bytes.
+    /// Changes which nodes and clients the cluster admits. That is rare and small, so this variant owns its
+    /// bytes.
     Trust(TrustChange),
-    /// From here on, commands and records may have every form of this feature level.
+    /// Activates a feature level: from here on, its commands and records may be used.
     Level(u32),
     /// As `Put`, with the value's metadata.
     Store {
@@ -69,10 +76,10 @@ pub enum Operation<B = Vec<u8>> {
         value: Value<B>,
         condition: Condition,
         metadata: Metadata,
-        /// Write only if the bucket exists that the key begins with.
+        /// If true, the value is written only if the key is in an existing bucket.
         in_bucket: bool,
     },
-    /// Makes the value of another key the value of this one, which must be in a bucket.
+    /// Copies the value of `from` to `key`, which must be in a bucket.
     Copy {
         from: Key<B>,
         /// The modify revision that `from` must still have.
@@ -82,16 +89,19 @@ pub enum Operation<B = Vec<u8>> {
         metadata: Metadata,
     },
     Bucket(BucketChange),
+    /// Changes an access key, or the authority for https.
     Access(AccessChange),
+    /// One step of a multipart upload.
     Upload(UploadChange),
-    /// The time by which values and uploads expire, in seconds since 1970. It deletes the
-    /// keys whose time is over.
+    /// Advances the expiry clock, by which values and uploads expire, to `at` seconds. Deletes the keys whose
+    /// time to live is over.
     Clock {
         at: u64,
     },
+    /// Changes several keys atomically, if all conditions hold.
     Transact(Transaction),
     Lock(LockChange),
-    /// A backup is complete.
+    /// Records that a backup is complete.
     Backup(BackupNote),
     /// As `Store`, for a key that is deleted at this expiry time.
     StoreUntil {
@@ -101,7 +111,8 @@ pub enum Operation<B = Vec<u8>> {
         metadata: Metadata,
         expires: u64,
     },
-    /// Looks at so many more of the keys from before that level, and indexes the pictures among them.
+    /// One step of backfilling the picture index: scans up to `keys` more keys, to index the pictures that
+    /// were stored before feature level 6.
     IndexPictures {
         keys: u16,
     },
@@ -114,9 +125,12 @@ pub enum Operation<B = Vec<u8>> {
         expires: Option<u64>,
     },
     Camera(CameraChange),
+    /// Records that an alert began or ended.
     Incident(IncidentChange),
+    /// Changes a receiver of notifications, or records the progress of its deliveries.
     Notify(NotifyChange),
     Login(LoginChange),
+    /// Records when a login or an access key was last used.
     Used {
         used: UsedCredential,
         at: WallTime,
@@ -129,19 +143,23 @@ pub enum Operation<B = Vec<u8>> {
         condition: Condition,
         metadata: Metadata,
     },
-    /// Gives a key the value of this entry in the trash of its bucket.
+    /// Restores the entry `id` from the trash of the key's bucket, as the value of `key`.
     Undelete {
         id: u64,
         key: Key<B>,
         condition: Condition,
     },
+    /// One step of adding the files from before feature level 8 to the albums.
     IndexAlbums(AlbumStep),
     Mirror(MirrorChange),
     Settings(SettingsChange),
+    /// Records which backups a directory keeps because many files were lost after them.
     ProtectedBackups(ProtectionReport),
+    /// Records the damage and the losses found in a backup directory.
     BackupFindings(BackupFindings),
 }
 
+/// The bytes of a value, or a reference to the blobs that hold them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(serialize = "B: AsRef<[u8]>", deserialize = "B: Deserialize<'de> + AsRef<[u8]>"))]
 pub enum Value<B = Vec<u8>> {
@@ -151,17 +169,18 @@ pub enum Value<B = Vec<u8>> {
         hash: [u8; 32],
         size: u64,
     },
-    /// Level 1: the value was uploaded in parts, each of which is a blob. Only records have this, no command.
+    /// A value that was uploaded in parts, each of which is a blob (level 1). Occurs only in records, never
+    /// in a command.
     Parts {
         /// Hash of the whole value.
         hash: [u8; 32],
         size: u64,
-        /// Names the list of the parts.
+        /// The id of the list of its parts.
         list: u64,
     },
 }
 
-/// What must hold when the entry is applied; otherwise nothing is written.
+/// A condition on a key, checked when the entry is applied. If it does not hold, nothing is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
     Always,
@@ -170,33 +189,37 @@ pub enum Condition {
     Revision(u64),
 }
 
-/// serde writes bytes element by element; this passes them as one slice. The encoding is the same.
+/// Serializes bytes as one slice, where serde would write them one by one. The encoding is the same.
 fn as_bytes<S: Serializer>(bytes: &impl AsRef<[u8]>, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes.as_ref())
 }
 
 impl<'a> Command<&'a [u8]> {
+    /// Decodes a command of either format. Rejects trailing bytes, and a `Value::Parts`.
     pub fn decode(bytes: &'a [u8]) -> Result<Command<&'a [u8]>, Malformed> {
         let Some((&format @ (FORMAT | ORIGIN_FORMAT), body)) = bytes.split_first() else {
             return Err(Malformed("command of an unknown format"));
         };
+
         let decoded = match format {
             FORMAT => postcard::take_from_bytes(body),
             _ => postcard::take_from_bytes(body)
                 .map(|((command, origin), rest)| (Command { origin: Some(origin), ..command }, rest)),
         };
+
         match decoded {
             Ok((command, [])) if !Command::names_parts(&command) => Ok(command),
             _ => Err(Malformed("command")),
         }
     }
 
-    /// Only the state gives a key a list of parts, because each list belongs to one key.
+    /// Whether the command stores a `Value::Parts`, which is invalid. Only apply gives a key a list of parts,
+    /// because each list belongs to one key.
     fn names_parts(&self) -> bool {
         matches!(self.operation.spec().new_data, NewData::Value { value: Value::Parts { .. }, .. })
     }
 
-    /// A copy that can outlive the entry.
+    /// Returns a copy that can outlive the log entry.
     pub fn owned(&self) -> Command {
         let operation = match &self.operation {
             Operation::Put { key, value, condition, expires } => Operation::Put {
@@ -268,6 +291,7 @@ impl<'a> Command<&'a [u8]> {
                 expires: *expires,
             },
         };
+
         Command { session: self.session, operation, origin: self.origin.clone() }
     }
 }
@@ -280,6 +304,7 @@ impl<B: AsRef<[u8]>> Value<B> {
         }
     }
 
+    /// Converts the bytes of an inline value, and copies any other value.
     pub(super) fn map<'a, T>(&'a self, convert: impl FnOnce(&'a B) -> T) -> Value<T> {
         match *self {
             Value::Inline(ref bytes) => Value::Inline(convert(bytes)),
@@ -298,7 +323,7 @@ impl<B: AsRef<[u8]>> Command<B> {
         self.encode_into(Vec::new())
     }
 
-    /// Replaces the contents of a buffer that the caller reuses.
+    /// Encodes the command into a buffer that the caller reuses, replacing its contents.
     pub fn encode_into(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         bytes.clear();
         bytes.push(if self.origin.is_some() { ORIGIN_FORMAT } else { FORMAT });

@@ -11,7 +11,7 @@ use crate::{Command, Key, Operation, Value, levels};
 use Batching::{Alone, Shared};
 use Proposer::{AnyNode, Leader};
 
-/// What the rest of the system needs to know about a command without executing it.
+/// The facts about a command that the rest of the system needs without executing it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandProperties<'a> {
     /// The leader appends the command only while this feature level is active.
@@ -21,38 +21,43 @@ pub struct CommandProperties<'a> {
     pub new_data: NewData<'a>,
 }
 
+/// The nodes from which a command may originate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proposer {
-    /// Other nodes may relay it to the leader.
+    /// Other nodes may relay the command to the leader.
     AnyNode,
-    /// It depends on what only the leader knows, or its client retries at the leader by itself.
+    /// The command depends on facts that only the leader knows, or its client retries at the leader by
+    /// itself.
     Leader,
 }
 
-/// Members group entries into write batches as they please, and all must compute the same state.
+/// Whether a command may share a write batch with other entries. Members group entries into batches
+/// differently, and all must still compute the same state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Batching {
-    /// It reads only through the caches of a batch, so it sees the writes of the entries before it.
+    /// The command reads only through the caches of a batch, so it sees the writes of the entries before it.
     Shared,
-    /// It reads the store, or writes what others read from there, so it is a batch of its own. That is always
-    /// correct, and only slower.
+    /// The command needs a batch of its own, because it reads the store, or writes records that others read
+    /// from there. This is always correct, and only slower.
     Alone,
 }
 
 /// The users' data that a command adds, which a cluster that is short of disk space refuses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewData<'a> {
-    /// Includes records whose size is limited anyway: admitting a board with free space is a way out.
+    /// No user data. Records of limited size do not count, so a full cluster can still admit a board with
+    /// free space.
     None,
     Value {
         key: &'a [u8],
         value: Value<&'a [u8]>,
     },
-    /// The value is stored already, or comes with other commands.
+    /// A key whose value is stored already, or comes with other commands.
     Key(&'a [u8]),
     /// New records for a stored value. The node that proposes it checks whether it makes a second copy.
     Rewrite,
     Writes(&'a Transaction),
+    /// One part of a multipart upload.
     Part {
         upload: u64,
         hash: [u8; 32],
@@ -61,7 +66,7 @@ pub enum NewData<'a> {
 }
 
 impl<B: AsRef<[u8]>> Command<B> {
-    /// That of its operation, at a level that also allows its origin.
+    /// Returns the properties of the operation, with the level raised if the command's origin needs that.
     pub fn spec(&self) -> CommandProperties<'_> {
         let spec = self.operation.spec();
         let origin_level = if self.origin.is_some() { levels::TRASH } else { levels::BASE };
@@ -70,6 +75,7 @@ impl<B: AsRef<[u8]>> Command<B> {
 }
 
 impl<B: AsRef<[u8]>> Operation<B> {
+    /// Returns the operation's row of the table.
     pub fn spec(&self) -> CommandProperties<'_> {
         match self {
             Self::Put { key, value, expires: None, .. } => {
@@ -91,7 +97,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 spec(levels::TRANSACTIONS, AnyNode, Alone).adding(NewData::Writes(writes))
             }
             Self::Collect => spec(levels::BASE, Leader, Shared),
-            // The leader has asked every member whether it understands this one.
+            // Needs no active level: the leader has asked every member whether it understands the new one.
             Self::Level(_) => spec(levels::BASE, Leader, Alone),
             Self::Clock { .. } => spec(levels::OBJECTS, Leader, Alone),
             Self::IndexPictures { .. } => spec(levels::PICTURES, Leader, Alone),
@@ -192,6 +198,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
     }
 }
 
+/// Builds the row of a command that adds no user data.
 fn spec<'a>(level: u32, proposer: Proposer, batching: Batching) -> CommandProperties<'a> {
     CommandProperties { level, proposer, batching, new_data: NewData::None }
 }
@@ -205,6 +212,7 @@ impl<'a> CommandProperties<'a> {
         self.adding(NewData::Value { key: key.as_bytes(), value: value.map(B::as_ref) })
     }
 
+    /// Whether a cluster that is short of disk space refuses the command.
     pub fn needs_space(&self) -> bool {
         match self.new_data {
             NewData::None => false,

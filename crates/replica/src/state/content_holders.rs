@@ -1,10 +1,11 @@
-//! Who keeps stored bytes on the disks: keys, entries of trashes, and open uploads.
+//! Finds the *holders* that keep stored bytes on the disks: keys, trash entries, and open uploads.
 //!
-//! Blobs and shared small values (`sharing`) can have several holders, and take space until the last one goes. They
-//! are divided into shards by their hashes. Apply reports the shards that it has touched, so that a sum over all
-//! holders can be kept up to date without reading them all.
+//! A *content* is a blob or a shared small value (`sharing`). It can have several holders, and takes space
+//! until the last one is deleted. Contents are divided into *shards* by their hashes. Apply reports the
+//! shards that it has touched, so that a sum over all holders can be kept up to date without reading them
+//! all.
 //!
-//! These reads do not come from one snapshot. A holder that goes meanwhile is left out.
+//! These reads do not come from one snapshot. A holder that is deleted meanwhile is left out.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
@@ -42,6 +43,7 @@ enum ContentAddress {
     Value(ValueLocation),
 }
 
+/// A record that keeps a content from being freed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holder {
     Key(Vec<u8>),
@@ -49,9 +51,10 @@ pub enum Holder {
     Entry {
         key: Vec<u8>,
         id: u64,
-        /// [`Trash::bytes`](super::Trash::bytes) includes its size.
+        /// Whether [`Trash::bytes`](super::Trash::bytes) includes the entry's size.
         is_counted: bool,
     },
+    /// An open multipart upload.
     Upload,
 }
 
@@ -63,7 +66,8 @@ impl Shard {
         Shard(u16::from_be_bytes([hash[0], hash[1]]) >> (u16::BITS - Shard::BITS))
     }
 
-    /// The first database key of this shard among the records with the prefix `kind`.
+    /// Returns the first database key of this shard among the records with the prefix `kind`. For the shard
+    /// after the last one, that is the end of those records.
     fn start(self, kind: u8) -> Vec<u8> {
         if self.0 >= Shard::COUNT {
             return vec![kind + 1];
@@ -91,17 +95,18 @@ impl From<TrashEntry> for Holder {
     }
 }
 
-/// What the value of a key consists of. Empty for a small value that has never been shared.
+/// Returns the contents that make up the key's value. Empty for a missing key, and for a small value that has
+/// never been shared.
 pub fn contents_of_key(store: &dyn StateStore, key: &[u8]) -> Result<Vec<Content>, Error> {
     RecordHeader::read(store, key)?.map_or(Ok(Vec::new()), |header| contents(store, header))
 }
 
-/// As [`contents_of_key`].
+/// Like [`contents_of_key`], for the value of a trash entry.
 pub fn contents_of_entry(store: &dyn StateStore, entry: &TrashEntry) -> Result<Vec<Content>, Error> {
     contents(store, entry.header()?)
 }
 
-/// Up to `max_items` holders of `content`. For a blob, keys come before other holders.
+/// Returns up to `max_items` holders of `content`. For a blob, keys come before other holders.
 pub fn holders(store: &dyn StateStore, content: Content, max_items: usize) -> Result<Vec<Holder>, Error> {
     let mut holders = Vec::new();
     match content.address {
@@ -125,6 +130,7 @@ pub fn holders(store: &dyn StateStore, content: Content, max_items: usize) -> Re
             }
         }
     }
+
     holders.truncate(max_items);
     Ok(holders)
 }
@@ -137,6 +143,7 @@ pub fn visit_holders(
 ) -> Result<(), Error> {
     let (first, last) = shards.into_inner();
     let next = Shard(last.0 + 1);
+
     for kind in KINDS {
         each_record(store, first.start(kind), Some(next.start(kind)), |key, size| {
             if let (content, Some(holder)) = decode_reference(store, key, size)? {
@@ -145,6 +152,7 @@ pub fn visit_holders(
             Ok(ControlFlow::Continue(()))
         })?;
     }
+
     each_record(store, first.start(SHARERS), Some(next.start(SHARERS)), |_, record| {
         let sharers = Sharers::decode(record)?;
         let content = Content { address: ContentAddress::Value(sharers.location), size: sharers.size };
@@ -161,20 +169,24 @@ impl ApplyBatch<'_> {
     }
 }
 
+/// Returns the contents of a value: the blobs of its parts, its shared bytes, or its one blob.
 fn contents(store: &dyn StateStore, header: RecordHeader) -> Result<Vec<Content>, Error> {
     let size = header.meta.size;
     if let Some(list) = header.list {
         let parts = parts(store, list, 0, PARTS_MAX.into())?;
         return Ok(parts.iter().map(|part| Content::blob(part.hash, part.size)).collect());
     }
+
     if let Some(location) = header.location
         && Sharers::read(store, location)?.is_some()
     {
         return Ok(vec![Content { address: ContentAddress::Value(location), size }]);
     }
+
     Ok(Vec::from_iter(header.meta.blob.map(|hash| Content::blob(hash, size))))
 }
 
+/// Returns the keys and trash entries that share a small value.
 fn holders_of_value(store: &dyn StateStore, sharers: Sharers) -> Result<Vec<Holder>, Error> {
     let mut holders = Vec::new();
     for (key, revision) in sharers.records {
@@ -183,7 +195,7 @@ fn holders_of_value(store: &dyn StateStore, sharers: Sharers) -> Result<Vec<Hold
     Ok(holders)
 }
 
-/// Decodes a reference to a blob.
+/// Decodes a reference to a blob and looks up its holder, which is `None` if it has been deleted meanwhile.
 fn decode_reference(
     store: &dyn StateStore,
     key: &[u8],
@@ -192,9 +204,12 @@ fn decode_reference(
     const MALFORMED: Malformed = Malformed("blob reference");
     let (hash, rest) = key[1..].split_first_chunk().ok_or(MALFORMED)?;
     let content = Content::blob(*hash, u64::from_be_bytes(size.try_into().map_err(|_| MALFORMED)?));
+
     if key[0] == REFERENCES {
         return Ok((content, Some(Holder::Key(rest.to_vec()))));
     }
+
+    // The id is that of a trash entry, or of a list of parts. A list belongs to an open upload or to a value.
     let (id, rest) = rest.split_first_chunk().ok_or(MALFORMED)?;
     let id = u64::from_be_bytes(*id);
     let holder = if key[0] == TRASH_REFERENCES {
@@ -219,6 +234,7 @@ fn find_record(
     if RecordHeader::read(store, &key)?.is_some_and(&is_wanted) {
         return Ok(Some(Holder::Key(key)));
     }
+
     let mut after = trash::first_id_at(since);
     while let Some(entry) = trash::entry_after(store, &key, after)? {
         if is_wanted(entry.header()?) {
@@ -229,6 +245,7 @@ fn find_record(
     Ok(None)
 }
 
+/// Calls `each` with the key and value of every record in the range, a page at a time, until it breaks.
 fn each_record(
     store: &dyn StateStore,
     start: Vec<u8>,
@@ -243,6 +260,7 @@ fn each_record(
                 return Ok(());
             }
         }
+
         let Some((last, _)) = page.last() else { return Ok(()) };
         scan.start = [&last[..], &[0]].concat();
     }

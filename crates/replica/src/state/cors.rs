@@ -7,7 +7,7 @@ use storage::StateStore;
 use super::{ApplyBatch, ObjectOutcome, Table, encode, layout};
 use crate::Error;
 
-/// The size of a bucket's rules as they are stored, which is about that of their text.
+/// The limit on the stored size of a bucket's rules, which is about the size of their text.
 pub const CORS_MAX_BYTES: usize = 3 << 10;
 
 const CORS: Table<str, Vec<CorsRule>> = Table::new(layout::CORS, "CORS rules");
@@ -16,10 +16,10 @@ const CORS: Table<str, Vec<CorsRule>> = Table::new(layout::CORS, "CORS rules");
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CorsRule {
     pub id: Option<String>,
-    /// Each may contain one `*`.
+    /// The allowed origins. Each may contain one `*`.
     pub origins: Vec<String>,
     pub methods: Vec<String>,
-    /// Request headers. Each may contain one `*`.
+    /// The allowed request headers. Each may contain one `*`.
     pub headers: Vec<String>,
     /// Response headers that scripts may read.
     pub expose_headers: Vec<String>,
@@ -27,7 +27,7 @@ pub struct CorsRule {
     pub max_age_s: Option<u32>,
 }
 
-/// Empty if the bucket has no rules or does not exist.
+/// Returns the bucket's CORS rules; empty if it has none or does not exist.
 pub fn cors(store: &dyn StateStore, bucket: &str) -> Result<Vec<CorsRule>, Error> {
     Ok(CORS.get(store, bucket)?.unwrap_or_default())
 }
@@ -38,7 +38,8 @@ pub fn cors_fits(rules: &[CorsRule]) -> bool {
 }
 
 impl ApplyBatch<'_> {
-    /// Writes nothing if nothing changes, so removing a bucket without rules has the same state hash at every level.
+    /// Replaces the bucket's CORS rules; an empty list deletes their record. Writes nothing if nothing
+    /// changes, so that removing a bucket without CORS rules gives the same state hash at every level.
     pub(super) fn replace_cors(
         &mut self,
         bucket: &str,
@@ -50,6 +51,7 @@ impl ApplyBatch<'_> {
         if cors(self.store, bucket)? == rules {
             return Ok(ObjectOutcome::Unchanged);
         }
+
         self.writes.push(if rules.is_empty() { CORS.delete(bucket) } else { CORS.put(bucket, &rules) });
         Ok(ObjectOutcome::Changed)
     }

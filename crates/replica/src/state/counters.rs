@@ -1,4 +1,6 @@
-//! The state hash and the counters of the state, as one record.
+//! The record with the state hash and the counters, and the computation of that hash.
+//!
+//! The state hash chains the writes of all applied entries, so it is equal on all members at the same index.
 
 use raft::{Index, LogId};
 use serde::{Deserialize, Serialize};
@@ -9,8 +11,8 @@ use super::layout::COUNTERS;
 use crate::{Error, Malformed};
 
 const FORMAT: u8 = 1;
-/// The format of a state that has objects. The first release refuses it at its start. Otherwise it would take
-/// the parts of large values for garbage, because it knows no references to them.
+/// The format from feature level 1 on. It keeps the first release from starting, which knows no references to
+/// the parts of large values, and would delete them as garbage.
 const OBJECTS_FORMAT: u8 = 2;
 
 /// The state hash and the counters stored with the state, as one record.
@@ -19,9 +21,11 @@ pub(super) struct Counters {
     pub hash: [u8; 32],
     /// An unknown session that was opened before this index counts as expired, not as new.
     pub floor: Index,
+    /// The number of stored sessions.
     pub sessions: u64,
+    /// The newest `collect` entry applied, 0 if none.
     pub collect: Index,
-    /// The feature level is 1 or above.
+    /// Whether the feature level is 1 or above. Stored as the record's format.
     #[serde(skip)]
     pub has_objects: bool,
 }
@@ -37,6 +41,7 @@ pub fn collect(store: &dyn StateStore) -> Result<Index, Error> {
 }
 
 impl Counters {
+    /// Reads the counters, which are all zero in a new state.
     pub fn of(store: &dyn StateStore) -> Result<Counters, Error> {
         Ok(store.peek(COUNTERS, Counters::decode)?.transpose()?.unwrap_or_default())
     }
@@ -57,12 +62,15 @@ impl Counters {
     }
 }
 
+/// Returns the state hash after an entry, from the previous hash and the entry's index and writes.
+///
 /// Keys and values enter the hash as fast digests. The chain must detect states that differ although they
 /// should be equal. It need not withstand crafted values, because every member applies the same ones.
 pub(super) fn chain(previous: &[u8; 32], id: LogId, writes: &[Write]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new();
     hasher.update(previous);
     hasher.update(&id.index.to_be_bytes());
+
     for write in writes {
         let (Write::Put(key, _) | Write::Delete(key)) = write;
         hasher.update(&xxh3_128(key).to_be_bytes());
@@ -71,6 +79,7 @@ pub(super) fn chain(previous: &[u8; 32], id: LogId, writes: &[Write]) -> [u8; 32
             Write::Put(_, value) => hasher.update(&[1]).update(&xxh3_128(value).to_be_bytes()),
         };
     }
+
     hasher.finalize().into()
 }
 

@@ -1,4 +1,5 @@
-//! The active feature level, and the cluster's times.
+//! The active feature level (see `levels`), and the two replicated clocks: the cluster time and the expiry
+//! clock.
 
 use storage::{StateStore, Write};
 
@@ -14,7 +15,8 @@ pub fn level(store: &dyn StateStore) -> Result<u32, Error> {
     Ok(number(store, ACTIVE_LEVEL)?.unwrap_or(0) as u32)
 }
 
-/// The cluster's time in seconds since 1970; 0 if it has none yet. A closed cluster checks certificates against it.
+/// Returns the time against which a closed cluster checks certificates, in seconds since 1970; 0 if there is
+/// none yet. For an open cluster it returns the expiry clock, which is not a time of day.
 pub fn cluster_time(store: &dyn StateStore) -> Result<u64, Error> {
     match trust(store)? {
         Some(trust) => Ok(trust.time),
@@ -22,20 +24,22 @@ pub fn cluster_time(store: &dyn StateStore) -> Result<u64, Error> {
     }
 }
 
-/// The time by which values and uploads expire, in seconds; 0 if it has not begun. No clock moves it: it
-/// advances by what has passed while something could expire. So only differences between two such times mean
-/// anything.
+/// Reads the expiry clock, by which values and uploads expire, in seconds; 0 if it has not started.
+///
+/// It follows no wall clock, but advances by the time that has passed while something could expire. So only
+/// the difference between two readings has a meaning.
 pub fn expiry_time(store: &dyn StateStore) -> Result<u64, Error> {
     Ok(number(store, CLOCK)?.unwrap_or(0))
 }
 
-/// Whether this version understands the level.
+/// Fails with `Error::TooNew` unless this version understands the level.
 pub(super) fn check(level: u32) -> Result<(), Error> {
     if level > LEVEL { Err(Error::TooNew { level }) } else { Ok(()) }
 }
 
 impl ApplyBatch<'_> {
-    /// The active feature level, which no entry changes for the others of its batch.
+    /// Returns the active feature level. It can be cached, because an entry that raises it is alone in its
+    /// batch.
     pub(super) fn level(&mut self) -> Result<u32, Error> {
         match self.level {
             Some(level) => Ok(level),
@@ -43,23 +47,30 @@ impl ApplyBatch<'_> {
         }
     }
 
+    /// Activates the feature level, unless a higher one is active. Fails if this version does not understand
+    /// it.
     pub(super) fn raise_level(&mut self, level: u32) -> Result<Outcome, Error> {
         check(level)?;
         self.counters.has_objects |= level >= levels::OBJECTS;
         self.raised_level = self.raised_level.max(level);
+
+        // A state without keys has nothing to backfill, so its indexes are complete at once.
         if level >= levels::PICTURES {
             self.build_index(0)?;
         }
         if level >= levels::ALBUMS {
             self.complete_albums_if_empty()?;
         }
+
         self.raise_number(ACTIVE_LEVEL, level.into())
     }
 
+    /// Sets the expiry clock to `at`, but never back.
     pub(super) fn advance_clock(&mut self, at: u64) -> Result<Outcome, Error> {
         self.raise_number(CLOCK, at)
     }
 
+    /// Stores `to` under `key`, unless the stored number is at least as high.
     fn raise_number(&mut self, key: &[u8], to: u64) -> Result<Outcome, Error> {
         if number(self.store, key)?.is_none_or(|existing| existing < to) {
             self.writes.push(Write::Put(key.to_vec(), to.to_be_bytes().to_vec()));
@@ -68,6 +79,7 @@ impl ApplyBatch<'_> {
     }
 }
 
+/// Reads a record that is one big-endian `u64`.
 pub(super) fn number(store: &dyn StateStore, key: &[u8]) -> Result<Option<u64>, Error> {
     let read = |bytes: &[u8]| bytes.try_into().map(u64::from_be_bytes).map_err(|_| Malformed("number"));
     Ok(store.peek(key, read)?.transpose()?)

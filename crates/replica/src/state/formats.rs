@@ -1,4 +1,4 @@
-//! Records that gain fields.
+//! Encodes and decodes records with a format byte, so that a record can gain fields in a later version.
 //!
 //! `postcard` encodes fields by position, so a released struct never changes. To add a field, freeze a copy of the
 //! struct, and implement [`Successor`] for the new one. The first struct of such a chain is wrapped in
@@ -19,10 +19,10 @@ pub(super) trait Versioned: Sized {
     /// The number of its newest format.
     const FORMAT: u8;
 
-    /// In the newest format that this feature level allows.
+    /// Encodes the record in the newest format that this feature level allows.
     fn encode_at(self, level: u32) -> Vec<u8>;
 
-    /// `what`: the kind of record, for the error.
+    /// Decodes a record of the newest or any earlier format. `what` names the kind of record in the error.
     fn decode_any(bytes: &[u8], what: &'static str) -> Result<Self, Malformed>;
 }
 
@@ -32,12 +32,13 @@ pub(super) struct FirstFormat<T>(pub T);
 /// The struct of a later format.
 pub(super) trait Successor: Serialize + DeserializeOwned {
     type Previous: Versioned;
-    /// The feature level from which it is written.
+    /// The feature level from which this format is written.
     const LEVEL: u32;
 
+    /// Converts a record of the previous format, filling in the new fields.
     fn upgrade(previous: Self::Previous) -> Self;
 
-    /// Drops the new fields.
+    /// Converts the record to the previous format, dropping the new fields.
     fn downgrade(self) -> Self::Previous;
 }
 
@@ -69,12 +70,12 @@ impl<T: Successor> Versioned for T {
     }
 }
 
-/// For a record that has only its first format.
+/// Encodes a record that has only its first format.
 pub(super) fn encode(record: &impl Serialize) -> Vec<u8> {
     encode_as(FIRST_FORMAT, record)
 }
 
-/// `what`: the kind of record, for the error.
+/// Decodes a record that has only its first format. `what` names the kind of record in the error.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, Malformed> {
     decode_as(FIRST_FORMAT, bytes, what)
 }
@@ -138,6 +139,7 @@ mod tests {
             assert_eq!(Third(10, 20, 30).encode_at(level), bytes);
             assert_eq!(Third::decode_any(bytes, "test").unwrap(), read);
         }
+
         for unknown in [&[][..], &[4, 10, 20, 30], &[2, 10, 20, 30], &[3, 10]] {
             assert!(Third::decode_any(unknown, "test").is_err(), "{unknown:?}");
         }

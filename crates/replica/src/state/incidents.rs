@@ -1,4 +1,5 @@
-//! Incidents (level 7): when the alerts of each subject last began and ended, so that all boards show the same times.
+//! Incidents (level 7) record when each alert last began and ended, so that all boards show the same times.
+//! An alert's *subject* is the thing that it is about, such as a board. An incident is *open* until it ends.
 //!
 //! Invariants:
 //! - an incident is identified by its alert and its subject, and a change can be repeated without effect;
@@ -11,16 +12,17 @@ use storage::StateStore;
 use super::{ApplyBatch, Outcome, Table, layout};
 use crate::Error;
 
-/// Beyond this number, a new incident evicts the one that ended first.
+/// The most incidents that are stored. A further one evicts the one that ended first, or is dropped if all
+/// are open.
 pub const INCIDENTS_MAX: usize = 512;
-/// The texts of one incident together.
+/// The limit on the total length of an incident's alert, subject and message.
 const TEXTS_MAX_BYTES: usize = 2 << 10;
 
 const INCIDENTS: Table<str, Incident> = Table::new(layout::INCIDENTS, "incident");
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IncidentChange {
-    /// Replaces an incident that has ended, or whose start time is unknown.
+    /// Opens an incident. An existing one is replaced only if it has ended, or if its start time is unknown.
     Begin(Incident),
     End {
         alert: String,
@@ -29,18 +31,18 @@ pub enum IncidentChange {
     },
 }
 
-/// Times are in milliseconds since 1970.
+/// The latest occurrence of one alert for one subject. Times are in milliseconds since 1970.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incident {
     pub alert: String,
     pub subject: String,
-    /// The id of the board that it is about.
+    /// The node id of the board that the incident is about, if any.
     pub node: Option<u64>,
-    /// Shown while the condition cannot be checked.
+    /// The alert's text, which is shown while its condition cannot be checked.
     pub message: String,
-    /// `None` if no board had a usable clock.
+    /// When the incident began; `None` if no board had a usable clock.
     pub since_ms: Option<u64>,
-    /// For a board that was down: since when it is up.
+    /// When the incident ended; `None` while it is open. For a board that was down, this is when it came up.
     pub ended_ms: Option<u64>,
 }
 
@@ -53,7 +55,7 @@ impl Incident {
         self.node.map(NodeId)
     }
 
-    /// Apply ignores an incident that does not fit.
+    /// Whether the texts are within their size limit. Apply ignores an incident that does not fit.
     pub fn fits(&self) -> bool {
         self.alert.len() + self.subject.len() + self.message.len() <= TEXTS_MAX_BYTES
     }
@@ -69,6 +71,7 @@ impl ApplyBatch<'_> {
         let all = incidents(self.store)?;
         let find =
             |key: &str| all.iter().find(|existing| incident_key(&existing.alert, &existing.subject) == key);
+
         match change {
             IncidentChange::Begin(new) => {
                 let key = incident_key(&new.alert, &new.subject);
@@ -78,6 +81,7 @@ impl ApplyBatch<'_> {
                 {
                     return Ok(Outcome::Housekeeping);
                 }
+
                 if existing.is_none() && all.len() >= INCIDENTS_MAX {
                     let past_incidents = all.iter().filter(|existing| !existing.is_open());
                     let Some(oldest) = past_incidents.min_by_key(|existing| existing.ended_ms) else {
@@ -85,6 +89,7 @@ impl ApplyBatch<'_> {
                     };
                     self.writes.push(INCIDENTS.delete(&incident_key(&oldest.alert, &oldest.subject)));
                 }
+
                 self.writes.push(INCIDENTS.put(&key, &new));
             }
             IncidentChange::End { alert, subject, at_ms } => {

@@ -19,9 +19,10 @@ pub enum Credential {
     AccessKey(String),
 }
 
+/// The credential in a command that records a use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UsedCredential {
-    /// With the record that it gets if it has none, as a login of an earlier version.
+    /// Carries the whole record, to add it if it is missing, as it is for a login of an earlier version.
     Login(Login),
     AccessKey(String),
 }
@@ -40,6 +41,8 @@ pub fn last_use(store: &dyn StateStore, credential: &Credential) -> Result<Optio
 }
 
 impl ApplyBatch<'_> {
+    /// Records that the credential was used at `at`, adding the record of an unlisted login first. The
+    /// outcome is `Unchanged` if the credential is revoked, or has no record and cannot get one.
     pub(super) fn record_use(&mut self, used: UsedCredential, at: WallTime) -> Result<ObjectOutcome, Error> {
         let credential = used.credential();
         let exists = match used {
@@ -54,6 +57,7 @@ impl ApplyBatch<'_> {
         if !exists {
             return Ok(ObjectOutcome::Unchanged);
         }
+
         self.writes.push(LAST_USED.put(&credential, &at));
         Ok(ObjectOutcome::Changed)
     }

@@ -1,8 +1,11 @@
 //! The key prefix of every kind of record in the state store. None begins with another, so the records of one kind
 //! never show up in a scan of another. Clients reach only those under [`KEYS`], whatever bytes their keys contain.
 //!
-//! Each comment gives the rest of the key, the value, and the feature level from which the record exists.
+//! Each comment has the form "rest of the key -> value", or names only the value if the prefix is the whole
+//! key. A number in parentheses is the feature level from which the record or its format exists. A *revision*
+//! is the log index of a write, and an *ordinal* tells the writes of one transaction apart.
 
+/// Defines a constant for each prefix, and the list `$all` of them for the test below.
 macro_rules! prefixes {
     ($all:ident: $type:ty; $($(#[$doc:meta])* $name:ident = $prefix:literal;)*) => {
         $($(#[$doc])* pub(super) const $name: $type = $prefix;)*
@@ -22,7 +25,7 @@ prefixes! { BYTES: u8;
     SHARERS = b'y';
     /// blob hash, key -> the blob's size; one for each key that refers to the blob.
     REFERENCES = b'r';
-    /// blob hash, list, part number -> the blob's size; one for each part that the blob is (1).
+    /// blob hash, list, part number -> the blob's size; one for each part that refers to the blob (1).
     PART_REFERENCES = b'q';
     /// blob hash, id, key -> the blob's size; one for each entry of a trash that refers to the blob (8).
     TRASH_REFERENCES = b'w';
@@ -34,7 +37,8 @@ prefixes! { BYTES: u8;
     BUCKETS = b'b';
     /// bucket -> its usage; bucket "/" revision (2), and the ordinal in a transaction (3) -> a value, by age.
     AGES = b'o';
-    /// bucket "/" revision -> the write with which a value arrived that was moved at this revision (8).
+    /// bucket "/" revision of a move -> the revision and ordinal with which the moved value first arrived
+    /// (8).
     MOVES = b'n';
     /// expiry time, key -> a key that is deleted at that time (3).
     EXPIRIES = b'e';
@@ -51,7 +55,7 @@ prefixes! { NAMES: &[u8];
     COUNTERS = b"mtally";
     /// The active feature level (1).
     ACTIVE_LEVEL = b"mlevel";
-    /// The time by which values and uploads expire (1).
+    /// The expiry clock, by which values and uploads expire (1).
     CLOCK = b"mclock";
     /// The last complete backup (3).
     BACKUP = b"mbackup";

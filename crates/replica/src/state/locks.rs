@@ -1,11 +1,12 @@
-//! Locks that one holder has at a time.
+//! Named, exclusive locks with leases and fencing numbers.
 //!
-//! A lock stays until an entry frees it. The holder frees it itself, or the leader does, once the holder has
-//! not spoken to it for the lock's time. That the holder is alive costs no entries: only the leader knows it.
+//! A lock is held until an entry frees it. Either the holder frees it, or the leader does, once it has not
+//! heard from the holder for the length of the *lease*. Renewals cost no entries: only the leader knows of
+//! them.
 //!
-//! The number of a lock, its *fence*, is the index of the entry that took it plus an offset that never
-//! decreases. So it grows with each holder, and whatever the holder writes to can refuse a smaller one. The offset
-//! is 0 until a restore raises it, because the log of a new cluster starts at 1 again.
+//! A lock's fencing number, its *fence*, is the index of the entry that took it plus an offset that never
+//! decreases. So it grows with each holder, and a system that the holder writes to can refuse a smaller one.
+//! The offset is 0 until a restore raises it, because the log of a new cluster starts at 1 again.
 
 use raft::{
     Index, LogId,
@@ -18,7 +19,7 @@ use super::{ApplyBatch, Table, features::number, layout};
 use crate::{Error, WallTime};
 
 pub const LOCK_NAME_MAX_BYTES: usize = 256;
-/// Locks held at a time.
+/// The most locks that can be held at a time.
 pub const LOCKS_MAX: usize = 10_000;
 
 /// Longest description of a holder. Longer ones are truncated.
@@ -31,14 +32,13 @@ const LOCKS: Table<str, Lock> = Table::new(layout::LOCKS, "lock");
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockChange {
     Take(Lock),
-    /// Frees the lock if it still has this number.
+    /// Frees the lock if it still has this fence.
     Free {
         name: String,
         fence: Index,
     },
-    /// As `Free`, because the leader of this term has not heard from the holder for too long. In the log of
-    /// another term this frees nothing: in between, another leader may have confirmed to the holder that it holds the
-    /// lock.
+    /// Like `Free`, proposed by the leader of `term` when the lease has run out. In an entry of another term
+    /// it frees nothing: in between, another leader may have renewed the lease.
     Expire {
         name: String,
         fence: Index,
@@ -55,14 +55,14 @@ pub enum LockChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
     pub name: String,
-    /// A random number of the holder. It gets the lock that it already has.
+    /// A random id of the holder. Taking a lock again with the same id succeeds, and keeps the fence.
     pub holder: [u8; 16],
-    /// Who that is, for people.
+    /// A description of the holder, for people.
     pub who: String,
-    /// How long the holder may be silent.
+    /// The lease: how long the holder may be silent before it loses the lock.
     pub silence_s: u32,
     pub since: WallTime,
-    /// The number of the lock; whatever it is in a command.
+    /// The fencing number. Apply assigns it, and ignores the value in a command.
     pub fence: Index,
 }
 
@@ -71,16 +71,16 @@ pub enum LockOutcome {
     Taken {
         fence: Index,
     },
-    /// Somebody else holds it.
+    /// Somebody else holds the lock.
     Held {
         fence: Index,
     },
     Freed,
-    /// It was not held with this number.
+    /// Nothing was freed: the lock is not held with this fence, or an `Expire` is from another term.
     NotHeld,
-    /// As many locks as possible are held.
+    /// `LOCKS_MAX` locks are held already, or the name is too long.
     TooMany,
-    /// Level 5.
+    /// The outcome of every `RaiseFence` (level 5).
     FenceRaised,
 }
 
@@ -111,10 +111,12 @@ impl ApplyBatch<'_> {
                     }
                     _ => {}
                 }
+
                 let count = number(self.store, layout::LOCK_COUNT)?.unwrap_or(0);
                 if wanted.name.len() > LOCK_NAME_MAX_BYTES || count >= LOCKS_MAX as u64 {
                     return Ok(LockOutcome::TooMany);
                 }
+
                 let who = wanted.who[..wanted.who.floor_char_boundary(LOCK_WHO_MAX_BYTES)].to_owned();
                 let fence = id.index.saturating_add(fence_offset(self.store)?);
                 let new_lock = Lock { fence, who, ..wanted };
@@ -135,6 +137,7 @@ impl ApplyBatch<'_> {
                 if lock(self.store, &name)?.is_none_or(|held| held.fence != fence) {
                     return Ok(LockOutcome::NotHeld);
                 }
+
                 self.writes.push(LOCKS.delete(&name));
                 self.set_lock_count(number(self.store, layout::LOCK_COUNT)?.unwrap_or(0).saturating_sub(1));
                 Ok(LockOutcome::Freed)
@@ -142,7 +145,7 @@ impl ApplyBatch<'_> {
         }
     }
 
-    /// Called whenever a lock is taken or freed.
+    /// Stores the number of held locks, and notes in `changes` that a lock was taken or freed.
     fn set_lock_count(&mut self, count: u64) {
         self.changes.locks = true;
         self.writes.push(Write::Put(layout::LOCK_COUNT.to_vec(), count.to_be_bytes().to_vec()));

@@ -1,10 +1,11 @@
-//! The logins of users (level 7), by the client id in their certificates.
+//! The records of users' logins (level 7). A *login* is a client certificate with its private key, and is
+//! identified by the client id in the certificate. A user gets one by presenting a *token*.
 //!
 //! Invariants:
 //! - no entry takes a revocation back;
 //! - a record is deleted only to make space, and only when no certificate with its id can be valid any more: all
 //!   have expired, or are from authorities that are no longer trusted;
-//! - when the table is full, tokens admit nobody. The reserve is for logins that exist already.
+//! - with `LOGINS_MAX` records, tokens admit nobody. A reserve beyond that is for logins that exist already.
 
 use std::collections::BTreeMap;
 
@@ -20,49 +21,52 @@ use crate::{Error, KEY_MAX_BYTES, WallTime};
 
 /// With this many records, revoked ones included, a token makes no further login.
 pub const LOGINS_MAX: usize = 4_096;
-/// The same with the reserve for logins of earlier versions and from backups.
+/// The most records in all: `LOGINS_MAX`, and a reserve for logins of earlier versions and from backups.
 pub const LOGIN_RECORDS_MAX: usize = LOGINS_MAX + 512;
 pub const LOGIN_NAME_MAX_BYTES: usize = 128;
-/// Nodes differ a little in the cluster time by which they sign and verify.
+/// How long a login stays current after it has expired, because nodes differ a little in the cluster time by
+/// which they sign and verify.
 const EXPIRY_MARGIN_S: u64 = 86_400;
 
 const LOGINS: Table<u64, Login> = Table::new(layout::LOGINS, "login");
 
-/// In each of these, a `Login` that is recorded already keeps its name, rights and creation time.
+/// A command that changes logins. A login that is recorded already always keeps its name, rights and creation
+/// time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LoginChange {
-    /// A certificate may be sent if the outcome is `Changed`. It is `Unchanged` if the login is revoked, and
-    /// `SourceChanged` if its token is.
+    /// Records a login for which a certificate is issued. The certificate may be sent only if the outcome is
+    /// `Changed`. The outcome is `Unchanged` if the login is revoked, and `SourceChanged` if its token is.
     Issue(Login),
     Revoke {
         login: Login,
         at: WallTime,
         with_token: bool,
     },
-    /// Adds all revoked logins, and those others whose authority is trusted here.
+    /// Adds logins from a backup: all revoked ones, and those others that are missing and still current here.
     Restore(Vec<Login>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
     pub id: u64,
-    /// Any text, and not unique.
+    /// A label for people, which need not be unique.
     pub name: String,
-    /// As in [`TokenGrant`](super::TokenGrant).
+    /// The login's role, encoded as in [`TokenGrant`](super::TokenGrant).
     pub role: u8,
+    /// Access is limited to the keys that begin with this prefix.
     pub prefix: Vec<u8>,
     pub created: WallTime,
     pub revoked: Option<WallTime>,
-    /// The token that it was made with, if that is known.
+    /// The token with which the login was created, if that is known.
     pub token: Option<TokenId>,
-    /// None of its certificates outlasts this cluster time.
+    /// The cluster time by which all of the login's certificates have expired.
     pub valid_until: u64,
-    /// None of them is from a newer authority than the one with this hash. Apply sets it.
+    /// The hash of the newest authority that may have signed one of its certificates. Apply sets it.
     pub authority: [u8; 32],
 }
 
 impl Login {
-    /// Whether a certificate with its id may still be accepted by TLS, even if it is revoked.
+    /// Whether TLS may still accept a certificate of this login, regardless of any revocation.
     pub fn is_current(&self, trust: &Trust) -> bool {
         self.valid_until.saturating_add(EXPIRY_MARGIN_S) >= trust.time
             && trust.authorities.iter().any(|authority| authority.hash == self.authority)
@@ -78,12 +82,12 @@ pub fn login(store: &dyn StateStore, id: u64) -> Result<Option<Login>, Error> {
     LOGINS.get(store, &id)
 }
 
-/// Whether the login has a record that is current.
+/// Whether the login has a record that is current (see `Login::is_current`). It may still be revoked.
 pub fn is_listed(store: &dyn StateStore, id: u64) -> Result<bool, Error> {
     Ok(login(store, id)?.zip(trust(store)?).is_some_and(|(login, trust)| login.is_current(&trust)))
 }
 
-/// The records while one entry changes them.
+/// A working copy of all logins, which one entry updates as it writes them.
 struct LoginTable {
     logins: BTreeMap<u64, Login>,
     trust: Trust,
@@ -94,6 +98,7 @@ impl ApplyBatch<'_> {
         let Some(trust) = trust(self.store)? else { return Ok(ObjectOutcome::Unchanged) };
         let logins = logins(self.store)?.into_iter().map(|login| (login.id, login)).collect();
         let mut table = LoginTable { logins, trust };
+
         Ok(match change {
             LoginChange::Issue(login) => match (table.logins.get(&login.id), login.token) {
                 (Some(Login { revoked: Some(_), .. }), _) => ObjectOutcome::Unchanged,
@@ -123,7 +128,9 @@ impl ApplyBatch<'_> {
         })
     }
 
-    /// Adds the login if there are fewer than `max`, or extends its record.
+    /// Merges the validity and the revocation of `new` into its record, or adds a record. If there are
+    /// `max_records` already, it first deletes those that are not current. Returns `TooMany` if the login
+    /// does not fit.
     fn merge_login(&mut self, table: &mut LoginTable, new: Login, max_records: usize) -> ObjectOutcome {
         let LoginTable { logins, trust } = table;
         let mut login = match logins.remove(&new.id) {
@@ -148,6 +155,7 @@ impl ApplyBatch<'_> {
                 new
             }
         };
+
         login.authority = trust.authorities[0].hash;
         if login.revoked.is_some() {
             self.revoked_logins.push(login.id);

@@ -31,8 +31,8 @@ pub fn is_removed(store: &dyn StateStore, id: NodeId) -> Result<bool, Error> {
     Ok(store.get(&removed_key(id))?.is_some())
 }
 
-/// What applying a configuration writes, given the previous one. `pending` holds writes that are not in the
-/// store yet.
+/// Returns the writes that apply `membership` after the configuration `before`. `pending` holds the batch's
+/// writes that are not in the store yet.
 pub(super) fn writes(
     store: &dyn StateStore,
     pending: &[Write],
@@ -41,10 +41,13 @@ pub(super) fn writes(
     membership: &Membership,
 ) -> Result<Vec<Write>, Error> {
     let mut writes = vec![Write::Put(MEMBERSHIP.to_vec(), encode(index, membership))];
+
     // In a joint phase the change can no longer be undone, but the leaving voters still count. So only the
     // final configuration marks them as removed.
     let removed_ids = before.into_iter().flat_map(Membership::members).filter(|id| !membership.contains(*id));
     writes.extend(removed_ids.map(|id| Write::Put(removed_key(id), index.to_be_bytes().to_vec())));
+
+    // A removed node that is a member again after a recovery loses its mark.
     for id in membership.members().filter(|id| before.is_some_and(|before| !before.contains(*id))) {
         if will_be_removed(store, pending, id)? {
             writes.push(Write::Delete(removed_key(id)));
@@ -53,6 +56,7 @@ pub(super) fn writes(
     Ok(writes)
 }
 
+/// Whether the node is marked as removed once the `pending` writes are in the store.
 fn will_be_removed(store: &dyn StateStore, pending: &[Write], id: NodeId) -> Result<bool, Error> {
     let mark_key = removed_key(id);
     let newest = pending
