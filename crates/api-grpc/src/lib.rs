@@ -2,6 +2,7 @@
 //!
 //! - `listener`: connections, TLS, and the limits that apply before a service sees a request;
 //! - `server`: the HTTP/2 server with all services, including the node's own service for its peers;
+//! - `router`: hands each request to its service;
 //! - `services`: the services for clients.
 
 pub mod listener;

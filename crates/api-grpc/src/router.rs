@@ -22,11 +22,13 @@ use tonic::{
 type ResponseFuture = BoxFuture<Response<Body>, Infallible>;
 type Handler = Arc<dyn Fn(Request<Body>) -> ResponseFuture + Send + Sync>;
 
+/// The gRPC services by name. A request for any other service fails as "unimplemented".
 #[derive(Clone, Default)]
 pub struct Router(Arc<Vec<(&'static str, Handler)>>);
 
 impl Router {
-    /// For a generated server, which is always ready. Services are searched in the order in which they were added.
+    /// Adds a service, which must always be ready, as tonic's generated servers are. Services are searched in
+    /// the order in which they were added.
     pub fn add_service<S>(mut self, service: S) -> Router
     where
         S: Service<Request<Body>, Future = ResponseFuture> + NamedService + Clone + Send + Sync + 'static,
@@ -46,6 +48,7 @@ impl Service<Request<Body>> for Router {
     }
 
     fn call(&mut self, request: Request<Body>) -> ResponseFuture {
+        // The path is `/package.Service/Method`.
         let service = request.uri().path().split('/').nth(1);
         match self.0.iter().find(|(name, _)| Some(*name) == service) {
             Some((_, handler)) => handler(request),

@@ -22,17 +22,18 @@ use crate::{
     services::Services,
 };
 
-/// One message of a client: a chunk of 256 KiB, or a value of 64 KiB with its key, with a margin.
+/// The limit for a message with data: a chunk of 256 KiB, or a value of 64 KiB with its key, plus a margin.
 const CLIENT_MESSAGE_MAX_BYTES: usize = 512 << 10;
-/// A transaction of 1 MiB, with a margin.
+/// The limit for `Keys`: a transaction of 1 MiB, plus a margin.
 const TRANSACTION_MESSAGE_MAX_BYTES: usize = 1_280 << 10;
-/// These messages hold names and ids.
+/// The limit for the services whose requests hold only names, ids and settings.
 const ADMIN_MESSAGE_MAX_BYTES: usize = 64 << 10;
-/// These callers may not have proven anything yet, so their messages must be small.
+/// The limit for `Trust`. It is small, because these callers may not be authenticated yet.
 const TRUST_MESSAGE_MAX_BYTES: usize = 16 << 10;
-/// All logins of a cluster, each with the longest name and prefix.
+/// The limit for `Logins`: enough to restore all logins of a cluster, each with the longest name and prefix.
 const LOGINS_MESSAGE_MAX_BYTES: usize = 4 << 20;
-/// The methods that hold a large message until it is committed. Uploads have permits of their own.
+/// The methods that hold a large message until it is committed, and therefore wait for the memory budget.
+/// Uploads have permits of their own.
 const LARGE_METHODS: [(&str, usize); 3] = [
     ("/rustykv.v1.Keys/Transact", TRANSACTION_MESSAGE_MAX_BYTES),
     ("/rustykv.v1.Backup/RestoreKeys", CLIENT_MESSAGE_MAX_BYTES),
@@ -42,34 +43,34 @@ const LARGE_METHODS: [(&str, usize); 3] = [
 const HEADER_LIST_MAX_BYTES: u32 = 16 << 10;
 /// HTTP/2 frame size in both directions. Large frames make file transfers cheaper.
 const FRAME_MAX_BYTES: u32 = 64 << 10;
-/// Streams that a caller has opened and reset before the server handled them. One more ends the connection, with
-/// the error "enhance your calm".
+/// The most streams that a caller may open and reset before the server has handled them. One more ends the
+/// connection, with the error "enhance your calm".
 const RESETS_PENDING_MAX: usize = 20;
-/// Streams of one connection that the server has reset because of the caller's errors. One more ends the
-/// connection as well.
+/// The most streams of one connection that the server resets because of the caller's errors. One more ends
+/// the connection as well.
 const ERROR_RESETS_MAX: usize = 128;
 /// The flow-control window of a stream. It limits the memory for bytes that the node has not read yet.
 const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 const _: () = assert!(FRAME_MAX_BYTES + STREAM_WINDOW_BYTES <= UNREAD_MAX_BYTES);
-/// Requests that wait for memory must not use up the window of their connection, because those for which they
-/// wait could then never arrive.
+/// The flow-control window of a connection. Requests that wait for memory must not be able to fill it, or the
+/// requests that hold the memory could never finish arriving.
 const CONNECTION_WINDOW_BYTES: u32 = SHARE_WAITING_MAX_BYTES + (1 << 20);
-/// The keepalive detects a caller whose cable was pulled, because it sends no reset.
+/// How often the server pings a caller. This detects a pulled cable, which causes no TCP reset.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection of this age accepts no new streams, while open streams continue. Its caller reconnects and is
 /// checked against the current rules.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(3_600);
 
-/// Lets a service accept requests of up to this size, plain or with gzip. The limit also holds after decompression.
-/// The generated servers share no trait for these methods.
+/// Lets a service accept requests of up to this size, plain or with gzip. The limit also holds after
+/// decompression. This is a macro because the generated servers share no trait for these methods.
 macro_rules! accepting {
     ($service:expr, $max_bytes:expr) => {
         $service.max_decoding_message_size($max_bytes).accept_compressed(CompressionEncoding::Gzip)
     };
 }
 
-/// Serves until the node stops.
+/// Serves all gRPC services on `connections` until the node stops.
 pub async fn serve(
     node: Arc<Node>,
     state: ServiceState,
@@ -78,9 +79,11 @@ pub async fn serve(
 ) {
     let (health, health_service) = tonic_health::server::health_reporter();
     let health_task = tokio::spawn(report_health(node.clone(), health));
-    // Existing tools use either of the two versions.
+
+    // Existing tools use either version of the reflection protocol.
     let reflection_v1 = reflection().build_v1().expect("our own descriptors are sound");
     let reflection_v1alpha = reflection().build_v1alpha().expect("our own descriptors are sound");
+
     let services = Services::new(node.clone(), state, monitor);
     let raft = RaftServer::new(RaftService::new(node.clone()))
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
@@ -106,24 +109,27 @@ pub async fn serve(
         .add_service(accepting!(health_service, ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(reflection_v1, ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(reflection_v1alpha, ADMIN_MESSAGE_MAX_BYTES));
+
     let streams_max = node.config().limits.streams_per_connection;
     let result = server_with_limits(streams_max, CONNECTION_AGE_MAX)
         .layer(RequestChecksLayer::new(&LARGE_METHODS))
         .serve_with_incoming_shutdown(router, connections, node.stopped())
         .await;
+
     health_task.abort();
     if let Err(error) = result {
         log::error!(error:%; "the server ended");
     }
 }
 
-/// The reflection service, which describes the services here to tools such as grpcurl.
+/// Configures the reflection service, which describes our services to tools such as grpcurl.
 fn reflection() -> tonic_reflection::server::Builder<'static> {
     tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
 }
 
+/// Returns a server builder with the HTTP/2 limits that apply to each connection.
 fn server_with_limits(streams_max: u32, max_age: Duration) -> Server {
     Server::builder()
         .max_concurrent_streams(Some(streams_max))
@@ -138,14 +144,17 @@ fn server_with_limits(streams_max: u32, max_age: Duration) -> Server {
         .max_connection_age(max_age)
 }
 
-/// Reports the process as healthy as soon as it listens, and the data service while a leader is known.
+/// Reports the service `Kv` as healthy while a leader is known. The process as a whole counts as healthy as
+/// soon as it listens.
 async fn report_health(node: Arc<Node>, health: HealthReporter) {
     health.set_not_serving::<KvServer<Services>>().await;
+
     let mut formed = node.formed();
     if formed.wait_for(|formed| *formed).await.is_err() {
         return;
     }
     let Some(member) = node.member() else { return };
+
     let mut statuses = member.engine.watch();
     let mut is_serving = false;
     loop {
@@ -158,6 +167,7 @@ async fn report_health(node: Arc<Node>, health: HealthReporter) {
                 health.set_not_serving::<KvServer<Services>>().await;
             }
         }
+
         if statuses.changed().await.is_err() {
             return;
         }
@@ -182,7 +192,8 @@ mod tests {
 
     use super::*;
 
-    /// A server whose connections reach their maximum age fast. It counts the connections made.
+    /// Starts a server whose connections last for `max_age`. Returns its address, and a semaphore that gains
+    /// a permit for each connection.
     async fn spawn_server(max_age: Duration) -> (SocketAddr, Arc<Semaphore>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -192,6 +203,7 @@ mod tests {
             count.add_permits(1);
             socket
         });
+
         let (_, health) = tonic_health::server::health_reporter();
         tokio::spawn(server_with_limits(4, max_age).add_service(health).serve_with_incoming(connections));
         (address, connection_count)
@@ -212,12 +224,14 @@ mod tests {
             ServerReflectionRequest, server_reflection_client::ServerReflectionClient,
             server_reflection_request::MessageRequest, server_reflection_response::MessageResponse,
         };
+
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let server = Server::builder().add_service(reflection().build_v1().unwrap());
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
         let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
         let mut client = ServerReflectionClient::new(channel);
+
         for service in [
             "rustykv.v1.Kv",
             "rustykv.v1.Admin",
@@ -258,6 +272,7 @@ mod tests {
         let mut client = HealthClient::new(channel);
         let mut watch = client.watch(HealthCheckRequest::default()).await.unwrap().into_inner();
         assert!(watch.message().await.unwrap().is_some());
+
         let started_at = Instant::now();
         while started_at.elapsed() < age * 6 || connection_count.available_permits() < 3 {
             assert!(
@@ -268,6 +283,7 @@ mod tests {
             assert_served(&mut client).await;
             sleep(Duration::from_millis(5)).await;
         }
+
         let quiet = tokio::time::timeout(age, watch.message()).await;
         assert!(quiet.is_err(), "the open stream was cut: {quiet:?}");
     }

@@ -1,4 +1,4 @@
-//! The activity on one connection: how many streams are open, and since when there has been none.
+//! Tracks the activity on one connection: how many streams are open, and since when it has been idle.
 //!
 //! A stream counts as open from its request until both the request's body and the response have ended.
 //! `request_checks` ensures that for all services.
@@ -10,14 +10,14 @@ use std::{
 
 use tokio::time::Instant;
 
-/// Shared by a connection and the streams on it.
+/// The count of a connection's open streams, shared by the connection and those streams.
 #[derive(Clone, Debug)]
 pub struct StreamActivity(Arc<Mutex<Streams>>);
 
 #[derive(Debug)]
 struct Streams {
     open: usize,
-    /// The latest stream began while another one was open.
+    /// Whether the latest stream began while another one was open.
     is_multiplexed: bool,
     /// When the last stream ended, or the connection opened.
     idle_since: Instant,
@@ -27,6 +27,7 @@ struct Streams {
 #[derive(Clone, Debug)]
 pub struct OpenStream(#[allow(dead_code, reason = "held for its drop")] Arc<StreamGuard>);
 
+/// Counts its stream as ended when it is dropped.
 #[derive(Debug)]
 struct StreamGuard(StreamActivity);
 
@@ -47,6 +48,7 @@ impl StreamActivity {
         if streams.open >= max {
             return None;
         }
+
         streams.is_multiplexed = streams.open > 0;
         streams.open += 1;
         Some(OpenStream(Arc::new(StreamGuard(self.clone()))))
@@ -57,7 +59,8 @@ impl StreamActivity {
         self.0.lock().unwrap().is_multiplexed
     }
 
-    /// When the connection will have been idle for `timeout`, if no stream opens or ends until then.
+    /// Returns when the connection will have been idle for `timeout`. While a stream is open, this is only
+    /// the earliest possible time, and the caller has to ask again then.
     pub fn idle_at(&self, now: Instant, timeout: Duration) -> Instant {
         let streams = self.0.lock().unwrap();
         if streams.open > 0 { now + timeout } else { streams.idle_since + timeout }
@@ -86,13 +89,16 @@ mod tests {
             (before + timeout..=Instant::now() + timeout).contains(&activity.idle_at(now, timeout)),
             "since it began"
         );
+
         let stream = activity.begin(2).unwrap();
         let other = activity.begin(2).unwrap();
         drop(other);
         assert_eq!(activity.idle_at(now, timeout), now + timeout, "one is still open");
+
         let part = stream.clone();
         drop(stream);
         assert_eq!(activity.idle_at(now, timeout), now + timeout, "and part of it still is");
+
         let before = Instant::now();
         drop(part);
         assert!(

@@ -4,8 +4,8 @@
 //! - the bytes of incomplete messages are counted over all connections. A request that exceeds the budget is
 //!   refused and never kept waiting, because requests that wait for each other's memory would wait for ever;
 //! - while the node waits for bytes, the sender must deliver at least [`RATE_MIN_BYTES`] in each [`STRETCH`]
-//!   of waiting. Time in which the node does not read, because its own disk is slow, does not count against the
-//!   sender. Bytes are counted, not messages, so a camera on weak Wi-Fi may take long for one message.
+//!   of waiting. Time in which the node does not read, because its own disk is slow, does not count against
+//!   the sender. Bytes are counted, not messages, so a camera on weak Wi-Fi may take long for one message.
 
 use std::{
     pin::Pin,
@@ -25,8 +25,10 @@ use tokio_stream::Stream;
 
 use super::OpenStream;
 
-/// 1 KiB/s: a tenth of what the weakest radio link still carries.
+/// The fewest bytes that must arrive in one stretch. That is 1 KiB/s, a tenth of the speed of the weakest
+/// radio link.
 const RATE_MIN_BYTES: usize = 30 << 10;
+/// The waiting time over which a sender's rate is measured.
 const STRETCH: Duration = Duration::from_secs(30);
 /// Length of the prefix of each message (gRPC over HTTP/2, "Length-Prefixed-Message").
 pub const PREFIX_BYTES: usize = 5;
@@ -38,21 +40,24 @@ pub struct MinimumRate {
     stretch: Duration,
 }
 
-/// Memory that all requests share.
+/// The memory for incomplete messages, which the requests of all clients share.
 #[derive(Clone, Debug)]
 pub struct IncomingBudget {
     free_bytes: Arc<AtomicUsize>,
 }
 
-/// Lets the reader of a request say that it keeps none of the bytes, so that they take nothing from the budget.
+/// Set by the reader of a request when it discards the body. From then on, the body's bytes do not count
+/// against the budget.
 #[derive(Clone, Debug, Default)]
 pub struct DiscardFlag(Arc<AtomicBool>);
 
-/// A request's bytes.
+/// A request's body that fails if it exceeds the budget, or arrives too slowly.
 pub struct LimitedBody<B> {
     inner: B,
     framing: Framing,
+    /// Enforces the minimum rate; `None` if the stream may be silent.
     rate_meter: Option<RateMeter>,
+    /// Wakes the reader at the end of the current stretch.
     timer: Pin<Box<Sleep>>,
     budget: IncomingBudget,
     /// Bytes taken from the budget.
@@ -61,13 +66,13 @@ pub struct LimitedBody<B> {
     _open_stream: OpenStream,
 }
 
-/// The position of the last byte within its message.
+/// Follows gRPC's message framing, to know how much of an incomplete message has arrived.
 #[derive(Debug, Default)]
 struct Framing {
     prefix: Vec<u8>,
     /// Bytes of the message's body still to come, once its prefix is complete.
     missing: usize,
-    /// Bytes of this message that have arrived.
+    /// Bytes of this message that have arrived, including its prefix; 0 between messages.
     received: usize,
 }
 
@@ -76,7 +81,9 @@ struct Framing {
 struct RateMeter {
     rate: MinimumRate,
     bytes: usize,
+    /// The total of this stretch's completed waits.
     waited: Duration,
+    /// When the current wait began; `None` if the node is not waiting for the sender.
     waiting_since: Option<Instant>,
 }
 
@@ -89,6 +96,7 @@ impl IncomingBudget {
         IncomingBudget { free_bytes: Arc::new(AtomicUsize::new(bytes)) }
     }
 
+    /// Takes `bytes` from the budget. Returns false, and takes nothing, if fewer are free.
     fn try_take(&self, bytes: usize) -> bool {
         self.free_bytes
             .try_update(Ordering::Relaxed, Ordering::Relaxed, |free_bytes| free_bytes.checked_sub(bytes))
@@ -111,7 +119,8 @@ impl DiscardFlag {
 }
 
 impl<B> LimitedBody<B> {
-    /// `rate`: `None` for a stream that may be silent for as long as its client likes.
+    /// Wraps a request's body. `rate` is `None` for a stream that may be silent for as long as its client
+    /// likes.
     pub fn new(
         inner: B,
         rate: Option<MinimumRate>,
@@ -121,6 +130,7 @@ impl<B> LimitedBody<B> {
         let rate_meter =
             rate.map(|rate| RateMeter { rate, bytes: 0, waited: Duration::ZERO, waiting_since: None });
         let timer = Box::pin(sleep_until(Instant::now()));
+
         LimitedBody {
             inner,
             framing: Framing::default(),
@@ -133,6 +143,8 @@ impl<B> LimitedBody<B> {
         }
     }
 
+    /// Grows or shrinks this body's part of the budget to `bytes`, or to 0 if the body is being discarded.
+    /// Returns false, and changes nothing, if the budget is too small.
     fn try_hold(&mut self, bytes: usize) -> bool {
         let bytes = if self.discard_flag.as_ref().is_some_and(DiscardFlag::is_set) { 0 } else { bytes };
         let fits = bytes <= self.held_bytes || self.budget.try_take(bytes - self.held_bytes);
@@ -159,14 +171,17 @@ where
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
-        // The reader asks for more only after it has handled all complete messages.
+
+        // Release the complete messages: the reader asks for more only after it has handled them all.
         let partial_bytes = this.framing.received;
         this.try_hold(partial_bytes);
+
         match Pin::new(&mut this.inner).poll_next(cx) {
             Poll::Ready(Some(Ok(bytes))) => {
                 if let Some(rate_meter) = &mut this.rate_meter {
                     rate_meter.record_bytes(bytes.len(), Instant::now());
                 }
+
                 // All of these bytes stay in memory until the next call, even those of messages that are
                 // complete now.
                 if !this.try_hold(partial_bytes + bytes.len()) {
@@ -176,6 +191,7 @@ where
                     );
                     return Poll::Ready(Some(Err(tonic::Status::from(error).into())));
                 }
+
                 this.framing.advance(&bytes);
                 Poll::Ready(Some(Ok(bytes)))
             }
@@ -202,6 +218,7 @@ where
 }
 
 impl Framing {
+    /// Moves past `bytes`, which may begin and end anywhere in a message, and may span several messages.
     fn advance(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             if self.prefix.len() < PREFIX_BYTES {
@@ -209,16 +226,19 @@ impl Framing {
                 self.prefix.extend_from_slice(&bytes[..len]);
                 self.received += len;
                 bytes = &bytes[len..];
+                // A complete prefix is a compression flag, followed by the length of the body.
                 if let [_, length @ ..] = &self.prefix[..]
                     && let Ok(length) = <[u8; PREFIX_BYTES - 1]>::try_from(length)
                 {
                     self.missing = u32::from_be_bytes(length) as usize;
                 }
             }
+
             let len = if self.prefix.len() == PREFIX_BYTES { bytes.len().min(self.missing) } else { 0 };
             self.missing -= len;
             self.received += len;
             bytes = &bytes[len..];
+
             if self.prefix.len() == PREFIX_BYTES && self.missing == 0 {
                 self.prefix.clear();
                 self.received = 0;
@@ -228,6 +248,7 @@ impl Framing {
 }
 
 impl RateMeter {
+    /// Counts bytes that have just arrived, which ends the current wait.
     fn record_bytes(&mut self, bytes: usize, now: Instant) {
         if let Some(since) = self.waiting_since.take() {
             self.waited += now - since;
@@ -235,7 +256,7 @@ impl RateMeter {
         self.bytes += bytes;
     }
 
-    /// When the current stretch of waiting ends.
+    /// Starts a wait, unless one is in progress, and returns when the stretch ends if that wait lasts.
     fn stretch_end(&mut self, now: Instant) -> Instant {
         *self.waiting_since.get_or_insert(now) + self.rate.stretch.saturating_sub(self.waited)
     }
@@ -259,6 +280,7 @@ mod tests {
 
     type BodySender = mpsc::Sender<Result<Bytes, std::io::Error>>;
 
+    /// Creates a limited body, and the sender that feeds it.
     fn request(
         rate: Option<MinimumRate>,
         budget: &IncomingBudget,
@@ -280,11 +302,13 @@ mod tests {
         message
     }
 
-    /// After how many seconds a sender of this speed is cut off, if the node waits for it all the time.
+    /// Returns after how many seconds a sender of this speed is cut off, if the node waits for it all the
+    /// time; `None` if it lasts ten minutes.
     fn seconds_until_cutoff(bytes_per_second: usize) -> Option<u64> {
         let started_at = Instant::now();
         let mut rate_meter =
             RateMeter { rate: MinimumRate::DEFAULT, bytes: 0, waited: Duration::ZERO, waiting_since: None };
+
         (1..600).find(|second| {
             let now = started_at + Duration::from_secs(*second);
             let is_too_slow =
@@ -310,7 +334,9 @@ mod tests {
             sender.send(Ok(vec![0; bytes].into())).await.unwrap();
             let started_at = Instant::now();
             assert!(limited.next().await.unwrap().is_ok());
-            // The first poll starts the wait, so the stretch is over before the timeout below, however late both are.
+
+            // The first poll starts the wait, so the stretch is over before the timeout below, however late
+            // both are.
             let mut cx = Context::from_waker(std::task::Waker::noop());
             assert!(Pin::new(&mut limited).poll_next(&mut cx).is_pending());
             let end = if passes {
@@ -319,6 +345,7 @@ mod tests {
             } else {
                 timeout(rate.stretch, limited.next()).await.expect("one stretch is enough")
             };
+
             assert_eq!(reason(&end.unwrap().unwrap_err()), Reason::TooSlow as i32);
             let stretches = if passes { 2 } else { 1 };
             assert!(started_at.elapsed() >= rate.stretch * stretches, "{:?}", started_at.elapsed());
@@ -362,13 +389,16 @@ mod tests {
         let (first_sender, mut first) = request(Some(MinimumRate::DEFAULT), &budget);
         let (second_sender, mut second) = request(Some(MinimumRate::DEFAULT), &budget);
         let part = |bytes: usize| Ok(message(2_000)[..bytes].to_vec().into());
+
         first_sender.send(part(600)).await.unwrap();
         assert!(first.next().await.unwrap().is_ok());
         second_sender.send(part(400)).await.unwrap();
         assert!(second.next().await.unwrap().is_ok(), "exactly what is left");
+
         second_sender.send(Ok(vec![7; 1].into())).await.unwrap();
         let refused = second.next().await.unwrap().unwrap_err();
         assert_eq!(reason(&refused), Reason::Overloaded as i32);
+
         drop((first, second));
         assert_eq!(budget.free_bytes.load(Ordering::Relaxed), 1_000);
     }
@@ -377,6 +407,7 @@ mod tests {
     async fn complete_messages_leave_the_budget() {
         let budget = IncomingBudget::new(1_000);
         let (sender, mut limited) = request(None, &budget);
+
         // The chunks are cut anywhere: within prefixes or bodies, or with several messages in one chunk.
         let all: Vec<u8> = [message(300), message(0), message(1), message(500), message(90)].concat();
         for round in 1..40 {
@@ -385,6 +416,7 @@ mod tests {
                 assert!(limited.next().await.unwrap().is_ok(), "no message is larger than the budget");
             }
         }
+
         assert!(timeout(Duration::from_millis(5), limited.next()).await.is_err());
         assert_eq!(budget.free_bytes.load(Ordering::Relaxed), 1_000);
     }

@@ -1,17 +1,20 @@
-//! One caller's connection: its bytes, the caller's identity, and the slots that it holds.
+//! One caller's connection: its bytes, the caller's identity, and the slots that it holds in the node's
+//! connection limits.
 //!
 //! The node closes the connection:
-//! - when the first bytes of HTTP/2 do not arrive within a few seconds: a caller that sends nothing must not hold
-//!   a slot. After that, the server's keepalive detects a dead caller;
-//! - when its caller has shown no certificate, or a revoked one, and has had enough time to ask for admission or
-//!   to read the error;
+//! - when the first bytes of HTTP/2 do not arrive within a few seconds: a caller that sends nothing must not
+//!   hold a slot. After that, the server's keepalive detects a dead caller;
+//! - when its caller has shown no certificate, or a revoked one, and has had enough time to ask for admission
+//!   or to read the error;
 //! - when its login is revoked, with all its streams, and before another byte is read or written;
-//! - when no stream has been open on it for long, unless the caller is a node: a forgotten connection must not
-//!   take a slot from others. This is a clean close, not an error, so clients simply reconnect;
-//! - when it is unencrypted and the node joins a closed cluster: callers that were accepted without proof have to
-//!   authenticate.
+//! - when no stream has been open on it for long, unless the caller is a node: a forgotten connection must
+//!   not take a slot from others. This is a clean close, not an error, so clients simply reconnect;
+//! - when it is unencrypted and the node joins a closed cluster: callers that were accepted without proof
+//!   have to authenticate;
+//! - when it uses TLS and the node stops trusting one of its certificate authorities.
 //!
-//! Both reads and writes check the time; otherwise a caller that reads nothing would never be checked again.
+//! Both reads and writes check the lifetime; otherwise a caller that reads nothing would never be checked
+//! again.
 
 use std::{
     io,
@@ -62,21 +65,21 @@ pub struct Connection {
     caller: Caller,
     activity: StreamActivity,
     traffic: Traffic,
-    /// Ends the connection of a caller without a certificate.
+    /// Ends the connection of a caller with no certificate, or a revoked one; `None` for other callers.
     lifetime: Option<Pin<Box<Sleep>>>,
-    /// When to check next whether the connection is idle, and how long it may be idle.
+    /// When to check next whether the connection is idle, and how long it may be idle; `None` for a node.
     idle: Option<(Pin<Box<Sleep>>, Duration)>,
     /// Until the preface has arrived: how many of its bytes are missing, and when they are due.
     preface: Option<(usize, Pin<Box<Sleep>>)>,
-    /// Ends the connection when it turns false: an unencrypted one when the node joins a closed cluster, any
-    /// other when an authority is no longer trusted.
+    /// Ends the connection when it turns false: an unencrypted one when the node joins a closed cluster, a
+    /// TLS one when an authority is no longer trusted. `None` on the local socket.
     is_allowed: Option<watch::Receiver<bool>>,
     /// Resolves when the login is revoked.
     revocation: Option<oneshot::Receiver<()>>,
     _permits: Vec<ConnectionPermit>,
 }
 
-/// The caller of a connection, and the streams open on it.
+/// The state of a connection that tonic attaches to each of its requests.
 #[derive(Clone, Debug)]
 pub struct ConnectionInfo {
     pub caller: Caller,
@@ -86,7 +89,7 @@ pub struct ConnectionInfo {
     pub share: ConnectionShare,
 }
 
-/// The transport of a connection.
+/// The byte stream below a connection: TCP, TLS or a Unix socket.
 pub trait Transport: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Transport for T {}
@@ -109,6 +112,7 @@ impl Connection {
         let idle = (!matches!(caller.proven, ProvenIdentity::Node(_)))
             .then(|| (timer(timeouts.idle), timeouts.idle));
         let preface = Some((PREFACE_BYTES, timer(timeouts.preface)));
+
         let activity = StreamActivity::default();
         Connection {
             transport: Box::new(WriteBuffer::new(transport, activity.clone())),
@@ -124,34 +128,40 @@ impl Connection {
         }
     }
 
-    /// Ends the connection when `is_allowed` turns false.
+    /// Makes all reads and writes fail once `is_allowed` has turned false.
     pub fn while_allowed(self, is_allowed: watch::Receiver<bool>) -> Connection {
         Connection { is_allowed: Some(is_allowed), ..self }
     }
 
+    /// Ends the connection when `revocation` resolves. With `None`, there is no login to watch.
     pub fn until_revoked(self, revocation: Option<oneshot::Receiver<()>>) -> Connection {
         Connection { revocation, ..self }
     }
 
-    /// Why the connection has to end; `None` if it may continue.
+    /// Returns why the connection has to end, or `None` if it may continue. In that case, a revocation or the
+    /// end of its lifetime wakes the task.
     fn poll_close_reason(&mut self, cx: &mut Context<'_>) -> Option<io::ErrorKind> {
         if self.is_allowed.as_ref().is_some_and(|is_allowed| !*is_allowed.borrow()) {
             return Some(io::ErrorKind::ConnectionAborted);
         }
+
         if let Some(revocation) = &mut self.revocation
-            // Without the budget of cooperative scheduling, which could hide the revocation from one more write.
+            // Bypass tokio's cooperative budget, which could hide the revocation from one more write.
             && (revocation.is_terminated() || Pin::new(&mut unconstrained(revocation)).poll(cx).is_ready())
         {
             return Some(io::ErrorKind::ConnectionAborted);
         }
+
         self.lifetime
             .as_mut()
             .is_some_and(|lifetime| lifetime.as_mut().poll(cx).is_ready())
             .then_some(io::ErrorKind::TimedOut)
     }
 
+    /// Returns whether the connection has been idle for too long. If not, schedules the next check.
     fn poll_idle(&mut self, cx: &mut Context<'_>) -> bool {
         let Some((timer, timeout)) = &mut self.idle else { return false };
+
         while timer.as_mut().poll(cx).is_ready() {
             let now = Instant::now();
             let idle_at = self.activity.idle_at(now, *timeout);
@@ -169,7 +179,8 @@ impl Connection {
 impl Connected for Connection {
     type ConnectInfo = ConnectionInfo;
 
-    /// Called once for each connection.
+    /// Returns the connection's info, with a new share of the memory budget. tonic calls this only once per
+    /// connection, so all its requests use the same share.
     fn connect_info(&self) -> ConnectionInfo {
         ConnectionInfo {
             caller: self.caller.clone(),
@@ -189,10 +200,12 @@ impl AsyncRead for Connection {
         if let Some(reason) = self.poll_close_reason(cx) {
             return Poll::Ready(Err(reason.into()));
         }
+
         let filled_before = buf.filled().len();
         let read = Pin::new(&mut self.transport).poll_read(cx, buf);
         let read_bytes = buf.filled().len() - filled_before;
         self.traffic.add(read_bytes as u64);
+
         if let Some((missing, timer)) = &mut self.preface {
             *missing = missing.saturating_sub(read_bytes);
             if *missing == 0 {
@@ -201,7 +214,9 @@ impl AsyncRead for Connection {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
         }
+
         if read.is_pending() && self.poll_idle(cx) {
+            // A read of no bytes is the end of the stream, so the server closes without an error.
             return Poll::Ready(Ok(()));
         }
         read
@@ -266,7 +281,7 @@ mod tests {
         idle: Duration::from_millis(300),
     };
 
-    /// A caller that has sent the preface, and the node's end of the connection.
+    /// Connects a caller and sends its preface. Returns the caller's end, and the node's.
     async fn connect(proven: ProvenIdentity) -> (UnixStream, Connection) {
         let (mut caller_end, node_end) = UnixStream::pair().unwrap();
         let mut connection = Connection::with_timeouts(
@@ -275,6 +290,7 @@ mod tests {
             Caller { remote: None::<SocketAddr>, proven },
             Vec::new(),
         );
+
         caller_end.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
         connection.read_exact(&mut [0; PREFACE_BYTES]).await.unwrap();
         (caller_end, connection)
@@ -305,6 +321,7 @@ mod tests {
         let started_at = Instant::now();
         let mut connection =
             Connection::with_timeouts(SHORT, node_end, Caller { remote: None, proven: client() }, Vec::new());
+
         caller_end.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r").await.unwrap();
         connection.read_exact(&mut [0; PREFACE_BYTES - 1]).await.unwrap();
         let outcome = connection.read(&mut [0; 8]).await.unwrap_err();
@@ -318,6 +335,7 @@ mod tests {
         let (mut caller_end, mut connection) =
             connect(ProvenIdentity::Unauthenticated { exporter: [0; 32] }).await;
         let _busy = connection.activity.begin(1).unwrap();
+
         let outcome = read_until_closed(&mut caller_end, &mut connection).await;
         assert_eq!(outcome, Err(io::ErrorKind::TimedOut));
         assert!(started_at.elapsed() >= SHORT.lifetime);
@@ -334,6 +352,7 @@ mod tests {
         let stream = connection.activity.begin(1).unwrap();
         let still = timeout(SHORT.idle * 3, read_until_closed(&mut caller_end, &mut connection)).await;
         assert!(still.is_err(), "a stream is open");
+
         let idle_since = Instant::now();
         drop(stream);
         // Every connection carries pings, so bytes alone do not keep it open.
@@ -351,11 +370,13 @@ mod tests {
         let mut connection = connection.until_revoked(Some(revocation));
         let _watch = connection.activity.begin(1).unwrap();
         connection.write_all(b"x").await.unwrap();
+
         let mut byte = [0];
         let (read, ()) = tokio::join!(biased; connection.read(&mut byte), async { drop(sender) });
         assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
         assert_eq!(connection.write(b"x").await.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
         assert!(connection.flush().await.is_err() && connection.shutdown().await.is_err());
+
         drop(connection);
         assert_eq!(caller_end.read(&mut byte).await.unwrap(), 0, "what was buffered is not sent either");
     }

@@ -1,8 +1,8 @@
 //! Converts the details of outgoing errors to the form that the caller understands; see `proto::details`.
 //!
-//! The bare form is for clients and nodes of the first release, and for programs that were written against that
-//! release with the same gRPC library. Their user agent names the library, but not rusty-kv. All others get the
-//! standard form.
+//! The bare form is for clients and nodes of the first release, and for programs that were written against
+//! that release with the same gRPC library. Their user agent names the library, but not rusty-kv. All others
+//! get the standard form.
 //!
 //! An error is in the headers of a response, or in its trailers if data was sent before.
 
@@ -24,17 +24,20 @@ use tonic::{
 use super::OpenStream;
 
 const DETAILS_HEADER: &str = "grpc-status-details-bin";
-/// The gRPC library of the first release.
+/// How the gRPC library of the first release names itself in a user agent.
 const TONIC_PRODUCT: &[u8] = b"tonic/";
 
+/// How the details of an error are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DetailsFormat {
+    /// A `google.rpc.Status` that contains the `ErrorDetail`.
     Standard,
+    /// The `ErrorDetail` alone.
     Bare,
 }
 
 impl DetailsFormat {
-    /// The form that the sender of this request understands.
+    /// Returns the form that the sender of this request understands.
     pub fn for_request(headers: &HeaderMap) -> DetailsFormat {
         let agent = headers.get(USER_AGENT).map(|agent| agent.as_bytes()).unwrap_or_default();
         let has_product =
@@ -46,8 +49,8 @@ impl DetailsFormat {
         }
     }
 
-    /// Passes the response through. If it is an error, or ends with one, the details are converted to this form.
-    /// `open_stream` lives as long as the response.
+    /// Passes the response through. If it is an error, or ends with one, the details are converted to this
+    /// form. `open_stream` lives as long as the response.
     pub fn convert_response(
         self,
         response: Response<Body>,
@@ -58,6 +61,7 @@ impl DetailsFormat {
         Response::from_parts(head, Body::new(ConvertedBody { body, format: self, _open_stream: open_stream }))
     }
 
+    /// Re-encodes the error details in these headers or trailers. Unreadable details stay as they are.
     fn rewrite(self, headers: &mut HeaderMap) {
         if !headers.contains_key(DETAILS_HEADER) {
             return;
@@ -65,6 +69,7 @@ impl DetailsFormat {
         let Some(status) = Status::from_header_map(headers) else { return };
         // An error from another node may have either form.
         let Some(detail) = details::read(status.details()) else { return };
+
         let bytes = match self {
             DetailsFormat::Standard => details::standard(status.code() as i32, status.message(), &detail),
             DetailsFormat::Bare => details::bare(&detail),
@@ -76,7 +81,7 @@ impl DetailsFormat {
     }
 }
 
-/// The body of a response; an error may follow in its trailers.
+/// A response body that converts the details of an error in its trailers.
 struct ConvertedBody {
     body: Body,
     format: DetailsFormat,
@@ -138,7 +143,7 @@ mod tests {
         }
     }
 
-    /// The details of an error that is sent in `form`: their bytes, and their content.
+    /// Sends an error in `format`, and returns its details, both encoded and decoded.
     fn sent_details(format: DetailsFormat, status: Status) -> (Vec<u8>, ErrorDetail) {
         let response = format.convert_response(status.into_http(), None);
         let status = Status::from_header_map(response.headers()).unwrap();
@@ -170,10 +175,12 @@ mod tests {
         let mut trailers = HeaderMap::new();
         Status::from(error.clone()).add_header(&mut trailers).unwrap();
         let frames = [Frame::data(Bytes::from_static(b"data")), Frame::trailers(trailers)];
+
         let response =
             DetailsFormat::Standard.convert_response(Response::new(Body::new(Frames(frames.into()))), None);
         let mut body = response.into_body();
         let mut next = async || std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
+
         assert_eq!(next().await.unwrap().unwrap().into_data().unwrap(), "data");
         let trailers = next().await.unwrap().unwrap().into_trailers().unwrap();
         let sent = Status::from_header_map(&trailers).unwrap();
@@ -181,6 +188,7 @@ mod tests {
         assert!(next().await.is_none());
     }
 
+    /// A body that yields the given frames.
     struct Frames(std::collections::VecDeque<Frame<Bytes>>);
 
     impl hyper::body::Body for Frames {

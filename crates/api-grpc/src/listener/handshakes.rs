@@ -18,11 +18,12 @@ use std::{
 
 use tokio::sync::Notify;
 
-/// Each handshake costs a signature, about a millisecond on a small board.
+/// The most handshakes in progress. Each costs a signature, about a millisecond on a small board.
 pub const HANDSHAKES_MAX: usize = 64;
-/// Handshakes from one address.
+/// The most handshakes in progress from one address, other than loopback.
 pub const HANDSHAKES_PER_ADDRESS_MAX: usize = 16;
 
+/// A bounded table of handshakes in progress.
 #[derive(Debug, Default)]
 pub struct Handshakes {
     table: Arc<Mutex<HandshakeTable>>,
@@ -39,15 +40,18 @@ pub struct Handshake {
 #[derive(Debug, Default)]
 struct HandshakeTable {
     last_number: u64,
-    /// By number, so the oldest comes first.
+    /// The address of each handshake, and the signal that displaces it. Keyed by number, so the oldest comes
+    /// first.
     pending: BTreeMap<u64, (IpAddr, Arc<Notify>)>,
 }
 
 impl Handshakes {
+    /// Registers a handshake from `address`, and displaces an older one if a limit is reached.
     pub fn begin(&self, address: IpAddr) -> Handshake {
         let address = address.to_canonical();
         let displaced = Arc::new(Notify::new());
         let mut table = self.table.lock().unwrap();
+
         let count_from_address = table.pending.values().filter(|(from, _)| *from == address).count();
         if count_from_address >= HANDSHAKES_PER_ADDRESS_MAX && !address.is_loopback() {
             table.displace_oldest_of(address);
@@ -55,6 +59,7 @@ impl Handshakes {
             let busiest_address = table.busiest_address();
             table.displace_oldest_of(busiest_address);
         }
+
         table.last_number += 1;
         let number = table.last_number;
         table.pending.insert(number, (address, displaced.clone()));
@@ -76,7 +81,7 @@ impl Drop for Handshake {
 }
 
 impl HandshakeTable {
-    /// The address with the most handshakes; among equals, the one with the oldest handshake.
+    /// Returns the address with the most handshakes; among equals, the one with the oldest handshake.
     fn busiest_address(&self) -> IpAddr {
         let mut ranks: BTreeMap<IpAddr, (usize, std::cmp::Reverse<u64>)> = BTreeMap::new();
         for (number, (address, _)) in &self.pending {
@@ -126,11 +131,13 @@ mod tests {
         for handshake in &flood {
             assert!(!is_displaced(handshake).await, "exactly so many");
         }
+
         let _mapped = handshakes.begin("::ffff:10.0.0.1".parse().unwrap());
         assert!(
             is_displaced(&flood[0]).await && !is_displaced(&flood[1]).await && !is_displaced(&camera).await
         );
         assert_eq!(pending(&handshakes), 1 + HANDSHAKES_PER_ADDRESS_MAX);
+
         drop(flood);
         assert_eq!(pending(&handshakes), 2);
     }
@@ -142,13 +149,16 @@ mod tests {
         let mut crowd: Vec<Handshake> =
             (1..HANDSHAKES_MAX).map(|number| handshakes.begin(address((number % 32) as u8))).collect();
         assert_eq!(pending(&handshakes), HANDSHAKES_MAX);
+
         for _ in 0..10 {
             crowd.extend((0..32).map(|number| handshakes.begin(address(number))));
         }
         assert!(!is_displaced(&camera).await, "who came alone, and first, is let be");
         assert_eq!(pending(&handshakes), HANDSHAKES_MAX);
+
         let phone = handshakes.begin(address(201));
         assert!(!is_displaced(&phone).await && !is_displaced(&camera).await);
+
         let mut displaced = 0;
         for handshake in &crowd {
             displaced += usize::from(is_displaced(handshake).await);

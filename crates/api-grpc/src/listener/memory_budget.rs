@@ -1,7 +1,7 @@
 //! Large requests wait for a permit, so that the memory for them is bounded however many arrive.
 //!
-//! A message begins with its length. A large one is read further only when all of it fits into the budget, where it
-//! stays until it is answered. Meanwhile, flow control holds its sender back.
+//! A message begins with its length. A large one is read further only when all of it fits into the budget,
+//! where it stays until it is answered. Meanwhile, flow control holds its sender back.
 //!
 //! Invariants:
 //! - a request that has its permit never waits for memory again, so requests cannot wait for each other;
@@ -21,24 +21,26 @@ use super::body_limits::PREFIX_BYTES;
 
 /// A message up to this size needs no permit: one value of 64 KiB with its key and conditions.
 const SMALL_MAX_BYTES: u32 = 80 << 10;
-/// Large messages that are being read or executed. This is half of what Raft leaves uncommitted, so they do not
-/// make it refuse other writes.
+/// The total size of the large messages that are being read or executed. This is half of Raft's limit on
+/// uncommitted bytes, so they do not make Raft refuse other writes.
 const ACTIVE_MAX_BYTES: u32 = 8 << 20;
-/// The same for one connection. The largest message has to fit.
+/// The part of `ACTIVE_MAX_BYTES` that one connection may use. The largest message has to fit.
 pub const SHARE_MAX_BYTES: u32 = 4 << 20;
-/// What can arrive of a message that waits: its first frame, and the window of its stream.
+/// The most that can arrive of a waiting message: its first frame, and the window of its stream.
 pub const UNREAD_MAX_BYTES: u32 = 320 << 10;
-/// The same for all messages that wait. Further ones are refused.
+/// The total of such unread bytes over all waiting messages. Further messages are refused.
 const WAITING_MAX_BYTES: u32 = 24 << 20;
-/// The same for one connection.
+/// The part of `WAITING_MAX_BYTES` that one connection may use.
 pub const SHARE_WAITING_MAX_BYTES: u32 = 4 << 20;
 /// Deflate cannot compress better than this.
 const GZIP_RATIO_MAX: u32 = 1_032;
 
-/// The budget of a node. The semaphores count bytes.
+/// A node's memory for large requests. The semaphores count bytes.
 #[derive(Clone, Debug)]
 pub struct MemoryBudget {
+    /// Limits the messages that are being read or executed.
     active: Arc<Semaphore>,
+    /// Limits the unread bytes of the messages that wait for `active`.
     waiting: Arc<Semaphore>,
 }
 
@@ -49,7 +51,7 @@ pub struct ConnectionShare {
     waiting: Arc<Semaphore>,
 }
 
-/// The memory of one request, until this is dropped.
+/// Reserves the memory for one request until it is dropped.
 #[derive(Debug)]
 pub struct MemoryPermit {
     _share_permit: OwnedSemaphorePermit,
@@ -72,7 +74,9 @@ impl Default for ConnectionShare {
 }
 
 impl MemoryBudget {
-    /// Waits until the message with this prefix may be read. Its service accepts up to `max_bytes`.
+    /// Waits until there is memory for the message with this prefix, whose service accepts up to `max_bytes`.
+    ///
+    /// Returns `None` if the message needs no permit. Fails if too many messages are waiting already.
     pub async fn acquire(
         &self,
         share: &ConnectionShare,
@@ -83,20 +87,26 @@ impl MemoryBudget {
         let Some(&[compression, ref length @ ..]) = prefix.first_chunk::<PREFIX_BYTES>() else {
             return Ok(None);
         };
+
         let sent_bytes = u32::from_be_bytes(*length);
+        // A compressed message counts with the largest size that it could expand to.
         let ratio = if compression == 0 { 1 } else { GZIP_RATIO_MAX };
         let bytes = sent_bytes.saturating_mul(ratio).min(max_bytes);
         if bytes <= SMALL_MAX_BYTES || sent_bytes > max_bytes {
             return Ok(None);
         }
+
         if let Some(permit) = self.try_acquire(share, bytes) {
             return Ok(Some(permit));
         }
+
+        // A waiting message takes memory too, so the queue has limits of its own.
         let unread_bytes = sent_bytes.min(UNREAD_MAX_BYTES);
         let queue_full =
             |_| not_executed(Reason::Overloaded, "too many large requests are waiting; try again");
         let _share_queue_permit = share.waiting.try_acquire_many(unread_bytes).map_err(queue_full)?;
         let _node_queue_permit = self.waiting.try_acquire_many(unread_bytes).map_err(queue_full)?;
+
         Ok(Some(MemoryPermit {
             _share_permit: share.active.clone().acquire_many_owned(bytes).await.expect("nobody closes it"),
             _node_permit: self.active.clone().acquire_many_owned(bytes).await.expect("nobody closes it"),
@@ -129,11 +139,14 @@ pub async fn peek_prefix<E>(
             peeked_chunks.push(chunk);
         }
     }
+
     (prefix, tokio_stream::iter(peeked_chunks).chain(body))
 }
 
-/// Reads a refused message to its end, or beyond `max_bytes`, and keeps nothing. Otherwise its frames would arrive for
-/// a stream that was reset. HTTP/2 counts those as errors, and many of them end the connection with all its requests.
+/// Reads a refused message to its end, or beyond `max_bytes`, and keeps nothing.
+///
+/// Otherwise its frames would arrive for a stream that was reset. HTTP/2 counts those as errors, and many of
+/// them end the connection with all its requests.
 pub async fn discard<E>(mut body: impl Stream<Item = Result<Bytes, E>> + Unpin, max_bytes: usize) {
     let mut read_bytes = 0;
     while read_bytes <= PREFIX_BYTES + max_bytes
@@ -162,6 +175,7 @@ mod tests {
 
     type Request = Pin<Box<dyn Future<Output = Result<Option<MemoryPermit>, Status>>>>;
 
+    /// Creates a request for the memory of a message of `bytes`, whose service accepts 1 MiB.
     fn request(
         memory_budget: &MemoryBudget,
         share: &ConnectionShare,
@@ -178,7 +192,7 @@ mod tests {
         request.as_mut().poll(&mut Context::from_waker(Waker::noop()))
     }
 
-    /// The permits that one connection gets without waiting.
+    /// Takes all the permits that one connection gets without waiting.
     fn fill(
         memory_budget: &MemoryBudget,
         share: &ConnectionShare,
@@ -198,6 +212,7 @@ mod tests {
         let memory_budget = MemoryBudget::default();
         let mut permits = [(); 3].map(|()| fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB));
         assert_eq!(permits.each_ref().map(Vec::len), [4, 4, 0]);
+
         let share = ConnectionShare::default();
         for bytes in [SMALL_MAX_BYTES, MIB + 1] {
             assert!(matches!(
@@ -205,6 +220,7 @@ mod tests {
                 Poll::Ready(Ok(None))
             ));
         }
+
         let mut large = request(&memory_budget, &share, PLAIN, SMALL_MAX_BYTES + 1);
         assert!(poll(&mut large).is_pending());
         permits[0].pop();
@@ -221,12 +237,14 @@ mod tests {
         let memory_budget = MemoryBudget::default();
         let stalled = ConnectionShare::default();
         let _permits = fill(&memory_budget, &stalled, PLAIN, MIB);
+
         let another = || request(&memory_budget, &stalled, PLAIN, MIB);
         let mut waiting: Vec<Request> =
             (0..SHARE_WAITING_MAX_BYTES / UNREAD_MAX_BYTES).map(|_| another()).collect();
         assert!(waiting.iter_mut().all(|request| poll(request).is_pending()));
         assert!(matches!(poll(&mut another()), Poll::Ready(Err(_))));
         assert_eq!(fill(&memory_budget, &ConnectionShare::default(), PLAIN, MIB).len(), 4);
+
         waiting.pop();
         assert!(poll(&mut another()).is_pending(), "a cancelled request leaves the queue");
     }

@@ -1,4 +1,6 @@
-//! Where a node listens, and for which callers.
+//! Binds a node's sockets, accepts connections, and establishes who each caller is.
+//!
+//! A *closed* cluster uses mutual TLS; an *open* one has neither encryption nor authentication.
 //!
 //! - A node that belongs to no closed cluster listens without encryption: on loopback only, or on every
 //!   address if it is configured to be open.
@@ -54,7 +56,7 @@ pub use connection::{Connection, ConnectionInfo};
 pub use memory_budget::{SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES};
 pub use request_checks::RequestChecksLayer;
 
-/// Connections accepted and not yet served.
+/// The most connections that are accepted, but not yet taken by the server.
 const ACCEPT_QUEUE_MAX: usize = 16;
 /// Time limit from connecting to the end of the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -64,7 +66,7 @@ const DRAIN_MAX_BYTES: usize = 64 << 10;
 /// How long to wait for the port: a closed connection keeps its port for another minute.
 const PORT_TIMEOUT: Duration = Duration::from_secs(90);
 const BIND_RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Only root and the user that the node runs as have access.
+/// The mode of the local socket: only root and the user that the node runs as have access.
 const SOCKET_MODE: u32 = 0o600;
 
 /// Binds the port. On loopback, IPv4 is required and IPv6 is optional.
@@ -97,6 +99,7 @@ pub async fn bind_with_retry(listen: Listen, port: u16) -> io::Result<Vec<TcpLis
         if !should_retry {
             return result;
         }
+
         if !std::mem::replace(&mut has_warned, true) {
             log::warn!(port; "an outgoing connection of this machine uses the port; waiting for it to close");
         }
@@ -104,6 +107,7 @@ pub async fn bind_with_retry(listen: Listen, port: u16) -> io::Result<Vec<TcpLis
     }
 }
 
+/// Returns whether some process accepts connections on this port of the loopback address.
 async fn has_listener(port: u16) -> bool {
     TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.is_ok()
 }
@@ -114,13 +118,14 @@ pub fn bind_local(path: &Path) -> io::Result<UnixListener> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
+
     let socket = UnixListener::bind(path)?;
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(SOCKET_MODE))?;
     Ok(socket)
 }
 
-/// Accepts callers on all sockets. The TCP listeners change when the node gets the credentials of a closed
-/// cluster.
+/// Starts accepting callers on all sockets, and returns the stream of their connections. The TCP listeners
+/// are replaced when the node gets the credentials of a closed cluster.
 pub fn open(
     node: Arc<Node>,
     listeners: Vec<TcpListener>,
@@ -131,6 +136,7 @@ pub fn open(
         node.config().limits.connections_per_address,
     ));
     let (to_server, stream) = mpsc::channel(ACCEPT_QUEUE_MAX);
+
     if let Some(local) = local {
         tokio::spawn(accept_local(local, to_server.clone()));
     }
@@ -140,7 +146,8 @@ pub fn open(
 
 type ConnectionSender = mpsc::Sender<io::Result<Connection>>;
 
-/// Runs until the server has ended.
+/// Accepts TCP connections until the server has ended. When the node gets its credentials, closes the
+/// unencrypted connections and binds the port again, because the addresses to listen on may differ.
 async fn run_listeners(
     node: Arc<Node>,
     mut listeners: Vec<TcpListener>,
@@ -163,14 +170,17 @@ async fn run_listeners(
                 to_server.clone(),
             ));
         }
+
         let credentials_changed = credentials.wait_for(|tls| tls.is_some() != has_credentials);
         tokio::select! {
             changed = credentials_changed => if changed.is_err() { return },
             () = to_server.closed() => return,
         }
+
         // The port is free once the tasks that hold it have ended.
         acceptors.shutdown().await;
         is_plaintext_allowed.send_replace(false);
+
         listeners = loop {
             match bind_with_retry(node.listen(), node.config().port).await {
                 Ok(listeners) => break listeners,
@@ -184,6 +194,8 @@ async fn run_listeners(
     }
 }
 
+/// Accepts the connections of one listener, and drops those that exceed the limits. Without TLS, a connection
+/// goes straight to the server. With TLS, a task of its own authenticates it first.
 async fn accept_tcp(
     node: Arc<Node>,
     listener: TcpListener,
@@ -196,6 +208,7 @@ async fn accept_tcp(
         let (socket, remote) = net::accept(|| listener.accept()).await;
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
         let _ = socket.set_nodelay(true);
+
         let is_still_trusted = node.tls().watch_trust();
         let tls = node.tls().current();
         let unencrypted = match tls {
@@ -210,6 +223,7 @@ async fn accept_tcp(
                 } else {
                     limits.at(remote.ip()).map(|permit| vec![permit])
                 };
+
                 // A caller from an address that already holds too many connections must not displace another
                 // handshake.
                 if let Some(address_permits) = address_permits {
@@ -226,6 +240,7 @@ async fn accept_tcp(
                 None
             }
         };
+
         if let Some(connection) = unencrypted
             && to_server.send(Ok(connection)).await.is_err()
         {
@@ -248,11 +263,14 @@ struct PendingConnection {
     remote: SocketAddr,
     /// Its slot among the handshakes, released when the handshake is over.
     handshake: Handshake,
-    /// Its slot among the connections from its address; none if the address is a known node's.
+    /// Its slot among the connections from its address; empty if the address is a known node's.
     address_permits: Vec<ConnectionPermit>,
+    /// Turns false when the node stops trusting an authority that it trusted when the caller connected.
     is_still_trusted: watch::Receiver<bool>,
 }
 
+/// Runs the TLS handshake, identifies the caller, and hands the connection to the server if a slot is free
+/// for that kind of caller.
 async fn authenticate(
     node: Arc<Node>,
     tls: Arc<TlsConfigs>,
@@ -275,11 +293,14 @@ async fn authenticate(
         }
         Err(_) => return,
     };
+
     let mut proven = match proven_identity(&tls, session.get_ref().1) {
         Ok(proven) => proven,
         Err(reason) => return node.tls().record_refusal(remote.ip(), &reason),
     };
     drop(handshake);
+
+    // A login that is already revoked still gets a connection, so that its requests can report the reason.
     let mut revocation = None;
     if let (ProvenIdentity::Client { id, grant }, Some([leaf, ..])) =
         (&proven, session.get_ref().1.peer_certificates())
@@ -293,11 +314,13 @@ async fn authenticate(
                 node.tls().record_refusal(remote.ip(), &format!("the revoked login {id:016x}"));
                 proven = ProvenIdentity::Revoked;
             }
-            // Root must be able to look at a damaged node.
+            // The node cannot read its revocations. It accepts only logins from a node's own socket, because
+            // root must be able to look at a damaged node.
             LoginStatus::Unknown if *id <= auth::LOCAL_ID_MAX => {}
             LoginStatus::Unknown => return,
         }
     }
+
     let permits = match proven {
         // Nodes are not counted by address.
         ProvenIdentity::Node(_) => limits.node().map(|permit| vec![permit]),
@@ -307,13 +330,14 @@ async fn authenticate(
         _ => limits.client().map(|permit| address_permits.into_iter().chain([permit]).collect()),
     };
     let Some(permits) = permits else { return };
+
     let caller = Caller { remote: Some(remote), proven };
     let connection = Connection::new(session, caller, permits);
     let _ = to_server.send(Ok(connection.while_allowed(is_still_trusted).until_revoked(revocation))).await;
 }
 
-/// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of the
-/// caller unread, the kernel would discard what was sent to the caller.
+/// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of
+/// the caller unread, the kernel would discard the bytes sent to the caller.
 async fn drain_and_close(mut socket: TcpStream) {
     let drain = async {
         let mut buffer = [0; 1024];
@@ -328,6 +352,8 @@ async fn drain_and_close(mut socket: TcpStream) {
     let _ = timeout(DRAIN_TIMEOUT, drain).await;
 }
 
+/// Returns the identity that the caller has proven in its handshake, or the reason to refuse it. A caller
+/// without a certificate is not refused, because it may ask for admission.
 fn proven_identity(tls: &TlsConfigs, session: &rustls::ServerConnection) -> Result<ProvenIdentity, String> {
     let Some([leaf, ..]) = session.peer_certificates() else {
         return Ok(ProvenIdentity::Unauthenticated {
@@ -344,10 +370,12 @@ fn proven_identity(tls: &TlsConfigs, session: &rustls::ServerConnection) -> Resu
     })
 }
 
+/// Accepts connections on the node's own socket, from root and the node's user. They take no slot.
 async fn accept_local(listener: UnixListener, to_server: ConnectionSender) {
     let own_uid = rustix::process::geteuid().as_raw();
     loop {
         let (socket, _) = net::accept(|| listener.accept()).await;
+
         // The file's mode ensures the same, but a careless chmod must not open the cluster to every local
         // user.
         let is_trusted = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == own_uid);

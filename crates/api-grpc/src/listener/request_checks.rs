@@ -1,9 +1,10 @@
 //! Checks and limits that apply to every request before a service sees any of it.
 //!
-//! - A caller without a certificate may ask to be admitted, and nothing else; the peers' service, whose messages
-//!   may be large, is for nodes. The services check both again; here it is checked before a message is read into
-//!   memory.
-//! - A revoked login gets an error that says so, whatever it asks. The writes of any other take it to the leader.
+//! - A caller without a certificate may ask to be admitted, and nothing else. In a closed cluster, only nodes
+//!   may use the peers' service, whose messages may be large. The services check both rules again, but only
+//!   after a message has been read into memory.
+//! - A revoked login gets an error that says so, whatever it asks. Any other login accompanies its writes to
+//!   the leader, which alone knows all revocations.
 //! - A stream counts as open on its connection until it has ended.
 //! - The incoming bytes of a client's request are counted, and must not arrive too slowly; see `body_limits`.
 //! - A large request waits for memory; see `memory_budget`.
@@ -43,21 +44,23 @@ use super::{
     memory_budget::{ConnectionShare, MemoryBudget, SHARE_MAX_BYTES, discard, peek_prefix},
 };
 
-/// Streams of a connection without a certificate: one request for admission, and a few retries.
+/// The most open streams of a caller without a certificate: one request for admission, and a few retries.
 const UNAUTHENTICATED_STREAMS_MAX: usize = 4;
-/// Bytes of incomplete messages in clients' requests, over all connections.
+/// The most bytes of incomplete messages in clients' requests, over all connections.
 const INCOMING_MAX_BYTES: usize = 64 << 20;
 
 const ADMISSION_PATH: &str = "/rustykv.v1.Trust/Admit";
 const PEER_SERVICE_PREFIX: &str = "/rustykv.v1.Raft/";
-/// Health and reflection, which do not check their callers themselves. Nodes do not need them.
+/// The path prefix of health and reflection, which do not check their callers themselves. Nodes do not need
+/// them.
 const LIBRARY_SERVICES_PREFIX: &str = "/grpc.";
-/// Methods whose streams may be silent for as long as the client likes.
+/// The path prefixes of the methods whose streams may be silent for as long as the client likes.
 const SILENT_METHODS: [&str; 2] = ["/rustykv.v1.Kv/Calls", "/grpc.reflection."];
 
 /// The methods that take one message which may be large: each path, and the message's limit in bytes.
 type LargeMethods = &'static [(&'static str, usize)];
 
+/// Wraps a service in `RequestChecks`. All connections share the layer's two budgets.
 #[derive(Clone, Debug)]
 pub struct RequestChecksLayer {
     incoming_budget: IncomingBudget,
@@ -65,6 +68,7 @@ pub struct RequestChecksLayer {
     large_methods: LargeMethods,
 }
 
+/// Middleware that applies the checks and limits before it calls the `inner` service.
 #[derive(Clone, Debug)]
 pub struct RequestChecks<S> {
     inner: S,
@@ -74,6 +78,8 @@ pub struct RequestChecks<S> {
 }
 
 impl RequestChecksLayer {
+    /// Creates the layer. Panics if a method's limit exceeds one connection's share of the memory budget,
+    /// because such a message would wait for ever.
     pub fn new(large_methods: LargeMethods) -> RequestChecksLayer {
         assert!(large_methods.iter().all(|(_, max_bytes)| *max_bytes <= SHARE_MAX_BYTES as usize));
         RequestChecksLayer {
@@ -99,6 +105,7 @@ impl<S> Layer<S> for RequestChecksLayer {
 
 type HttpResponse = http::Response<Body>;
 
+/// A request that has passed the checks, with the parts of its connection's state that it still needs.
 struct AdmittedRequest {
     request: http::Request<Body>,
     open_stream: OpenStream,
@@ -124,6 +131,7 @@ where
         let path = request.uri().path();
         let large_method = self.large_methods.iter().find(|(method_path, _)| *method_path == path);
         let discard_flag = large_method.map(|_| DiscardFlag::default());
+
         let result = self.admit(request, discard_flag.clone());
         let AdmittedRequest { request, open_stream, share } = match result {
             Ok(admitted) => admitted,
@@ -132,6 +140,8 @@ where
             }
         };
         let login = request.extensions().get::<Caller>().and_then(Caller::login);
+
+        // Most methods never wait for memory, and go straight to their service.
         let Some((&(_, max_bytes), discard_flag)) = large_method.zip(discard_flag) else {
             return Box::pin(respond(
                 current_login::scope(login, self.inner.call(request)),
@@ -140,7 +150,9 @@ where
                 open_stream,
             ));
         };
-        // The service that was polled is the one that is ready.
+
+        // A large request calls its service later, once it has memory. It takes the instance that was polled,
+        // because only that one is known to be ready.
         let unpolled = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, unpolled);
         let memory_budget = self.memory_budget.clone();
@@ -155,13 +167,15 @@ where
                     return Ok(refusal.into_http());
                 }
             };
+
             inner.call(http::Request::from_parts(head, Body::new(AxumBody::from_stream(body)))).await
         };
         Box::pin(respond(current_login::scope(login, response), time_limit, format, open_stream))
     }
 }
 
-/// Waits for the response for as long as the caller allows.
+/// Waits for the response within the caller's time limit, and converts its error details. The stream counts
+/// as open until the response is dropped.
 async fn respond(
     response: impl Future<Output = Result<HttpResponse, Infallible>>,
     time_limit: Option<Duration>,
@@ -178,6 +192,8 @@ async fn respond(
 }
 
 impl<S> RequestChecks<S> {
+    /// Authorizes a request, counts its stream as open, and attaches its `Caller` for the services. The body
+    /// of a client's request also gets the limits of `body_limits`.
     fn admit(
         &self,
         mut request: http::Request<Body>,
@@ -189,6 +205,7 @@ impl<S> RequestChecks<S> {
             .expect("every connection of ours says whom it met");
         let path = request.uri().path();
         authorize(&caller, path)?;
+
         let streams_max = if matches!(caller.proven, ProvenIdentity::Unauthenticated { .. }) {
             UNAUTHENTICATED_STREAMS_MAX
         } else {
@@ -198,6 +215,7 @@ impl<S> RequestChecks<S> {
         let open_stream = open_stream.ok_or_else(|| {
             not_executed(Reason::Overloaded, "too many streams for an unauthenticated client")
         })?;
+
         let may_be_silent = SILENT_METHODS.iter().any(|prefix| path.starts_with(prefix));
         let rate = if may_be_silent { None } else { Some(MinimumRate::DEFAULT) };
         let is_peer_request =
@@ -205,9 +223,10 @@ impl<S> RequestChecks<S> {
         request.extensions_mut().insert(caller);
         if is_peer_request {
             request.extensions_mut().insert(traffic);
-            // Transfers between nodes have limits of their own, and clients must not use up their share.
+            // Transfers between nodes have limits of their own, so that clients cannot use up their memory.
             return Ok(AdmittedRequest { request, open_stream, share });
         }
+
         let incoming_budget = self.incoming_budget.clone();
         let body_stream = open_stream.clone();
         let request = request.map(|body| {
@@ -220,6 +239,8 @@ impl<S> RequestChecks<S> {
     }
 }
 
+/// Checks that this kind of caller may use the method at `path`. Our own services check roles and key
+/// prefixes themselves.
 fn authorize(caller: &Caller, path: &str) -> Result<(), Status> {
     match caller.proven {
         ProvenIdentity::Revoked => Err(revoked().into()),
@@ -278,7 +299,8 @@ mod tests {
         ProvenIdentity::Unauthenticated { exporter: [0; 32] }
     }
 
-    /// The error that a caller gets from these checks; `None` if the request reached a service.
+    /// Sends a request through the checks. Returns the code of their error, or `None` if the request reached
+    /// the service.
     async fn refusal_code(info: &ConnectionInfo, path: &str, service: &RecordingService) -> Option<Code> {
         let mut request = http::Request::new(Body::empty());
         *request.uri_mut() = path.parse().unwrap();
@@ -303,6 +325,7 @@ mod tests {
             traffic: Default::default(),
             share: ConnectionShare::default(),
         };
+
         for path in services {
             assert_eq!(
                 refusal_code(&connection_info(unauthenticated()), path, &service).await,
@@ -319,12 +342,14 @@ mod tests {
                 "{path}"
             );
         }
+
         for path in services.into_iter().chain([peers, ADMISSION_PATH]) {
             assert_eq!(
                 refusal_code(&connection_info(ProvenIdentity::Revoked), path, &service).await,
                 Some(Code::Unauthenticated)
             );
         }
+
         for proven in [unauthenticated(), client(), ProvenIdentity::Local] {
             assert!(refusal_code(&connection_info(proven), peers, &service).await.is_some());
         }
@@ -363,6 +388,7 @@ mod tests {
             traffic: Default::default(),
             share: ConnectionShare::default(),
         });
+
         let response = RequestChecksLayer::new(&[]).layer(StalledService).call(request).await.unwrap();
         let status = Status::from_header_map(response.headers()).unwrap();
         let detail = proto::details::read(status.details()).unwrap();
@@ -406,6 +432,7 @@ mod tests {
                 traffic: Default::default(),
                 share: ConnectionShare::default(),
             });
+
             let response = RequestChecksLayer::new(&[]).layer(StreamingService).call(request).await.unwrap();
             assert!(is_open(), "{path}: the answer is still being read");
             drop(response);
@@ -422,10 +449,12 @@ mod tests {
             traffic: Default::default(),
             share: ConnectionShare::default(),
         };
+
         for _ in 0..UNAUTHENTICATED_STREAMS_MAX {
             assert_eq!(refusal_code(&info, ADMISSION_PATH, &service).await, None);
         }
         assert_eq!(refusal_code(&info, ADMISSION_PATH, &service).await, Some(Code::ResourceExhausted));
+
         service.0.lock().unwrap().pop();
         assert_eq!(refusal_code(&info, ADMISSION_PATH, &service).await, None);
     }

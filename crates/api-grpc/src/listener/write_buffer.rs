@@ -1,8 +1,9 @@
 //! Gathers the responses of one connection into few system calls, without a timer.
 //!
-//! h2 flushes after every response, and tokio runs a connection as soon as one response is ready. So a flush that follows
-//! new bytes only yields to the tasks that are ready, which may add their responses. h2 flushes whenever its task runs, and
-//! the first flush without new bytes sends them all. A full buffer and a shutdown send them too.
+//! h2 flushes after every response, and tokio runs a connection as soon as one response is ready, so each
+//! response would cost a system call. Here, a flush that follows new bytes only yields to the tasks that are
+//! ready, which may add their responses. h2 flushes whenever its task runs, and the first flush without new
+//! bytes sends them all. A full buffer and a shutdown send them too.
 //!
 //! A connection with one stream at a time has nothing to gather, and never yields.
 
@@ -16,13 +17,14 @@ use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
 
 use super::StreamActivity;
 
-/// One TLS record. Larger writes are not copied.
+/// The size of the buffer: one TLS record. Larger writes bypass it.
 const BUFFER_BYTES: usize = 16 << 10;
 
+/// A transport that buffers writes, and defers a flush while more responses may follow.
 pub struct WriteBuffer<T> {
     inner: BufWriter<T>,
     activity: StreamActivity,
-    /// Since the last flush.
+    /// Whether anything was written since the last flush.
     has_new_bytes: bool,
 }
 
@@ -65,6 +67,8 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for WriteBuffer<T> {
             && !self.inner.buffer().is_empty()
             && self.activity.is_multiplexed()
         {
+            // Send nothing yet. The task runs again after the others that are ready, and h2 then flushes
+            // again.
             cx.waker().wake_by_ref();
             return Poll::Ready(Ok(()));
         }
@@ -96,6 +100,7 @@ mod tests {
         let mut random = fastrand::Rng::with_seed(1);
         let mut buffer = WriteBuffer::new(Vec::new(), StreamActivity::default());
         let _streams = [buffer.activity.begin(2), buffer.activity.begin(2)];
+
         let mut written = Vec::new();
         let mut most_held = 0;
         for response in 0..=u8::MAX {
@@ -107,6 +112,7 @@ mod tests {
             most_held = most_held.max(written.len() - buffer.inner.get_ref().len());
         }
         assert!((BUFFER_BYTES / 2..=BUFFER_BYTES).contains(&most_held), "{most_held}");
+
         buffer.flush().await.unwrap();
         assert_eq!(buffer.inner.get_ref(), &written);
     }

@@ -19,10 +19,10 @@ const PREFIX_MAX_BYTES: usize = 1_024;
 const ID_START: &str = "RK";
 const ID_RANDOM_CHARS: usize = 18;
 const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
-/// 238 random bits, in characters that need no escaping in a URL or a shell.
+/// The length of a secret: 238 random bits, in characters that need no escaping in a URL or a shell.
 const SECRET_CHARS: usize = 40;
-/// For access keys that may use plain HTTP and FTP, because cameras cut longer passwords. That leaves 95 bits;
-/// punctuation would add few, and many cameras reject it.
+/// The length of the secret of a key that may use plain HTTP and FTP, because cameras truncate longer
+/// passwords. That leaves 95 bits; punctuation would add few, and many cameras reject it.
 const SHORT_SECRET_CHARS: usize = 16;
 const SECRET_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
@@ -54,10 +54,12 @@ pub async fn rotate_key(
     if request.request_id == 0 {
         return Err(malformed("set `request_id` to a random number other than 0"));
     }
+
     let (_, secret) = random_credentials(key.allow_http)?;
     let result = store.rotate_access_key(key.id, secret, request.rotations, request.request_id).await;
     let rotated = result.map_err(|error| match error {
-        // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
+        // With `ProtocolVersion`, the client reports this message, which names the nodes to upgrade, instead
+        // of an old node's "unimplemented".
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         other => api_error(other),
     })?;
@@ -65,6 +67,7 @@ pub async fn rotate_key(
         let message = "somebody else has just rotated or revoked this access key; see `rusty-kv key list`";
         return Err(rejected(Reason::Changed, message));
     };
+
     Ok(wire::RotateAccessKeyResponse {
         key: Some(access_key_to_wire(&rotated.key)),
         secret: rotated.key.secret,
@@ -81,7 +84,7 @@ pub fn activity_to_wire(KeyActivity { last_use, last_rotation }: KeyActivity) ->
     }
 }
 
-/// Creates an access key with a random id and secret.
+/// Validates the request, and builds an access key with a random id and secret. Stores nothing.
 pub fn new_key(request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
     // An unknown role from a later version must not become the default one, which may have more rights.
     let role = match wire::AccessRole::try_from(request.role) {
@@ -90,6 +93,7 @@ pub fn new_key(request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
         Ok(wire::AccessRole::Write | wire::AccessRole::Unspecified) => AccessRole::Write,
         Err(_) => return Err(malformed("this node does not know that role; update it")),
     };
+
     if !(1..=KEY_NAME_MAX_BYTES).contains(&request.name.len()) {
         return Err(malformed(format!(
             "the access key's name has {} bytes, but must have 1 to {KEY_NAME_MAX_BYTES}",
@@ -102,6 +106,7 @@ pub fn new_key(request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
             request.prefix.len()
         )));
     }
+
     let bucket = request.prefix.iter().position(|byte| *byte == b'/').map(|end| &request.prefix[..end]);
     if let Some(bucket) = bucket
         && !str::from_utf8(bucket).is_ok_and(|name| check_bucket_name(name).is_ok())
@@ -111,6 +116,7 @@ pub fn new_key(request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
             bucket.escape_ascii()
         )));
     }
+
     let (id, secret) = random_credentials(request.allow_http)?;
     Ok(AccessKey {
         id,
@@ -123,7 +129,7 @@ pub fn new_key(request: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
     })
 }
 
-/// A random id and secret.
+/// Returns a new id and secret, in that order. With `allow_http`, the secret is short enough for cameras.
 pub fn random_credentials(allow_http: bool) -> Result<(String, String), Error> {
     let random = |alphabet, chars| {
         random_string(alphabet, chars).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
@@ -135,7 +141,7 @@ pub fn random_credentials(allow_http: bool) -> Result<(String, String), Error> {
     ))
 }
 
-/// Uniformly random characters from an alphabet of at most 64.
+/// Returns `chars` uniformly random characters from an alphabet of at most 64.
 fn random_string(alphabet: &[u8], chars: usize) -> Result<String, getrandom::Error> {
     let mut text = String::with_capacity(chars);
     while text.len() < chars {
@@ -167,8 +173,10 @@ mod tests {
         let key = new_key(request("camera", "")).unwrap();
         assert!(key.id.starts_with(ID_START) && key.id.len() == 20, "{}", key.id);
         assert_eq!(key.secret.len(), SECRET_CHARS);
+
         let plain = new_key(wire::NewAccessKeyRequest { allow_http: true, ..request("camera", "") }).unwrap();
         assert_eq!(plain.secret.len(), 16);
+
         for alphabet in [ID_ALPHABET, SECRET_ALPHABET] {
             let drawn: BTreeSet<u8> =
                 random_string(alphabet, 10_000).unwrap().into_bytes().into_iter().collect();
@@ -190,6 +198,7 @@ mod tests {
         {
             assert!(new_key(request(name, prefix)).is_ok(), "{name} {prefix}");
         }
+
         let too_long = format!("{longest}p");
         for (name, prefix) in [
             ("", ""),

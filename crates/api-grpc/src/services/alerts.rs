@@ -1,4 +1,4 @@
-//! The service `Alerts`. It works without a quorum.
+//! The service `Alerts`: lists the current alerts that the caller may see. It works without a quorum.
 
 use node::{net::stream::Reply, security::caller::Caller};
 use proto::v1::{self as wire, alerts_server};
@@ -16,6 +16,7 @@ impl alerts_server::Alerts for Services {
     ) -> Reply<wire::ListAlertsResponse> {
         let caller = Caller::of(&request);
         caller.may_somewhere(Role::Read)?;
+
         let report = self.monitor.current().await.visible_to(&Principal::Caller(caller));
         let alerts = report.alerts.iter().map(wire::Alert::from).collect();
         Ok(Response::new(wire::ListAlertsResponse { alerts, unchecked: report.unchecked }))

@@ -1,5 +1,7 @@
-//! The service `Backup`: takes and reads snapshots, and restores from a backup. For administrators only, because
-//! backups contain access keys.
+//! The service `Backup`: takes and reads snapshots, and restores from a backup. For administrators only,
+//! because backups contain access keys.
+//!
+//! On the wire, to *freeze* is to take a snapshot, and a *moment* is the id of that snapshot.
 
 use node::{
     Error, Node,
@@ -27,7 +29,7 @@ use super::{Services, convert};
 
 /// Maximum number of large values being streamed to backups.
 pub const VALUES_MAX: usize = 16;
-/// Maximum records per request. They are written concurrently.
+/// Maximum number of records in one `RestoreKeys`. They are written concurrently.
 const RECORDS_MAX: usize = 64;
 
 impl Services {
@@ -49,7 +51,8 @@ impl backup_server::Backup for Services {
     }
 
     async fn freeze_stale(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStaleStream> {
-        // Without a quorum, the node cannot know whether a login has been revoked.
+        // Only over the local socket: without a quorum, the node cannot know whether a login has been
+        // revoked.
         Caller::of(&request).require_local()?;
         Ok(Response::new(backup::freeze_stale(&self.node, &self.backup_snapshots).await?))
     }
@@ -66,9 +69,11 @@ impl backup_server::Backup for Services {
         Caller::of(&request).may(Role::Admin, None)?;
         let wire::ReadValueRequest { moment, key, offset, local_only } = request.into_inner();
         let key = convert::parse_key(&key)?;
+
         let permit = try_permit(&self.backup_value_permits, "downloads for backups")?;
         let chunks =
             backup::read_value(&self.node, &self.backup_snapshots, moment, key, offset, local_only).await?;
+
         let (sender, stream) = response_stream();
         tokio::spawn(async move {
             sender.send_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;
@@ -106,9 +111,12 @@ impl backup_server::Backup for Services {
             let message = format!("{} records in one request; at most {RECORDS_MAX}", records.len());
             return Err(rejected(Reason::Malformed, message).into());
         }
+
         let records = records.into_iter().map(|record| KeyToRestore::parse(record, expiry_time));
         let records = records.collect::<Result<Vec<KeyToRestore>, Error>>()?;
         require_leader_for_expiry(&self.node, &records).await?;
+
+        // The writes finish in any order, but the results must be in the order of the request.
         let mut results = vec![RestoreResult::Unspecified.into(); records.len()];
         let mut writes = JoinSet::new();
         for (index, record) in records.into_iter().enumerate() {
@@ -120,6 +128,7 @@ impl backup_server::Backup for Services {
             let (index, result) = task_result.map_err(|_| stopping())?;
             results[index] = result?.into();
         }
+
         Ok(Response::new(wire::RestoreKeysResponse { results }))
     }
 
@@ -128,9 +137,11 @@ impl backup_server::Backup for Services {
         request: Request<Streaming<wire::RestoreValueRequest>>,
     ) -> Reply<wire::RestoreValueResponse> {
         use wire::restore_value_request::Part;
+
         self.require_admin_and_backup_level(&request).await?;
         let out_of_order =
             || rejected(Reason::Malformed, "unexpected message: a value must be one header, then chunks");
+
         let mut parts = request.into_inner();
         let Some(Part::Header(header)) = parts.message().await?.and_then(|message| message.part) else {
             return Err(out_of_order().into());
@@ -138,6 +149,7 @@ impl backup_server::Backup for Services {
         let record = KeyToRestore::parse(header.record.unwrap_or_default(), header.expiry_time)?;
         let Value::Blob { hash, size } = record.value else { return Err(out_of_order().into()) };
         require_leader_for_expiry(&self.node, std::slice::from_ref(&record)).await?;
+
         let limit = retention::SizeLimit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
         let mut incoming = IncomingValue::new(&self.node, limit);
         while let Some(message) = parts.message().await? {
@@ -148,10 +160,12 @@ impl backup_server::Backup for Services {
             }
             incoming.write(chunk).await?;
         }
+
         let received = incoming.finish().await?;
         if (hash_of(&received.value), received.size) != (hash, size) {
             return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent").into());
         }
+
         let record = KeyToRestore { value: received.value, ..record };
         let result = restore(&self.node, record, header.overwrite, received.blob).await?;
         Ok(Response::new(wire::RestoreValueResponse { result: result.into() }))
@@ -184,6 +198,7 @@ impl backup_server::Backup for Services {
             }
             other => convert::api_error(other),
         };
+
         let current_rules = store.cors(&bucket).await.map_err(cors_error)?;
         let result = if current_rules == rules {
             RestoreResult::Unchanged
@@ -203,6 +218,7 @@ impl backup_server::Backup for Services {
         self.require_admin_and_backup_level(&request).await?;
         let raise = Operation::Lock(LockChange::RaiseFence { floor: request.into_inner().floor });
         require_level(&self.node, raise.spec().level).await?;
+
         match objects::write(&self.node, raise, None).await? {
             Outcome::Lock(LockOutcome::FenceRaised) => Ok(Response::new(wire::RaiseFenceResponse {})),
             _ => Err(fate_unknown().into()),
@@ -210,8 +226,10 @@ impl backup_server::Backup for Services {
     }
 }
 
-/// Only the leader can write keys that expire. Another node has to refuse the request before it has written
-/// anything: the client sends it again, and would count what is there by then as unchanged.
+/// Fails if one of the records expires and this node is not the leader, which alone can write such keys.
+///
+/// The request has to be refused before anything is written: the client sends it again, and would count the
+/// keys of the first attempt as unchanged.
 async fn require_leader_for_expiry(node: &Node, records: &[KeyToRestore]) -> Result<(), Error> {
     if records.iter().any(|record| record.left_s.is_some()) {
         objects::expiry_clock_now(node).await?;
@@ -219,10 +237,12 @@ async fn require_leader_for_expiry(node: &Node, records: &[KeyToRestore]) -> Res
     Ok(())
 }
 
+/// Parses an access key from a backup, including its secret.
 fn access_key_from_wire(wire_key: wire::SecretAccessKey) -> Result<AccessKey, Error> {
     let malformed =
         || rejected(Reason::Malformed, "`keys` has an access key that this node does not understand");
     let wire::SecretAccessKey { key: Some(metadata), secret } = wire_key else { return Err(malformed()) };
+
     let role = match metadata.role() {
         wire::AccessRole::Read => AccessRole::Read,
         wire::AccessRole::Add => AccessRole::Add,
@@ -233,6 +253,7 @@ fn access_key_from_wire(wire_key: wire::SecretAccessKey) -> Result<AccessKey, Er
     if metadata.id.is_empty() || secret.is_empty() {
         return Err(malformed());
     }
+
     let made = metadata.created.map(node::convert::time_from_wire).unwrap_or_default();
     let prefix = metadata.prefix.to_vec();
     let allow_http = metadata.allow_http;

@@ -1,4 +1,6 @@
-//! The service `Cameras`. Any node serves it, reading at the read index and forwarding writes to the leader.
+//! The service `Cameras`: adds cameras with their access keys, and lists, changes and removes them.
+//!
+//! Any node serves it, reading at the read index and forwarding writes to the leader.
 
 use node::{
     Error,
@@ -27,9 +29,13 @@ impl cameras_server::Cameras for Services {
             silent_after_s: nonzero(request.silent_after_s),
             request: nonzero(request.request_id),
         };
+
         let Some(added) = store.add_camera(new_camera).await.map_err(camera_error)? else {
+            // An empty response means that the name is taken.
             return Ok(Response::new(wire::AddCameraResponse::default()));
         };
+
+        // The response also says where the camera can send its pictures.
         let node = store.node();
         let config = store.node().config();
         let [http_address, ftp_address] = [config.network.http, node.ftp_address()]
@@ -81,6 +87,7 @@ impl cameras_server::Cameras for Services {
         let store = self.handle(&request);
         let saved = request.into_inner().camera.unwrap_or_default();
         parse_name(&saved.name)?;
+
         let camera = Camera {
             name: saved.name,
             key_id: saved.key_id,
@@ -98,6 +105,7 @@ fn parse_name(name: &str) -> Result<CameraName, Error> {
         .map_err(|rule| malformed(format!("\"{}\" cannot be a camera's name: {rule}", name.escape_debug())))
 }
 
+/// Converts a protobuf field in which 0 means "not set".
 fn nonzero(number: u64) -> Option<u64> {
     (number > 0).then_some(number)
 }
@@ -119,9 +127,11 @@ fn status_to_wire(
     }
 }
 
+/// Like `convert::api_error`, with the errors that are specific to cameras.
 fn camera_error(error: store::Error) -> Error {
     match error {
-        // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
+        // With `ProtocolVersion`, the client reports this message, which names the nodes to upgrade, instead
+        // of an old node's "unimplemented".
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::TooMany => {
             let message = format!(

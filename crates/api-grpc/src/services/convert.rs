@@ -14,6 +14,7 @@ use store::{Condition, Key, Meta, Record, Value, media_probe};
 pub struct WriteTarget {
     pub key: Key,
     pub condition: Condition,
+    /// Identifies the write within its client's session, so that a retry executes only once.
     pub session: Option<Stamp>,
 }
 
@@ -28,6 +29,7 @@ impl WriteTarget {
     }
 }
 
+/// Validates a `Set`, and returns its target and its value.
 pub fn parse_set(request: wire::SetRequest) -> Result<(WriteTarget, Vec<u8>), Error> {
     if request.value.len() > INLINE_VALUE_MAX_BYTES {
         let message = format!(
@@ -36,6 +38,7 @@ pub fn parse_set(request: wire::SetRequest) -> Result<(WriteTarget, Vec<u8>), Er
         );
         return Err(rejected(Reason::ValueSize, message));
     }
+
     Ok((WriteTarget::parse(&request.key, request.condition, request.session)?, request.value.to_vec()))
 }
 
@@ -47,8 +50,11 @@ pub fn parse_key(bytes: &[u8]) -> Result<Key, Error> {
     Key::new(bytes).map_err(|error| rejected(Reason::KeySize, error.to_string()))
 }
 
+/// Builds the response to a `Get`, without `ttl_s`. It is empty for a missing key. For a large value it has
+/// only the metadata, and the client has to use `Download`.
 pub fn get_response(record: Option<Record>) -> wire::GetResponse {
     let Some(record) = record else { return wire::GetResponse::default() };
+
     let meta = Some(node::convert::meta_to_wire(&record.meta()));
     let mtime_ns = record.metadata.as_ref().and_then(media_probe::mtime_ns);
     let value = match record.value {
@@ -58,7 +64,8 @@ pub fn get_response(record: Option<Record>) -> wire::GetResponse {
     wire::GetResponse { meta, value, mtime_ns, ttl_s: None }
 }
 
-/// A false condition and a missing key are results of a write, not errors.
+/// Converts the outcome of a write to the fields `result` and `meta` of its response. A false condition and a
+/// missing key are results, not errors.
 pub fn write_result(
     result: store::Result<impl Into<Option<Meta>>>,
 ) -> Result<(i32, Option<wire::Meta>), Error> {
@@ -76,10 +83,14 @@ pub fn write_result(
         // The stamp was used for another kind of write before, so its outcome says nothing about this one.
         Err(_) => (wire::WriteResult::Unspecified, None),
     };
+
     Ok((result.into(), meta.as_ref().map(node::convert::meta_to_wire)))
 }
 
-/// The error for a failure that has no specific message in this service.
+/// Converts an error of the store to the error that the client gets.
+///
+/// A service first handles the errors that are specific to its call. Any that it leaves unhandled is reported
+/// as an unknown outcome.
 pub fn api_error(error: store::Error) -> Error {
     match error {
         store::Error::Denied(message) => forbidden(message),

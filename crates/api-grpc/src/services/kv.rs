@@ -1,4 +1,7 @@
-//! The data service: reads and writes of keys and their values.
+//! The service `Kv`: reads and writes of keys and their values.
+//!
+//! `Set` and `Get` carry a small value in one message; `Upload` and `Download` stream a value in chunks.
+//! `Calls` is implemented in `batched_calls`.
 
 mod listing;
 
@@ -22,6 +25,7 @@ use super::{
 };
 use crate::listener::deadline::deadline_of;
 
+/// The most listings that one node runs at a time.
 pub const LISTS_MAX: usize = 64;
 
 #[tonic::async_trait]
@@ -35,6 +39,7 @@ impl kv_server::Kv for Services {
         let deadline = deadline_of(&request);
         let mtime_ns = request.get_ref().mtime_ns;
         let (WriteTarget { key, condition, session }, value) = convert::parse_set(request.into_inner())?;
+
         let store = store.for_call(session, deadline).await;
         let outcome = convert::write_result(store.set_file(key.clone(), value, condition, mtime_ns).await);
         let (result, meta) = outcome.map_err(|error| record_refusal(&store, key.as_bytes(), error))?;
@@ -53,6 +58,7 @@ impl kv_server::Kv for Services {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
         let WriteTarget { key, condition, session } = convert::parse_delete(request.into_inner())?;
+
         let (result, meta) =
             convert::write_result(store.for_call(session, deadline).await.delete(key, condition).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
@@ -69,6 +75,7 @@ impl kv_server::Kv for Services {
         store.principal().readable(&request.get_ref().prefix).map_err(api_error)?;
         member(store.node())?;
         let permit = try_permit(&self.list_permits, "lists")?;
+
         let (pages, stream) = response_stream();
         tokio::spawn(async move {
             listing::list(store, request.into_inner(), pages).await;
@@ -90,12 +97,15 @@ impl kv_server::Kv for Services {
     async fn download(&self, request: Request<wire::DownloadRequest>) -> Reply<Self::DownloadStream> {
         let store = self.handle(&request).at_leader(None);
         let wire::DownloadRequest { key, revision, offset, length } = request.into_inner();
+
         let object = optional(store.get(&convert::parse_key(&key)?).await).map_err(api_error)?;
         let meta = object.as_ref().map(|object| object.record.meta());
         if revision != 0 && meta.map(|meta| meta.modified) != Some(revision) {
             let message = "the key has changed since; download it again from the start";
             return Err(not_executed(Reason::Changed, message).into());
         }
+
+        // Clamp the range to the value. A length of 0 asks for everything after `offset`.
         let available = meta.map_or(0, |meta| meta.size.saturating_sub(offset));
         let length = if length == 0 { available } else { length.min(available) };
         let chunks = match object {
@@ -104,12 +114,16 @@ impl kv_server::Kv for Services {
             }
             _ => None,
         };
+
         let (parts, stream) = response_stream();
         tokio::spawn(send_value(meta, chunks, parts));
         Ok(Response::new(stream))
     }
 
-    /// A copy has the headers of its source, but its own write time.
+    /// Copies a value to another key. The copy has the headers of its source, but its own write time.
+    ///
+    /// With `is_move`, a move within one bucket is a single write, if the feature level allows that. Any
+    /// other move only copies, and `moved: false` tells the client to delete the source itself.
     async fn copy(&self, request: Request<wire::CopyRequest>) -> Reply<wire::CopyResponse> {
         let store = self.handle(&request);
         let deadline = deadline_of(&request);
@@ -118,8 +132,10 @@ impl kv_server::Kv for Services {
         let to = convert::parse_key(&request.to).map_err(|error| error.in_field("to"))?;
         let condition = node::convert::condition(request.condition).map_err(malformed)?;
         let store = store.for_call(node::convert::stamp(request.session), deadline).await;
+
         let mut revision = request.revision;
-        // A missing source is reported below, where a repeated move gets the outcome of its first attempt.
+        // Revision 0 means the current one. A missing source is reported only below, so that a repeated move
+        // gets the outcome of its first attempt.
         if revision == 0
             && let Some(source) = optional(store.copy_source(&from, &to).await).map_err(api_error)?
         {
@@ -131,6 +147,7 @@ impl kv_server::Kv for Services {
                 "the key `from` does not exist, or has another `revision` by now; read it again",
             )
         };
+
         if request.is_move {
             store.check_space_to_move(&from, &to).await.map_err(api_error)?;
         }
@@ -144,6 +161,7 @@ impl kv_server::Kv for Services {
             let (result, meta) = convert::write_result(outcome)?;
             return Ok(Response::new(wire::CopyResponse { result, meta, moved: is_done }));
         }
+
         let source = optional(store.copy_source(&from, &to).await).map_err(api_error)?;
         let source = source
             .filter(|source| request.revision == 0 || source.record.modified == revision)
@@ -163,15 +181,16 @@ impl kv_server::Kv for Services {
     }
 }
 
-/// The next part of an upload.
+/// Returns the next part of an upload. The end of the stream is an error, because `end` has to come first.
 async fn next_part(
     stream: &mut Streaming<wire::UploadRequest>,
 ) -> Result<wire::upload_request::Part, Status> {
     let truncated =
         || not_executed(Reason::Truncated, "the upload ended before its end marker; nothing was stored");
     match stream.message().await {
+        // tonic uses this code for a message above the size limit.
         Err(status) if status.code() == tonic::Code::OutOfRange => Err(malformed(status.message()).into()),
-        // The upload arrived too slowly, or there was no memory for it.
+        // Only our own errors have details: the upload arrived too slowly, or there was no memory for it.
         Err(status) if !status.details().is_empty() => Err(status),
         Err(_) | Ok(None) => Err(truncated().into()),
         Ok(Some(request)) => Ok(request
@@ -180,18 +199,23 @@ async fn next_part(
     }
 }
 
+/// Receives an upload's header, chunks and end marker. Stores the value only if it has the size and the hash
+/// that the client has announced, if any.
 async fn receive_upload(
     store: Handle,
     mut parts: Streaming<wire::UploadRequest>,
     deadline: Option<Instant>,
 ) -> Result<wire::UploadResponse, Status> {
     use wire::upload_request::Part;
+
     let out_of_order =
         || malformed("unexpected message: an upload must be one `header`, each `chunk`, and one `end`");
+
     let Part::Header(header) = next_part(&mut parts).await? else { return Err(out_of_order().into()) };
     let WriteTarget { key, condition, session } =
         WriteTarget::parse(&header.key, header.condition, header.session)?;
     let store = store.for_call(session, deadline).await;
+
     let upload_error = |error| record_refusal(&store, &header.key, api_error(error));
     let mut upload = store.upload(&key, header.size).await.map_err(upload_error)?;
     let expected_hash = loop {
@@ -205,19 +229,22 @@ async fn receive_upload(
             Part::Header(_) => return Err(out_of_order().into()),
         }
     };
+
     let expected_hash = parse_expected_hash(&expected_hash)?;
     if let Some(announced) = header.size.filter(|size| *size != upload.size()) {
         let message = format!("{} bytes arrived where {announced} were announced in `size`", upload.size());
         return Err(rejected(Reason::Truncated, message).into());
     }
     let mut uploaded = upload.finish(expected_hash).await.map_err(upload_error)?;
+
     let metadata = media_probe::with_mtime(Metadata::written(now()), header.mtime_ns);
     let outcome = convert::write_result(store.put(key, &mut uploaded, condition, metadata).await);
     let (result, meta) = outcome.map_err(|error| record_refusal(&store, &header.key, error))?;
     Ok(wire::UploadResponse { result, meta })
 }
 
-/// The hash is optional, because few languages come with BLAKE3.
+/// Parses the hash at the end of an upload; `None` if it is empty. The hash is optional, because few
+/// languages come with BLAKE3.
 fn parse_expected_hash(bytes: &[u8]) -> Result<Option<[u8; 32]>, node::Error> {
     if bytes.is_empty() {
         return Ok(None);
@@ -234,16 +261,20 @@ fn record_refusal(store: &Handle, key: &[u8], error: node::Error) -> node::Error
     error
 }
 
+/// Sends the head of a download, and then its chunks. `meta` is `None` if the key does not exist, and
+/// `chunks` is `None` if there are no bytes to send.
 async fn send_value(
     meta: Option<Meta>,
     mut chunks: Option<Download>,
     parts: ResponseSender<wire::DownloadResponse>,
 ) {
     use wire::download_response::{Head, Part};
+
     let head = Part::Head(Head { meta: meta.as_ref().map(node::convert::meta_to_wire) });
     if parts.send(Ok(wire::DownloadResponse { part: Some(head) })).await.is_err() {
         return;
     }
+
     let Some(chunks) = &mut chunks else { return };
     while let Some(chunk) = chunks.next().await {
         let response = chunk.map(|chunk| wire::DownloadResponse { part: Some(Part::Chunk(chunk)) });

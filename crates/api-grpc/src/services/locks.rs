@@ -1,5 +1,8 @@
-//! The service `Locks`: parses requests and checks the caller's permissions. A caller that is bound to a prefix
-//! can use the locks whose names start with it.
+//! The service `Locks`: parses requests and checks the caller's permissions; `node::locks` does the rest. A
+//! caller that is bound to a prefix can use the locks whose names start with it.
+//!
+//! A lock's *lease* is how long it survives without renewal. Its *fence* is a number that grows with each
+//! holder.
 
 use std::time::Duration;
 
@@ -22,15 +25,17 @@ use trust::Role;
 use super::Services;
 
 const LEASE_DEFAULT_S: u32 = 30;
-/// With a shorter lease, every lock would be lost in a leader election.
+/// The shortest lease. With a shorter one, every lock would be lost in a leader election.
 const LEASE_MIN_S: u32 = 5;
 const LEASE_MAX_S: u32 = 3_600;
+/// The longest that one request waits for a lock that is held. A longer wait is cut to this.
 const WAIT_MAX_S: u32 = 60;
-/// Locks in one response.
+/// The most locks in one response of `ListLocks`.
 const PAGE_ITEMS: usize = 1_000;
 
 impl Services {
-    /// Checks that the name is valid, that the caller may change this lock, and that the cluster supports locks.
+    /// Checks that the name is valid, that the caller may change this lock, and that the cluster supports
+    /// locks.
     async fn check_lock_request(&self, caller: &Caller, name: &str) -> Result<(), Error> {
         if !(1..=LOCK_NAME_MAX_BYTES).contains(&name.len()) {
             return Err(malformed(format!(
@@ -49,6 +54,7 @@ impl locks_server::Locks for Services {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.check_lock_request(&caller, &request.name).await?;
+
         let wait = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
         let (taken, lock) = match locks::take(&self.node, &self.locks, lock_from_wire(request)?, wait).await?
         {
@@ -79,6 +85,7 @@ impl locks_server::Locks for Services {
         caller.may_somewhere(Role::Read)?;
         let after = request.into_inner().after;
         require_level(&self.node, levels::LOCKS).await?;
+
         let locks = locks::list(&self.node).await?.into_iter();
         let may_see = |lock: &Lock| caller.may(Role::Read, Some(lock.name.as_bytes())).is_ok();
         let locks = locks.filter(|lock| lock.name > after && may_see(lock));
@@ -87,6 +94,7 @@ impl locks_server::Locks for Services {
     }
 }
 
+/// Validates the request, and builds the lock that it asks for. The fence is 0 until the lock is taken.
 fn lock_from_wire(request: wire::TakeLockRequest) -> Result<Lock, Error> {
     let holder = <[u8; 16]>::try_from(&request.holder[..]).map_err(|_| {
         malformed(format!("`holder` has {} bytes, but must be 16 random bytes", request.holder.len()))
@@ -96,12 +104,14 @@ fn lock_from_wire(request: wire::TakeLockRequest) -> Result<Lock, Error> {
             format!("`who` has {} bytes, but must have at most {LOCK_WHO_MAX_BYTES}", request.who.len());
         return Err(malformed(message));
     }
+
     let silence_s = if request.lease_s == 0 { LEASE_DEFAULT_S } else { request.lease_s };
     if !(LEASE_MIN_S..=LEASE_MAX_S).contains(&silence_s) {
         return Err(malformed(format!(
             "the lock's lease is {silence_s} s, but must be {LEASE_MIN_S} s to {LEASE_MAX_S} s"
         )));
     }
+
     Ok(Lock { name: request.name, holder, who: request.who, silence_s, since: clock::now(), fence: 0 })
 }
 

@@ -1,4 +1,6 @@
-//! The service `Logins`. Any node serves it, reading at the read index and forwarding writes to the leader.
+//! The service `Logins`: names, lists, revokes and restores logins, which are users' client certificates.
+//!
+//! Any node serves it, reading at the read index and forwarding writes to the leader.
 
 use node::{auth, net::stream::Reply, security::caller::Caller};
 use proto::v1::{self as wire, logins_server};

@@ -1,4 +1,8 @@
-//! The service `Mirrors`. Any node serves it, reading at the read index and forwarding writes to the leader.
+//! The service `Mirrors`: the state that `rusty-kv mirror` keeps in the cluster. Any node serves it, reading
+//! at the read index and forwarding writes to the leader.
+//!
+//! A *mirror* copies the files below a prefix to a remote. Its *position* says which revisions the remote
+//! has: all up to `head`, except for the `gaps`. Its *proof* holds the results of checking that copy.
 
 use node::{
     Error,
@@ -15,6 +19,7 @@ use tonic::{Request, Response};
 use super::{Services, convert};
 
 const NAME_MAX_BYTES: usize = 64;
+/// The length to which the description of a remote is cut. It is only for display.
 const REMOTE_MAX_BYTES: usize = 256;
 
 #[tonic::async_trait]
@@ -37,11 +42,13 @@ impl mirrors_server::Mirrors for Services {
         let store = self.handle(&request);
         let settings = request.into_inner().settings.unwrap_or_default();
         let wire::MirrorSettings { name, prefix, mut remote, fingerprint, alert_after_s } = settings;
+
         let prefix =
             replica::Key::new(prefix.to_vec()).map_err(|_| malformed("the prefix is no valid key"))?;
         remote.truncate(remote.floor_char_boundary(REMOTE_MAX_BYTES));
         let name = check_name(name)?;
         let prefix = prefix.as_bytes().to_vec();
+
         store
             .start_mirror(MirrorSettings { name, prefix, remote, fingerprint, alert_after_s })
             .await
@@ -56,11 +63,13 @@ impl mirrors_server::Mirrors for Services {
         let store = self.handle(&request);
         let request = request.into_inner();
         let wire::Revisions { after, through } = request.revisions.unwrap_or_default();
+
         let _permit = self.list_permits.acquire().await;
         let page = store
             .view(move |view| view.written_files(&request.prefix, (after, through)))
             .await
             .map_err(mirror_error)?;
+
         let file_to_wire = |(key, head): (Vec<u8>, Head)| wire::WrittenFile {
             key: key.into(),
             revision: head.meta.modified,
@@ -69,6 +78,8 @@ impl mirrors_server::Mirrors for Services {
             overwritten: head.meta.created != head.meta.modified,
             written: head.metadata.map(|metadata| time_to_wire(metadata.written)),
         };
+        // While the bucket's older files are still being indexed, there is no page, and the response is
+        // empty.
         Ok(Response::new(page.map_or_else(Default::default, |page| wire::ListWrittenFilesResponse {
             revisions: Some(revisions_to_wire(page.revisions)),
             files: page.files.into_iter().map(file_to_wire).collect(),
@@ -100,6 +111,7 @@ impl mirrors_server::Mirrors for Services {
         let expected = proof_from_wire(request.expected.unwrap_or_default())?;
         let proof = proof_from_wire(request.proof.unwrap_or_default())?;
         let position = request.position.map(position_from_wire).transpose()?;
+
         store
             .prove_mirror(name, request.fingerprint, expected, proof, position)
             .await
@@ -118,7 +130,8 @@ impl mirrors_server::Mirrors for Services {
     }
 }
 
-/// A name is also part of a unit's name.
+/// Returns the name if it is valid for a mirror. Few characters are allowed, because it becomes part of the
+/// name of a systemd unit.
 fn check_name(name: String) -> Result<String, Error> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     if !is_plain || !(1..=NAME_MAX_BYTES).contains(&name.len()) {
@@ -130,6 +143,7 @@ fn check_name(name: String) -> Result<String, Error> {
     Ok(name)
 }
 
+/// Parses a position. Its gaps must be in ascending order, must not overlap, and must not exceed `head`.
 fn position_from_wire(
     wire::MirrorPosition { head, gaps }: wire::MirrorPosition,
 ) -> Result<MirrorPosition, Error> {
@@ -147,6 +161,7 @@ fn proof_from_wire(proof: wire::MirrorProof) -> Result<Box<MirrorProof>, Error> 
     if has_bad_name || boards.len() > rules::MIRROR_STRAY_BOARDS_MAX {
         return Err(malformed("the proof names too many boards, or one of them is no host name"));
     }
+
     Ok(Box::new(MirrorProof {
         copy_id: proof.copy_id,
         marked_ms: proof.marked_ms,
@@ -174,11 +189,13 @@ fn revisions_to_wire((after, through): Revisions) -> wire::Revisions {
     wire::Revisions { after, through }
 }
 
+/// Converts a mirror's status. `with_proof` is false below the feature level that stores proofs.
 fn mirror_to_wire(status: MirrorStatus, with_proof: bool) -> wire::Mirror {
     let behind_s = status.behind_s(store::now());
     let mirror = status.mirror;
     let MirrorSettings { name, prefix, remote, fingerprint, alert_after_s } = mirror.settings;
     let gaps = mirror.position.gaps.into_iter().map(revisions_to_wire).collect();
+
     wire::Mirror {
         settings: Some(wire::MirrorSettings {
             name,
@@ -195,6 +212,7 @@ fn mirror_to_wire(status: MirrorStatus, with_proof: bool) -> wire::Mirror {
     }
 }
 
+/// Like `convert::api_error`, with the errors that are specific to mirrors.
 fn mirror_error(error: store::Error) -> Error {
     match error {
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),

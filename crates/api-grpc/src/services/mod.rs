@@ -42,6 +42,7 @@ pub struct Services {
     backup_snapshots: Arc<BackupSnapshots>,
     locks: Arc<Locks>,
     scrub: Arc<Scrub>,
+    /// Limits the concurrent listings of keys, of trash entries, and of files for mirrors.
     list_permits: Arc<Semaphore>,
     backup_value_permits: Arc<Semaphore>,
     receiver_test_permits: Arc<Semaphore>,
@@ -63,7 +64,7 @@ impl Services {
         }
     }
 
-    /// The store, with the permissions of the request's caller.
+    /// Returns a handle to the store with the permissions of the request's caller.
     fn handle<T>(&self, request: &Request<T>) -> Handle {
         self.store.handle(Caller::of(request))
     }

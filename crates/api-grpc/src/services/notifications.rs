@@ -1,4 +1,7 @@
-//! The service `Notifications`. Any node serves it, reading at the read index and forwarding writes to the leader.
+//! The service `Notifications`: manages *receivers*, the URLs to which the cluster sends alerts or
+//! heartbeats.
+//!
+//! Any node serves it, reading at the read index and forwarding writes to the leader.
 
 use alerts::notify::{AFTER_DEFAULT_S, check_url, format_for, send_test};
 use node::{
@@ -15,7 +18,7 @@ use tonic::{Request, Response};
 
 use super::{Services, convert};
 
-/// Tests that one node runs at a time.
+/// The most `TestReceivers` calls that one node runs at a time.
 pub const TESTS_MAX: usize = 4;
 
 #[tonic::async_trait]
@@ -29,16 +32,20 @@ impl notifications_server::Notifications for Services {
         let unknown_format = || malformed("a format that this node does not know");
         let format =
             if format == 0 { None } else { Some(format_from_wire(format).ok_or_else(unknown_format)?) };
+
         let receivers = store.receivers().await.map_err(receiver_error)?;
         let existing =
             receivers.into_iter().map(|receiver| receiver.settings).find(|settings| settings.url == url);
         let mut settings = merge_settings(url, format, after_s, existing.as_ref())?;
         check_url(&settings.url, settings.format).map_err(malformed)?;
-        // Older nodes can store JSON, which newer ones send in the format that the URL implies.
+
+        // Older nodes cannot store the chat formats. If the URL implies the format, store JSON instead: newer
+        // nodes still send in the implied format.
         let is_implied = settings.format == format_for(&settings.url, ReceiverFormat::Json);
         if is_implied && !store.has_chat_formats().await.map_err(receiver_error)? {
             settings.format = ReceiverFormat::Json;
         }
+
         let (receiver, existed) = store.add_receiver(settings).await.map_err(receiver_error)?;
         Ok(Response::new(wire::AddReceiverResponse { receiver: Some(to_wire(receiver)), existed }))
     }
@@ -62,6 +69,7 @@ impl notifications_server::Notifications for Services {
         Ok(Response::new(wire::RemoveReceiverResponse { existed }))
     }
 
+    /// Sends a test message to one receiver, or to all of them if the id is 0.
     async fn test_receivers(
         &self,
         request: Request<wire::TestReceiversRequest>,
@@ -69,6 +77,7 @@ impl notifications_server::Notifications for Services {
         let id = request.get_ref().id;
         let receivers = self.handle(&request).receivers().await.map_err(receiver_error)?;
         let _permit = try_permit(&self.receiver_test_permits, "tests of receivers")?;
+
         let mut tests = JoinSet::new();
         for receiver in receivers.into_iter().filter(|receiver| id == 0 || receiver.id == id) {
             let node = self.node.clone();
@@ -77,13 +86,15 @@ impl notifications_server::Notifications for Services {
                 Attempt { receiver: Some(to_wire(receiver)), error: error.unwrap_or_default() }
             });
         }
+
         let mut attempts = node::tasks::join_all(tests).await;
         attempts.sort_by_key(|attempt| attempt.receiver.as_ref().map(|receiver| receiver.id));
         Ok(Response::new(wire::TestReceiversResponse { attempts }))
     }
 }
 
-/// What is not given stays as the receiver with this URL has it.
+/// Builds a receiver's settings. A value that the request omits comes from the `existing` receiver with this
+/// URL, or else is the default. Fails if that receiver would switch between alerts and heartbeats.
 fn merge_settings(
     url: String,
     format: Option<ReceiverFormat>,
@@ -96,15 +107,18 @@ fn merge_settings(
                        run `rusty-kv notify remove` first";
         return Err(malformed(message));
     }
+
     let format =
         format_for(&url, format.or(existing.map(|existing| existing.format)).unwrap_or(ReceiverFormat::Json));
     let after_s = after_s.or(existing.map(|existing| existing.after_s)).unwrap_or(AFTER_DEFAULT_S);
     Ok(ReceiverSettings { url, format, after_s: if is_heartbeat { 0 } else { after_s } })
 }
 
+/// Like `convert::api_error`, with the errors that are specific to receivers.
 fn receiver_error(error: store::Error) -> Error {
     match error {
-        // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
+        // With `ProtocolVersion`, the client reports this message, which names the nodes to upgrade, instead
+        // of an old node's "unimplemented".
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
         store::Error::TooMany => {
             let message = format!(

@@ -1,8 +1,8 @@
-//! The service for what HTTP clients need: buckets, access keys, and the authority for https. Any node serves it,
-//! reading at the read index and forwarding writes to the leader.
+//! The service `Objects`: manages the buckets, the access keys and the https certificate authority that HTTP
+//! clients need. Any node serves it, reading at the read index and forwarding writes to the leader.
 //!
-//! A caller that is bound to a prefix sees only buckets with keys that it may read. Access keys can grant access
-//! to any prefix, so only administrators see and create them.
+//! A caller that is bound to a prefix sees only buckets with keys that it may read. Access keys can grant
+//! access to any prefix, so only administrators see and create them.
 
 use node::{
     Error,
@@ -32,6 +32,7 @@ impl objects_server::Objects for Services {
     ) -> Reply<wire::CreateBucketResponse> {
         let store = self.handle(&request);
         let wire::CreateBucketRequest { name, with_trash } = request.into_inner();
+
         let result = if with_trash {
             store.create_bucket_with_trash(&name).await
         } else {
@@ -48,6 +49,8 @@ impl objects_server::Objects for Services {
             ),
             other => api_error(other),
         })?;
+
+        // The bucket exists by now, so a failure to read its trash does not fail the call.
         let bucket = if created && with_trash { store.bucket(&name).await.ok() } else { None };
         let trash_s = bucket.and_then(|bucket| bucket.trash).map_or(0, |trash| trash.keep_s);
         Ok(Response::new(wire::CreateBucketResponse { created, trash_s }))
@@ -65,6 +68,7 @@ impl objects_server::Objects for Services {
         let store = self.handle(&request);
         let wire::SetBucketRequest { name, rules } = request.into_inner();
         store.check_bucket_owner(&name).map_err(api_error)?;
+
         let changed = store.set_rules(&name, rules_from_wire(rules)?).await.map_err(|error| match error {
             store::Error::NoBucket(_) => {
                 malformed(format!("there is no bucket {name}; `rusty-kv bucket create {name}` makes it"))
@@ -98,6 +102,7 @@ impl objects_server::Objects for Services {
     ) -> Reply<wire::NewAccessKeyResponse> {
         let store = self.handle(&request);
         store.principal().check_admin().map_err(api_error)?;
+
         let key = add_key(&store, request.into_inner()).await?;
         let addresses = http_addresses(store.node());
         Ok(Response::new(wire::NewAccessKeyResponse {
@@ -133,6 +138,7 @@ impl objects_server::Objects for Services {
     ) -> Reply<wire::RotateAccessKeyResponse> {
         let store = self.handle(&request);
         let rotated = rotate_key(&store, request.into_inner()).await?;
+
         let node = store.node();
         let config = store.node().config();
         let [http_address, ftp_address] = [config.network.http, node.ftp_address()]
@@ -172,11 +178,14 @@ impl objects_server::Objects for Services {
     }
 }
 
+/// Parses a bucket's rules, in which 0 means no limit. A missing message is an error, so that a forgotten
+/// field does not remove all rules.
 fn rules_from_wire(rules: Option<wire::BucketRules>) -> Result<BucketRules, Error> {
     let Some(rules) = rules else {
         let message = "the request has no rules; to remove all rules, send the field `rules` with zeros";
         return Err(malformed(message));
     };
+
     let when_full = match wire::WhenFull::try_from(rules.when_full) {
         Ok(wire::WhenFull::Refuse) => WhenFull::Refuse,
         Ok(wire::WhenFull::DeleteOldest) => WhenFull::DeleteOldest,

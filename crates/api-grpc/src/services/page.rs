@@ -1,4 +1,4 @@
-//! The service for the nodes' web page. It creates links that log a browser in.
+//! The service `Page`: creates links that log a browser in to the nodes' web page.
 //!
 //! A link grants the same access as an access key, so only administrators get one.
 
@@ -15,20 +15,23 @@ use tonic::{Request, Response};
 
 use super::{Services, access_keys::add_key, convert::api_error};
 
-/// The default name of the access key.
+/// The name of the access key that a link uses if the request names none. The key is created on first use.
 const KEY_NAME: &str = "page";
 
 #[tonic::async_trait]
 impl page_server::Page for Services {
     async fn new_link(&self, request: Request<wire::NewLinkRequest>) -> Reply<wire::NewLinkResponse> {
         let store = self.handle(&request);
+        // Listing the access keys also checks that the caller is an administrator.
         let mut keys = store.access_keys().await.map_err(api_error)?.into_iter();
+
         let addresses = http_addresses(store.node());
         if addresses.is_empty() {
             let message =
                 "this node shows no page, because it does not answer HTTP: set network.http, or ask another";
             return Err(malformed(message).into());
         }
+
         let id = request.into_inner().key_id;
         let key = if !id.is_empty() {
             keys.find(|key| key.id == id)
@@ -42,6 +45,7 @@ impl page_server::Page for Services {
         if key.role == AccessRole::Add {
             return Err(malformed("this access key only adds files (role add), so it cannot show any").into());
         }
+
         let mut links = Vec::new();
         for address in addresses {
             links.push(link(store.node(), &key, &address).await?);
@@ -54,7 +58,8 @@ impl page_server::Page for Services {
     }
 }
 
-/// A key of this name that was created for something else, such as for http, is left to that use.
+/// Returns whether this is an access key as `new_link` creates it. The name alone is not enough: a user may
+/// have given it to a key for another purpose, such as plain HTTP.
 fn is_page_key(key: &AccessKey) -> bool {
     key.name == KEY_NAME && key.role == AccessRole::Write && key.prefix.is_empty() && !key.allow_http
 }

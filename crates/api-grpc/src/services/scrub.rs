@@ -1,4 +1,4 @@
-//! The service `Scrub`.
+//! The service `Scrub`: verifies this node's blobs and database on request.
 
 use node::{
     Error,
@@ -19,9 +19,11 @@ use super::Services;
 impl scrub_server::Scrub for Services {
     type ScrubNowStream = ResponseStream<wire::ScrubNowResponse>;
 
+    /// Starts a scrub, or joins one that was requested earlier and still runs, and streams its progress.
     async fn scrub_now(&self, request: Request<wire::ScrubNowRequest>) -> Reply<Self::ScrubNowStream> {
         Caller::of(&request).may(Role::Admin, None)?;
         member(&self.node)?;
+
         let mut updates = verify_now(&self.node, &self.scrub);
         let (sender, stream) = response_stream();
         let node = self.node.clone();
@@ -31,12 +33,14 @@ impl scrub_server::Scrub for Services {
                     changed = updates.changed() => if changed.is_err() { break },
                     () = node.stopped() => break,
                 }
+
                 let progress = updates.borrow_and_update().clone();
                 let is_last = progress.ended.is_some();
                 if sender.send(progress_to_wire(progress)).await.is_err() || is_last {
                     return;
                 }
             }
+
             let stopping = not_executed(Reason::Stopping, "this node is shutting down");
             let _ = sender.send(Err(stopping)).await;
         });
@@ -44,11 +48,13 @@ impl scrub_server::Scrub for Services {
     }
 }
 
+/// Converts a progress report, or returns the error with which the scrub has ended.
 fn progress_to_wire(progress: ScrubProgress) -> Result<wire::ScrubNowResponse, Error> {
     if let Some(Err(error)) = progress.ended {
         let message = format!("this node cannot read its database: {error}");
         return Err(not_executed(Reason::Unreadable, message));
     }
+
     Ok(wire::ScrubNowResponse {
         images: progress.blobs,
         bytes: progress.bytes,

@@ -1,4 +1,5 @@
-//! The service `Settings`. Any node serves it, and forwards the write to the leader.
+//! The service `Settings`: changes the settings that all nodes share. Any node serves it, and forwards the
+//! write to the leader.
 
 use node::{
     net::stream::Reply,
@@ -23,6 +24,8 @@ impl settings_server::Settings for Services {
         Ok(Response::new(wire::SetSettingsResponse {}))
     }
 
+    /// Returns this node's objections to the settings, and changes nothing. Nodes may call it too, because
+    /// the node that serves `SetSettings` asks the members first.
     async fn check_settings(
         &self,
         request: Request<wire::CheckSettingsRequest>,
@@ -31,6 +34,7 @@ impl settings_server::Settings for Services {
         if !matches!(caller.proven, ProvenIdentity::Node(_)) {
             caller.may(Role::Admin, None)?;
         }
+
         let request = request.into_inner();
         let objections =
             settings::objections(&self.node, request.settings.unwrap_or_default(), request.force).await;

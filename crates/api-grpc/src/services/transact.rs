@@ -7,9 +7,11 @@ use tonic::{Response, Status};
 
 use super::convert::{self, api_error};
 
+/// Runs a transaction. If a condition is false, the response has revision 0 and that condition's index.
 pub async fn transact(store: Handle, request: wire::TransactRequest) -> Reply<wire::TransactResponse> {
     let conditions = request.conditions.into_iter().map(parse_condition).collect::<Result<_, _>>()?;
     let writes = request.writes.into_iter().map(parse_write).collect::<Result<_, _>>()?;
+
     Ok(Response::new(match store.transact(conditions, writes).await.map_err(api_error)? {
         Ok(revision) => wire::TransactResponse { revision, false_condition: 0 },
         Err(false_condition) => wire::TransactResponse { revision: 0, false_condition },
@@ -18,6 +20,7 @@ pub async fn transact(store: Handle, request: wire::TransactRequest) -> Reply<wi
 
 fn parse_condition(condition: wire::transact_request::Condition) -> Result<(Key, Check), Status> {
     use wire::transact_request::condition::Must;
+
     let check = match condition.must {
         Some(Must::Absent(true)) => Check::Absent,
         Some(Must::Absent(false)) => Check::Present,
@@ -30,6 +33,7 @@ fn parse_condition(condition: wire::transact_request::Condition) -> Result<(Key,
     Ok((convert::parse_key(&condition.key)?, check))
 }
 
+/// Parses one write of a transaction: a put if it has a value, and otherwise a delete.
 fn parse_write(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite), Status> {
     let change = match write.value {
         Some(value) => {

@@ -1,4 +1,7 @@
-//! The service `Trash`. Any node serves it, reading at the read index and forwarding writes to the leader.
+//! The service `Trash`: configures the trashes in which buckets keep deleted files, and lists, restores and
+//! purges their entries.
+//!
+//! Any node serves it, reading at the read index and forwarding writes to the leader.
 
 use node::{
     Error,
@@ -24,6 +27,7 @@ impl trash_server::Trash for Services {
         request: Request<wire::ListTrashesRequest>,
     ) -> Reply<wire::ListTrashesResponse> {
         let trashes = self.handle(&request).view(|view| view.trashes()).await.map_err(trash_error)?;
+
         let trash_to_wire = |trash: store::Trash| wire::BucketTrash {
             keep_s: trash.keep_s,
             files: trash.files,
@@ -52,6 +56,7 @@ impl trash_server::Trash for Services {
     ) -> Reply<wire::ListTrashEntriesResponse> {
         let store = self.handle(&request);
         let request = request.into_inner();
+
         let _permit = self.list_permits.acquire().await;
         let page = store.view(move |view| {
             let after = (!request.after_key.is_empty()).then_some((&request.after_key[..], request.after_id));
@@ -70,6 +75,7 @@ impl trash_server::Trash for Services {
         let ids = check_id_count(&request.ids, TRASH_RESTORED_MAX)?;
         let outcomes =
             store.restore_trashed(&request.bucket, ids, request.overwrite).await.map_err(trash_error)?;
+
         let outcome_to_wire = |outcome| match outcome {
             RestoreOutcome::At { key, is_new } => wire::RestoredEntry {
                 key: key.as_bytes().to_vec().into(),
@@ -101,6 +107,7 @@ impl trash_server::Trash for Services {
     }
 }
 
+/// Returns `ids`, or an error if there are more than `max`.
 fn check_id_count(ids: &[u64], max: usize) -> Result<&[u64], Error> {
     if ids.len() <= max {
         Ok(ids)
@@ -128,6 +135,7 @@ fn entry_to_wire(entry: TrashedFile) -> wire::TrashEntry {
     }
 }
 
+/// Like `convert::api_error`, with the errors that are specific to trashes.
 fn trash_error(error: store::Error) -> Error {
     match error {
         store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),

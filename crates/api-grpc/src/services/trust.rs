@@ -1,4 +1,5 @@
-//! The service for admission: certificates, tokens, and the cluster's authority.
+//! The service `Trust`: admits boards and users to a closed cluster, and manages its tokens and its
+//! certificate authority. The work is done in `node::auth`.
 
 use std::sync::Arc;
 
@@ -87,6 +88,8 @@ impl trust_server::Trust for Services {
     }
 }
 
+/// Creates a cluster with the saved authority of an earlier one. The service `Logins` offers this call too,
+/// because an authority with its logins may exceed the message limit of `Trust`.
 pub(super) async fn recreate(
     node: &Arc<Node>,
     request: Request<wire::RecreateClusterRequest>,

@@ -1,11 +1,12 @@
 //! `Keys.Watch`: every change of the keys with a prefix, in order, once.
 //!
 //! Each watch reads the changes that the node keeps ([`node::watch`]) as fast as its client accepts them. At
-//! most one message is queued for the client. A watch that misses something ends with an error that says where to
-//! resume; it never skips a change.
+//! most one message is queued for the client. If the node no longer has the changes that a watch needs, the
+//! watch ends with an error that says where to resume; it never skips a change.
 //!
 //! A watch also ends
-//! - when the node stops, is removed, is too full for new entries, or has no leader for a while: other nodes may know more;
+//! - when the node stops, is removed, is too full for new entries, or has no leader for a while, because
+//!   other nodes may have newer changes;
 //! - after an hour: the caller reconnects and is checked against the current rules.
 
 mod listing;
@@ -31,8 +32,8 @@ use tonic::{Response, Status};
 
 use super::convert::api_error;
 
-/// How often a watcher whose keys do not change gets a progress message, and the node checks that it
-/// still has a leader.
+/// How often a watch whose keys do not change checks that the node still has a leader. It then also sends a
+/// progress message, if the cluster's revision has advanced.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(5);
 /// After this many such checks in a row without a leader, the watch ends.
 const LEADERLESS_CHECKS_MAX: u32 = 2;
@@ -42,19 +43,25 @@ const AGE_MAX: Duration = Duration::from_secs(3_600);
 
 type WatchStream = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
 
+/// Starts a watch in a task of its own, and returns the stream of its messages.
 pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<WatchStream> {
     let wire::WatchRequest { prefix, after, listed } = request;
     let node = store.node();
     check_not_too_full(node)?;
     let changes = store.changes(&prefix).await.map_err(api_error)?;
+
+    // `after` = 0 asks for the current keys first, and `listed` resumes such a listing. Without a revision to
+    // begin after, the watch begins now.
     let starts_with_listing = after == Some(0);
     let begin_after = if starts_with_listing { listed.as_ref().map(|listed| listed.revision) } else { after };
     let newest = changes.through();
     if begin_after.is_some_and(|begin_after| begin_after > newest) {
         return Err(malformed(format!("there is no such revision yet; the newest one is {newest}")).into());
     }
+
     let watcher = changes.watch(prefix.clone(), begin_after).map_err(|refusal| match refusal {
-        // A request template has this mark, and its user has asked for no revision.
+        // A `listed` of zeros comes from a tool's request template. Its user has asked for no revision, so
+        // the error names the field.
         WatchRefusal::HistoryGone(gone) if begin_after == Some(0) => {
             record_history_gone(node, gone).in_field("listed")
         }
@@ -64,6 +71,8 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<WatchStr
             format!("{WATCHERS_MAX} watches are open, which is the limit; ask another node"),
         ),
     })?;
+
+    // The final error has a channel of its own, so that the task can end while the queue is full.
     let (messages, message_receiver) = mpsc::channel(1);
     let (error_sender, error_receiver) = mpsc::channel(1);
     let watch = Watch { node: node.clone(), store, watcher, messages };
@@ -73,6 +82,7 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<WatchStr
             let _ = error_sender.try_send(Err(error.into()));
         }
     });
+
     Ok(Response::new(Box::pin(
         ReceiverStream::new(message_receiver).map(Ok).chain(ReceiverStream::new(error_receiver)),
     )))
@@ -91,6 +101,7 @@ impl From<Error> for WatchEnd {
     }
 }
 
+/// Counts a watch whose changes the node no longer has, and returns the error for its client.
 fn record_history_gone(node: &Node, gone: HistoryGone) -> Error {
     node.counts().watches_too_old.add_one();
     too_old(gone.begin_after)
@@ -109,6 +120,7 @@ fn stopping() -> Error {
     not_executed(Reason::Stopping, "this node is shutting down; resume at another node")
 }
 
+/// The state of the task that serves one watch.
 struct Watch {
     node: Arc<Node>,
     store: Handle,
@@ -117,6 +129,7 @@ struct Watch {
 }
 
 impl Watch {
+    /// Sends the initial listing, if there is one, and then the changes until the watch ends.
     async fn run(&self, listing: Option<listing::InitialListing>) -> WatchEnd {
         if let Some(listing) = listing
             && let Err(end) = self.send_listing(listing).await
@@ -126,14 +139,16 @@ impl Watch {
         self.follow().await.unwrap_or_else(|end| end)
     }
 
-    /// Sends the changes as they come.
+    /// Sends the changes as they come. Both `Ok` and `Err` say why the watch has ended; the `Result` only
+    /// allows `?`.
     async fn follow(&self) -> Result<WatchEnd, WatchEnd> {
         let expires_at = Instant::now() + AGE_MAX;
         let mut sent_through = 0;
         let mut leaderless_checks = 0;
+
         loop {
-            // Get the permit before reading: the changes are then as fresh as possible, and take no memory while
-            // the client is busy.
+            // Get the permit before reading: the changes are then as fresh as possible, and take no memory
+            // while the client is busy.
             let permit = self.reserve_message().await?;
             let batch = self.read(Index::MAX)?;
             let is_last = batch.is_last;
@@ -144,6 +159,8 @@ impl Watch {
             if !is_last {
                 continue;
             }
+
+            // The watch has caught up, and waits for the next change.
             tokio::select! {
                 () = self.watcher.woken() => leaderless_checks = 0,
                 () = sleep(PROGRESS_PERIOD) => {
@@ -160,7 +177,8 @@ impl Watch {
         }
     }
 
-    /// Reports the watch's progress, so that it can resume at another node.
+    /// Sends a last message with the watch's progress, so that the client can resume from there at another
+    /// node. Skips the message if the queue's one slot is taken. Returns `end`.
     fn end_with_progress(&self, sent_through: Index, end: WatchEnd) -> WatchEnd {
         if let (Ok(permit), Ok(batch)) = (self.messages.try_reserve(), self.watcher.read(Index::MAX))
             && batch.complete > sent_through
@@ -170,7 +188,8 @@ impl Watch {
         end
     }
 
-    /// Waits until there is queue space for the next message.
+    /// Waits until there is queue space for the next message. Ends the watch if, meanwhile, the client
+    /// disconnects, the node stops, or the node drops changes that the watch still needs.
     async fn reserve_message(&self) -> Result<Permit<'_, wire::WatchResponse>, WatchEnd> {
         loop {
             tokio::select! {
@@ -183,6 +202,7 @@ impl Watch {
         }
     }
 
+    /// Takes the next batch of changes, up to the revision `until`.
     fn read(&self, until: Index) -> Result<ChangeBatch, WatchEnd> {
         self.watcher.read(until).map_err(|gone| record_history_gone(&self.node, gone).into())
     }

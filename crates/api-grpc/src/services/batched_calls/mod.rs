@@ -1,17 +1,22 @@
-//! Many small calls over one stream, as our own client library sends them.
+//! `Kv.Calls`: many small sets, gets and deletes over one stream, as our own client library sends them.
 //!
-//! A stream is one future. The task that sends its responses polls it, and each poll takes requests, hands them
-//! to the engine and turns replies into responses. So no request needs a task, a channel or a timer of its own;
-//! requests that arrived together go to the engine together, and responses that are ready together leave in one
-//! frame.
+//! This is a second path for reads and writes. The unary calls in `kv` go through a `store::Handle`; these
+//! are authorized here, and go straight to the *engine*, which drives Raft. The client identifies a call by
+//! its *tag*, and the stream identifies its requests to the engine by *number*.
+//!
+//! A stream is one future. The task that sends its responses polls it, and each poll takes requests, hands
+//! them to the engine and turns replies into responses. So no request needs a task, a channel or a timer of
+//! its own; requests that arrived together go to the engine together, and responses that are ready together
+//! leave in one frame.
 //!
 //! Invariants:
-//! - every call is answered once, with its tag; a stream ends only with no call in flight, unless the client has
-//!   disconnected;
+//! - every call is answered once, with its tag; a stream ends only with no call in flight, unless the client
+//!   has disconnected;
 //! - while [`CALLS_MAX`] calls, or [`WRITES_MAX_BYTES`] of writes, are in flight, the stream is not read, and
-//!   flow control holds the client back. A client that does not read its responses reaches this limit sooner or
-//!   later, because an unread response counts as a call in flight;
-//! - a read uses a read index that is requested after the read arrived: one for all reads that arrived together;
+//!   flow control holds the client back. A client that does not read its responses reaches this limit sooner
+//!   or later, because an unread response counts as a call in flight;
+//! - a read uses a read index that is requested after the read arrived: one for all reads that arrived
+//!   together;
 //! - a write without a reply by its deadline has an unknown outcome; a reply that comes later is dropped.
 
 mod reads;
@@ -59,12 +64,12 @@ use self::{
 };
 use super::convert::{self, WriteTarget};
 
-/// Calls in flight on one stream, including responses that the client has not read.
+/// The most calls in flight on one stream, including responses that the client has not read.
 const CALLS_MAX: usize = 1_024;
-/// Bytes of keys and values on one stream that await their commit. Reading stops after the write that exceeds the
-/// limit.
+/// The limit on the bytes of keys and values on one stream that await their commit. Reading stops after the
+/// write that reaches it.
 const WRITES_MAX_BYTES: usize = 1 << 20;
-/// How late a deadline may be noticed.
+/// How often the deadlines are checked, and so how late one may be noticed.
 const SWEEP_PERIOD: Duration = Duration::from_millis(250);
 /// How long a stopping node keeps reading calls already in transit, to respond that they were not executed.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(100);
@@ -73,22 +78,24 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(100);
 pub struct BatchedCalls {
     node: Arc<Node>,
     caller: Caller,
-    /// `None` once the client has sent everything, or something that is not a call.
+    /// The client's calls; `None` once their stream has ended or failed.
     requests: Option<Streaming<CallRequest>>,
-    /// The error for something that was not a call, reported when the stream ends.
+    /// The error with which `requests` failed. It is reported after all earlier calls have been answered.
     stream_error: Option<Status>,
     /// The number of the latest request to the engine.
     last_number: u64,
+    /// The engine's replies, each with the number of its request.
     replies: UnboundedReceiver<(u64, Reply)>,
-    /// Whether the engine has had time to produce more replies since the first one arrived.
+    /// Whether the task has already yielded, to let the engine add more replies to the first one.
     has_yielded: bool,
     reply_to: UnboundedSender<(u64, Reply)>,
-    /// In the order of their deadlines.
+    /// The writes that await a reply, by number, which is also the order of their deadlines.
     writes: BTreeMap<u64, PendingWrite>,
     writes_bytes: usize,
-    /// Writes that did not fit into their buckets, while the reason is read from the state.
+    /// The tasks that read from the state why a write did not fit into its bucket.
     bucket_full_writes: JoinSet<(PendingWrite, Answer)>,
     reads: PendingReads,
+    /// The responses that are ready to be sent.
     answers: VecDeque<CallResponse>,
     timer: StreamTimer,
     /// Ready when a stopping node no longer reads calls.
@@ -99,9 +106,9 @@ pub struct BatchedCalls {
 struct PendingWrite {
     tag: u64,
     kind: WriteKind,
-    /// Empty unless it may be in a bucket, whose trash and rules need it.
+    /// The key, if it may be in a bucket, whose trash and rules need it; otherwise empty.
     key: Vec<u8>,
-    /// Of the key and the value.
+    /// The size of the key plus that of the value.
     bytes: usize,
     started_at: Instant,
 }
@@ -115,9 +122,10 @@ enum WriteKind {
 /// Calls that arrived together.
 struct CallBatch {
     now: Instant,
-    /// The timestamp of their writes. Cached, because asking the kernel whether the clock is synchronized takes a
-    /// system call.
+    /// The timestamp of their writes; `None` if not all members support timestamps. Cached, because asking
+    /// the kernel whether the clock is synchronized takes a system call.
     write_time: OnceCell<Option<WallTime>>,
+    /// The writes, as requests to the engine.
     requests: Vec<Request>,
     reads: Vec<PendingRead>,
 }
@@ -132,6 +140,7 @@ impl BatchedCalls {
                 sleep(SHUTDOWN_GRACE).await;
             })
         };
+
         BatchedCalls {
             reads: PendingReads::default(),
             node,
@@ -151,10 +160,12 @@ impl BatchedCalls {
         }
     }
 
+    /// Returns the number of calls that have been read, and whose responses have not been sent.
     fn in_flight(&self) -> usize {
         self.writes.len() + self.bucket_full_writes.len() + self.reads.len() + self.answers.len()
     }
 
+    /// Reads the calls that have arrived, as far as the limits allow, and submits them as one batch.
     fn poll_requests(&mut self, cx: &mut Context<'_>) {
         let mut call_batch = CallBatch {
             now: Instant::now(),
@@ -162,6 +173,7 @@ impl BatchedCalls {
             requests: Vec::new(),
             reads: Vec::new(),
         };
+
         while self.in_flight() + call_batch.reads.len() < CALLS_MAX && self.writes_bytes < WRITES_MAX_BYTES {
             let Some(requests) = &mut self.requests else { break };
             match Pin::new(requests).poll_next(cx) {
@@ -177,13 +189,16 @@ impl BatchedCalls {
                 }
             }
         }
+
         let CallBatch { requests, reads, .. } = call_batch;
         self.submit(requests, reads);
     }
 
+    /// Authorizes and parses one call, and adds it to the batch. An error fails only this call.
     fn accept_call(&mut self, tag: u64, call: Option<Call>, call_batch: &mut CallBatch) -> Result<(), Error> {
         member(&self.node)?;
         self.authorize(call.as_ref())?;
+
         let started_at = call_batch.now;
         match call {
             Some(Call::Set(request)) => {
@@ -196,6 +211,7 @@ impl BatchedCalls {
                 };
                 let time = *call_batch.write_time.get_or_init(|| self.node.features().time_of_write());
                 let mtime_ns = request.mtime_ns;
+
                 let (WriteTarget { key, condition, session }, value) = convert::parse_set(request)?;
                 let command = batch::set(&self.node, key, value, condition, session, time, mtime_ns);
                 let command = batch::with_origin(&self.node, &self.caller, &write.key, time, command);
@@ -210,6 +226,7 @@ impl BatchedCalls {
                     started_at,
                 };
                 let time = *call_batch.write_time.get_or_init(|| self.node.features().time_of_write());
+
                 let WriteTarget { key, condition, session } = convert::parse_delete(request)?;
                 let command = batch::delete(key, condition, session);
                 let command = batch::with_origin(&self.node, &self.caller, &write.key, time, command);
@@ -224,6 +241,7 @@ impl BatchedCalls {
         Ok(())
     }
 
+    /// Checks that the caller may access the call's key, and records a refused `Set`.
     fn authorize(&self, call: Option<&Call>) -> Result<(), Error> {
         match call {
             Some(Call::Set(request)) => {
@@ -236,11 +254,12 @@ impl BatchedCalls {
         }
     }
 
-    /// A camera's small pictures come this way.
+    /// Counts a failed `Set` for the alert about refused cameras, whose small pictures take this path.
     fn record_refusal(&self, key: &[u8], error: &ErrorDetail) {
         store::record_failed_call(&self.node, &store::Principal::Caller(self.caller.clone()), key, error);
     }
 
+    /// Registers a write as pending, and adds its command to the batch.
     fn queue_write(&mut self, write: PendingWrite, command: Command, call_batch: &mut CallBatch) {
         let (number, reply) = self.next_reply_to();
         self.writes_bytes += write.bytes;
@@ -248,24 +267,27 @@ impl BatchedCalls {
         call_batch.requests.push(Request::Write { command, acks: None, login: self.caller.login(), reply });
     }
 
+    /// Allocates the number for a request to the engine, and returns it with the address for the reply.
     fn next_reply_to(&mut self) -> (u64, ReplyTo) {
         self.last_number += 1;
         (self.last_number, ReplyTo::Queue(self.last_number, self.reply_to.clone()))
     }
 
-    /// Hands the engine what arrived together, with a single request for all reads.
+    /// Hands the engine these requests, and one more that asks for a read index for all of `reads`.
     fn submit(&mut self, mut requests: Vec<Request>, reads: Vec<PendingRead>) {
         if !reads.is_empty() {
             let (number, reply) = self.next_reply_to();
             self.reads.add_unconfirmed(number, reads);
             requests.push(Request::Read { reply });
         }
+
         if !requests.is_empty() {
             let member = self.node.member().expect("only a member takes calls");
             member.engine.inbox().requests(requests);
         }
     }
 
+    /// Handles the engine's replies: answers writes, and confirms reads or defers them to the next attempt.
     fn poll_replies(&mut self, cx: &mut Context<'_>) {
         while let Poll::Ready(Some((number, reply))) = self.replies.poll_recv(cx) {
             match self.writes.remove(&number) {
@@ -285,6 +307,7 @@ impl BatchedCalls {
                 },
             }
         }
+
         while let Poll::Ready(Some(result)) = self.bucket_full_writes.poll_join_next(cx) {
             // A task is cancelled only when the process ends.
             let Ok((write, answer)) = result else { continue };
@@ -292,6 +315,7 @@ impl BatchedCalls {
         }
     }
 
+    /// Counts a finished write in the metrics, and queues its response.
     fn answer_write(&mut self, write: &PendingWrite, answer: Answer) {
         let error = if let Answer::Error(error) = &answer { Some(error) } else { None };
         count_write(&self.node, write.started_at, error);
@@ -301,20 +325,22 @@ impl BatchedCalls {
         self.answers.push_back(CallResponse { tag: write.tag, answer: Some(answer) });
     }
 
-    /// Fails calls whose deadline has passed and retries refused reads. The timer is set only while calls are in
-    /// flight.
+    /// Fails calls whose deadline has passed, and retries refused reads. The timer is set only while calls
+    /// are in flight.
     fn poll_timer(&mut self, cx: &mut Context<'_>) {
         if self.timer.poll_fired(cx) {
             self.expire(Instant::now());
             let retries = self.reads.take_refused();
             self.submit(Vec::new(), retries);
         }
+
         if self.in_flight() > 0 {
             let pause = if self.reads.has_refused() { READ_RETRY_PAUSE } else { SWEEP_PERIOD };
             self.timer.fire_within(pause, cx);
         }
     }
 
+    /// Fails the writes and the unconfirmed reads whose deadline has passed.
     fn expire(&mut self, now: Instant) {
         while let Some(write) =
             self.writes.first_entry().filter(|write| write.get().started_at + WRITE_TIMEOUT <= now)
@@ -323,9 +349,12 @@ impl BatchedCalls {
             self.writes_bytes -= write.bytes;
             self.answer_write(&write, Answer::Error(unconfirmed_write().into()));
         }
+
         self.reads.expire(now, &self.node, &mut self.answers);
     }
 
+    /// Returns whether the stream is over: no call is in flight, and the client has finished or the node is
+    /// stopping.
     fn poll_ended(&mut self, cx: &mut Context<'_>) -> bool {
         self.in_flight() == 0 && (self.requests.is_none() || self.shutdown_grace.as_mut().poll(cx).is_ready())
     }
@@ -337,17 +366,20 @@ impl Stream for BatchedCalls {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let calls = self.get_mut();
         if calls.answers.is_empty() {
-            // The engine wakes this task with the first reply. Yield once, so that further replies are sent with it.
+            // The engine wakes this task with the first reply. Yield once, so that further replies are sent
+            // with it.
             if !calls.has_yielded && calls.in_flight() > 1 && !calls.replies.is_empty() {
                 calls.has_yielded = true;
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
+
             calls.poll_requests(cx);
             calls.poll_replies(cx);
             calls.reads.poll_lookups(cx, &calls.node, &mut calls.answers);
             calls.poll_timer(cx);
         }
+
         match calls.answers.pop_front() {
             Some(answer) => Poll::Ready(Some(Ok(answer))),
             None if calls.poll_ended(cx) => Poll::Ready(calls.stream_error.take().map(Err)),
@@ -359,10 +391,12 @@ impl Stream for BatchedCalls {
     }
 }
 
+/// Copies a key that may be in a bucket. Returns an empty vector for any other key.
 fn key_if_in_bucket(key: &[u8]) -> Vec<u8> {
     if bucket_of(key).is_some() { key.to_vec() } else { Vec::new() }
 }
 
+/// Converts the engine's reply to a write into the answer for the client.
 fn write_response(node: &Node, kind: WriteKind, reply: Reply) -> Answer {
     match (reply, kind) {
         (Reply::Written(Outcome::Expired { index }), _) => Answer::Error(session_expired(index).into()),
@@ -377,6 +411,7 @@ fn write_response(node: &Node, kind: WriteKind, reply: Reply) -> Answer {
     }
 }
 
+/// Finds the error for a write that did not fit: its bucket is full for now, or the value can never fit.
 async fn explain_bucket_full(node: Arc<Node>, write: PendingWrite) -> (PendingWrite, Answer) {
     let error = batch::why_not_fitting(&node, &write.key, (write.bytes - write.key.len()) as u64).await;
     (write, Answer::Error(convert::api_error(error).into()))

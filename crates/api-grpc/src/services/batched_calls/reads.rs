@@ -1,8 +1,10 @@
-//! The reads of one stream, which are confirmed together and looked up together.
+//! The reads of one stream, which are confirmed together and looked up together. A read is *confirmed* once
+//! this node has applied its read index, so that the local state is recent enough to answer it.
 //!
-//! Lookups run on blocking threads. Each lookup takes many keys, and several run at a time, because an SD card
-//! serves several requests in hardly more time than one. Reads that are confirmed while the maximum number of
-//! lookups is running go into the next one together: the busier the stream, the fewer thread switches.
+//! Lookups run on blocking threads. Each lookup takes many keys, and several run at a time, because an SD
+//! card serves several requests in hardly more time than one. Reads that are confirmed while the maximum
+//! number of lookups is running go into the next one together: the busier the stream, the fewer thread
+//! switches.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -27,26 +29,27 @@ use tokio::{task::JoinSet, time::Instant};
 use super::error_response;
 use crate::services::convert;
 
-/// Keys of one lookup.
 const LOOKUP_MAX_KEYS: usize = 64;
 /// Bytes of values per lookup. The value that exceeds the limit ends the lookup.
 const LOOKUP_MAX_BYTES: usize = 256 << 10;
-/// Lookups of one stream that run at a time.
+/// The most lookups of one stream that run at a time.
 const LOOKUPS_MAX: usize = 4;
 
+/// A `Get` that has no response yet.
 pub struct PendingRead {
     pub tag: u64,
     pub key: Key,
     pub started_at: Instant,
-    /// Why the engine did not confirm it at the last attempt.
+    /// Why the engine last refused to confirm this read. It becomes the error if the read times out.
     pub refusal: Option<Failure>,
 }
 
+/// The unanswered reads of one stream, by the stage that they have reached.
 #[derive(Default)]
 pub struct PendingReads {
     /// Reads that wait for their read index, by the number of the request for it.
     unconfirmed: BTreeMap<u64, Vec<PendingRead>>,
-    /// Reads that wait for the next attempt.
+    /// Reads that the engine has refused, and that wait for the next attempt.
     refused: Vec<PendingRead>,
     /// Reads whose read index has been applied here.
     confirmed: Vec<PendingRead>,
@@ -66,16 +69,18 @@ impl PendingReads {
         self.count
     }
 
-    /// Records that the engine is asked for a read index for these reads.
+    /// Adds reads whose read index is being requested from the engine under `number`.
     pub fn add_unconfirmed(&mut self, number: u64, reads: Vec<PendingRead>) {
         self.count += reads.len();
         self.unconfirmed.insert(number, reads);
     }
 
+    /// Marks the reads of request `number` as ready for their lookup. An unknown number is ignored.
     pub fn confirm(&mut self, number: u64) {
         self.confirmed.extend(self.unconfirmed.remove(&number).into_iter().flatten());
     }
 
+    /// Sets the reads of request `number` aside for the next attempt, because the engine has refused it.
     pub fn defer(&mut self, number: u64, failure: Failure) {
         let reads = self.unconfirmed.remove(&number).into_iter().flatten();
         self.refused.extend(reads.map(|read| PendingRead { refusal: Some(failure), ..read }));
@@ -85,13 +90,13 @@ impl PendingReads {
         !self.refused.is_empty()
     }
 
-    /// Takes the reads for the next attempt; they are not counted until then.
+    /// Removes the refused reads for another attempt. They are not counted until they are added again.
     pub fn take_refused(&mut self) -> Vec<PendingRead> {
         self.count -= self.refused.len();
         mem::take(&mut self.refused)
     }
 
-    /// Looks up the confirmed reads and answers them.
+    /// Starts lookups for the confirmed reads, and appends the responses of finished lookups to `answers`.
     pub fn poll_lookups(&mut self, cx: &mut Context<'_>, node: &Node, answers: &mut VecDeque<CallResponse>) {
         loop {
             while self.lookups.len() < LOOKUPS_MAX && !self.confirmed.is_empty() {
@@ -101,6 +106,7 @@ impl PendingReads {
                 let reads = self.confirmed.drain(..key_count).collect();
                 self.lookups.spawn_blocking(move || look_up(&*store, &counts, reads));
             }
+
             // A lookup fails only if the runtime is shutting down, which ends this stream too.
             let Poll::Ready(Some(Ok(batch))) = self.lookups.poll_join_next(cx) else { return };
             self.count -= batch.answers.len();
@@ -109,7 +115,7 @@ impl PendingReads {
         }
     }
 
-    /// Answers the reads that were not confirmed in time.
+    /// Fails the reads that were not confirmed in time.
     pub fn expire(&mut self, now: Instant, node: &Node, answers: &mut VecDeque<CallResponse>) {
         let answers_before = answers.len();
         for waiting in self.unconfirmed.values_mut().chain([&mut self.refused]) {
@@ -118,11 +124,13 @@ impl PendingReads {
                 answers.push_back(error_response(read.tag, error));
             }
         }
+
         self.unconfirmed.retain(|_, reads| !reads.is_empty());
         self.count -= answers.len() - answers_before;
     }
 }
 
+/// Reads keys from the state until their values reach `LOOKUP_MAX_BYTES`. Blocks on the disk.
 fn look_up(store: &dyn StateStore, counts: &Counters, reads: Vec<PendingRead>) -> LookupBatch {
     let mut answers = Vec::with_capacity(reads.len());
     let mut reads = reads.into_iter();
@@ -136,9 +144,11 @@ fn look_up(store: &dyn StateStore, counts: &Counters, reads: Vec<PendingRead>) -
         }
         answers.push(answer);
     }
+
     LookupBatch { answers, remaining_reads: reads.collect() }
 }
 
+/// Builds the response to a read, and records its latency if it succeeded.
 fn read_response(
     read: &PendingRead,
     lookup: Result<Option<Record>, replica::Error>,

@@ -1,7 +1,7 @@
-//! The one timer of a stream.
+//! The timer that all calls of a stream share, for their deadlines and for retries of reads.
 //!
-//! Invariant: a set timer can be moved earlier, but never later. Otherwise a steady flow of refused reads would
-//! keep it from firing, and no call would ever time out.
+//! Invariant: a set timer can be moved earlier, but never later. Otherwise a steady flow of refused reads
+//! would keep it from firing, and no call would ever time out.
 
 use std::{pin::Pin, task::Context, time::Duration};
 
@@ -17,19 +17,20 @@ impl StreamTimer {
         StreamTimer { timer: Box::pin(sleep(Duration::ZERO)), is_set: false }
     }
 
-    /// Wakes the task after this time at the latest.
+    /// Sets the timer to wake the task after `delay`, unless it is set to an earlier time already.
     pub fn fire_within(&mut self, delay: Duration, cx: &mut Context<'_>) {
         let latest = Instant::now() + delay;
         if !self.is_set || latest < self.timer.deadline() {
             self.timer.as_mut().reset(latest);
             self.is_set = true;
+            // Polling registers the waker, unless the time has passed already.
             if self.timer.as_mut().poll(cx).is_ready() {
                 cx.waker().wake_by_ref();
             }
         }
     }
 
-    /// Returns true once per firing.
+    /// Returns whether the timer has fired, and if so, unsets it.
     pub fn poll_fired(&mut self, cx: &mut Context<'_>) -> bool {
         let has_fired = self.is_set && self.timer.as_mut().poll(cx).is_ready();
         self.is_set &= !has_fired;
@@ -51,6 +52,7 @@ mod tests {
         let mut cx = Context::from_waker(Waker::noop());
         let mut timer = StreamTimer::new();
         assert!(!timer.poll_fired(&mut cx), "it is not set");
+
         let started_at = Instant::now();
         timer.fire_within(2 * TIMEOUT, &mut cx);
         while !timer.poll_fired(&mut cx) {
@@ -58,6 +60,7 @@ mod tests {
             timer.fire_within(SOON, &mut cx);
             sleep(Duration::from_millis(1)).await;
         }
+
         assert!(started_at.elapsed() >= SOON);
         assert!(!timer.poll_fired(&mut cx));
     }

@@ -1,7 +1,7 @@
-//! Listings: keys in byte order, one page per message.
+//! `Kv.List`: keys in byte order, one page per message.
 //!
-//! Each page is linearizable, but the whole listing is not a snapshot. The memory that a listing takes does not
-//! grow with its length.
+//! Each page is linearizable, but the whole listing is not a snapshot. The memory that a listing takes does
+//! not grow with its length.
 
 use bytes::Bytes;
 use node::{
@@ -21,6 +21,7 @@ const PAGE_BYTES: usize = 256 << 10;
 pub async fn list(store: Handle, request: wire::ListRequest, pages: ResponseSender<wire::ListResponse>) {
     let mut after = request.after.clone();
     let mut remaining = if request.limit == 0 { u64::MAX } else { request.limit };
+
     while remaining > 0 {
         let max_items = PAGE_ITEMS.min(usize::try_from(remaining).unwrap_or(usize::MAX));
         let items =
@@ -31,9 +32,11 @@ pub async fn list(store: Handle, request: wire::ListRequest, pages: ResponseSend
                     return;
                 }
             };
+
         let Some(last) = items.last() else { return };
         after = last.key.clone();
         remaining -= items.len() as u64;
+
         let now = Some(node::convert::time_to_wire(clock::now()));
         if pages.send(Ok(wire::ListResponse { items, now })).await.is_err() {
             return;
@@ -41,7 +44,10 @@ pub async fn list(store: Handle, request: wire::ListRequest, pages: ResponseSend
     }
 }
 
-/// `store` has not read yet, so each page has a read barrier of its own.
+/// Reads the page that follows the key `after`, or the first page if `after` is empty. An empty page ends the
+/// listing.
+///
+/// `store` must not have been used for a read, so that each page waits for a read barrier of its own.
 async fn read_page(
     store: Handle,
     prefix: Bytes,
@@ -68,6 +74,7 @@ fn list_item(key: Vec<u8>, head: &Head, with_hash: bool) -> wire::list_response:
     } else {
         Bytes::new()
     };
+
     wire::list_response::Item {
         key: key.into(),
         meta: Some(node::convert::meta_to_wire(&head.meta)),
@@ -92,8 +99,10 @@ mod tests {
         let small = head(Value::Inline(b"v".to_vec()), None);
         assert!(list_item(b"k".to_vec(), &small, false).hash.is_empty());
         assert_eq!(list_item(b"k".to_vec(), &small, true).hash, blake3::hash(b"v").as_bytes()[..]);
+
         let apart = Head { value: HeadValue::Hash([9; 32]), ..small.clone() };
         assert_eq!(list_item(b"k".to_vec(), &apart, true).hash, [9; 32][..]);
+
         let large = head(Value::Blob { hash: [7; 32], size: 100_000 }, None);
         let listed = list_item(b"k".to_vec(), &large, true);
         assert_eq!(listed.hash, [7; 32][..]);

@@ -1,8 +1,9 @@
 //! The initial listing, for watches that start with the current keys.
 //!
-//! Keys change while they are listed, page by page. After each page, the watch sends the intervening changes to
-//! all keys sent so far. So at each mark ([`wire::Listed`]) the client has these keys as of one revision, the
-//! node keeps no state but that mark, and another node can resume from it.
+//! Keys change while they are listed, page by page. After each page, the watch sends the intervening changes
+//! to all keys sent so far, and a *mark* ([`wire::Listed`]): the last key and a revision. So at each mark the
+//! client has these keys as of that revision, the node keeps no state but the mark, and another node can
+//! resume from it.
 
 use std::collections::HashMap;
 
@@ -22,26 +23,28 @@ const PAGE_BYTES: usize = 64 << 10;
 /// A listing in progress.
 pub struct InitialListing {
     prefix: Bytes,
-    /// The last key that was sent.
+    /// The key after which the next page begins; `None` before the first page.
     last_sent_key: Option<Bytes>,
 }
 
-/// Some keys as of one revision.
+/// A page of keys as of one revision, of which only the inclusive bounds are known.
 struct KeyPage {
     keys: Vec<KeyChange>,
-    /// Inclusive bounds on that revision.
+    /// The state's revision just before the keys were read.
     min_revision: Index,
+    /// The state's revision just after the keys were read.
     max_revision: Index,
 }
 
 impl InitialListing {
+    /// Begins a listing at the first key, or resumes one after the mark `listed`.
     pub fn new(prefix: Bytes, listed: Option<wire::Listed>) -> InitialListing {
         InitialListing { prefix, last_sent_key: listed.map(|listed| listed.key) }
     }
 }
 
 impl Watch {
-    /// Sends all current keys.
+    /// Sends all current keys, and the changes that happen to them meanwhile.
     pub(super) async fn send_listing(&self, mut listing: InitialListing) -> Result<(), WatchEnd> {
         loop {
             let page = self.next_page(&listing).await?;
@@ -49,7 +52,9 @@ impl Watch {
             let mut filter = ChangeFilter::new(&listing, &page);
             let last_key = page.keys.last().map(|last| last.key.clone());
             let mut changes = page.keys;
-            // An entry is visible in the state shortly before its changes can be read.
+
+            // Bring the keys sent so far, and this page, up to `until`. That may need a wait, because an
+            // entry is visible in the state shortly before its changes can be read.
             self.node.changes().reached(until).await;
             loop {
                 let batch = self.read(until)?;
@@ -60,6 +65,8 @@ impl Watch {
                 let changes = std::mem::take(&mut changes);
                 self.reserve_message().await?.send(wire::WatchResponse { changes, ..Default::default() });
             }
+
+            // An empty page ends the listing. Any other ends with a mark.
             let permit = self.reserve_message().await?;
             let Some(key) = last_key else {
                 permit.send(wire::WatchResponse { changes, complete: until, current: true, listed: None });
@@ -90,10 +97,11 @@ fn read_page(view: View<'_>, prefix: &[u8], from: &[u8]) -> store::Result<KeyPag
 
 /// Decides which changes are new to a client that gets a page.
 struct ChangeFilter {
-    /// The last key of the pages before.
+    /// The last key of the earlier pages; `None` for the first page.
     last_sent_key: Option<Bytes>,
-    /// The last key of the page; `None` if no page follows.
+    /// The last key of this page; `None` if the page is empty, so that no other follows.
     last_key: Option<Bytes>,
+    /// The page reflects all changes up to this revision.
     min_revision: Index,
     /// The keys of the page, with the revision that the client knows.
     known_revisions: HashMap<Bytes, Index>,
@@ -109,23 +117,28 @@ impl ChangeFilter {
         }
     }
 
+    /// Returns whether the client needs this change. Changes must be passed in order, because the filter
+    /// remembers the keys that they add to the page.
     fn admit(&mut self, change: &KeyChange) -> bool {
         if self.last_sent_key.as_ref().is_some_and(|last_sent_key| change.key <= *last_sent_key) {
             return true;
         }
+
         let is_in_later_page = self.last_key.as_ref().is_some_and(|last| change.key > *last);
         if is_in_later_page || change.revision <= self.min_revision {
             return false;
         }
+
         // The page may or may not show this change.
         match self.known_revisions.get(&change.key) {
             Some(known_revision) => change.revision > *known_revision,
-            // Either it was written after the page was read, or the page shows that it was deleted again, and
-            // then that is sent, too.
+            // Either the key was written after the page was read, or it had been deleted again by then. In
+            // that case, remembering the key lets its deletion through as well.
             None if change.r#type() == ChangeType::Put => {
                 self.known_revisions.insert(change.key.clone(), change.revision);
                 true
             }
+            // The deletion of a key that the client never had.
             None => false,
         }
     }
@@ -154,6 +167,7 @@ mod tests {
             self.changes.len() as Index
         }
 
+        /// Writes or deletes a random key.
         fn change(&mut self, random: &mut Rng) {
             let revision = self.revision() + 1;
             let key = Bytes::from(format!("{:02}", random.u64(..KEYS)));
@@ -204,6 +218,7 @@ mod tests {
             let mut client = BTreeMap::new();
             let mut seen = Vec::new();
             let mut from = world.revision();
+
             loop {
                 (0..random.u64(..4)).for_each(|_| world.change(&mut random));
                 let before = world.revision();
@@ -212,6 +227,7 @@ mod tests {
                 (0..random.u64(..4)).for_each(|_| world.change(&mut random));
                 let until = world.revision();
                 let page = KeyPage { keys, min_revision: before, max_revision: until };
+
                 let mut filter = ChangeFilter::new(&listing, &page);
                 let changes = &world.changes[from as usize..until as usize];
                 page.keys.iter().for_each(|key| deliver(&mut client, &mut seen, key));
@@ -219,6 +235,7 @@ mod tests {
                     deliver(&mut client, &mut seen, change);
                 }
                 from = until;
+
                 let Some(last) = page.keys.last() else { break };
                 listing.last_sent_key = Some(last.key.clone());
                 let known = world.keys.range(..=last.key.clone());
