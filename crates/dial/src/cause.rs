@@ -37,13 +37,13 @@ pub fn cause(error: &(dyn Error + 'static)) -> Cause {
         Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => Cause::NotTls,
         Some(rustls::Error::InvalidCertificate(why)) => Cause::Untrusted(why.clone()),
         Some(rustls::Error::NoCertificatesPresented) => Cause::NoCertificate,
-        _ => by_text(innermost.to_string()),
+        _ => cause_from_text(innermost.to_string()),
     }
 }
 
 /// Only the text is left of an alert that arrives after our side of the handshake, because h2 does not keep
 /// the error that it got from TLS. The type of h2's own errors is not part of hyper's interface.
-fn by_text(text: String) -> Cause {
+fn cause_from_text(text: String) -> Cause {
     if text.contains("frame with invalid size") {
         Cause::NotHttp2(text)
     } else if text.contains("received fatal alert") {

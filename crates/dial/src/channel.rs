@@ -17,24 +17,24 @@ use tower::util::MapResponse;
 pub type Channel = MapResponse<transport::Channel, fn(Response<Body>) -> Response<Body>>;
 
 /// Decodes the details as tonic does, with or without padding.
-const DETAILS: GeneralPurpose = GeneralPurpose::new(
+const DETAILS_BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
 /// Wraps a tonic channel.
 pub fn checked(channel: transport::Channel) -> Channel {
-    MapResponse::new(channel, readable)
+    MapResponse::new(channel, sanitize_response)
 }
 
 /// Removes unreadable details. They are in the headers if there is no body, otherwise in the trailers after
 /// it.
-fn readable(mut response: Response<Body>) -> Response<Body> {
-    drop_unreadable(response.headers_mut());
+fn sanitize_response(mut response: Response<Body>) -> Response<Body> {
+    drop_unreadable_details(response.headers_mut());
     response.map(|body| {
         Body::new(body.map_frame(|mut frame| {
             if let Some(trailers) = frame.trailers_mut() {
-                drop_unreadable(trailers);
+                drop_unreadable_details(trailers);
             }
             frame
         }))
@@ -42,8 +42,8 @@ fn readable(mut response: Response<Body>) -> Response<Body> {
 }
 
 /// Only the details are removed. The code and message of the status are enough.
-fn drop_unreadable(headers: &mut HeaderMap) {
-    let is_readable = |details: &http::HeaderValue| DETAILS.decode(details).is_ok();
+fn drop_unreadable_details(headers: &mut HeaderMap) {
+    let is_readable = |details: &http::HeaderValue| DETAILS_BASE64.decode(details).is_ok();
     if headers.get(Status::GRPC_STATUS_DETAILS).is_some_and(|details| !is_readable(details)) {
         headers.remove(Status::GRPC_STATUS_DETAILS);
     }
@@ -63,32 +63,32 @@ mod tests {
 
     use super::*;
 
-    fn spoil(headers: &mut HeaderMap, details: &'static str) {
+    fn set_error(headers: &mut HeaderMap, details: &'static str) {
         headers.insert(Status::GRPC_STATUS, HeaderValue::from_static("9"));
         headers.insert(Status::GRPC_STATUS_DETAILS, HeaderValue::from_static(details));
     }
 
     /// The status that a caller gets from a server that answers each call with these details, before or after
     /// the body.
-    async fn answer(details: &'static str, is_after_the_body: bool) -> Status {
+    async fn received_status(details: &'static str, is_after_the_body: bool) -> Status {
         let (_, health) = tonic_health::server::health_reporter();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let spoiled = MapResponseLayer::new(move |mut response: Response<Body>| {
+        let error_layer = MapResponseLayer::new(move |mut response: Response<Body>| {
             if !is_after_the_body {
-                spoil(response.headers_mut(), details);
+                set_error(response.headers_mut(), details);
                 return response;
             }
             response.map(|body| {
                 Body::new(body.map_frame(move |mut frame| {
                     if let Some(trailers) = frame.trailers_mut() {
-                        spoil(trailers, details);
+                        set_error(trailers, details);
                     }
                     frame
                 }))
             })
         });
-        let server = Server::builder().layer(spoiled).add_service(health);
+        let server = Server::builder().layer(error_layer).add_service(health);
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
         let channel =
             crate::plain(Endpoint::from_shared(format!("http://{address}")).unwrap()).await.unwrap();
@@ -102,7 +102,7 @@ mod tests {
     async fn details_that_are_not_base64_are_dropped() {
         for is_after_the_body in [false, true] {
             for details in ["!!!", "Y", "YQ==,YQ=="] {
-                let status = answer(details, is_after_the_body).await;
+                let status = received_status(details, is_after_the_body).await;
                 assert_eq!(
                     (status.code(), status.details()),
                     (Code::FailedPrecondition, &b""[..]),
@@ -110,7 +110,7 @@ mod tests {
                 );
             }
             for details in ["YWI", "YWI="] {
-                let status = answer(details, is_after_the_body).await;
+                let status = received_status(details, is_after_the_body).await;
                 assert_eq!(
                     (status.code(), status.details()),
                     (Code::FailedPrecondition, &b"ab"[..]),

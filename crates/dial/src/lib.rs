@@ -67,23 +67,26 @@ pub async fn plain_wrapped<S: Socket>(
     wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
 ) -> Result<Channel, transport::Error> {
     let connector = tower::service_fn(open_socket).map_response(|socket| TokioIo::new(wrap(socket)));
-    named(endpoint).connect_with_connector(connector).await.map(checked)
+    with_user_agent(endpoint).connect_with_connector(connector).await.map(checked)
 }
 
-/// Like [`plain`], but once `is_known` is true, the channel ends with its connection. Otherwise a caller that
+/// Like [`plain`], but once `is_identified` is true, the channel ends with its connection. Otherwise a caller that
 /// has already asked the node for its identity could continue with another node that now has the same
 /// address.
-pub async fn plain_until(endpoint: Endpoint, is_known: Arc<AtomicBool>) -> Result<Channel, transport::Error> {
+pub async fn plain_until(
+    endpoint: Endpoint,
+    is_identified: Arc<AtomicBool>,
+) -> Result<Channel, transport::Error> {
     let connector = tower::service_fn(move |uri: Uri| {
-        let has_ended = is_known.load(Ordering::Relaxed);
+        let has_ended = is_identified.load(Ordering::Relaxed);
         async move {
             if has_ended {
-                return Err(ended());
+                return Err(ended_error());
             }
             open_socket(uri).await.map(TokioIo::new)
         }
     });
-    named(endpoint).connect_with_connector(connector).await.map(checked)
+    with_user_agent(endpoint).connect_with_connector(connector).await.map(checked)
 }
 
 /// Connects with TLS to the host and port of the endpoint's URI. The URI has the scheme `http`, because this
@@ -94,7 +97,7 @@ pub async fn tls(
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
 ) -> Result<(Channel, Proof), transport::Error> {
-    connect(endpoint, config, name, usize::MAX, identity).await
+    connect_tls(endpoint, config, name, usize::MAX, identity).await
 }
 
 /// Like [`tls`], but passes each TCP connection of the channel through `wrap`, below the encryption.
@@ -104,7 +107,7 @@ pub async fn tls_wrapped<S: Socket>(
     name: ServerName<'static>,
     wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
 ) -> Result<(Channel, Proof), transport::Error> {
-    connect(endpoint, config, name, usize::MAX, wrap).await
+    connect_tls(endpoint, config, name, usize::MAX, wrap).await
 }
 
 /// Like [`tls`], but the channel ends with its connection: for calls that are only valid because of what this
@@ -114,7 +117,7 @@ pub async fn one_session(
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
 ) -> Result<(Channel, Proof), transport::Error> {
-    connect(endpoint, config, name, 1, identity).await
+    connect_tls(endpoint, config, name, 1, identity).await
 }
 
 /// Connects over a node's Unix socket.
@@ -124,10 +127,10 @@ pub async fn local(endpoint: Endpoint, path: &Path) -> Result<Channel, transport
         let path = path.clone();
         async move { UnixStream::connect(path).await.map(TokioIo::new) }
     });
-    named(endpoint).connect_with_connector(connector).await.map(checked)
+    with_user_agent(endpoint).connect_with_connector(connector).await.map(checked)
 }
 
-async fn connect<S: Socket>(
+async fn connect_tls<S: Socket>(
     endpoint: Endpoint,
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
@@ -135,35 +138,37 @@ async fn connect<S: Socket>(
     wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
 ) -> Result<(Channel, Proof), transport::Error> {
     let proof = Arc::new(Mutex::new(None));
-    let noted = proof.clone();
+    let proof_slot = proof.clone();
     let mut sessions = 0;
     let connector = tower::service_fn(move |uri: Uri| {
-        let (config, name, noted) = (config.clone(), name.clone(), noted.clone());
+        let config = config.clone();
+        let name = name.clone();
+        let proof_slot = proof_slot.clone();
         let wrap = wrap.clone();
         let is_allowed = sessions < sessions_max;
         sessions += usize::from(is_allowed);
         async move {
             if !is_allowed {
-                return Err(ended());
+                return Err(ended_error());
             }
             let socket = wrap(open_socket(uri).await?);
             let session = TlsConnector::from(config).connect(name, socket).await?;
-            *noted.lock().unwrap() = Some(proof_of(&session)?);
+            *proof_slot.lock().unwrap() = Some(proof_of(&session)?);
             Ok::<_, io::Error>(TokioIo::new(session))
         }
     });
-    let channel = named(endpoint).connect_with_connector(connector).await?;
+    let channel = with_user_agent(endpoint).connect_with_connector(connector).await?;
     let proof = proof.lock().unwrap().take().expect("a channel that is up has a session");
     Ok((checked(channel), proof))
 }
 
-fn named(endpoint: Endpoint) -> Endpoint {
+fn with_user_agent(endpoint: Endpoint) -> Endpoint {
     endpoint
         .user_agent(format!("{PRODUCT}{}", env!("CARGO_PKG_VERSION")))
         .expect("a version is a header's value")
 }
 
-fn ended() -> io::Error {
+fn ended_error() -> io::Error {
     io::Error::new(io::ErrorKind::ConnectionAborted, ENDED)
 }
 

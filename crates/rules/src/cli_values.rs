@@ -50,8 +50,8 @@ pub fn unfit_disk_message(finding: &str, remedy: &str) -> String {
 
 /// In decimal units, like the labels of cards.
 pub fn approximate_size(bytes: u64) -> String {
-    let (length, unit) = if bytes >= 1_000_000_000 { (1e9, "GB") } else { (1e6, "MB") };
-    format!("{:.1} {unit}", bytes as f64 / length)
+    let (unit_bytes, unit) = if bytes >= 1_000_000_000 { (1e9, "GB") } else { (1e6, "MB") };
+    format!("{:.1} {unit}", bytes as f64 / unit_bytes)
 }
 
 /// A size as it is given on the command line, without rounding: `20GiB`, `500MB`, `1001B`.
@@ -64,14 +64,14 @@ fn exact_size(bytes: u64) -> String {
         (1 << 10, "KiB"),
         (1_000, "kB"),
     ];
-    let (length, unit) =
-        units.into_iter().find(|(length, _)| bytes.is_multiple_of(*length)).unwrap_or((1, "B"));
-    format!("{}{unit}", bytes / length)
+    let (unit_bytes, unit) =
+        units.into_iter().find(|(unit_bytes, _)| bytes.is_multiple_of(*unit_bytes)).unwrap_or((1, "B"));
+    format!("{}{unit}", bytes / unit_bytes)
 }
 
 /// A time as it is given on the command line: `30d`, `12h`, `90s`.
 pub fn span(seconds: u64) -> String {
     let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
-    let unit = units.into_iter().find(|(length, _)| seconds.is_multiple_of(*length) && seconds > 0);
-    unit.map_or_else(|| format!("{seconds}s"), |(length, unit)| format!("{}{unit}", seconds / length))
+    let unit = units.into_iter().find(|(unit_s, _)| seconds.is_multiple_of(*unit_s) && seconds > 0);
+    unit.map_or_else(|| format!("{seconds}s"), |(unit_s, unit)| format!("{}{unit}", seconds / unit_s))
 }

@@ -61,7 +61,7 @@ impl Kind {
     /// The kind of a file by its type, or else by its name. Cameras give videos all sorts of types, so for these
     /// the name is enough.
     pub fn of(name: &str, content_type: Option<&str>) -> Option<Kind> {
-        let by_name = format(name).map(|(_, kind, _)| kind);
+        let by_name = format_of(name).map(|(_, kind, _)| kind);
         match known_type(content_type) {
             Some(given) => Kind::of_type(given).or(by_name.filter(|kind| *kind == Kind::Video)),
             None => by_name,
@@ -106,13 +106,13 @@ pub fn is_type(content_type: &str, wanted: &str) -> bool {
 
 /// The type of a picture or a video with this name.
 pub fn type_of(name: &str) -> Option<&'static str> {
-    format(name)?.2
+    format_of(name)?.2
 }
 
 /// The usual extension of a picture or a video of this type.
 pub fn extension_of_type(content_type: &str) -> Option<&'static str> {
-    let found = FORMATS.iter().find(|(.., known)| known.is_some_and(|known| is_type(content_type, known)));
-    found.map(|(extension, ..)| *extension)
+    let row = FORMATS.iter().find(|(.., known)| known.is_some_and(|known| is_type(content_type, known)));
+    row.map(|(extension, ..)| *extension)
 }
 
 /// The extension of a picture that begins with these bytes. Twelve are enough.
@@ -126,7 +126,7 @@ pub fn sniff(beginning: &[u8]) -> Option<&'static str> {
     }
 }
 
-fn format(name: &str) -> Option<(&'static str, Kind, Option<&'static str>)> {
+fn format_of(name: &str) -> Option<(&'static str, Kind, Option<&'static str>)> {
     let (_, extension) = name.rsplit_once('.')?;
     FORMATS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(extension))
 }

@@ -6,6 +6,8 @@ pub const HEADER: &str = "x-amz-meta-mtime";
 /// The value of that header in nanoseconds since 1970.
 pub fn parse_ns(text: &str) -> Option<i64> {
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let is_number = text.bytes().any(|byte| byte.is_ascii_digit());
-    is_number.then(|| format!("{seconds}{fraction:0<9.9}").parse().ok())?
+    if !text.bytes().any(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    format!("{seconds}{fraction:0<9.9}").parse().ok()
 }

@@ -83,7 +83,9 @@ impl NameParser<'_> {
         let first = self.separator(IN_DATE);
         let month = Month::try_from(self.number(2)? as u8).ok()?;
         let second = self.separator(IN_DATE);
-        (first == second || second == Some(b'/')).then_some(())?;
+        if first != second && second != Some(b'/') {
+            return None;
+        }
         let date = Date::from_calendar_date(year as i32, month, self.number(2)? as u8).ok()?;
         Some(date.midnight().assume_utc().unix_timestamp() * 1_000)
     }
@@ -112,18 +114,26 @@ impl NameParser<'_> {
     /// Dahua has more folders after the day, and flags after the time: `/001/jpg/21/21/26[M][0@0][0].jpg`. A video's
     /// name has its start and its end: `21.21.26-21.22.00[M]`.
     fn dahua_time(self) -> Option<(i64, bool)> {
-        let flags = self.0.iter().position(|byte| *byte == b'[').filter(|_| self.0.starts_with(b"/"))?;
+        if !self.0.starts_with(b"/") {
+            return None;
+        }
+
+        let flags = self.0.iter().position(|byte| *byte == b'[')?;
         let file = self.0[..flags].iter().rposition(|byte| *byte == b'/')? + 1;
         let start = file.min(flags.checked_sub("21/21/26".len())?);
-        self.0[..start].ends_with(b"/").then(|| NameParser(&self.0[start..flags]).time_of_day())?
+        if !self.0[..start].ends_with(b"/") {
+            return None;
+        }
+        NameParser(&self.0[start..flags]).time_of_day()
     }
 
     fn number(&mut self, digits: usize) -> Option<i64> {
         let (digits, rest) = self.0.split_at_checked(digits)?;
-        digits.iter().all(u8::is_ascii_digit).then(|| {
-            self.0 = rest;
-            digits.iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0'))
-        })
+        if !digits.iter().all(u8::is_ascii_digit) {
+            return None;
+        }
+        self.0 = rest;
+        Some(digits.iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0')))
     }
 
     fn separator(&mut self, known: &[u8]) -> Option<u8> {

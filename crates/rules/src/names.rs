@@ -21,8 +21,8 @@ pub fn numbered(stem: &str, number: usize, extension: &str) -> String {
 }
 
 /// The extension for a file that begins with these bytes.
-pub fn extension(begins: &[u8]) -> &'static str {
-    crate::media::sniff(begins).unwrap_or(UNKNOWN_EXTENSION)
+pub fn extension(beginning: &[u8]) -> &'static str {
+    crate::media::sniff(beginning).unwrap_or(UNKNOWN_EXTENSION)
 }
 
 #[cfg(test)]

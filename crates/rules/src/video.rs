@@ -19,7 +19,7 @@ pub fn is_supported(beginning: &[u8]) -> bool {
 /// The creation time in the movie header, in milliseconds since 1970. It should be in UTC, but many cameras write their
 /// local time, and an export overwrites it.
 pub fn header_time_ms(read: Read<'_>) -> Option<i64> {
-    let header = beginning(read, find(read, movie(read)?, b"mvhd")?, 12);
+    let header = beginning(read, find(read, find_movie(read)?, b"mvhd")?, 12);
     let mut fields = Fields(&header);
     let time_bytes = if fields.version()? == 1 { 8 } else { 4 };
     let seconds = fields.number(time_bytes)?.checked_sub(FROM_1904_TO_1970_S)?;
@@ -28,13 +28,16 @@ pub fn header_time_ms(read: Read<'_>) -> Option<i64> {
 
 /// Apple's creation date, such as `2025-07-13T12:15:00+0200`: when the video was recorded.
 pub fn recording_time(read: Read<'_>) -> Option<String> {
-    let movie = movie(read)?;
+    let movie = find_movie(read)?;
     // FFmpeg moves the metadata into the user data.
     apple_date(read, movie.clone()).or_else(|| apple_date(read, find(read, movie, b"udta")?))
 }
 
-fn movie(read: Read<'_>) -> Option<Range<u64>> {
-    is_supported(&read(0, 8)).then(|| find(read, WHOLE_FILE, b"moov"))?
+fn find_movie(read: Read<'_>) -> Option<Range<u64>> {
+    if !is_supported(&read(0, 8)) {
+        return None;
+    }
+    find(read, WHOLE_FILE, b"moov")
 }
 
 /// `keys` lists the names, and `ilst` has each value under the position of its name, counted from 1.
@@ -79,7 +82,7 @@ mod tests {
         boxed(b"meta", &[version, &boxed(b"keys", &keys), &boxed(b"ilst", &items)].concat())
     }
 
-    fn found(file: &[u8]) -> Option<i64> {
+    fn time_of(file: &[u8]) -> Option<i64> {
         header_time_ms(&reader(file))
     }
 
@@ -89,14 +92,14 @@ mod tests {
         let start = [boxed(b"ftyp", b"qt  "), boxed(b"wide", b"")].concat();
         let long = [&[0, 0, 0, 1], &b"mdat"[..], &1_016_u64.to_be_bytes(), &[0; 1_000]].concat();
         for (version, frames) in [(0, boxed(b"mdat", &[0; 9_000])), (1, long)] {
-            assert_eq!(found(&[&start[..], &frames, &movie(version, seconds)].concat()), Some(MS));
-            assert_eq!(found(&[&start[..], &movie(version, seconds), &frames].concat()), Some(MS));
-            assert_eq!(found(&[&start[..], &frames, &movie(version, 0)].concat()), None);
-            assert_eq!(found(&[&start[..], &frames[..500]].concat()), None);
+            assert_eq!(time_of(&[&start[..], &frames, &movie(version, seconds)].concat()), Some(MS));
+            assert_eq!(time_of(&[&start[..], &movie(version, seconds), &frames].concat()), Some(MS));
+            assert_eq!(time_of(&[&start[..], &frames, &movie(version, 0)].concat()), None);
+            assert_eq!(time_of(&[&start[..], &frames[..500]].concat()), None);
         }
-        let after = |boxes| found(&[boxed(b"free", b"").repeat(boxes), movie(0, seconds)].concat());
+        let after = |boxes| time_of(&[boxed(b"free", b"").repeat(boxes), movie(0, seconds)].concat());
         assert_eq!((after(BOXES_MAX - 1), after(BOXES_MAX)), (Some(MS), None));
-        assert_eq!(found(&[boxed(b"JFIF", b""), movie(0, seconds)].concat()), None);
+        assert_eq!(time_of(&[boxed(b"JFIF", b""), movie(0, seconds)].concat()), None);
     }
 
     #[test]

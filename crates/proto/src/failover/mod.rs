@@ -89,13 +89,13 @@ impl<'a> Failover<'a> {
             let is_needed = board.is_voter && self.address().is_some();
             is_needed && matches!(service, Some(AddressService::Absent | AddressService::NoKeepalived))
         });
-        sorted_by_name(lacking.filter_map(Board::service))
+        sorted_by_name(lacking.filter_map(Board::service_problem))
     }
 
     /// Whether cameras would fail at this member even if it held the address.
     pub fn is_incomplete(&self, node_id: u64) -> bool {
         let board = self.boards.iter().find(|board| board.status.node_id == node_id);
-        board.is_some_and(|board| self.difference(board).or_else(|| board.problems()).is_some())
+        board.is_some_and(|board| self.difference(board).or_else(|| board.unusable_settings()).is_some())
     }
 
     /// Whether this member can serve the cameras, and no other one could. One that is too old to report counts as able if
@@ -108,13 +108,13 @@ impl<'a> Failover<'a> {
 
     /// The voters that cannot use one of their values. A learner may be at another site, where no camera needs it.
     pub fn bad_values(&self) -> Vec<BoardProblem> {
-        sorted_by_name(self.boards.iter().filter(|board| board.is_voter).filter_map(Board::problems))
+        sorted_by_name(self.boards.iter().filter(|board| board.is_voter).filter_map(Board::unusable_settings))
     }
 
     /// The values from the files of absent boards that neither the cluster nor any of these boards has.
     pub fn forgotten(&self) -> Option<LostSettings> {
         let remembered = &self.boards.first()?.shared.settings.as_ref()?.remembered;
-        let absent = remembered.iter().filter(|known| self.is_missed(known));
+        let absent = remembered.iter().filter(|known| self.is_from_absent_board(known));
         let values = absent.filter_map(|known| known.settings.clone()).reduce(SharedSettings::or)?;
         let present = self.boards.iter().map(|board| board.shared.in_effect());
         let mut lost = values.missing_from(&present.fold(self.cluster.clone(), SharedSettings::or));
@@ -132,7 +132,7 @@ impl<'a> Failover<'a> {
     }
 
     /// A member that is only down has an alert of its own, which says enough unless it had the shared address.
-    fn is_missed(&self, known: &RememberedSettings) -> bool {
+    fn is_from_absent_board(&self, known: &RememberedSettings) -> bool {
         let has_responded = self.boards.iter().any(|board| board.status.node_id == known.node_id);
         let is_member = self.boards[0].status.members.iter().any(|member| member.node_id == known.node_id);
         let had_address = known.settings.as_ref().is_some_and(|settings| settings.address.is_some());
@@ -142,7 +142,7 @@ impl<'a> Failover<'a> {
     fn first_problem(&self, board: &Board) -> Option<BoardProblem> {
         self.address()?;
         board.shared.settings.as_ref()?;
-        self.difference(board).or_else(|| board.problems()).or_else(|| board.service())
+        self.difference(board).or_else(|| board.unusable_settings()).or_else(|| board.service_problem())
     }
 
     fn difference(&self, board: &Board) -> Option<BoardProblem> {
@@ -151,11 +151,11 @@ impl<'a> Failover<'a> {
         let http_port = Some(board.shared.http_port).filter(|port| *port != 0);
         let differences = [
             // The router id is usually derived from the address.
-            differs("shared address", &actual.address, &expected.address)
-                .or_else(|| differs("router id", &actual.router_id, &expected.router_id)),
-            differs("shared name", &actual.name, &expected.name),
-            differs("FTP port", &actual.ftp_port, &expected.ftp_port),
-            differs("HTTP port", &http_port, &self.http_port),
+            describe_mismatch("shared address", &actual.address, &expected.address)
+                .or_else(|| describe_mismatch("router id", &actual.router_id, &expected.router_id)),
+            describe_mismatch("shared name", &actual.name, &expected.name),
+            describe_mismatch("FTP port", &actual.ftp_port, &expected.ftp_port),
+            describe_mismatch("HTTP port", &http_port, &self.http_port),
         ];
         let why = differences.into_iter().flatten().reduce(|all, next| format!("{all}, and {next}"))?;
         let mut only_in_files =
@@ -167,7 +167,7 @@ impl<'a> Failover<'a> {
             Some(command) => format!("`{command}` gives the settings to every board"),
             None => REMOVE_OWN.to_owned(),
         };
-        Some(board.unable(&why, &advice))
+        Some(board.problem(&why, &advice))
     }
 }
 
@@ -177,14 +177,17 @@ impl<'a> Board<'a> {
         Some(Board { status, shared: status.shared.as_ref()?, is_voter })
     }
 
-    fn problems(&self) -> Option<BoardProblem> {
+    fn unusable_settings(&self) -> Option<BoardProblem> {
         let problems = &self.shared.settings.as_ref()?.problems;
-        (!problems.is_empty()).then(|| self.unable(&problems.join("; "), CHOOSE_ANOTHER))
+        (!problems.is_empty()).then(|| self.problem(&problems.join("; "), CHOOSE_ANOTHER))
     }
 
-    fn service(&self) -> Option<BoardProblem> {
+    fn service_problem(&self) -> Option<BoardProblem> {
+        if self.shared.holds_address {
+            return None;
+        }
+
         let (why, command) = match self.shared.settings.as_ref()?.service() {
-            _ if self.shared.holds_address => return None,
             AddressService::Ready | AddressService::Unspecified => return None,
             AddressService::NoKeepalived => ("keepalived is not installed", "sudo apt install keepalived"),
             AddressService::Absent => {
@@ -194,10 +197,10 @@ impl<'a> Board<'a> {
                 ("its address service is not ready", "systemctl status rusty-kv-address")
             }
         };
-        Some(self.unable(why, &format!("run `{command}` on {}", self.status.name)))
+        Some(self.problem(why, &format!("run `{command}` on {}", self.status.name)))
     }
 
-    fn unable(&self, why: &str, advice: &str) -> BoardProblem {
+    fn problem(&self, why: &str, advice: &str) -> BoardProblem {
         let name = self.status.name.clone();
         BoardProblem { node_id: self.status.node_id, name, why: why.into(), advice: advice.into() }
     }
@@ -216,15 +219,15 @@ fn most_common<T: Ord + Clone + Default>(values: impl Iterator<Item = T>) -> Opt
     values.iter().min_by_key(|value| (Reverse(count(value)), *value)).cloned()
 }
 
-fn differs<T: PartialEq + std::fmt::Display>(
-    what: &str,
+fn describe_mismatch<T: PartialEq + std::fmt::Display>(
+    setting: &str,
     actual: &Option<T>,
     expected: &Option<T>,
 ) -> Option<String> {
     let expected = expected.as_ref()?;
     match actual {
         Some(actual) if actual == expected => None,
-        Some(actual) => Some(format!("its {what} is {actual} instead of {expected}")),
-        None => Some(format!("it lacks the {what} {expected}")),
+        Some(actual) => Some(format!("its {setting} is {actual} instead of {expected}")),
+        None => Some(format!("it lacks the {setting} {expected}")),
     }
 }
