@@ -12,6 +12,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(env::var("OUT_DIR")?);
     let files: Vec<PathBuf> =
         FILES.iter().map(|name| root.join(format!("rustykv/v1/{name}.proto"))).collect();
+
     println!("cargo:rerun-if-changed={}", root.display());
     tonic_prost_build::configure()
         .bytes(".rustykv.v1")

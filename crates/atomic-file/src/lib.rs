@@ -1,8 +1,8 @@
 //! Replaces a file atomically: a reader sees the old contents or the new ones, and never a part of either.
 //!
-//! The bytes are written to a temporary file, which is then renamed. That file has its mode from the moment that it
-//! exists, so a secret is never readable by others. What survives a power cut depends on the syncs that the caller
-//! asks for. A failed sync is reported, and never repeated.
+//! The bytes are written to a temporary file, which is then renamed. That file has its mode from the moment
+//! that it exists, so a secret is never readable by others. What survives a power cut depends on the syncs
+//! that the caller asks for. A failed sync is reported, and never repeated.
 
 #[cfg(test)]
 mod tests;
@@ -19,14 +19,16 @@ pub const MODE_PRIVATE: u32 = 0o600;
 /// The mode that leaves the permissions to the umask, as `File::create` does.
 pub const MODE_DEFAULT: u32 = 0o666;
 
-/// There are no defaults, so that every caller decides who may read its file, and what a power cut may do to it.
+/// How `replace_file` creates and syncs the new file. There are no defaults, so that every caller decides who
+/// may read its file, and what a power cut may do to it.
 #[derive(Clone, Copy, Debug)]
 pub struct Options<'a> {
-    /// A path on the same file system that no other writer uses at the same time. A file there is removed.
+    /// The path of the temporary file. It must be on the same file system, and no other writer may use it at
+    /// the same time. An existing file there is removed.
     pub temporary: &'a Path,
-    /// The umask applies to it. The mode of the old file does not matter.
+    /// The new file's permissions, before the umask is applied. The mode of the old file does not matter.
     pub mode: u32,
-    /// `None` leaves the file to the user of this process.
+    /// The new file's owner; `None` leaves the file to the user of this process.
     pub owner: Option<Owner>,
     pub sync_file: FileSync,
     /// Whether the directory is synced after the rename. Otherwise a power cut may bring the old file back.
@@ -39,7 +41,7 @@ pub struct Owner {
     pub gid: u32,
 }
 
-/// How the new file is synced before it gets its name.
+/// How the temporary file is synced before it is renamed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileSync {
     /// Not at all, so a power cut may leave an empty or damaged file.
@@ -75,6 +77,7 @@ pub fn replace_file(path: &Path, bytes: &[u8], options: Options<'_>) -> Result<(
         let _best_effort = fs::remove_file(options.temporary);
         return Err(error);
     }
+
     if options.sync_directory {
         sync_parent(path).map_err(Error::SyncDirectory)?;
     }
@@ -86,7 +89,7 @@ pub fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(parent_of(path))?.sync_all()
 }
 
-/// The directory that holds `path`'s name.
+/// Returns the directory that contains `path`: `.` for a bare file name, and `/` for the root itself.
 pub fn parent_of(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -102,18 +105,21 @@ fn write_and_rename(path: &Path, bytes: &[u8], options: Options<'_>) -> Result<(
 fn write_temporary(bytes: &[u8], options: Options<'_>) -> io::Result<()> {
     let mut file = create(options.temporary, options.mode)?;
     file.write_all(bytes)?;
+
     match options.sync_file {
         FileSync::Skip => {}
         FileSync::Data => file.sync_data()?,
         FileSync::All => file.sync_all()?,
     }
+
     if let Some(Owner { uid, gid }) = options.owner {
         fchown(&file, Some(uid), Some(gid))?;
     }
     Ok(())
 }
 
-/// A file that a crash has left behind is not reused, because it would keep its own mode and owner.
+/// Creates a new file with `mode`. A file that a crash has left at `path` is removed instead of reused,
+/// because it would keep its own mode and owner.
 fn create(path: &Path, mode: u32) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true).mode(mode);

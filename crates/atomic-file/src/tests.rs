@@ -101,6 +101,7 @@ fn the_file_gets_its_owner_or_is_not_replaced() {
     let owner = Owner { uid: 1234, gid: 1235 };
     let probe = tempfile::tempfile().unwrap();
     let may_give_away = fchown(probe, Some(owner.uid), Some(owner.gid)).is_ok();
+
     let replaced = replace_file(&fixture.path, b"new", Options { owner: Some(owner), ..fixture.options() });
     if may_give_away {
         replaced.unwrap();

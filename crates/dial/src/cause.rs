@@ -1,4 +1,4 @@
-//! What went wrong with a connection, found in the errors of the libraries below.
+//! Classifies why a connection failed, from the errors of tonic, hyper and rustls.
 
 use std::{error::Error, fmt, io, iter::successors};
 
@@ -8,6 +8,7 @@ use rustls::{CertificateError, InvalidMessage};
 /// only "transport error".
 #[derive(Debug)]
 pub enum Cause {
+    /// The connection timed out.
     NoAnswer,
     /// The server does not speak TLS.
     NotTls,
@@ -24,14 +25,15 @@ pub enum Cause {
     Other(String),
 }
 
-/// The reason why a connection, or a call over it, failed.
+/// Determines why a connection, or a call over it, failed.
 pub fn cause(error: &(dyn Error + 'static)) -> Cause {
     let innermost = successors(Some(error), |error| (*error).source()).last().expect("it begins with one");
     let io = innermost.downcast_ref::<io::Error>();
     if io.is_some_and(|error| error.kind() == io::ErrorKind::TimedOut) {
         return Cause::NoAnswer;
     }
-    // The source of an IO error is not the error inside it, but that error's source.
+
+    // `io::Error::source` skips the wrapped error, so the chain of sources does not include it.
     let inside = io.and_then(|error| error.get_ref());
     match inside.and_then(|error| error.downcast_ref::<rustls::Error>()) {
         Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => Cause::NotTls,
@@ -41,6 +43,8 @@ pub fn cause(error: &(dyn Error + 'static)) -> Cause {
     }
 }
 
+/// Classifies an error by its message, where its type is unavailable.
+///
 /// Only the text is left of an alert that arrives after our side of the handshake, because h2 does not keep
 /// the error that it got from TLS. The type of h2's own errors is not part of hyper's interface.
 fn cause_from_text(text: String) -> Cause {
@@ -90,7 +94,8 @@ mod tests {
         Authority::make(CLUSTER, "garden", NOW).unwrap()
     }
 
-    /// A node whose certificate is signed by the first of the authorities that it trusts.
+    /// Returns the credentials of a node whose certificate is signed by the first of the `trusted`
+    /// authorities.
     fn node(trusted: &[&Authority]) -> Credentials {
         let key = KeyPair::make().unwrap();
         let subject = Subject { cluster_id: CLUSTER, who: Principal::Node(1) };
@@ -111,10 +116,11 @@ mod tests {
         (listener, Endpoint::from_shared(format!("http://{address}")).unwrap())
     }
 
-    /// A server that only makes TLS handshakes.
+    /// Starts a server that only makes TLS handshakes.
     async fn tls_server(authority: &Authority) -> Endpoint {
         let config = trust::server_config(&node(&[authority]), Arc::new(|| NOW)).unwrap();
         let (listener, endpoint) = listen().await;
+
         tokio::spawn(async move {
             // Refused callers stay connected, because a reset could destroy the alert on its way to them.
             let mut refused = Vec::new();
@@ -130,6 +136,7 @@ mod tests {
         crate::tls(endpoint, config, trust::server_name(&CLUSTER)).await.map(|(channel, _)| channel)
     }
 
+    /// Makes a call that is expected to fail, and returns its status.
     async fn call(channel: Channel) -> Status {
         HealthClient::new(channel).check(HealthCheckRequest::default()).await.expect_err("nobody answers")
     }

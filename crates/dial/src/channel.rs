@@ -22,7 +22,7 @@ const DETAILS_BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Wraps a tonic channel.
+/// Wraps a tonic channel, so that error details which would make tonic panic are removed from its responses.
 pub fn checked(channel: transport::Channel) -> Channel {
     MapResponse::new(channel, sanitize_response)
 }
@@ -41,7 +41,7 @@ fn sanitize_response(mut response: Response<Body>) -> Response<Body> {
     })
 }
 
-/// Only the details are removed. The code and message of the status are enough.
+/// Removes the details header unless it is valid base64. The status keeps its code and message.
 fn drop_unreadable_details(headers: &mut HeaderMap) {
     let is_readable = |details: &http::HeaderValue| DETAILS_BASE64.decode(details).is_ok();
     if headers.get(Status::GRPC_STATUS_DETAILS).is_some_and(|details| !is_readable(details)) {
@@ -63,6 +63,7 @@ mod tests {
 
     use super::*;
 
+    /// Sets the status `FailedPrecondition`, with `details` as the raw value of the details header.
     fn set_error(headers: &mut HeaderMap, details: &'static str) {
         headers.insert(Status::GRPC_STATUS, HeaderValue::from_static("9"));
         headers.insert(Status::GRPC_STATUS_DETAILS, HeaderValue::from_static(details));
@@ -74,6 +75,7 @@ mod tests {
         let (_, health) = tonic_health::server::health_reporter();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
+
         let error_layer = MapResponseLayer::new(move |mut response: Response<Body>| {
             if !is_after_the_body {
                 set_error(response.headers_mut(), details);
@@ -90,6 +92,7 @@ mod tests {
         });
         let server = Server::builder().layer(error_layer).add_service(health);
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+
         let channel =
             crate::plain(Endpoint::from_shared(format!("http://{address}")).unwrap()).await.unwrap();
         HealthClient::new(channel)

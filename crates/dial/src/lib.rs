@@ -33,10 +33,10 @@ pub use channel::{Channel, checked};
 /// The name of our clients and nodes in the `user-agent` header, followed by the version. The first release
 /// did not send this name, and it reads error details in only one form: see `proto::details`.
 pub const PRODUCT: &str = "rusty-kv/";
-/// The error message of a channel that has ended with its connection.
+/// The error message of a channel that has lost its connection and must not reconnect.
 pub const ENDED: &str = "the connection has ended";
 
-/// What the latest TLS session of a channel proved.
+/// What the TLS handshake of a new channel proved.
 #[derive(Clone, Debug)]
 pub struct Proof {
     /// The certificate of the node that answered and the certificates sent after it, in DER. Never empty.
@@ -50,8 +50,8 @@ pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Socket for T {}
 
-/// Opens a TCP connection to `host:port`, as every channel does. If a name has addresses of both IP versions, and
-/// the preferred one is silent for 300 ms, the other one is tried too: a firewall may drop all of IPv6.
+/// Opens a TCP connection to `host:port`, as every channel does. If a name has addresses of both IP versions,
+/// and the preferred one is silent for 300 ms, the other one is tried too: a firewall may drop all of IPv6.
 pub async fn tcp(address: &str) -> io::Result<TcpStream> {
     open_socket(format!("http://{address}").parse().map_err(io::Error::other)?).await
 }
@@ -70,9 +70,8 @@ pub async fn plain_wrapped<S: Socket>(
     with_user_agent(endpoint).connect_with_connector(connector).await.map(checked)
 }
 
-/// Like [`plain`], but once `is_identified` is true, the channel ends with its connection. Otherwise a caller that
-/// has already asked the node for its identity could continue with another node that now has the same
-/// address.
+/// Connects like [`plain`], but stops reconnecting once the caller sets `is_identified`. Otherwise a caller
+/// that has checked the node's identity could continue with another node that now has the same address.
 pub async fn plain_until(
     endpoint: Endpoint,
     is_identified: Arc<AtomicBool>,
@@ -110,8 +109,7 @@ pub async fn tls_wrapped<S: Socket>(
     connect_tls(endpoint, config, name, usize::MAX, wrap).await
 }
 
-/// Like [`tls`], but the channel ends with its connection: for calls that are only valid because of what this
-/// connection has proven.
+/// Connects like [`tls`], but never reconnects. Use it for calls that rely on the returned `Proof`.
 pub async fn one_session(
     endpoint: Endpoint,
     config: Arc<ClientConfig>,
@@ -130,6 +128,7 @@ pub async fn local(endpoint: Endpoint, path: &Path) -> Result<Channel, transport
     with_user_agent(endpoint).connect_with_connector(connector).await.map(checked)
 }
 
+/// Opens a TLS channel that makes at most `sessions_max` connection attempts in its life.
 async fn connect_tls<S: Socket>(
     endpoint: Endpoint,
     config: Arc<ClientConfig>,
@@ -137,9 +136,11 @@ async fn connect_tls<S: Socket>(
     sessions_max: usize,
     wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
 ) -> Result<(Channel, Proof), transport::Error> {
+    // tonic runs the connector and returns only the channel, so the proof comes back through a shared slot.
     let proof = Arc::new(Mutex::new(None));
     let proof_slot = proof.clone();
     let mut sessions = 0;
+
     let connector = tower::service_fn(move |uri: Uri| {
         let config = config.clone();
         let name = name.clone();
@@ -147,16 +148,19 @@ async fn connect_tls<S: Socket>(
         let wrap = wrap.clone();
         let is_allowed = sessions < sessions_max;
         sessions += usize::from(is_allowed);
+
         async move {
             if !is_allowed {
                 return Err(ended_error());
             }
+
             let socket = wrap(open_socket(uri).await?);
             let session = TlsConnector::from(config).connect(name, socket).await?;
             *proof_slot.lock().unwrap() = Some(proof_of(&session)?);
             Ok::<_, io::Error>(TokioIo::new(session))
         }
     });
+
     let channel = with_user_agent(endpoint).connect_with_connector(connector).await?;
     let proof = proof.lock().unwrap().take().expect("a channel that is up has a session");
     Ok((checked(channel), proof))
@@ -178,6 +182,7 @@ async fn open_socket(uri: Uri) -> io::Result<TcpStream> {
     connector.oneshot(uri).await.map(TokioIo::into_inner).map_err(io::Error::other)
 }
 
+/// Extracts the server's certificates and the exporter value from a completed handshake.
 fn proof_of(session: &TlsStream<impl Socket>) -> io::Result<Proof> {
     let (_, session) = session.get_ref();
     let chain = session

@@ -1,4 +1,5 @@
-//! Because this test exists, `cargo test` builds `server` and `client` before it runs any test.
+//! Smoke tests of both programs. Because this file exists, `cargo test` builds `server` and `client` before
+//! it runs any test.
 
 use std::fs;
 use std::path::Path;

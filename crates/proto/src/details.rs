@@ -35,22 +35,24 @@ struct Any {
     value: Vec<u8>,
 }
 
-/// The standard form. `code` and `message` are those of the gRPC status, as the standard demands.
+/// Encodes `detail` in the standard form. `code` and `message` must be those of the gRPC status.
 pub fn standard(code: i32, message: &str, detail: &ErrorDetail) -> Vec<u8> {
     let detail = Any { type_url: TYPE_URL.into(), value: detail.encode_to_vec() };
     RpcStatus { code, message: message.into(), details: vec![detail] }.encode_to_vec()
 }
 
-/// The bare form.
+/// Encodes `detail` in the bare form.
 pub fn bare(detail: &ErrorDetail) -> Vec<u8> {
     detail.encode_to_vec()
 }
 
-/// The detail in either form. `None` if the bytes hold none, for example because a proxy made the status.
+/// Decodes a detail in either form. Returns `None` if the bytes hold none, for example because a proxy made
+/// the status.
 pub fn read(bytes: &[u8]) -> Option<ErrorDetail> {
     let standard = RpcStatus::decode(bytes).ok();
     let ours =
         standard.and_then(|status| status.details.into_iter().find(|detail| detail.type_url == TYPE_URL));
+
     match ours {
         Some(any) => ErrorDetail::decode(any.value.as_slice()).ok(),
         // Every bare detail has a reason. A status from another program does not: it has a text in the field

@@ -17,8 +17,8 @@ pub mod v1 {
 }
 
 impl v1::StatusResponse {
-    /// What the node can store before it refuses new data: its free space above the low mark. Every command and
-    /// the page show this figure as "available".
+    /// Returns how much the node can store before it refuses new data: its free space above the low mark.
+    /// Every command and the web page show this figure as "available".
     pub fn available_bytes(&self) -> u64 {
         self.free_bytes.saturating_sub(self.low_mark_bytes)
     }

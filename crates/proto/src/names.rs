@@ -1,4 +1,4 @@
-//! The names of pictures, at the path that they had in 0.3.0.
+//! Deprecated aliases of `rules::names`, for code that was written against 0.3.0.
 //!
 //! These are wrappers, because the compiler does not warn about a deprecated re-export.
 

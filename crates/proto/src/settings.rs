@@ -3,7 +3,7 @@
 use crate::v1::{SharedEndpoint, SharedSettings};
 
 impl SharedSettings {
-    /// These values, and those of `fallback` where there is none.
+    /// Fills the settings that have no value from `fallback`.
     pub fn or(self, fallback: SharedSettings) -> SharedSettings {
         SharedSettings {
             address: self.address.or(fallback.address),
@@ -13,7 +13,7 @@ impl SharedSettings {
         }
     }
 
-    /// The values of the settings for which `other` has none.
+    /// Keeps only the settings for which `other` has no value.
     pub fn missing_from(self, other: &SharedSettings) -> SharedSettings {
         SharedSettings {
             address: self.address.filter(|_| other.address.is_none()),
@@ -23,7 +23,7 @@ impl SharedSettings {
         }
     }
 
-    /// The values that are not off.
+    /// Keeps only the settings that are not turned off.
     pub fn enabled(self) -> SharedSettings {
         SharedSettings {
             address: self.address.filter(|address| !address.is_empty()),
@@ -33,7 +33,7 @@ impl SharedSettings {
         }
     }
 
-    /// The flag and the text of each value.
+    /// Returns the flag of `cluster set` and its argument for each setting that has a value.
     pub fn flags(&self) -> Vec<(&'static str, String)> {
         let text = |text: &String| if text.is_empty() { "off".to_owned() } else { text.clone() };
         let number = |number: u32| if number == 0 { "off".to_owned() } else { number.to_string() };
@@ -65,7 +65,7 @@ impl SharedEndpoint {
         all.enabled()
     }
 
-    /// The values in the board's own files and flags. An older version has no others.
+    /// The values in the board's own files and flags. For an older node, these are all values in effect.
     pub fn own(&self) -> SharedSettings {
         self.settings
             .as_ref()

@@ -1,6 +1,7 @@
-//! Messages that name a command, with values as the command line takes them. No option's value is rounded.
+//! Formats messages that suggest a command, with values as the command line takes them. No option's value is
+//! rounded.
 
-/// The retention rules of a bucket. A limit of 0 is none.
+/// The retention rules of a bucket. 0 means no limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
     pub keep_s: u64,
@@ -9,7 +10,7 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// The options of `bucket set`; empty if there are no rules.
+    /// Formats the rules as options of `bucket set`; empty if there are no rules.
     pub fn options(self) -> String {
         let mut options = Vec::new();
         if self.keep_s > 0 {
@@ -21,11 +22,13 @@ impl Retention {
         if self.deletes_oldest {
             options.push("--when-full delete-oldest".into());
         }
+
         options.join(" ")
     }
 }
 
-/// How a deleted bucket gets its rules back. `last_rules` is `None` if they are unknown.
+/// Returns advice on how to restore the rules of a deleted bucket. `last_rules` is `None` if they are
+/// unknown.
 pub fn lost_rules_advice(name: &str, last_rules: Option<Retention>) -> String {
     match last_rules.map(Retention::options) {
         Some(options) if options.is_empty() => "it had none when it was deleted".into(),
@@ -42,19 +45,19 @@ pub fn unfit_disk_finding(board: &str, needed_bytes: u64) -> String {
     format!("the disk of {board} needs {needed} more to hold all files, and nothing is evicted for it")
 }
 
-/// Appends the ways out to an [`unfit_disk_finding`]. `remedy` is the leader's, and may be empty.
+/// Appends advice to an [`unfit_disk_finding`]. `remedy` is the leader's suggestion, and may be empty.
 pub fn unfit_disk_message(finding: &str, remedy: &str) -> String {
     let ways_out = format!("{finding}: free or replace that disk");
     if remedy.is_empty() { ways_out } else { format!("{ways_out}, {remedy}") }
 }
 
-/// In decimal units, like the labels of cards.
+/// Formats a size for people, such as `1.5 GB`. The units are decimal, like those on the labels of SD cards.
 pub fn approximate_size(bytes: u64) -> String {
     let (unit_bytes, unit) = if bytes >= 1_000_000_000 { (1e9, "GB") } else { (1e6, "MB") };
     format!("{:.1} {unit}", bytes as f64 / unit_bytes)
 }
 
-/// A size as it is given on the command line, without rounding: `20GiB`, `500MB`, `1001B`.
+/// Formats a size as the command line takes it, without rounding: `20GiB`, `500MB`, `1001B`.
 fn exact_size(bytes: u64) -> String {
     let units = [
         (1 << 30, "GiB"),
@@ -64,12 +67,13 @@ fn exact_size(bytes: u64) -> String {
         (1 << 10, "KiB"),
         (1_000, "kB"),
     ];
+
     let (unit_bytes, unit) =
         units.into_iter().find(|(unit_bytes, _)| bytes.is_multiple_of(*unit_bytes)).unwrap_or((1, "B"));
     format!("{}{unit}", bytes / unit_bytes)
 }
 
-/// A time as it is given on the command line: `30d`, `12h`, `90s`.
+/// Formats a duration as the command line takes it, without rounding: `30d`, `12h`, `90s`.
 pub fn span(seconds: u64) -> String {
     let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
     let unit = units.into_iter().find(|(unit_s, _)| seconds.is_multiple_of(*unit_s) && seconds > 0);

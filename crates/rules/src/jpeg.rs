@@ -1,36 +1,43 @@
-//! Whether a JPEG has its end marker. Any bytes are accepted, in chunks of any size, and none are buffered.
+//! Detects JPEGs that lack their end marker. Any bytes are accepted, in chunks of any size, and none are
+//! buffered.
 //!
-//! A file without the marker was probably truncated. That is no proof, because some cameras never write it. Data
-//! after the marker is ignored, and so is the marker of a thumbnail inside a segment.
+//! A file without the marker was probably truncated. That is no proof, because some cameras never write it.
+//! Data after the marker is ignored, and so is the marker of a thumbnail inside a segment.
 
+// The markers SOI, EOI and SOS. In a file, each follows a byte 0xFF.
 const START: u8 = 0xD8;
 const END: u8 = 0xD9;
 const SCAN: u8 = 0xDA;
 const SIGNATURE: [u8; 3] = [0xFF, START, 0xFF];
 
+/// Whether `file` is a JPEG without its end marker.
 pub fn lacks_end(file: &[u8]) -> bool {
     let mut finder = EndFinder::default();
     finder.write(file);
     finder.lacks_end()
 }
 
-/// Follows the segments of a file while it arrives.
+/// A streaming parser that follows the segments of a JPEG to find its end marker.
 #[derive(Default)]
 pub struct EndFinder {
     state: ParserState,
+    /// Whether the image data has begun. An end marker counts only after that.
     has_scan: bool,
 }
 
 #[derive(Clone, Copy)]
 enum ParserState {
-    /// So many bytes of the signature have matched.
+    /// In the signature, with the number of bytes that have matched.
     Signature(usize),
     /// In entropy-coded data, or between segments.
     Data,
+    /// After a byte 0xFF: the next byte is the marker's code.
     Marker,
+    /// Before the two bytes of a segment's length, which includes these bytes.
     LengthHigh,
+    /// Before the low byte of the length, with its high byte.
     LengthLow(u8),
-    /// So many bytes of a segment are left.
+    /// In a segment, with the number of bytes left to skip.
     Segment(usize),
     Done {
         lacks_end: bool,
@@ -44,6 +51,7 @@ impl Default for ParserState {
 }
 
 impl EndFinder {
+    /// Parses the next chunk of the file.
     pub fn write(&mut self, mut bytes: &[u8]) {
         while let Some(&byte) = bytes.first() {
             let used;
@@ -68,6 +76,7 @@ impl EndFinder {
                 }
                 ParserState::Segment(left) => (ParserState::Data, left),
             };
+
             bytes = &bytes[used..];
         }
     }
@@ -85,7 +94,7 @@ impl EndFinder {
         }
     }
 
-    /// False for anything but a JPEG.
+    /// Whether the bytes so far are a JPEG without its end marker. False for any other format.
     pub fn lacks_end(&self) -> bool {
         !matches!(self.state, ParserState::Signature(0 | 1) | ParserState::Done { lacks_end: false })
     }

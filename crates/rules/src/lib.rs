@@ -1,7 +1,19 @@
 //! The rules on which nodes, the command line and the client library must agree. Each is defined only here.
 //!
-//! They may change with a release, whereas what apply writes must not. So `replica` cannot use this crate, and its
-//! index of pictures has frozen rules of its own.
+//! They may change with a release, whereas the result of applying a log entry must not. So `replica` cannot
+//! use this crate, and its index of pictures has frozen rules of its own.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `health` | declares the conditions behind alerts, and their thresholds |
+//! | `board` | checks a board's clock and power supply |
+//! | `media` | classifies files as pictures or videos |
+//! | `jpeg` | detects truncated JPEGs |
+//! | `media_container`, `video` | parse MP4-like files, and find a video's recording time |
+//! | `name_time`, `mtime` | read a file's time from its name, or from its headers |
+//! | `names` | names the pictures that arrive without a name |
+//! | `trash` | chooses the version of a key to restore |
+//! | `cli_values` | formats values and advice for the command line |
 
 pub mod board;
 pub mod cli_values;
@@ -17,22 +29,28 @@ pub mod video;
 
 /// How long the trash of a new bucket keeps its entries.
 pub const TRASH_DEFAULT_S: u64 = 7 * 24 * 3_600;
-/// Entries of a trash that one request restores, and that one request or log entry purges.
+/// The maximum number of trash entries that one request restores.
 pub const TRASH_RESTORED_MAX: usize = 64;
+/// The maximum number of trash entries that one request or log entry purges.
 pub const TRASH_PURGED_MAX: usize = 250;
-/// Ranges of revisions that a mirror's position names as not sent yet.
+
+/// The maximum number of gaps (ranges of revisions that are not sent yet) in a mirror's position.
 pub const MIRROR_GAPS_MAX: usize = 256;
-/// Boards that a mirror's record names as not seeing its copy.
+/// The maximum number of boards that a mirror's record lists as not seeing its remote copy.
 pub const MIRROR_STRAY_BOARDS_MAX: usize = 16;
-/// What S3 responds if the role `add` finds a name taken, and what may follow it. Mirrors of other clusters read these.
+
+/// The S3 error message for an access key with the role `add` that finds a name taken. Mirrors of other
+/// clusters parse this message and its two optional suffixes.
 pub const EXISTS: &str = "there is such an object already";
+/// Follows `EXISTS` if the existing object looks like the uploaded one.
 pub const EXISTS_SAME: &str = " with this size and modification time";
+/// Follows `EXISTS` if the existing object differs from the uploaded one.
 pub const EXISTS_DIFFERENT: &str = " with another size or modification time";
 
 /// A camera whose `silent_after_s` is at least this is not watched. Older nodes simply wait that long.
 pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;
 
-/// After how long a camera with this `silent_after_s` is silent; `None` if it is not watched.
+/// Returns the time without a picture after which a camera counts as silent; `None` if it is not watched.
 pub fn silence_limit_s(silent_after_s: u64) -> Option<u64> {
     (silent_after_s < SILENT_AFTER_OFF_S).then_some(silent_after_s)
 }

@@ -1,7 +1,7 @@
-//! What counts as a picture or a video.
+//! Classifies files as pictures or videos, by their media type, their name or their first bytes.
 
-/// The extensions of pictures and videos, with their media types. The first extension of a type is its usual one.
-/// The page learns the kind of each file from the node.
+/// The extensions of pictures and videos, with their media types. The first extension of a type is its usual
+/// one. The web page needs no copy of this table: it learns the kind of each file from the node.
 const FORMATS: [(&str, Kind, Option<&str>); 38] = [
     ("jpg", Kind::Picture, Some("image/jpeg")),
     ("jpeg", Kind::Picture, Some("image/jpeg")),
@@ -44,9 +44,10 @@ const FORMATS: [(&str, Kind, Option<&str>); 38] = [
     ("mts", Kind::Video, None),
     ("m2ts", Kind::Video, None),
 ];
+
 /// Folders in which other programs keep thumbnails and resource forks.
 const SIDECAR_FOLDERS: [&str; 5] = [".thumbnails", ".@__thumb", ".AppleDouble", "@eaDir", "__MACOSX"];
-/// What curl says of everything that it sends with `-d` or `--data-binary`.
+/// The media type that curl gives by default to everything that it sends with `-d` or `--data-binary`.
 pub const CURL_TYPE: &str = "application/x-www-form-urlencoded";
 /// The type of a file about which nothing is known.
 pub const UNKNOWN_TYPE: &str = "application/octet-stream";
@@ -58,8 +59,8 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The kind of a file by its type, or else by its name. Cameras give videos all sorts of types, so for these
-    /// the name is enough.
+    /// Classifies a file by its media type, or else by its name; `None` if it is neither a picture nor a
+    /// video. Cameras give videos all sorts of types, so for a video the name is enough.
     pub fn of(name: &str, content_type: Option<&str>) -> Option<Kind> {
         let by_name = format_of(name).map(|(_, kind, _)| kind);
         match known_type(content_type) {
@@ -68,7 +69,7 @@ impl Kind {
         }
     }
 
-    /// Types are the same in capitals (RFC 9110, section 8.3.1).
+    /// Classifies a media type by its top-level type, ignoring case (RFC 9110, section 8.3.1).
     pub fn of_type(content_type: &str) -> Option<Kind> {
         let (top, _) = content_type.split_once('/')?;
         let kinds = [("image", Kind::Picture), ("video", Kind::Video)];
@@ -80,19 +81,20 @@ pub fn is_picture(name: &str, content_type: Option<&str>) -> bool {
     Kind::of(name, content_type) == Some(Kind::Picture)
 }
 
-/// Whether the name of a video says too little: most `.ts` files are source code. Camcorders write `.MTS`.
+/// Whether the name has a video extension that other files use too: most `.ts` files are source code. The
+/// check is case-sensitive, because camcorders write `.MTS`.
 pub fn is_ambiguous(name: &str) -> bool {
     name.ends_with(".ts") || name.ends_with(".mts")
 }
 
-/// Whether another program has made this file for its own use. It is neither a picture nor a video.
+/// Whether the file is another program's thumbnail or resource fork, and so neither a picture nor a video.
 pub fn is_sidecar(path: &str) -> bool {
     let mut parts = path.rsplit('/');
     parts.next().is_some_and(|name| name.starts_with("._"))
         || parts.any(|part| SIDECAR_FOLDERS.contains(&part))
 }
 
-/// The type, if it says anything.
+/// Returns the trimmed media type, or `None` if it is empty or a default that says nothing about the file.
 pub fn known_type(content_type: Option<&str>) -> Option<&str> {
     let says_nothing =
         |given: &str| ["", UNKNOWN_TYPE, CURL_TYPE].iter().any(|unknown| is_type(given, unknown));
@@ -104,7 +106,7 @@ pub fn is_type(content_type: &str, wanted: &str) -> bool {
     content_type.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case(wanted)
 }
 
-/// The type of a picture or a video with this name.
+/// Returns the media type of a picture or a video by its extension; `None` if no type is known for it.
 pub fn type_of(name: &str) -> Option<&'static str> {
     format_of(name)?.2
 }
@@ -115,7 +117,8 @@ pub fn extension_of_type(content_type: &str) -> Option<&'static str> {
     row.map(|(extension, ..)| *extension)
 }
 
-/// The extension of a picture that begins with these bytes. Twelve are enough.
+/// Recognizes a JPEG, PNG, GIF or WebP by its first bytes, and returns its extension. Twelve bytes are
+/// enough.
 pub fn sniff(beginning: &[u8]) -> Option<&'static str> {
     match beginning {
         [0xff, 0xd8, 0xff, ..] => Some("jpg"),
@@ -126,6 +129,7 @@ pub fn sniff(beginning: &[u8]) -> Option<&'static str> {
     }
 }
 
+/// Returns the row of `FORMATS` for the name's extension, ignoring case.
 fn format_of(name: &str) -> Option<(&'static str, Kind, Option<&'static str>)> {
     let (_, extension) = name.rsplit_once('.')?;
     FORMATS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(extension))

@@ -1,51 +1,56 @@
-//! Dates and times in the names of files. Nearly every camera writes them there, each in its own form:
+//! Parses dates and times in the names of files. Nearly every camera writes them there, each in its own form:
 //! `2026-12-20T09-38-12.345Z.jpg`, `IMG_20261220_093812.jpg`, `2026/12/20/093812.jpg`.
 
 use std::ops::RangeInclusive;
 
 use time::{Date, Month};
 
-/// A camera whose clock has been reset names its pictures after 1970 or 2000.
+/// The years that are plausible in a name. A camera whose clock has been reset writes 1970 or 2000.
 pub const NAME_YEARS: RangeInclusive<i64> = 2_001..=2_099;
 
+// The separators that are allowed at each position.
 const IN_DATE: &[u8] = b"-_./";
 const BEFORE_TIME: &[u8] = b"T_-. /";
 const IN_TIME: &[u8] = b"-_.:/";
-/// Seconds or milliseconds since 1970, whose first digits look like a time of day.
+
+/// The lengths of a Unix time in seconds and in milliseconds, whose first digits look like a time of day.
 const UNIX_TIME_DIGITS: [usize; 2] = [10, 13];
 
-/// In milliseconds since 1970.
+/// A time found in a name, in milliseconds since 1970. One without a time zone is converted as if it were
+/// UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameTime {
-    /// The day that begins then, in an unknown time zone.
+    /// The midnight of a date without a time of day, in an unknown time zone.
     Day(i64),
-    /// In an unknown time zone.
+    /// A date and time in an unknown time zone.
     Local(i64),
+    /// A date and time that a `Z` follows.
     Utc(i64),
 }
 
 impl NameTime {
-    /// The first date in a name, with the time of day if that follows.
+    /// Finds the first date within `years` in a name, with the time of day if that follows.
     pub fn find(name: &str, years: RangeInclusive<i64>) -> Option<NameTime> {
         dates(name, years).find_map(|(midnight, mut rest)| {
             match rest.time_of_day().or_else(|| rest.dahua_time()) {
                 Some((ms, true)) => Some(NameTime::Utc(midnight + ms)),
                 Some((ms, false)) => Some(NameTime::Local(midnight + ms)),
-                // A number that goes on is no date.
+                // If another digit follows, this is a longer number and not a date.
                 None => rest.number(1).is_none().then_some(NameTime::Day(midnight)),
             }
         })
     }
 
-    /// A date with only the hour and the minute, as in `2026-12-20_0938.jpg`. Counters look the same, so this is weaker
-    /// than [`NameTime::find`], and reads no folder.
+    /// Finds a date with only the hour and the minute, as in `2026-12-20_0938.jpg`. Counters look the same,
+    /// so this is weaker evidence than [`NameTime::find`], and ignores the folders in `path`.
     pub fn find_minute(path: &str) -> Option<NameTime> {
         dates(path.rsplit('/').next()?, NAME_YEARS).find_map(|(midnight, mut rest)| {
             rest.separator(BEFORE_TIME);
             let hour = rest.number(2).filter(|hour| *hour < 24)?;
             rest.separator(IN_TIME);
-            // A counter's 0060 has to stay between 0059 and 0100.
+            // The digits may be a counter, in which 0060 has to stay between 0059 and 0100.
             let ms = midnight + (hour * 60 + rest.number(2)?.min(59)) * 60_000;
+
             match rest.0.first() {
                 Some(b'Z') => Some(NameTime::Utc(ms)),
                 Some(next) if next.is_ascii_alphanumeric() => None,
@@ -55,7 +60,7 @@ impl NameTime {
     }
 }
 
-/// The midnight of each date in a name, and what follows it.
+/// Yields the midnight of each date in a name, with a parser for the text after it.
 fn dates(name: &str, years: RangeInclusive<i64>) -> impl Iterator<Item = (i64, NameParser<'_>)> {
     let name = name.as_bytes();
     let starts = (0..name.len()).filter(|at| *at == 0 || !name[at - 1].is_ascii_digit());
@@ -65,19 +70,20 @@ fn dates(name: &str, years: RangeInclusive<i64>) -> impl Iterator<Item = (i64, N
     })
 }
 
-/// Whether a path begins with folders that are exactly one date, such as `2026-12-20/` or `2026/12/20/`. The years
-/// include those of a clock that was reset.
+/// Whether a path begins with folders that are exactly one date, such as `2026-12-20/` or `2026/12/20/`. The
+/// years include those of a clock that was reset.
 pub fn starts_with_date_folder(path: &str) -> bool {
     let mut rest = NameParser(path.as_bytes());
     rest.date(&(1_969..=2_099)).is_some() && rest.0.starts_with(b"/")
 }
 
-/// What is left of a name.
+/// A cursor over the unparsed rest of a name.
 #[derive(Clone, Copy)]
 struct NameParser<'a>(&'a [u8]);
 
 impl NameParser<'_> {
-    /// Its midnight. `2026-12/20` and `202612/20` are dates, but `2026-12_20` is not.
+    /// Consumes a date, and returns its midnight in milliseconds since 1970. The two separators must match,
+    /// unless the second is a slash: `2026-12/20` and `202612/20` are dates, but `2026-12_20` is not.
     fn date(&mut self, years: &RangeInclusive<i64>) -> Option<i64> {
         let year = self.number(4).filter(|year| years.contains(year))?;
         let first = self.separator(IN_DATE);
@@ -86,17 +92,20 @@ impl NameParser<'_> {
         if first != second && second != Some(b'/') {
             return None;
         }
+
         let date = Date::from_calendar_date(year as i32, month, self.number(2)? as u8).ok()?;
         Some(date.midnight().assume_utc().unix_timestamp() * 1_000)
     }
 
-    /// Milliseconds since midnight, and whether a `Z` follows.
+    /// Parses the time of day after a date. Returns the milliseconds since midnight, and whether a `Z`
+    /// follows.
     fn time_of_day(mut self) -> Option<(i64, bool)> {
         let begins_number = self.separator(BEFORE_TIME).is_some();
         let digits = self.0.iter().take_while(|byte| byte.is_ascii_digit()).count();
         if begins_number && UNIX_TIME_DIGITS.contains(&digits) {
             return None;
         }
+
         let hour = self.number(2).filter(|hour| *hour < 24)?;
         let mut next = || {
             self.separator(IN_TIME);
@@ -105,14 +114,17 @@ impl NameParser<'_> {
         let (minute, second) = (next()?, next()?);
         // The digits may be a counter, in which 000060 has to stay between 000059 and 000100.
         let seconds = hour * 3_600 + (minute * 60 + second.min(59)).min(3_599);
+
         let mut fraction = self;
         fraction.separator(b".,");
         let (ms, rest) = fraction.number(3).map_or((0, self), |ms| (ms, fraction));
         Some((seconds * 1_000 + ms, rest.0.starts_with(b"Z")))
     }
 
-    /// Dahua has more folders after the day, and flags after the time: `/001/jpg/21/21/26[M][0@0][0].jpg`. A video's
-    /// name has its start and its end: `21.21.26-21.22.00[M]`.
+    /// Parses the time of day in the path of a Dahua camera, and returns it like `time_of_day`.
+    ///
+    /// Dahua has more folders after the day, and flags after the time: `/001/jpg/21/21/26[M][0@0][0].jpg`. A
+    /// video's name has its start and its end: `21.21.26-21.22.00[M]`.
     fn dahua_time(self) -> Option<(i64, bool)> {
         if !self.0.starts_with(b"/") {
             return None;
@@ -127,6 +139,7 @@ impl NameParser<'_> {
         NameParser(&self.0[start..flags]).time_of_day()
     }
 
+    /// Consumes a number of exactly `digits` digits. Consumes nothing if there are fewer.
     fn number(&mut self, digits: usize) -> Option<i64> {
         let (digits, rest) = self.0.split_at_checked(digits)?;
         if !digits.iter().all(u8::is_ascii_digit) {
@@ -136,6 +149,7 @@ impl NameParser<'_> {
         Some(digits.iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0')))
     }
 
+    /// Consumes and returns the next byte if it is one of `known`.
     fn separator(&mut self, known: &[u8]) -> Option<u8> {
         let (first, rest) = self.0.split_first().filter(|(first, _)| known.contains(first))?;
         self.0 = rest;

@@ -1,4 +1,4 @@
-//! Names of pictures that come without one. Nodes and the command line give the same names.
+//! Generates names for pictures that arrive without one. Nodes and the command line give the same names.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ pub fn stem(ms_since_1970: u64) -> String {
     UtcDateTime::UNIX_EPOCH.saturating_add(since).format(format).expect("the date is complete")
 }
 
-/// The name of one of the pictures with this stem, counted from 1.
+/// Returns the file name of the `number`th picture with this stem: `stem.jpg` for 1, `stem-2.jpg` for 2.
 pub fn numbered(stem: &str, number: usize, extension: &str) -> String {
     if number == 1 { format!("{stem}.{extension}") } else { format!("{stem}-{number}.{extension}") }
 }
 
-/// The extension for a file that begins with these bytes.
+/// Returns the extension for a file that begins with these bytes, or else `UNKNOWN_EXTENSION`.
 pub fn extension(beginning: &[u8]) -> &'static str {
     crate::media::sniff(beginning).unwrap_or(UNKNOWN_EXTENSION)
 }

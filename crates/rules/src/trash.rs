@@ -1,25 +1,30 @@
-//! Which version of a key a restore from the trash brings back, unless the user names a time.
+//! Chooses the version of a key that a restore from the trash brings back, unless the user names a time.
 //!
-//! It is the last one that the key has lost. If that one has been restored already, it is none, so that a second
-//! run does not bring back an older version. `trash restore` and the web page both follow this rule.
+//! The choice is the last version that the key has lost. If that one has been restored already, nothing is
+//! chosen, so that a second run does not bring back an older version. `trash restore` and the web page both
+//! follow this rule.
 
-/// What the choice needs to know of an entry in the trash.
+/// The properties of a trash entry on which the choice depends.
 #[derive(Clone, Copy, Debug)]
 pub struct EntryState {
-    /// Its contents exist as a live file.
+    /// Whether the entry's contents exist as a live file.
     pub is_hidden: bool,
     pub is_restored: bool,
 }
 
-/// What an entry does to the choice among the older entries of its key.
+/// How an entry changes the choice that was made among the older entries of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryChoice {
+    /// Restore this entry instead.
     ThisEntry,
+    /// Restore neither this entry nor an older one.
     Nothing,
+    /// Keep the earlier choice.
     AsBefore,
 }
 
-/// Call it for each entry of a key, the oldest first.
+/// Returns how `entry` changes the choice of the last lost version. Call it for each entry of a key, the
+/// oldest first.
 pub fn last_lost(entry: EntryState) -> EntryChoice {
     if !entry.is_hidden {
         EntryChoice::ThisEntry

@@ -1,5 +1,5 @@
-//! `rusty-kv`, for `cargo run --bin client`. The installed program has its own name, which collides with no
-//! other program.
+//! The command line, `rusty-kv`, for `cargo run --bin client`. It is installed as `rusty-kv`, a name that
+//! collides with no other program.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,5 @@
-//! `rusty-kvd`, for `cargo run --bin server`. The installed program has its own name, which collides with no
-//! other program.
+//! The node, `rusty-kvd`, for `cargo run --bin server`. It is installed as `rusty-kvd`, a name that collides
+//! with no other program.
 
 use std::process::ExitCode;
 

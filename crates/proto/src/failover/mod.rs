@@ -1,8 +1,12 @@
-//! Which boards could take the cameras over, judged by the statuses of the members that responded. Pure.
+//! Decides which boards could take the cameras over, from the statuses of the members that responded. It does
+//! no I/O.
 //!
-//! Alerts, `can-stop` and the ranking for the shared address all ask here, so they agree. Cameras are assumed to use the
-//! cluster's value of a setting, and without one the value that most voters have. "Off" never outvotes a value, because
-//! that is what every new card has.
+//! Cameras upload to a *shared address*, which one board holds at a time. A board is *able* to take over if
+//! it has the settings that cameras expect, can use them, and its address service is ready. Alerts,
+//! `can-stop` and the ranking for the shared address all ask here, so they agree.
+//!
+//! Cameras are assumed to use the cluster's value of a setting, and without one the value that most voters
+//! have. "Off" never outvotes a value, because every newly installed board starts with it.
 
 #[cfg(test)]
 mod tests;
@@ -14,12 +18,15 @@ use crate::v1::{AddressService, RememberedSettings, SharedEndpoint, SharedSettin
 const CHOOSE_ANOTHER: &str = "fix that on the board, or choose another value with `rusty-kv cluster set`";
 const REMOVE_OWN: &str = "change or delete that setting in /etc/rusty-kv on the board, and restart its node";
 
+/// The shared settings of the responding boards, compared with those that cameras expect.
 pub struct Failover<'a> {
-    /// The one with the newest state first.
+    /// The responding boards, the one with the highest applied index first.
     boards: Vec<Board<'a>>,
+    /// The values that the cluster stores, according to the first of `boards`.
     cluster: SharedSettings,
-    /// What cameras use.
+    /// The values that cameras are assumed to use.
     expected: SharedSettings,
+    /// The most common HTTP port among the voters; `None` if none serves HTTP.
     http_port: Option<u32>,
 }
 
@@ -29,7 +36,7 @@ struct Board<'a> {
     is_voter: bool,
 }
 
-/// A board, and what it lacks.
+/// Why a board could not serve the cameras, and how to fix that.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoardProblem {
     pub node_id: u64,
@@ -38,19 +45,22 @@ pub struct BoardProblem {
     pub advice: String,
 }
 
-/// Values that only boards had which are gone.
+/// A report on settings that existed only on boards which are now down or gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostSettings {
-    /// Contains the command that brings them back.
+    /// Describes the loss, and names the command that restores the settings.
     pub message: String,
     pub advice: String,
 }
 
 impl<'a> Failover<'a> {
+    /// Derives the expected settings from the members' statuses. Ignores nodes that are too old to report a
+    /// shared endpoint.
     pub fn of(statuses: impl IntoIterator<Item = &'a StatusResponse>) -> Failover<'a> {
         let mut boards: Vec<Board> = statuses.into_iter().filter_map(Board::of).collect();
         boards.sort_by_key(|board| (Reverse(board.status.applied_index), board.status.node_id));
         let cluster = boards.first().map(|board| board.shared.of_cluster()).unwrap_or_default();
+
         let voters = || boards.iter().filter(|board| board.is_voter).map(|board| board.shared);
         let address =
             cluster.address.clone().or_else(|| most_common(voters().map(|shared| shared.address.clone())));
@@ -63,6 +73,7 @@ impl<'a> Failover<'a> {
             router_id: most_common(with_address.map(|shared| shared.router_id)),
         };
         let http_port = most_common(voters().map(|shared| shared.http_port));
+
         Failover { expected: cluster.clone().or(usual), cluster, http_port, boards }
     }
 
@@ -71,18 +82,19 @@ impl<'a> Failover<'a> {
         &self.cluster
     }
 
-    /// The address that cameras use.
+    /// The shared address that cameras are assumed to use, if there is one.
     pub fn address(&self) -> Option<&str> {
         self.expected.address.as_deref()
     }
 
-    /// The voters that could not take the cameras over. Without an address there are none.
+    /// Returns the voters that could not take the cameras over. Without a shared address there are none.
     pub fn unable(&self) -> Vec<BoardProblem> {
         let voters = self.boards.iter().filter(|board| board.is_voter);
         sorted_by_name(voters.filter_map(|board| self.first_problem(board)))
     }
 
-    /// Those of the unable voters that have no address service or no keepalived. Waiting does not help them.
+    /// Returns the voters that need an address service or keepalived, but lack it. Waiting does not help
+    /// them.
     pub fn lacking_software(&self) -> Vec<BoardProblem> {
         let lacking = self.boards.iter().filter(|board| {
             let service = board.shared.settings.as_ref().map(|report| report.service());
@@ -98,29 +110,33 @@ impl<'a> Failover<'a> {
         board.is_some_and(|board| self.difference(board).or_else(|| board.unusable_settings()).is_some())
     }
 
-    /// Whether this member can serve the cameras, and no other one could. One that is too old to report counts as able if
-    /// it has the address in its settings.
+    /// Whether this member can serve the cameras, and no other one could. A member that is too old to send a
+    /// `SettingsReport` counts as able if it has the address in its settings.
     pub fn is_last_able(&self, node_id: u64) -> bool {
         let with_address = self.boards.iter().filter(|board| self.address() == Some(&board.shared.address));
         let able = with_address.filter(|board| self.first_problem(board).is_none());
         able.map(|board| board.status.node_id).eq([node_id])
     }
 
-    /// The voters that cannot use one of their values. A learner may be at another site, where no camera needs it.
+    /// Returns the voters that cannot use one of their settings. Learners are left out, because a learner may
+    /// be at another site, where no camera needs it.
     pub fn bad_values(&self) -> Vec<BoardProblem> {
         sorted_by_name(self.boards.iter().filter(|board| board.is_voter).filter_map(Board::unusable_settings))
     }
 
-    /// The values from the files of absent boards that neither the cluster nor any of these boards has.
+    /// Reports the settings from the files of absent boards that neither the cluster nor a responding board
+    /// has. Returns `None` if there are none.
     pub fn forgotten(&self) -> Option<LostSettings> {
         let remembered = &self.boards.first()?.shared.settings.as_ref()?.remembered;
         let absent = remembered.iter().filter(|known| self.is_from_absent_board(known));
         let values = absent.filter_map(|known| known.settings.clone()).reduce(SharedSettings::or)?;
+
         let present = self.boards.iter().map(|board| board.shared.in_effect());
         let mut lost = values.missing_from(&present.fold(self.cluster.clone(), SharedSettings::or));
         if lost.address.is_none() {
             lost.router_id = None;
         }
+
         let command = lost.command()?;
         let off: String = lost.flags().iter().map(|(flag, _)| format!(" {flag} off")).collect();
         Some(LostSettings {
@@ -131,7 +147,8 @@ impl<'a> Failover<'a> {
         })
     }
 
-    /// A member that is only down has an alert of its own, which says enough unless it had the shared address.
+    /// Whether the board that had these settings is absent, so that they may be lost. A member that is only
+    /// down counts only if it had the shared address; otherwise its own alert says enough.
     fn is_from_absent_board(&self, known: &RememberedSettings) -> bool {
         let has_responded = self.boards.iter().any(|board| board.status.node_id == known.node_id);
         let is_member = self.boards[0].status.members.iter().any(|member| member.node_id == known.node_id);
@@ -139,12 +156,15 @@ impl<'a> Failover<'a> {
         !has_responded && (had_address || !is_member)
     }
 
+    /// Returns the first reason why `board` could not take over. `None` if it could, if there is no shared
+    /// address, or if the board is too old to report.
     fn first_problem(&self, board: &Board) -> Option<BoardProblem> {
         self.address()?;
         board.shared.settings.as_ref()?;
         self.difference(board).or_else(|| board.unusable_settings()).or_else(|| board.service_problem())
     }
 
+    /// Describes how the board's settings differ from those that cameras expect; `None` if they do not.
     fn difference(&self, board: &Board) -> Option<BoardProblem> {
         let actual = board.shared.in_effect();
         let expected = &self.expected;
@@ -158,6 +178,8 @@ impl<'a> Failover<'a> {
             describe_mismatch("HTTP port", &http_port, &self.http_port),
         ];
         let why = differences.into_iter().flatten().reduce(|all, next| format!("{all}, and {next}"))?;
+
+        // `cluster set` helps only with values that the cluster lacks, and that this board does not override.
         let mut only_in_files =
             expected.clone().missing_from(&self.cluster).missing_from(&board.shared.own());
         if self.boards.iter().all(|other| other.shared.own().router_id.is_none()) {
@@ -177,11 +199,14 @@ impl<'a> Board<'a> {
         Some(Board { status, shared: status.shared.as_ref()?, is_voter })
     }
 
+    /// Returns the board's own complaints about settings that it cannot use, if it has any.
     fn unusable_settings(&self) -> Option<BoardProblem> {
         let problems = &self.shared.settings.as_ref()?.problems;
         (!problems.is_empty()).then(|| self.problem(&problems.join("; "), CHOOSE_ANOTHER))
     }
 
+    /// Describes why the board's address service is not ready. `None` if it is ready, if its state is
+    /// unknown, or if the board holds the address.
     fn service_problem(&self) -> Option<BoardProblem> {
         if self.shared.holds_address {
             return None;
@@ -219,6 +244,7 @@ fn most_common<T: Ord + Clone + Default>(values: impl Iterator<Item = T>) -> Opt
     values.iter().min_by_key(|value| (Reverse(count(value)), *value)).cloned()
 }
 
+/// Describes how one setting differs from its expected value. `None` if they match, or no value is expected.
 fn describe_mismatch<T: PartialEq + std::fmt::Display>(
     setting: &str,
     actual: &Option<T>,

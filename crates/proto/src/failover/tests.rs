@@ -11,7 +11,7 @@ fn none() -> SharedSettings {
     SharedSettings::default()
 }
 
-/// Voters with the ids 1 to 3.
+/// Returns the statuses of three voters with the ids 1 to 3. `own` has the settings in each one's files.
 fn boards(cluster: SharedSettings, own: [SharedSettings; 3]) -> Vec<StatusResponse> {
     let board = |(node_id, own): (u64, SharedSettings)| {
         let used = own.clone().or(cluster.clone());
@@ -28,6 +28,7 @@ fn boards(cluster: SharedSettings, own: [SharedSettings; 3]) -> Vec<StatusRespon
             settings: Some(report),
             ..Default::default()
         };
+
         let members = (1..=3).map(|node_id| Member { node_id, voter: true, ..Default::default() }).collect();
         StatusResponse {
             node_id,
@@ -37,6 +38,7 @@ fn boards(cluster: SharedSettings, own: [SharedSettings; 3]) -> Vec<StatusRespon
             ..Default::default()
         }
     };
+
     (1..).zip(own).map(board).collect()
 }
 
@@ -70,10 +72,12 @@ fn value_of_the_cluster_outweighs_a_majority() {
 fn only_voters_that_report_are_named() {
     let mut boards = boards(values(), [none(), none(), none()]);
     assert!(unable(&boards).is_empty());
+
     report(&mut boards[0]).set_service(AddressService::NoKeepalived);
     report(&mut boards[1]).set_service(AddressService::Absent);
     report(&mut boards[2]).problems.push("the port is in use".into());
     assert_eq!(unable(&boards), [1, 2, 3]);
+
     boards[1].members[1].voter = false;
     boards[2].shared = Some(SharedEndpoint::default());
     assert_eq!(unable(&boards), [1]);
@@ -95,6 +99,7 @@ fn value_is_forgotten_if_only_an_absent_board_had_it() {
         report(&mut boards[0]).remembered.push(RememberedSettings { node_id, settings: Some(values()) });
         Failover::of(&boards[..2]).forgotten()
     };
+
     assert!(forgotten(9, none(), none()).unwrap().message.contains(COMMAND));
     assert!(forgotten(3, none(), none()).is_some(), "it is down");
     assert_eq!(forgotten(2, none(), none()), None, "it is back without them");

@@ -1,16 +1,19 @@
-//! What can be wrong with a cluster. Each [`Condition`] is declared once, with its name, its severity, its effect and
-//! its [`thresholds`].
+//! Declares the problems that a cluster can have. Each [`Condition`] is declared once, with its name, its
+//! severity, its effect and its [`thresholds`].
 //!
-//! The crate `alerts` judges the conditions over time. The verdict of `status`, the findings of `doctor`, the status
-//! line of the service and the ranking for the shared address look at one moment, but use the same declarations.
+//! The crate `alerts` judges the conditions over time. The verdict of `status`, the findings of `doctor`, the
+//! status line of the service and the ranking for the shared address look at one moment, but use the same
+//! declarations.
 
 mod conditions;
 
 pub use conditions::{Condition, thresholds};
 
+/// The fixed properties of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Spec {
-    /// Scripts and the replicated state contain the name, so it never changes.
+    /// The alert's name, such as `board-down`. Scripts and the replicated state contain it, so it never
+    /// changes.
     pub name: &'static str,
     pub severity: Severity,
     pub scope: Scope,
@@ -40,9 +43,10 @@ pub enum Scope {
 pub enum Effect {
     /// Nothing can be read or written.
     StopsService,
-    /// Cameras store nothing, although the cluster has a quorum. It is degraded, and heartbeats stop.
+    /// Cameras store nothing despite a quorum. The cluster is degraded, and receivers get no heartbeats.
     StopsUploads,
-    /// In its acute form, the board cannot stand in for another voter, and does not count in "can lose".
+    /// While the condition is acute, the board cannot stand in for another voter, and does not count in
+    /// "can lose".
     DisablesVoter,
     /// The cluster serves, and can lose as many boards as before.
     KeepsServing,
@@ -53,7 +57,7 @@ impl Condition {
         self.spec().name
     }
 
-    /// Returns `None` for a condition of a later version.
+    /// Looks a condition up by its name. Returns `None` for an unknown one, such as one of a later version.
     pub fn from_name(name: &str) -> Option<Condition> {
         Condition::ALL.into_iter().find(|condition| condition.name() == name)
     }
@@ -76,7 +80,7 @@ impl Severity {
     }
 }
 
-/// Whether a disk hangs whose current write has taken this long.
+/// Whether a disk counts as hung when its current write has taken `waits_ms` so far.
 pub fn is_hung(waits_ms: u64) -> bool {
     u128::from(waits_ms) >= thresholds::HUNG_WRITE.as_millis()
 }
