@@ -42,10 +42,11 @@ fn image_of_terms(terms: &[u64]) -> LogImage {
         .zip(1..)
         .map(|(term, index)| Entry { id: id(*term, index), payload: Payload::Noop })
         .collect();
-    let runs = tail.iter().enumerate().filter(|(i, entry)| *i == 0 || tail[i - 1].id.term != entry.id.term);
+    let term_starts =
+        tail.iter().enumerate().filter(|(i, entry)| *i == 0 || tail[i - 1].id.term != entry.id.term);
     let last = tail.last().map_or(LogId::ZERO, |entry| entry.id);
     LogImage {
-        terms: runs.map(|(_, entry)| (entry.id.index, entry.id.term)).collect(),
+        terms: term_starts.map(|(_, entry)| (entry.id.index, entry.id.term)).collect(),
         hard: HardState { term: last.term, vote: None },
         last,
         tail,
@@ -99,7 +100,7 @@ impl Stage {
             let Effects { persist, send, apply, replies, .. } = self.replica.effects();
             self.sent.extend(send);
             self.replies.extend(replies);
-            let persisted = persist.filter(|_| self.syncs).map(|(seq, _)| Input::Persisted(seq));
+            let persisted = if self.syncs { persist.map(|(seq, _)| Input::Persisted(seq)) } else { None };
             let applied = apply.map(|job| {
                 let ApplyJob::Entries(entries) = job else { panic!("a short log is in memory") };
                 Input::Applied(state::apply(&self.state, &entries).unwrap())
@@ -141,7 +142,8 @@ impl Stage {
 
     /// The reply to a ticket.
     fn reply(&self, ticket: Ticket) -> Option<Reply> {
-        let mut all = self.replies.iter().filter(|(of, _)| *of == ticket).map(|(_, reply)| reply.clone());
+        let mut all =
+            self.replies.iter().filter(|(other, _)| *other == ticket).map(|(_, reply)| reply.clone());
         let first = all.next();
         assert_eq!(all.next(), None, "answered twice");
         first
@@ -160,7 +162,7 @@ fn put(value: Value) -> Operation {
     Operation::Put { key: Key::new(*b"k").unwrap(), value, condition: Condition::Always, expires: None }
 }
 
-fn small() -> Operation {
+fn small_put() -> Operation {
     put(Value::Inline(b"v".to_vec()))
 }
 
@@ -189,7 +191,7 @@ fn take_over(term: u64, prev: LogId) -> Message {
 #[test]
 fn a_write_is_answered_when_applied_and_a_read_after_it_is() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
-    stage.write(10, small(), None);
+    stage.write(10, small_put(), None);
     stage.give(Input::Read { ticket: 11 });
     assert_eq!((stage.reply(10), stage.reply(11)), (None, None), "no quorum has it yet");
     stage.peers_agree(DiskSpace::Enough);
@@ -200,14 +202,14 @@ fn a_write_is_answered_when_applied_and_a_read_after_it_is() {
 #[test]
 fn a_member_that_does_not_lead_refuses_and_names_who_does() {
     let mut stage = Stage::new(&[1, 2, 3]);
-    stage.write(10, small(), None);
+    stage.write(10, small_put(), None);
     stage.give(Input::Read { ticket: 11 });
     assert_eq!(
         (stage.reply(10), stage.reply(11)),
         (refused(Failure::NotLeader(None)), refused(Failure::NotLeader(None)))
     );
     stage.hear(2, 1, take_over(1, LogId::ZERO));
-    stage.write(12, small(), None);
+    stage.write(12, small_put(), None);
     assert_eq!(stage.reply(12), refused(Failure::NotLeader(Some(NodeId(2)))));
 }
 
@@ -215,8 +217,8 @@ fn a_member_that_does_not_lead_refuses_and_names_who_does() {
 fn replaced_write_fails_and_uncertain_write_stays_open() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let (term, before) = (stage.term(), stage.last());
-    stage.write(10, small(), None);
-    stage.write(11, small(), None);
+    stage.write(10, small_put(), None);
+    stage.write(11, small_put(), None);
     // The leader of the next term has neither entry, and so far it has replaced only the first one.
     stage.hear(2, term + 1, take_over(term + 1, before));
     assert_eq!(stage.reply(10), refused(Failure::Overwritten));
@@ -229,7 +231,7 @@ fn replaced_write_fails_and_uncertain_write_stays_open() {
 fn a_write_that_a_later_leader_brings_back_is_done() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let (term, before) = (stage.term(), stage.last());
-    stage.write(10, small(), None);
+    stage.write(10, small_put(), None);
     let mine = stage.replica.node().entries(before.index + 1, before.index + 1, 1).unwrap();
     // The entry is truncated here by a leader two terms later, whose own entry is never committed...
     let entries = vec![Entry { id: id(term + 2, before.index + 1), payload: Payload::Noop }];
@@ -268,7 +270,7 @@ fn a_write_that_a_later_leader_brings_back_is_done() {
 fn writes_of_two_terms_may_wait_at_one_index() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let (term, before) = (stage.term(), stage.last());
-    (10..13).for_each(|ticket| stage.write(ticket, small(), None));
+    (10..13).for_each(|ticket| stage.write(ticket, small_put(), None));
     let index = stage.last().index;
     // Another leader truncates all three and disappears. This member leads again, with its no-op before its
     // first write.
@@ -294,7 +296,7 @@ fn writes_of_two_terms_may_wait_at_one_index() {
         [10, 11].map(|ticket| stage.reply(ticket)),
         [const { Some(Reply::NotExecuted(Failure::Overwritten)) }; 2]
     );
-    stage.write(20, small(), None);
+    stage.write(20, small_put(), None);
     assert_eq!(stage.last().index, index);
     assert_eq!((stage.reply(12), stage.reply(20)), (None, None));
     stage.peers_agree(DiskSpace::Enough);
@@ -306,7 +308,7 @@ fn writes_of_two_terms_may_wait_at_one_index() {
 fn entries_are_applied_only_once_durable_here() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     stage.syncs = false;
-    stage.write(10, small(), None);
+    stage.write(10, small_put(), None);
     stage.peers_agree(DiskSpace::Enough);
     assert_eq!(stage.replica.node().commit(), stage.last().index);
     assert_eq!(stage.reply(10), None);
@@ -351,7 +353,7 @@ fn without_space_puts_are_refused_and_deletes_pass() {
         (DiskSpace::Enough, DiskSpace::Unknown, false),
     ] {
         let mut stage = Stage::leader(&[1, 2, 3], own, peers);
-        stage.write(10, small(), None);
+        stage.write(10, small_put(), None);
         stage.write(11, delete(), None);
         stage.peers_agree(peers);
         match takes_puts {
@@ -373,12 +375,12 @@ fn too_much_that_waits_for_its_commit_is_refused_as_overload() {
         stage.peers_agree(DiskSpace::Enough);
     }
     for ticket in 0..100 {
-        stage.write(ticket, small(), None);
+        stage.write(ticket, small_put(), None);
     }
     assert_eq!(stage.reply(99), refused(Failure::Overloaded));
     stage.peers_agree(DiskSpace::Enough);
     assert!(matches!(stage.reply(0), Some(Reply::Written(_))));
-    stage.write(100, small(), None);
+    stage.write(100, small_put(), None);
     stage.peers_agree(DiskSpace::Enough);
     assert!(matches!(stage.reply(100), Some(Reply::Written(_))), "it passes");
 }

@@ -38,8 +38,8 @@ fn command(operation: Operation) -> Payload {
 /// Makes entries of the payloads, numbered from the applied index on.
 fn entries(store: &MemState, payloads: impl IntoIterator<Item = Payload>) -> Vec<Entry> {
     let next = store.applied().unwrap().index + 1;
-    let number = |(i, payload)| Entry { id: LogId::new(Term(1), next + i as u64), payload };
-    payloads.into_iter().enumerate().map(number).collect()
+    let entry = |(i, payload)| Entry { id: LogId::new(Term(1), next + i as u64), payload };
+    payloads.into_iter().enumerate().map(entry).collect()
 }
 
 /// Applies one entry and returns its outcome.
@@ -48,11 +48,11 @@ fn run(store: &MemState, payload: Payload) -> Option<Outcome> {
     applied.outcomes[0].1
 }
 
-fn text(created: u64, modified: u64, text: &str) -> Meta {
+fn inline_meta(created: u64, modified: u64, text: &str) -> Meta {
     Meta { created, modified, size: text.len() as u64, blob: None }
 }
 
-fn names(store: &MemState, prefix: &[u8], after: &[u8], max_items: usize) -> Vec<Vec<u8>> {
+fn list_keys(store: &MemState, prefix: &[u8], after: &[u8], max_items: usize) -> Vec<Vec<u8>> {
     state::list(store, prefix, after, max_items, usize::MAX)
         .unwrap()
         .into_iter()
@@ -66,16 +66,16 @@ fn revisions_record_creation_and_last_write() {
     assert_eq!(run(&store, Payload::Noop), None);
     assert_eq!(
         run(&store, put(b"a", inline("one"), Condition::Always)),
-        Some(Outcome::Done(Some(text(2, 2, "one"))))
+        Some(Outcome::Done(Some(inline_meta(2, 2, "one"))))
     );
     assert_eq!(
         run(&store, put(b"a", inline("second"), Condition::Always)),
-        Some(Outcome::Done(Some(text(2, 3, "second"))))
+        Some(Outcome::Done(Some(inline_meta(2, 3, "second"))))
     );
     assert_eq!(run(&store, delete(b"a", Condition::Always)), Some(Outcome::Done(None)));
     assert_eq!(
         run(&store, put(b"a", inline("new"), Condition::Always)),
-        Some(Outcome::Done(Some(text(5, 5, "new"))))
+        Some(Outcome::Done(Some(inline_meta(5, 5, "new"))))
     );
     let record = state::get(&store, &key(b"a")).unwrap().unwrap();
     assert_eq!((record.created, record.modified, record.value), (5, 5, inline("new")));
@@ -91,23 +91,23 @@ fn failed_condition_returns_the_key_unchanged() {
     assert_eq!(run(&store, delete(b"a", Condition::Revision(1))), Some(Outcome::ConditionFalse(None)));
     assert_eq!(
         run(&store, put(b"a", inline("x"), Condition::Absent)),
-        Some(Outcome::Done(Some(text(3, 3, "x"))))
+        Some(Outcome::Done(Some(inline_meta(3, 3, "x"))))
     );
     assert_eq!(
         run(&store, put(b"a", inline("y"), Condition::Absent)),
-        Some(Outcome::ConditionFalse(Some(text(3, 3, "x"))))
+        Some(Outcome::ConditionFalse(Some(inline_meta(3, 3, "x"))))
     );
     assert_eq!(
         run(&store, put(b"a", inline("y"), Condition::Revision(2))),
-        Some(Outcome::ConditionFalse(Some(text(3, 3, "x"))))
+        Some(Outcome::ConditionFalse(Some(inline_meta(3, 3, "x"))))
     );
     assert_eq!(
         run(&store, delete(b"a", Condition::Absent)),
-        Some(Outcome::ConditionFalse(Some(text(3, 3, "x"))))
+        Some(Outcome::ConditionFalse(Some(inline_meta(3, 3, "x"))))
     );
     assert_eq!(
         run(&store, put(b"a", inline("y"), Condition::Revision(3))),
-        Some(Outcome::Done(Some(text(3, 7, "y"))))
+        Some(Outcome::Done(Some(inline_meta(3, 7, "y"))))
     );
     assert_eq!(run(&store, delete(b"a", Condition::Revision(7))), Some(Outcome::Done(None)));
 }
@@ -174,20 +174,20 @@ fn a_list_is_paged_in_byte_order_within_its_prefix() {
     for name in all.iter().rev() {
         run(&store, put(name, inline("v"), Condition::Always));
     }
-    assert_eq!(names(&store, b"", b"", 99), all);
-    assert_eq!(names(&store, b"a", b"", 99), all[1..6]);
-    assert_eq!(names(&store, b"a\xff", b"", 99), all[4..6], "a prefix that ends with the highest byte");
-    assert_eq!(names(&store, b"\xff", b"", 99), all[7..]);
-    assert_eq!(names(&store, b"\xff\xff", b"", 99), all[7..]);
-    assert_eq!(names(&store, b"", b"a", 99), all[2..], "after a key, not from it");
-    assert_eq!(names(&store, b"a", b"\0", 99), all[1..6], "after something before the prefix");
-    assert!(names(&store, b"a", b"c", 99).is_empty(), "after something after the prefix");
-    assert!(names(&store, b"", b"\xff\xff", 99).is_empty());
+    assert_eq!(list_keys(&store, b"", b"", 99), all);
+    assert_eq!(list_keys(&store, b"a", b"", 99), all[1..6]);
+    assert_eq!(list_keys(&store, b"a\xff", b"", 99), all[4..6], "a prefix that ends with the highest byte");
+    assert_eq!(list_keys(&store, b"\xff", b"", 99), all[7..]);
+    assert_eq!(list_keys(&store, b"\xff\xff", b"", 99), all[7..]);
+    assert_eq!(list_keys(&store, b"", b"a", 99), all[2..], "after a key, not from it");
+    assert_eq!(list_keys(&store, b"a", b"\0", 99), all[1..6], "after something before the prefix");
+    assert!(list_keys(&store, b"a", b"c", 99).is_empty(), "after something after the prefix");
+    assert!(list_keys(&store, b"", b"\xff\xff", 99).is_empty());
 
     let mut paged: Vec<Vec<u8>> = Vec::new();
     loop {
         let after = paged.last().cloned().unwrap_or_default();
-        let page = names(&store, b"", &after, 3);
+        let page = list_keys(&store, b"", &after, 3);
         if page.is_empty() {
             break;
         }
@@ -208,8 +208,8 @@ fn keys_of_every_length_are_found_again() {
         let record = state::get(&store, &key(&vec![0xff; length])).unwrap().unwrap();
         assert_eq!(record.value, inline(&length.to_string()));
     }
-    assert_eq!(names(&store, &[0xff; 4095], b"", 99).len(), 2);
-    assert_eq!(names(&store, b"", &[0xff; 4095], 99).len(), 1);
+    assert_eq!(list_keys(&store, &[0xff; 4095], b"", 99).len(), 2);
+    assert_eq!(list_keys(&store, b"", &[0xff; 4095], 99).len(), 1);
 }
 
 #[test]

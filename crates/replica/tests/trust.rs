@@ -20,7 +20,7 @@ fn authority(name: u8) -> AuthorityRecord {
     AuthorityRecord { hash: [name; 32], cert: vec![name, 1, 2], key: vec![0xa7; 5] }
 }
 
-fn found(name: u8, voters_wanted: u8, at: u64) -> TrustChange {
+fn found_cluster(name: u8, voters_wanted: u8, at: u64) -> TrustChange {
     TrustChange::Found { authority: authority(name), voters_wanted, at }
 }
 
@@ -39,11 +39,11 @@ fn token(name: u8) -> TokenRecord {
     }
 }
 
-fn once(name: u8) -> TokenRecord {
+fn single_use_token(name: u8) -> TokenRecord {
     TokenRecord { uses_left: Some(1), ..token(name) }
 }
 
-fn until(name: u8, end: u64) -> TokenRecord {
+fn token_until(name: u8, end: u64) -> TokenRecord {
     TokenRecord { expires: Some(end), ..token(name) }
 }
 
@@ -59,7 +59,7 @@ fn drop_authority(name: u8) -> TrustChange {
     TrustChange::DropAuthority { hash: [name; 32] }
 }
 
-fn bare(change: TrustChange) -> Command {
+fn trust_command(change: TrustChange) -> Command {
     Command { session: None, operation: Operation::Trust(change), origin: None }
 }
 
@@ -96,15 +96,15 @@ fn run(store: &dyn StateStore, command: &Command) -> Outcome {
 }
 
 fn change(store: &dyn StateStore, change: TrustChange) -> TrustOutcome {
-    match run(store, &bare(change)) {
+    match run(store, &trust_command(change)) {
         Outcome::Trust(outcome) => outcome,
         other => panic!("{other:?}"),
     }
 }
 
-fn founded() -> MemState {
+fn new_cluster() -> MemState {
     let store = MemState::new();
-    assert_eq!(change(&store, found(1, 3, START)), Changed);
+    assert_eq!(change(&store, found_cluster(1, 3, START)), Changed);
     store
 }
 
@@ -137,10 +137,10 @@ fn all_but_the_tally(store: &dyn StateStore) -> Vec<Pair> {
 
 #[test]
 fn to_found_a_cluster_again_changes_nothing() {
-    let store = founded();
+    let store = new_cluster();
     let before = all_but_the_tally(&store);
-    assert_eq!(change(&store, found(1, 3, START)), Unchanged);
-    assert_eq!(change(&store, found(2, 7, START + 9)), Unchanged, "by whomever, with whatever");
+    assert_eq!(change(&store, found_cluster(1, 3, START)), Unchanged);
+    assert_eq!(change(&store, found_cluster(2, 7, START + 9)), Unchanged, "by whomever, with whatever");
     assert_eq!(all_but_the_tally(&store), before);
     assert_eq!(
         trust(&store),
@@ -168,7 +168,7 @@ fn before_a_cluster_is_founded_there_is_nothing_to_change() {
 
 #[test]
 fn a_token_is_granted_as_often_as_it_says_and_then_no_more() {
-    let store = founded();
+    let store = new_cluster();
     assert_eq!(
         change(&store, TrustChange::AddToken(TokenRecord { uses_left: Some(2), ..token(1) })),
         Changed
@@ -190,9 +190,9 @@ fn a_token_is_granted_as_often_as_it_says_and_then_no_more() {
 #[test]
 fn last_use_of_a_token_goes_to_one_caller() {
     for batch in 1..=5 {
-        let store = founded();
-        change(&store, TrustChange::AddToken(once(1)));
-        let all: Vec<Command> = (0..5).map(|_| bare(use_at(1, START))).collect();
+        let store = new_cluster();
+        change(&store, TrustChange::AddToken(single_use_token(1)));
+        let all: Vec<Command> = (0..5).map(|_| trust_command(use_at(1, START))).collect();
         let mut granted = 0;
         for some in all.chunks(batch) {
             let applied = state::apply(&store, &entries(&store, some)).unwrap();
@@ -208,10 +208,12 @@ fn last_use_of_a_token_goes_to_one_caller() {
 
 #[test]
 fn retried_token_use_counts_once() {
-    let store = founded();
+    let store = new_cluster();
     change(&store, TrustChange::AddToken(TokenRecord { uses_left: Some(2), ..token(1) }));
-    let stamped =
-        |serial| Command { session: Some(Stamp { session: 7, opened: 0, serial }), ..bare(use_at(1, START)) };
+    let stamped = |serial| Command {
+        session: Some(Stamp { session: 7, opened: 0, serial }),
+        ..trust_command(use_at(1, START))
+    };
     for _ in 0..4 {
         assert_eq!(run(&store, &stamped(1)), Outcome::Trust(Changed));
         assert_eq!(uses_left(&store, 1), Some(1));
@@ -223,8 +225,8 @@ fn retried_token_use_counts_once() {
 
 #[test]
 fn token_expiry_uses_the_later_of_both_times() {
-    let store = founded();
-    change(&store, TrustChange::AddToken(until(1, START + 10)));
+    let store = new_cluster();
+    change(&store, TrustChange::AddToken(token_until(1, START + 10)));
     assert_eq!(change(&store, use_at(1, START + 9)), Changed);
     assert_eq!(change(&store, use_at(1, START + 10)), TokenExpired, "its expiry time is exclusive");
     assert_eq!(
@@ -239,7 +241,7 @@ fn token_expiry_uses_the_later_of_both_times() {
 
 #[test]
 fn a_revoked_token_is_unknown_and_stays_so() {
-    let store = founded();
+    let store = new_cluster();
     change(&store, TrustChange::AddToken(token(1)));
     change(&store, TrustChange::AddToken(token(2)));
     assert_eq!(change(&store, revoke(1)), Changed);
@@ -251,10 +253,14 @@ fn a_revoked_token_is_unknown_and_stays_so() {
 
 #[test]
 fn an_id_in_the_table_is_never_overwritten() {
-    let store = founded();
-    change(&store, TrustChange::AddToken(once(1)));
+    let store = new_cluster();
+    change(&store, TrustChange::AddToken(single_use_token(1)));
     change(&store, use_at(1, START));
-    assert_eq!(change(&store, TrustChange::AddToken(once(1))), Unchanged, "a late retry brings no use back");
+    assert_eq!(
+        change(&store, TrustChange::AddToken(single_use_token(1))),
+        Unchanged,
+        "a late retry brings no use back"
+    );
     assert_eq!(
         change(&store, TrustChange::AddToken(TokenRecord { grants: TokenGrant::Node, ..token(1) })),
         Unchanged
@@ -264,7 +270,7 @@ fn an_id_in_the_table_is_never_overwritten() {
 
 #[test]
 fn cluster_time_is_monotonic_and_ignores_token_uses() {
-    let store = founded();
+    let store = new_cluster();
     change(&store, TrustChange::AddToken(token(1)));
     for (at, outcome, time) in
         [(START + 5, Changed, START + 5), (START + 5, Unchanged, START + 5), (0, Unchanged, START + 5)]
@@ -273,7 +279,7 @@ fn cluster_time_is_monotonic_and_ignores_token_uses() {
         assert_eq!(trust(&store).time, time);
     }
     change(&store, use_at(1, u64::MAX));
-    change(&store, found(2, 1, u64::MAX));
+    change(&store, found_cluster(2, 1, u64::MAX));
     assert_eq!(trust(&store).time, START + 5);
     change(&store, TrustChange::Time { at: u64::MAX });
     assert_eq!(trust(&store).time, u64::MAX);
@@ -281,7 +287,7 @@ fn cluster_time_is_monotonic_and_ignores_token_uses() {
 
 #[test]
 fn full_token_table_evicts_only_dead_tokens() {
-    let store = founded();
+    let store = new_cluster();
     let of = |name: usize| name as u8;
     for name in 0..TOKENS_MAX {
         assert_eq!(change(&store, TrustChange::AddToken(token(of(name)))), Changed);
@@ -292,11 +298,11 @@ fn full_token_table_evicts_only_dead_tokens() {
     assert_eq!(change(&store, TrustChange::AddToken(token(0))), Unchanged, "a known token needs no new slot");
 
     change(&store, revoke(9));
-    assert_eq!(change(&store, TrustChange::AddToken(once(200))), Changed);
+    assert_eq!(change(&store, TrustChange::AddToken(single_use_token(200))), Changed);
     assert_eq!(change(&store, TrustChange::AddToken(token(201))), TooMany);
     change(&store, use_at(200, START));
     assert_eq!(
-        change(&store, TrustChange::AddToken(until(201, START + 1))),
+        change(&store, TrustChange::AddToken(token_until(201, START + 1))),
         Changed,
         "replaces the one used up"
     );
@@ -311,7 +317,7 @@ fn full_token_table_evicts_only_dead_tokens() {
 
 #[test]
 fn rotation_steps_run_only_in_order() {
-    let store = founded();
+    let store = new_cluster();
     assert_eq!(change(&store, drop_authority(1)), Unchanged, "never the last");
     assert_eq!(change(&store, TrustChange::ShowNewest), Unchanged, "it is shown already");
     assert_eq!(change(&store, TrustChange::AddAuthority(authority(2))), Changed);
@@ -340,7 +346,7 @@ fn rotation_steps_run_only_in_order() {
 
 #[test]
 fn tokens_end_with_the_authority_that_they_name() {
-    let store = founded();
+    let store = new_cluster();
     change(&store, TrustChange::AddToken(token(1)));
     change(&store, TrustChange::AddAuthority(authority(2)));
     change(&store, TrustChange::AddToken(token(2)));
@@ -356,7 +362,7 @@ fn tokens_end_with_the_authority_that_they_name() {
 
 #[test]
 fn how_many_voters_are_wanted_is_the_last_word_on_it() {
-    let store = founded();
+    let store = new_cluster();
     assert_eq!(change(&store, TrustChange::WantVoters(3)), Unchanged);
     assert_eq!(change(&store, TrustChange::WantVoters(5)), Changed);
     assert_eq!(trust(&store).voters_wanted, 5);
@@ -388,9 +394,9 @@ fn a_record_larger_than_its_bound_is_not_taken() {
 }
 
 /// A cluster with two authorities and tokens of all kinds.
-fn lived_in() -> MemState {
-    let store = founded();
-    for one in [
+fn populated_cluster() -> MemState {
+    let store = new_cluster();
+    for step in [
         TrustChange::AddAuthority(authority(2)),
         TrustChange::WantVoters(5),
         TrustChange::AddToken(TokenRecord { expires: Some(START + 50), uses_left: Some(4), ..token(1) }),
@@ -401,14 +407,14 @@ fn lived_in() -> MemState {
         use_at(1, START + 2),
         TrustChange::Time { at: START + 3 },
     ] {
-        assert_eq!(change(&store, one), Changed);
+        assert_eq!(change(&store, step), Changed);
     }
     store
 }
 
 #[test]
 fn no_key_that_a_client_can_name_shows_or_touches_any_of_it() {
-    let store = lived_in();
+    let store = populated_cluster();
     let of_trust = |store: &MemState| -> Vec<Pair> {
         pairs(store).into_iter().filter(|(key, _)| key[0] == b't').collect()
     };
@@ -451,7 +457,7 @@ fn no_key_that_a_client_can_name_shows_or_touches_any_of_it() {
 
 #[test]
 fn sessions_that_are_forgotten_take_nothing_of_it_along() {
-    let store = lived_in();
+    let store = populated_cluster();
     let before = (state::trust(&store).unwrap(), state::tokens(&store).unwrap());
     let rules = Rules { sessions_max: 4, ..Rules::default() };
     for session in [1, 2, 3, 4, 5, 6, u64::MAX - 1, u64::MAX] {
@@ -467,7 +473,7 @@ fn sessions_that_are_forgotten_take_nothing_of_it_along() {
 fn snapshot_carries_the_trust_records() {
     let home = MemGenerations::new();
     let old = home.open(0).unwrap();
-    let lived = lived_in();
+    let lived = populated_cluster();
     old.write(
         &pairs(&lived).into_iter().map(|(key, value)| Write::Put(key, value)).collect::<Vec<_>>(),
         lived.applied().unwrap(),
@@ -510,14 +516,14 @@ fn snapshot_carries_the_trust_records() {
 }
 
 /// Every kind of change, on so few names that they affect each other, with puts in between.
-fn many(count: u64) -> Vec<Command> {
+fn random_commands(count: u64) -> Vec<Command> {
     let mut random = fastrand::Rng::with_seed(5);
-    let one = |i: u64| {
+    let draw_command = |i: u64| {
         // A tenth of the names come from a range that is larger than the table.
         let name = if random.u64(..10) == 0 { random.u8(..) } else { random.u8(..70) };
         let at = START + i / 2;
         let change = match random.u64(..16) {
-            0 if i > 20 => found(random.u8(..4), 3, at),
+            0 if i > 20 => found_cluster(random.u8(..4), 3, at),
             1 => TrustChange::AddAuthority(authority(random.u8(..4))),
             2 if random.u64(..12) == 0 => TrustChange::ShowNewest,
             2 => drop_authority(random.u8(..4)),
@@ -533,15 +539,15 @@ fn many(count: u64) -> Vec<Command> {
             }
         };
         let stamp = Stamp { session: random.u64(..5), opened: 0, serial: i / 3 };
-        Command { session: random.bool().then_some(stamp), ..bare(change) }
+        Command { session: random.bool().then_some(stamp), ..trust_command(change) }
     };
-    (0..count).map(one).collect()
+    (0..count).map(draw_command).collect()
 }
 
 #[test]
 fn trust_is_independent_of_batching_and_crashes() {
     let one_by_one = MemState::new();
-    let log = entries(&one_by_one, &many(1_500));
+    let log = entries(&one_by_one, &random_commands(1_500));
     let outcomes: Vec<_> = log
         .iter()
         .flat_map(|entry| state::apply(&one_by_one, std::slice::from_ref(entry)).unwrap().outcomes)
@@ -572,10 +578,11 @@ fn trust_is_independent_of_batching_and_crashes() {
 
 #[test]
 fn debug_output_hides_secrets() {
-    let changes = [found(1, 3, 0), TrustChange::AddAuthority(authority(1)), TrustChange::AddToken(token(1))];
+    let changes =
+        [found_cluster(1, 3, 0), TrustChange::AddAuthority(authority(1)), TrustChange::AddToken(token(1))];
     let mut shown: Vec<String> =
-        changes.iter().map(|change| format!("{:?} {:#?}", bare(change.clone()), change)).collect();
-    let store = lived_in();
+        changes.iter().map(|change| format!("{:?} {:#?}", trust_command(change.clone()), change)).collect();
+    let store = populated_cluster();
     shown.push(format!("{:?} {:?}", state::trust(&store).unwrap(), state::tokens(&store).unwrap()));
     for shown in shown {
         assert!(
@@ -593,13 +600,13 @@ fn damaged_records_are_errors_and_nothing_is_applied() {
         (b"ttoken\x01\x01\x01\x01\x01\x01\x01\x01", "malformed token"),
     ] {
         for record in [&b""[..], &[9], &[1], &[1, 0xff, 0xff, 0xff, 0xff, 0xff]] {
-            let store = lived_in();
+            let store = populated_cluster();
             let applied = store.applied().unwrap();
             store.write(&[Write::Put(key.to_vec(), record.to_vec())], applied).unwrap();
             let found =
                 state::trust(&store).and_then(|_| state::token(&store, id(1))).unwrap_err().to_string();
             assert!(found.contains(error), "{found}");
-            assert!(state::apply(&store, &entries(&store, &[bare(use_at(1, START))])).is_err());
+            assert!(state::apply(&store, &entries(&store, &[trust_command(use_at(1, START))])).is_err());
             assert_eq!(store.applied().unwrap(), applied);
         }
     }
@@ -614,8 +621,8 @@ fn damaged_records_are_errors_and_nothing_is_applied() {
 
 #[test]
 fn a_table_that_no_change_could_have_made_is_an_error() {
-    let store = founded();
-    change(&store, TrustChange::AddToken(once(1)));
+    let store = new_cluster();
+    change(&store, TrustChange::AddToken(single_use_token(1)));
     let of = |name: u8| [b"ttoken", &id(name)[..]].concat();
     let (_, record) = pairs(&store).into_iter().find(|(key, _)| *key == of(1)).unwrap();
     // Under another token's key, a token would be listed but not found, and its uses would be counted in
@@ -623,9 +630,9 @@ fn a_table_that_no_change_could_have_made_is_an_error() {
     store.write(&[Write::Put(of(2), record)], store.applied().unwrap()).unwrap();
     assert!(state::tokens(&store).unwrap_err().to_string().contains("malformed token"));
     assert!(state::token(&store, id(2)).is_err() && state::token(&store, id(1)).is_ok());
-    assert!(state::apply(&store, &entries(&store, &[bare(use_at(1, START))])).is_err());
+    assert!(state::apply(&store, &entries(&store, &[trust_command(use_at(1, START))])).is_err());
 
-    let (one, crowded) = (founded(), founded());
+    let (one, crowded) = (new_cluster(), new_cluster());
     for name in 0..=TOKENS_MAX as u8 {
         // One token comes from a separate table.
         let target = if name == 0 { &one } else { &crowded };

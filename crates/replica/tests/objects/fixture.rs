@@ -220,21 +220,24 @@ fn all_records(store: &MemState) -> Vec<Record> {
 /// and that it has no parts and lists besides theirs. Then it checks the lists of values by age, of those that
 /// expire, and of the trashes.
 pub fn audit(store: &MemState) {
-    let (mut live, mut lists, mut parts) = (Vec::new(), 0, 0);
-    let mut add = |list| {
-        let found = parts_in(store, list);
-        (lists, parts) = (lists + 1, parts + found.len());
-        found
+    let mut live = Vec::new();
+    let mut lists = 0;
+    let mut parts = 0;
+    let mut visit_list = |list| {
+        let blobs = parts_in(store, list);
+        lists += 1;
+        parts += blobs.len();
+        blobs
     };
     for record in all_records(store) {
         match record.value {
             Value::Inline(_) => {}
             Value::Blob { hash, size } => live.push(BlobRef { hash, size }),
-            Value::Parts { list, .. } => live.extend(add(list)),
+            Value::Parts { list, .. } => live.extend(visit_list(list)),
         }
     }
     let uploads = state::uploads(store).unwrap();
-    uploads.iter().for_each(|upload| live.extend(add(upload.id)));
+    uploads.iter().for_each(|upload| live.extend(visit_list(upload.id)));
 
     let mut kinds: BTreeMap<u8, usize> = BTreeMap::new();
     pairs(store).iter().for_each(|(key, _)| *kinds.entry(key[0]).or_default() += 1);
@@ -242,7 +245,7 @@ pub fn audit(store: &MemState) {
     assert_eq!(count(b'r') + count(b'q') + count(b'w'), live.len(), "references");
     assert_eq!(count(b'p'), lists + parts, "lists and their parts");
     assert_eq!(count(b'u'), uploads.len(), "uploads");
-    audit_apart(store);
+    audit_separate_values(store);
 
     live.sort();
     live.dedup();
@@ -264,7 +267,9 @@ pub fn audit(store: &MemState) {
 
 /// Each entry is counted by its trash and is on its lists, and these have nothing else.
 fn audit_trashes(store: &MemState) {
-    let (all, mut counted, mut listed) = (trashed(store), 0, 0);
+    let all = trashed(store);
+    let mut entry_count = 0;
+    let mut list_item_count = 0;
     for trash in state::trashes(store).unwrap() {
         let name = &trash.name;
         let entries: Vec<_> =
@@ -283,20 +288,20 @@ fn audit_trashes(store: &MemState) {
         for (list, expected) in lists {
             let expected: Vec<u64> = expected.into_iter().map(|(_, id)| id).collect();
             assert_eq!(state::oldest_trash_ids(store, name, list, usize::MAX).unwrap(), expected, "{list:?}");
-            listed += expected.len();
+            list_item_count += expected.len();
         }
         for entry in &entries {
-            let found = state::trash_entry(store, name, entry.id).unwrap().unwrap();
-            assert_eq!((&found.key, &found.head), (&entry.key, &entry.head));
+            let by_id = state::trash_entry(store, name, entry.id).unwrap().unwrap();
+            assert_eq!((&by_id.key, &by_id.head), (&entry.key, &entry.head));
         }
-        counted += entries.len();
+        entry_count += entries.len();
     }
-    assert_eq!(counted, all.len(), "entries without a trash");
-    assert_eq!(pairs(store).iter().filter(|(key, _)| key.starts_with(b"gl")).count(), listed);
+    assert_eq!(entry_count, all.len(), "entries without a trash");
+    assert_eq!(pairs(store).iter().filter(|(key, _)| key.starts_with(b"gl")).count(), list_item_count);
 }
 
 /// Each separate value belongs to one record, or is shared by exactly the records that its list names.
-fn audit_apart(store: &MemState) {
+fn audit_separate_values(store: &MemState) {
     let mut records = Vec::new();
     for (key, head) in state::heads(store, b"", b"", usize::MAX, usize::MAX).unwrap() {
         records.push((head, state::contents_of_key(store, &key).unwrap(), Holder::Key(key)));
@@ -331,11 +336,12 @@ fn audit_expiries(store: &MemState) {
         return assert_eq!(state::next_expiry(store).unwrap(), None);
     }
     let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
-    let ends = records.iter().filter_map(|(key, record)| Some((record.expires?, key)));
-    let mut expected: Vec<_> = ends.map(|(at, key)| [b"e", &at.to_be_bytes()[..], key].concat()).collect();
+    let expiries = records.iter().filter_map(|(key, record)| Some((record.expires?, key)));
+    let mut expected: Vec<_> =
+        expiries.map(|(at, key)| [b"e", &at.to_be_bytes()[..], key].concat()).collect();
     expected.sort();
-    let found = pairs(store).into_iter().map(|(key, _)| key).filter(|key| key[0] == b'e');
-    assert_eq!(found.collect::<Vec<_>>(), expected);
+    let actual = pairs(store).into_iter().map(|(key, _)| key).filter(|key| key[0] == b'e');
+    assert_eq!(actual.collect::<Vec<_>>(), expected);
     let next = records.iter().filter_map(|(_, record)| record.expires).min();
     assert_eq!(state::next_expiry(store).unwrap(), next);
 }
@@ -344,8 +350,8 @@ fn audit_expiries(store: &MemState) {
 /// large they are together.
 fn audit_ages(store: &MemState) {
     let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
-    let moved = records.iter().filter(|(_, record)| record.ordinal == MOVED_ORDINAL).count();
-    assert_eq!(pairs(store).iter().filter(|(key, _)| key[0] == b'n').count(), moved, "moves");
+    let move_count = records.iter().filter(|(_, record)| record.ordinal == MOVED_ORDINAL).count();
+    assert_eq!(pairs(store).iter().filter(|(key, _)| key[0] == b'n').count(), move_count, "moves");
     let arrival = |bucket: &str, record: &Record| -> (u64, u16) {
         if record.ordinal != MOVED_ORDINAL {
             return (record.modified, record.ordinal);
@@ -362,15 +368,15 @@ fn audit_ages(store: &MemState) {
             expected.sort_by_key(|(_, record)| arrival(&bucket.name, record));
         }
         if !bucket.is_being_indexed {
-            let found = listed.iter().map(|aged| (&aged.key, aged.revision, aged.size));
+            let actual = listed.iter().map(|entry| (&entry.key, entry.revision, entry.size));
             let expected: Vec<_> = expected
                 .iter()
                 .map(|(key, record)| (key, arrival(&bucket.name, record).0, record.value.size()))
                 .collect();
-            assert_eq!(found.collect::<Vec<_>>(), expected);
+            assert_eq!(actual.collect::<Vec<_>>(), expected);
         }
         let usage = bucket.usage.unwrap_or_default();
         assert_eq!(usage.values, listed.len() as u64);
-        assert_eq!(usage.bytes, listed.iter().map(|aged| aged.size).sum::<u64>());
+        assert_eq!(usage.bytes, listed.iter().map(|entry| entry.size).sum::<u64>());
     }
 }

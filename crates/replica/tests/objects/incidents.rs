@@ -22,8 +22,8 @@ fn end(subject: &str, at_ms: u64) -> Operation {
 }
 
 fn times(store: &MemState, subject: &str) -> Option<(Option<u64>, Option<u64>)> {
-    let found = state::incidents(store).unwrap().into_iter().find(|known| known.subject == subject);
-    found.map(|known| (known.since_ms, known.ended_ms))
+    let incident = state::incidents(store).unwrap().into_iter().find(|known| known.subject == subject);
+    incident.map(|known| (known.since_ms, known.ended_ms))
 }
 
 #[test]

@@ -11,7 +11,7 @@ use storage::MemState;
 
 use super::fixture::{apply_as, delete, entries, fixture, inline, key, make, pairs, put, run};
 
-fn wanted(name: &str, holder: u8) -> Lock {
+fn lock_request(name: &str, holder: u8) -> Lock {
     Lock {
         name: name.into(),
         holder: [holder; 16],
@@ -30,7 +30,7 @@ fn change(store: &MemState, change: LockChange) -> LockOutcome {
 }
 
 fn take(store: &MemState, name: &str, holder: u8) -> LockOutcome {
-    change(store, LockChange::Take(wanted(name, holder)))
+    change(store, LockChange::Take(lock_request(name, holder)))
 }
 
 fn free(store: &MemState, name: &str, fence: u64) -> LockOutcome {
@@ -44,14 +44,17 @@ fn one_holder_has_a_lock_until_its_number_is_freed() {
     assert_eq!(take(&db, "door", 2), LockOutcome::Held { fence: 3 });
     assert_eq!(take(&db, "door", 1), LockOutcome::Taken { fence: 3 }, "it asks once more");
     assert_eq!(take(&db, "doo", 2), LockOutcome::Taken { fence: 6 });
-    assert_eq!(state::lock(&db, "door").unwrap(), Some(Lock { fence: 3, ..wanted("door", 1) }));
+    assert_eq!(state::lock(&db, "door").unwrap(), Some(Lock { fence: 3, ..lock_request("door", 1) }));
     assert_eq!(free(&db, "door", 6), LockOutcome::NotHeld);
     assert_eq!(free(&db, "door", 3), LockOutcome::Freed);
     assert_eq!(free(&db, "door", 3), LockOutcome::NotHeld);
     assert_eq!(take(&db, "door", 2), LockOutcome::Taken { fence: 10 });
     assert_eq!(free(&db, "door", 3), LockOutcome::NotHeld, "an old number frees no new holder");
     let held = state::locks(&db).unwrap();
-    assert_eq!(held, [Lock { fence: 6, ..wanted("doo", 2) }, Lock { fence: 10, ..wanted("door", 2) }]);
+    assert_eq!(
+        held,
+        [Lock { fence: 6, ..lock_request("doo", 2) }, Lock { fence: 10, ..lock_request("door", 2) }]
+    );
 }
 
 #[test]
@@ -76,7 +79,7 @@ fn fences_jump_and_never_fall() {
 fn only_take_and_free_report_changed_locks() {
     let db = fixture();
     let changes = |operation| apply_as(&db, None, operation).changes.locks;
-    let take = |holder| Operation::Lock(LockChange::Take(wanted("door", holder)));
+    let take = |holder| Operation::Lock(LockChange::Take(lock_request("door", holder)));
     let free = |fence| Operation::Lock(LockChange::Free { name: "door".into(), fence });
     assert!(changes(take(1)));
     let idle = [take(1), take(2), free(9), put("door", inline("open")), delete("door")];
@@ -102,12 +105,12 @@ fn a_leader_frees_the_lock_of_a_silent_holder_only_in_its_own_term() {
 fn locks_are_limited_in_number_and_size() {
     let store = MemState::new();
     assert_eq!(take(&store, &"n".repeat(LOCK_NAME_MAX_BYTES + 1), 1), LockOutcome::TooMany);
-    let long = LockChange::Take(Lock { who: "\u{e9}".repeat(999), ..wanted("0", 1) });
+    let long = LockChange::Take(Lock { who: "\u{e9}".repeat(999), ..lock_request("0", 1) });
     assert_eq!(change(&store, long), LockOutcome::Taken { fence: 2 });
     assert_eq!(state::lock(&store, "0").unwrap().unwrap().who, "\u{e9}".repeat(128));
     let others = (1..LOCKS_MAX).map(|number| Command {
         session: None,
-        operation: Operation::Lock(LockChange::Take(wanted(&number.to_string(), 1))),
+        operation: Operation::Lock(LockChange::Take(lock_request(&number.to_string(), 1))),
         origin: None,
     });
     state::apply(&store, &entries(&store, others)).unwrap();

@@ -20,7 +20,7 @@ fn authority(number: u8) -> AuthorityRecord {
     AuthorityRecord { hash: [number; 32], cert: vec![number], key: vec![number] }
 }
 
-fn closed() -> MemState {
+fn closed_cluster() -> MemState {
     let store = MemState::new();
     run(&store, Operation::Level(LEVEL));
     run(&store, Operation::Trust(TrustChange::Found { authority: authority(1), voters_wanted: 3, at: 0 }));
@@ -44,7 +44,7 @@ fn login(id: u64) -> Login {
     }
 }
 
-fn by_token(id: u64) -> LoginChange {
+fn issue_by_token(id: u64) -> LoginChange {
     LoginChange::Issue(Login { token: Some(TOKEN), ..login(id) })
 }
 
@@ -65,8 +65,8 @@ fn is_revoked(store: &MemState, id: u64) -> bool {
 
 #[test]
 fn nothing_takes_a_revocation_back() {
-    let store = closed();
-    assert_eq!(change(&store, by_token(1)), Changed);
+    let store = closed_cluster();
+    assert_eq!(change(&store, issue_by_token(1)), Changed);
     let known = state::login(&store, 1).unwrap().unwrap();
     let revoke = LoginChange::Revoke { login: known, at: AT, with_token: true };
     assert_eq!(apply_as(&store, None, Operation::Login(revoke)).revoked_logins, [1]);
@@ -74,13 +74,13 @@ fn nothing_takes_a_revocation_back() {
     assert_eq!(outcome(&store, Operation::Used { used: UsedCredential::Login(login(1)), at: AT }), Unchanged);
     change(&store, LoginChange::Restore(vec![login(1)]));
     assert!(is_revoked(&store, 1));
-    assert_eq!(change(&store, by_token(2)), SourceChanged, "an admission that had begun");
+    assert_eq!(change(&store, issue_by_token(2)), SourceChanged, "an admission that had begun");
 }
 
 #[test]
 fn restore_keeps_revocations_of_any_authority() {
-    let store = closed();
-    change(&store, by_token(1));
+    let store = closed_cluster();
+    change(&store, issue_by_token(1));
     let foreign = |id, revoked| Login { authority: [9; 32], revoked, ..login(id) };
     change(
         &store,
@@ -99,7 +99,7 @@ fn full_table_drops_only_logins_that_cannot_be_valid() {
         TrustChange::DropAuthority { hash: [1; 32] },
     ];
     for changes in [expire, rotate] {
-        let store = closed();
+        let store = closed_cluster();
         let token = state::token(&store, TOKEN).unwrap().unwrap();
         let all = (1..=LOGINS_MAX as u64).map(|id| Login { revoked: Some(AT), ..login(id) });
         assert_eq!(change(&store, LoginChange::Restore(all.collect())), Changed);
@@ -120,7 +120,7 @@ fn full_table_drops_only_logins_that_cannot_be_valid() {
 
 #[test]
 fn last_use_ends_with_its_access_key() {
-    let store = closed();
+    let store = closed_cluster();
     let used = || outcome(&store, Operation::Used { used: UsedCredential::AccessKey("RK1".into()), at: AT });
     let last = || state::last_use(&store, &Credential::AccessKey("RK1".into())).unwrap();
     assert_eq!((used(), last()), (Unchanged, None));

@@ -27,7 +27,7 @@ fn start(store: &MemState, name: &str, fingerprint: u64) -> Outcome {
     run(store, Operation::Mirror(MirrorChange::Start { settings, at: WallTime::default() }))
 }
 
-fn list_older(store: &MemState) {
+fn finish_age_index(store: &MemState) {
     while state::bucket(store, "cams").unwrap().unwrap().is_being_indexed {
         run(store, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }));
     }
@@ -68,7 +68,7 @@ fn pages_name_each_file_once_and_the_newest_first() {
             names.insert(name);
             run(&store, operation);
         }
-        list_older(&store);
+        finish_age_index(&store);
         let after = draw.below(500) as u64;
         let (mut through, mut listed, mut pages) = (u64::MAX, Vec::new(), 0);
         while through > after {
@@ -92,7 +92,7 @@ fn pages_name_each_file_once_and_the_newest_first() {
 fn only_unsent_files_of_its_folder_count_as_missed() {
     let store = fixture();
     start(&store, "m", 1);
-    list_older(&store);
+    finish_age_index(&store);
     let status = || state::mirrors(&store).unwrap().remove(0);
     assert_eq!(status().waiting_since, None);
     let revisions = ["a/sent", "a/gap", "b/other", "a/head", "a/new"].map(|name| {

@@ -21,7 +21,7 @@ fn move_if(db: &MemState, from: &str, to: &str, condition: Condition) -> Operati
     Operation::Move { from: key(from), revision, key: key(to), condition, metadata }
 }
 
-fn list_older(db: &MemState) -> bool {
+fn index_older_values(db: &MemState) -> bool {
     run(db, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }))
         == Outcome::Object(ObjectOutcome::Changed)
 }
@@ -66,7 +66,7 @@ fn moves_change_no_age_and_no_order() {
                     });
                 }
                 4 => {
-                    both.iter().for_each(|db| _ = list_older(db));
+                    both.iter().for_each(|db| _ = index_older_values(db));
                     continue;
                 }
                 _ if names.is_empty() => continue,
@@ -88,7 +88,7 @@ fn moves_change_no_age_and_no_order() {
             }
             names.push((name.clone(), name));
         }
-        both.iter().for_each(|db| while list_older(db) {});
+        both.iter().for_each(|db| while index_older_values(db) {});
         let mut expected = state::age_entries(still, "cams", 0, usize::MAX).unwrap();
         for aged in &mut expected {
             aged.key = names.iter().find(|(_, first)| first.as_bytes() == aged.key).unwrap().0.clone().into();

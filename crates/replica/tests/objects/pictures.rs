@@ -8,29 +8,32 @@ use storage::MemState;
 
 use super::fixture::{blob, delete, fixture, inline, key, pairs, put, run, store};
 
-fn records(state: &MemState, prefix: &[u8]) -> Vec<Vec<u8>> {
+fn keys_under(state: &MemState, prefix: &[u8]) -> Vec<Vec<u8>> {
     pairs(state).into_iter().filter_map(|(key, _)| Some(key.strip_prefix(prefix)?.to_vec())).collect()
 }
 
 /// The index refers to no value that is gone, counts what it lists, and has every picture once it is complete.
 /// From level 8 on, commands say what is a picture.
 pub fn audit(state: &MemState) {
-    let indexed = records(state, b"ik");
+    let indexed = keys_under(state, b"ik");
     let mut bytes = 0;
     let heads = state::heads(state, b"", b"", usize::MAX, usize::MAX).unwrap();
-    let (mut expected, mut videos, mut in_albums) = (Vec::new(), Vec::new(), Vec::new());
+    let mut expected = Vec::new();
+    let mut videos = Vec::new();
+    let mut in_albums = Vec::new();
     for (key, head) in heads {
-        let is_typed =
+        let is_jpeg =
             head.metadata.is_some_and(|metadata| metadata.header("content-type") == Some("image/jpeg"));
         if indexed.contains(&key) {
             bytes += head.meta.size;
             let media = state::media(state, &key).unwrap();
             in_albums.extend(media.map(|media| (key.clone(), head.meta.modified, media)));
-            match media.is_some_and(|media| media.is_video) {
-                true => videos.push(key),
-                false => expected.push((key, head.meta.modified)),
+            if media.is_some_and(|media| media.is_video) {
+                videos.push(key);
+            } else {
+                expected.push((key, head.meta.modified));
             }
-        } else if is_typed && head.meta.size > 0 && key.contains(&b'/') && state::level(state).unwrap() < 8 {
+        } else if is_jpeg && head.meta.size > 0 && key.contains(&b'/') && state::level(state).unwrap() < 8 {
             assert!(!state::has_picture_index(state).unwrap(), "{} is missing", key.escape_ascii());
         }
     }
@@ -39,31 +42,32 @@ pub fn audit(state: &MemState) {
     let mut listed = Vec::new();
     for (camera, totals) in &cameras {
         let lists = [PictureList::Undated, PictureList::Arrivals];
-        let found =
+        let pictures =
             lists.map(|list| state::pictures(state, camera, list, None, usize::MAX).unwrap()).concat();
         let videos = videos.iter().filter(|key| state::camera_of(key) == camera).count();
-        assert_eq!(totals.files, (found.len() + videos) as u64);
-        listed.extend(found.into_iter().map(|listed| (listed.key, listed.picture.revision)));
+        assert_eq!(totals.files, (pictures.len() + videos) as u64);
+        listed.extend(pictures.into_iter().map(|listed| (listed.key, listed.picture.revision)));
     }
     listed.sort();
     assert_eq!(listed, expected);
     assert_eq!(cameras.iter().map(|(_, totals)| totals.bytes).sum::<u64>(), bytes);
-    assert!(!indexed.is_empty() || records(state, b"i").iter().all(|key| key == b"b" || key == b"m"));
+    assert!(!indexed.is_empty() || keys_under(state, b"i").iter().all(|key| key == b"b" || key == b"m"));
 
-    let (mut listed, ends) = (Vec::new(), [i64::MIN, i64::MAX].map(|ms| (ms, Vec::new())));
-    for album in records(state, b"ia") {
+    let mut listed = Vec::new();
+    let bounds = [i64::MIN, i64::MAX].map(|ms| (ms, Vec::new()));
+    for album in keys_under(state, b"ia") {
         let list =
-            |is_utc| state::timeline(state, (&album, is_utc), ends.each_ref(), false, usize::MAX).unwrap();
-        let found = [false, true].map(list).concat();
-        assert_eq!(state::album_size(state, &album).unwrap(), found.len() as u64);
+            |is_utc| state::timeline(state, (&album, is_utc), bounds.each_ref(), false, usize::MAX).unwrap();
+        let items = [false, true].map(list).concat();
+        assert_eq!(state::album_size(state, &album).unwrap(), items.len() as u64);
         listed.extend(
-            found
+            items
                 .into_iter()
                 .map(|item| ([&album[..], &item.sort_key.1].concat(), item.revision, item.media)),
         );
     }
     listed.sort_by(|a, b| a.0.cmp(&b.0));
-    assert_eq!(records(state, b"it").len(), listed.len());
+    assert_eq!(keys_under(state, b"it").len(), listed.len());
     assert_eq!(listed, in_albums);
 }
 
@@ -74,12 +78,12 @@ fn nothing_is_indexed_below_level_6() {
     {
         run(&state, operation);
     }
-    assert!(records(&state, b"i").is_empty());
+    assert!(keys_under(&state, b"i").is_empty());
     run(&state, Operation::Level(LEVEL));
     assert!(!state::has_picture_index(&state).unwrap());
     run(&state, Operation::IndexPictures { keys: 1 });
     assert!(state::has_picture_index(&state).unwrap());
-    assert_eq!(records(&state, b"ik"), [b"cams/1.jpg"]);
+    assert_eq!(keys_under(&state, b"ik"), [b"cams/1.jpg"]);
 }
 
 #[test]
@@ -103,7 +107,7 @@ fn only_pictures_and_videos_are_indexed() {
     ] {
         run(&state, operation);
     }
-    assert_eq!(records(&state, b"i"), [b"b", b"m"]);
+    assert_eq!(keys_under(&state, b"i"), [b"b", b"m"]);
     for operation in [
         put("cams/a.JPG", inline("x")),
         put("cams/b.mp4", inline("x")),
@@ -114,10 +118,10 @@ fn only_pictures_and_videos_are_indexed() {
     ] {
         run(&state, operation);
     }
-    let indexed = records(&state, b"ik");
+    let indexed = keys_under(&state, b"ik");
     assert_eq!(indexed.len(), 6);
     for name in indexed {
         run(&state, delete(str::from_utf8(&name).unwrap()));
     }
-    assert_eq!(records(&state, b"i"), [b"b", b"m"]);
+    assert_eq!(keys_under(&state, b"i"), [b"b", b"m"]);
 }

@@ -12,7 +12,7 @@ use storage::MemState;
 
 use super::fixture::run;
 
-fn empty() -> MemState {
+fn empty_state() -> MemState {
     let store = MemState::new();
     run(&store, Operation::Level(LEVEL));
     store
@@ -32,7 +32,7 @@ fn add(store: &MemState, url: &str, after_s: u64) -> ObjectOutcome {
 
 #[test]
 fn ids_are_not_reused_and_receivers_are_bounded() {
-    let store = empty();
+    let store = empty_state();
     for n in 0..RECEIVERS_MAX {
         assert_eq!(add(&store, &format!("http://host/{n}"), 1), Changed);
     }
@@ -47,7 +47,7 @@ fn ids_are_not_reused_and_receivers_are_bounded() {
 
 #[test]
 fn progress_needs_the_current_version_and_outlives_new_settings() {
-    let store = empty();
+    let store = empty_state();
     add(&store, "http://host/hush", 1);
     let version = state::receiver(&store, 1).unwrap().unwrap().version;
     let advance = |enqueued| {

@@ -17,21 +17,22 @@ const KEYS: [&str; 5] = ["cams/a", "cams/b", "cams/b/c", "docs/a", "k"];
 const ENTRIES: usize = 400;
 
 /// The next command. The hashes below belong to exactly these.
-fn command(state: &MemState, draw: &mut Draw) -> Command {
+fn draw_command(state: &MemState, draw: &mut Draw) -> Command {
     let name = KEYS[draw.below(KEYS.len())];
     let other = KEYS[draw.below(KEYS.len())];
     let value = if draw.below(2) == 0 { inline(other) } else { blob(draw.below(5) as u8) };
     let revision = state::get(state, &key(name)).unwrap().map_or(0, |record| record.modified);
-    let is_there = state::get(state, &key(other)).unwrap().is_some();
+    let other_exists = state::get(state, &key(other)).unwrap().is_some();
     let upload = state::uploads(state).unwrap().last().map(|upload| (upload.id, upload.changed));
-    let (bucket, now) = ("cams".to_owned(), WallTime { ms: 5_000, is_certain: true });
+    let bucket = "cams".to_owned();
+    let now = WallTime { ms: 5_000, is_certain: true };
     let operation = match (draw.below(24), upload) {
         (0, _) => put_until(name, value, 5),
         (1 | 2, _) => put(name, value),
         (3..6, _) => store(name, value),
         (6, _) => store_if(name, value, Condition::Revision(revision)),
         (7, _) => delete(name),
-        (8..11, _) if is_there => copy(state, other, name),
+        (8..11, _) if other_exists => copy(state, other, name),
         (11, Some((id, _))) => abort(id),
         (12 | 13, Some((id, changed))) => complete_at(id, changed, &[1, 2, 3], Condition::Always),
         (8..18, Some((id, _))) => part(id, 1 + draw.below(4) as u16, draw.below(5) as u8),
@@ -44,8 +45,8 @@ fn command(state: &MemState, draw: &mut Draw) -> Command {
         }
         (20, _) => Operation::Bucket(BucketChange::ListOlder { name: bucket }),
         (21, _) => {
-            let aged = state::age_entries(state, &bucket, 0, 2).unwrap();
-            let revisions = aged.iter().map(|aged| aged.revision).collect();
+            let oldest = state::age_entries(state, &bucket, 0, 2).unwrap();
+            let revisions = oldest.iter().map(|entry| entry.revision).collect();
             Operation::Bucket(BucketChange::Retire { name: bucket, revisions })
         }
         (22, _) => Operation::Clock { at: draw.below(1_000) as u64 },
@@ -64,9 +65,11 @@ fn command(state: &MemState, draw: &mut Draw) -> Command {
 
 /// Applies the log of a seed, and returns it with the hash of the state.
 pub fn log(seed: u64) -> (Vec<raft::Entry>, [u8; 32]) {
-    let (state, mut draw, mut log) = (MemState::new(), Draw::new(seed), Vec::new());
+    let state = MemState::new();
+    let mut draw = Draw::new(seed);
+    let mut log = Vec::new();
     for _ in 0..ENTRIES {
-        let next = entries(&state, [command(&state, &mut draw)]);
+        let next = entries(&state, [draw_command(&state, &mut draw)]);
         state::apply(&state, &next).unwrap();
         log.extend(next);
     }

@@ -23,7 +23,7 @@ fn large_record(db: &MemState) -> (Vec<u8>, Vec<u8>) {
 fn copy_of_a_value_with_its_key_has_the_same_revision() {
     let peer = fixture();
     let (first, second) = (write(&peer, "cams/a", 1), write(&peer, "cams/a", 2));
-    let last = run_other(&peer);
+    let last = apply_unrelated_entry(&peer);
     let (record_key, record) = large_record(&peer);
     let copy = |applied| state::copy_for_peer(&peer, &record_key, applied).unwrap();
     assert_eq!((copy(second), copy(last)), (Some(record.clone()), Some(record)));
@@ -32,7 +32,7 @@ fn copy_of_a_value_with_its_key_has_the_same_revision() {
     assert_eq!(state::copy_for_peer(&peer, b"mtally", last).unwrap(), None, "only values are offered");
 }
 
-fn run_other(db: &MemState) -> u64 {
+fn apply_unrelated_entry(db: &MemState) -> u64 {
     run(db, Operation::Collect);
     db.applied().unwrap().index
 }

@@ -16,7 +16,7 @@ fn large(byte: u8) -> Value {
 }
 
 /// The records that are as long as a large value.
-fn long_records(db: &MemState) -> Vec<u8> {
+fn long_record_kinds(db: &MemState) -> Vec<u8> {
     let long = pairs(db).into_iter().filter(|(_, record)| record.len() >= LARGE_BYTES);
     long.map(|(key, _)| key[0]).collect()
 }
@@ -31,7 +31,7 @@ fn newest_fixture() -> MemState {
 fn listing_does_not_read_large_values() {
     let db = newest_fixture();
     run(&db, store("cams/a", large(7)));
-    assert_eq!(long_records(&db), [b'v'], "the record of the key is short");
+    assert_eq!(long_record_kinds(&db), [b'v'], "the record of the key is short");
     let whole = state::get(&db, &key("cams/a")).unwrap().unwrap();
     assert_eq!((&whole.value, whole.meta().size), (&large(7), LARGE_BYTES as u64));
 
@@ -68,11 +68,11 @@ fn a_large_value_goes_with_its_key() {
     }
     run(&db, store("cams/a", large(2)));
     run(&db, copy(&db, "cams/a", "cams/c"));
-    assert_eq!(long_records(&db), [b'v'; 2], "the copy shares its value");
+    assert_eq!(long_record_kinds(&db), [b'v'; 2], "the copy shares its value");
     audit(&db);
     run(&db, store("cams/a", Value::Inline(vec![3; SEPARATE_MIN_BYTES - 1])));
     assert_eq!(run(&db, delete("cams/b")), Outcome::Done(None));
-    assert_eq!(long_records(&db), [b'v']);
+    assert_eq!(long_record_kinds(&db), [b'v']);
     assert_eq!(state::get(&db, &key("cams/c")).unwrap().unwrap().value, large(2));
     audit(&db);
 }
@@ -83,11 +83,11 @@ fn old_large_value_stays_inline_until_replaced() {
     run(&db, Operation::Level(3));
     run(&db, store("cams/a", large(1)));
     run(&db, Operation::Level(LEVEL));
-    assert_eq!(long_records(&db), [b'k']);
+    assert_eq!(long_record_kinds(&db), [b'k']);
     let (_, head) = state::heads(&db, b"", b"", 9, usize::MAX).unwrap().remove(0);
     assert_eq!((head.value, head.meta.size), (HeadValue::Whole(large(1)), LARGE_BYTES as u64));
     run(&db, store("cams/a", large(2)));
-    assert_eq!(long_records(&db), [b'v']);
+    assert_eq!(long_record_kinds(&db), [b'v']);
     assert_eq!(state::get(&db, &key("cams/a")).unwrap().unwrap().value, large(2));
     audit(&db);
 }

@@ -20,7 +20,7 @@ use super::fixture::{abort, audit, begin, delete, entries, fixture, pairs, purge
 const SEQUENCES: u64 = 60;
 const ENTRIES: usize = 800;
 /// The entry that brings the state to the newest feature level. The one before begins halfway there.
-const RAISES: usize = 200;
+const NEWEST_LEVEL_AT: usize = 200;
 /// Small limits, so that sessions are forgotten and some values are stored separately.
 const RULES: Rules = Rules { hash_period: 8, sessions_max: 5, separate_min_bytes: 5 };
 /// Half of all commands are of these kinds, so that values, uploads, buckets and trashes exist for the others.
@@ -48,21 +48,26 @@ const FREQUENT: [Kind; 19] = [
 
 /// The next entry. A command often repeats the one before it, or its kind: that is where a read would miss a write
 /// of the same batch.
-fn payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payload {
+fn draw_payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payload {
     let applied = store.applied().unwrap().index;
-    let operation = match draw.below(40) {
-        _ if applied as usize == RAISES / 2 => Operation::Level(LEVEL - 1),
-        _ if applied as usize == RAISES => Operation::Level(LEVEL),
-        0 => return Payload::Noop,
-        1 => return Payload::Membership(Membership::of_voters([NodeId(draw.below(4) as u64)])),
-        2..6 => last.clone(),
-        6..10 => Kind::of(last).sample(store, draw),
-        10..25 => draw.pick(&FREQUENT).sample(store, draw),
-        _ => draw.pick(Kind::ALL).sample(store, draw),
+    let roll = draw.below(40);
+    let operation = if applied as usize == NEWEST_LEVEL_AT / 2 {
+        Operation::Level(LEVEL - 1)
+    } else if applied as usize == NEWEST_LEVEL_AT {
+        Operation::Level(LEVEL)
+    } else {
+        match roll {
+            0 => return Payload::Noop,
+            1 => return Payload::Membership(Membership::of_voters([NodeId(draw.below(4) as u64)])),
+            2..6 => last.clone(),
+            6..10 => Kind::of(last).sample(store, draw),
+            10..25 => draw.pick(&FREQUENT).sample(store, draw),
+            _ => draw.pick(Kind::ALL).sample(store, draw),
+        }
     };
     let level = state::level(store).unwrap();
     if operation.spec().level > level {
-        return payload(store, draw, last);
+        return draw_payload(store, draw, last);
     }
     last.clone_from(&operation);
     let stamp = Stamp {
@@ -97,26 +102,27 @@ impl Effects {
 
     /// Who has heard all changes knows all keys.
     fn audit_changes(&self, store: &MemState) {
-        let order = |change: &Change| (change.revision, change.key.clone());
+        let change_id = |change: &Change| (change.revision, change.key.clone());
         assert!(self.changes.is_sorted_by_key(|change| change.revision));
-        let mut once: Vec<_> = self.changes.iter().map(order).collect();
-        once.sort();
-        assert!(once.is_sorted_by(|one, next| one < next), "an entry changes each key once at most");
-        let mut known = BTreeMap::new();
+        let mut ids: Vec<_> = self.changes.iter().map(change_id).collect();
+        ids.sort();
+        assert!(ids.is_sorted_by(|one, next| one < next), "an entry changes each key once at most");
+        let mut live_keys = BTreeMap::new();
         for change in &self.changes {
             match &change.kind {
-                ChangeKind::Deleted(_) => assert!(known.remove(&change.key).is_some(), "{change:?}"),
-                written => drop(known.insert(change.key.clone(), written.clone())),
+                ChangeKind::Deleted(_) => assert!(live_keys.remove(&change.key).is_some(), "{change:?}"),
+                written => drop(live_keys.insert(change.key.clone(), written.clone())),
             }
         }
         let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
         let expected = records.into_iter().map(|(key, record)| {
-            let (meta, at) = (record.meta(), record.metadata.map(|metadata| metadata.written));
+            let meta = record.meta();
+            let at = record.metadata.map(|metadata| metadata.written);
             let inline =
                 if let replica::Value::Inline(value) = record.value { Some(value.into()) } else { None };
             (key.into(), ChangeKind::Written { meta, inline, expires: record.expires, at })
         });
-        assert_eq!(known, expected.collect());
+        assert_eq!(live_keys, expected.collect());
     }
 }
 
@@ -128,14 +134,16 @@ fn all_holders(store: &MemState) -> BTreeMap<Shard, Vec<(Content, Holder)>> {
 }
 
 /// Draws a log while applying it entry by entry. Each entry must report the shards whose holders it changes.
-fn one_by_one(draw: &mut Draw) -> (Vec<Entry>, MemState, Effects, Vec<[u8; 32]>) {
-    let (store, mut log, mut effects, mut chain) =
-        (MemState::new(), Vec::new(), Effects::default(), vec![[0; 32]]);
+fn draw_and_apply_log(draw: &mut Draw) -> (Vec<Entry>, MemState, Effects, Vec<[u8; 32]>) {
+    let store = MemState::new();
+    let mut log = Vec::new();
+    let mut effects = Effects::default();
+    let mut chain = vec![[0; 32]];
     let mut last = Operation::Collect;
     let mut holders = BTreeMap::new();
     for index in 1..=ENTRIES {
         let entry =
-            Entry { id: LogId::new(Term(1), index as u64), payload: payload(&store, draw, &mut last) };
+            Entry { id: LogId::new(Term(1), index as u64), payload: draw_payload(&store, draw, &mut last) };
         let applied = state::apply_by(&RULES, &store, std::slice::from_ref(&entry)).unwrap();
         let before = std::mem::replace(&mut holders, all_holders(&store));
         for shard in before.keys().chain(holders.keys()) {
@@ -163,10 +171,10 @@ fn clear(store: &MemState) {
     for trash in state::trashes(store).unwrap() {
         run(store, purge(store, &trash.name, PurgeCause::Asked));
     }
-    let is_left =
+    let is_leftover =
         |key: &[u8]| b"krpquevnwy".contains(&key[0]) || key.starts_with(b"ge") || key.starts_with(b"gl");
-    let left: Vec<_> = pairs(store).into_iter().filter(|(key, _)| is_left(key)).collect();
-    assert_eq!(left, []);
+    let leftovers: Vec<_> = pairs(store).into_iter().filter(|(key, _)| is_leftover(key)).collect();
+    assert_eq!(leftovers, []);
     super::pictures::audit(store);
 }
 
@@ -175,7 +183,7 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
     let mut seen = [0; 18];
     for seed in 0..SEQUENCES {
         let draw = &mut Draw::new(seed);
-        let (log, expected, effects, chain) = one_by_one(draw);
+        let (log, expected, effects, chain) = draw_and_apply_log(draw);
         effects.audit_changes(&expected);
         for (_, outcome) in &effects.outcomes {
             match outcome {

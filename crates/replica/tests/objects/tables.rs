@@ -21,8 +21,8 @@ fn change(store: &MemState, operation: Operation) -> ObjectOutcome {
     }
 }
 
-fn access(store: &MemState, change_: AccessChange) -> ObjectOutcome {
-    change(store, Operation::Access(change_))
+fn access(store: &MemState, access_change: AccessChange) -> ObjectOutcome {
+    change(store, Operation::Access(access_change))
 }
 
 fn access_key(id: &str) -> AccessKey {
@@ -42,7 +42,7 @@ fn authority(bytes: usize) -> AuthorityRecord {
 }
 
 /// A bucket without rules.
-fn plain(name: &str, made: WallTime) -> Bucket {
+fn plain_bucket(name: &str, made: WallTime) -> Bucket {
     Bucket {
         name: name.into(),
         made,
@@ -76,7 +76,7 @@ fn buckets_are_made_once_and_listed_by_name() {
     assert_eq!(change(&store, make("docs", 1)), Changed);
     assert_eq!(change(&store, make("cams", 2)), Changed);
     assert_eq!(change(&store, make("docs", 3)), Unchanged);
-    let (cams, docs) = (plain("cams", at(2)), plain("docs", at(1)));
+    let (cams, docs) = (plain_bucket("cams", at(2)), plain_bucket("docs", at(1)));
     assert_eq!(state::buckets(&store).unwrap(), [cams.clone(), docs]);
     assert_eq!(state::bucket(&store, "cams").unwrap(), Some(cams));
     assert_eq!(state::bucket(&store, "cam").unwrap(), None);

@@ -79,7 +79,7 @@ fn retire_oldest(db: &MemState) {
 }
 
 /// Advances the clock, and purges what is due then. Returns how many entries are left.
-fn left_at(db: &MemState, at: u64) -> usize {
+fn entries_left_at(db: &MemState, at: u64) -> usize {
     run_all(db, [Operation::Clock { at }, purge(db, "cams", PurgeCause::Due)]);
     trashed(db).len()
 }
@@ -199,7 +199,7 @@ fn only_an_admins_rules_delete_for_good() {
         changes.iter().for_each(|(origin, rules)| set_rules(&db, origin.clone(), *rules));
         run(&db, Operation::Clock { at: 10 });
         retire_oldest(&db);
-        assert_eq!(left_at(&db, 10), usize::from(enters), "{changes:?}");
+        assert_eq!(entries_left_at(&db, 10), usize::from(enters), "{changes:?}");
     }
 }
 
@@ -213,14 +213,14 @@ fn only_an_admin_shortens_the_time() {
     for keep_s in [0, 1] {
         assert_eq!(run(&db, set_trash("cams", keep_s, false)), UNCHANGED);
     }
-    assert_eq!((left_at(&db, 9 + KEEP_S), left_at(&db, 10 + KEEP_S)), (1, 0));
+    assert_eq!((entries_left_at(&db, 9 + KEEP_S), entries_left_at(&db, 10 + KEEP_S)), (1, 0));
 
     run_all(
         &db,
         [store("cams/a", blob(1)), store("cams/a", blob(2)), set_trash("cams", 0, true), delete("cams/a")],
     );
     assert_eq!(trashed(&db).len(), 1, "a trash that is off takes nothing");
-    assert_eq!((left_at(&db, 0), state::trash(&db, "cams").unwrap()), (0, None));
+    assert_eq!((entries_left_at(&db, 0), state::trash(&db, "cams").unwrap()), (0, None));
 }
 
 #[test]
@@ -230,14 +230,14 @@ fn nothing_stays_beyond_an_admins_rules() {
         set_rules(&db, ADMIN, KEEP_10);
         run_all(&db, [store("cams/a", blob(1)), Operation::Clock { at: 5 }, delete("cams/a")]);
         run_all(&db, is_bucket_removed.then(|| remove("cams")));
-        assert_eq!((left_at(&db, 9), left_at(&db, 10)), (1, 0));
+        assert_eq!((entries_left_at(&db, 9), entries_left_at(&db, 10)), (1, 0));
     }
     let db = with_trash();
     set_rules(&db, ADMIN, RING);
     run_all(&db, ["cams/a", "cams/b", "cams/c"].map(|name| store(name, blob(1))));
     run_all(&db, [delete("cams/c"), delete("cams/a")]);
     retire_oldest(&db);
-    assert_eq!(left_at(&db, 0), 1);
+    assert_eq!(entries_left_at(&db, 0), 1);
     assert_eq!(trashed(&db)[0].key, b"cams/c", "only it is newer than the evicted value");
     assert_eq!(state::trash(&db, "cams").unwrap().unwrap().evicted.unwrap().files, 1);
 }
@@ -248,7 +248,7 @@ fn a_trash_outlives_its_bucket() {
     set_rules(&db, WRITER, KEEP_10);
     run_all(&db, [store("cams/a", blob(1)), delete("cams/a")]);
     assert_eq!(run_by(&db, WRITER, remove("cams")), CHANGED);
-    assert_eq!(left_at(&db, KEEP_S - 1), 1);
+    assert_eq!(entries_left_at(&db, KEEP_S - 1), 1);
     let restore = undelete(&trashed(&db)[0], "cams/a");
     assert_eq!(run(&db, restore.clone()), Outcome::Object(ObjectOutcome::NoBucket));
     run_all(&db, [make("cams"), restore]);

@@ -11,8 +11,8 @@ use super::fixture::{
     key, make, metadata, pairs, part, parts_of, put, remove, run, run_as, store, upload,
 };
 
-fn object_outcome(why: ObjectOutcome) -> Outcome {
-    Outcome::Object(why)
+fn object_outcome(outcome: ObjectOutcome) -> Outcome {
+    Outcome::Object(outcome)
 }
 
 #[test]

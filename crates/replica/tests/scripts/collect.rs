@@ -136,7 +136,7 @@ fn leader_waits_for_a_possibly_unapplied_collect() {
     assert_eq!(stage.replica.collect_index(), None);
     assert_eq!(upload(&mut stage, 10, 0, &[1, 2, 3]), NOT_HELD);
     stage.applies = true;
-    stage.go_on();
+    stage.run_effects();
     assert_eq!(stage.replica.collect_index(), Some(0));
 }
 

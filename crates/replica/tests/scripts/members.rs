@@ -6,7 +6,7 @@ use replica::{Failure, Input, Limits, Reply, SuspectReason, state};
 
 use super::stage::{Stage, id, noops, put};
 
-fn digest_here(stage: &Stage) -> u64 {
+fn own_digest(stage: &Stage) -> u64 {
     let hash = stage.replica.state_hash();
     u64::from_be_bytes(hash[..8].try_into().unwrap())
 }
@@ -75,13 +75,13 @@ fn transfer_reply_and_redirects_name_the_successor() {
 }
 
 /// A leader of `voters` whose state was compared at its newest entry.
-fn compared(voters: &[u64]) -> (Stage, StateHash) {
+fn leader_with_hash(voters: &[u64]) -> (Stage, StateHash) {
     let mut stage = Stage::new(voters, Limits::default());
     stage.rules.hash_period = 1;
     stage.lead();
     stage.write(10, put("a", "x"));
     stage.peers_agree();
-    let own = StateHash { index: stage.replica.applied(), digest: digest_here(&stage) };
+    let own = StateHash { index: stage.replica.applied(), digest: own_digest(&stage) };
     (stage, own)
 }
 
@@ -93,7 +93,7 @@ fn ticks(stage: &mut Stage, count: usize) {
 
 #[test]
 fn a_leader_whose_state_is_the_majoritys_says_so_to_all() {
-    let (mut stage, own) = compared(&[1, 2, 3]);
+    let (mut stage, own) = leader_with_hash(&[1, 2, 3]);
     stage.reports_hash(2, own);
     stage.reports_hash(3, StateHash { digest: !own.digest, ..own });
     ticks(&mut stage, 20);
@@ -108,7 +108,7 @@ fn a_leader_whose_state_is_the_majoritys_says_so_to_all() {
 
 #[test]
 fn diverged_leader_is_suspect_and_goes_silent() {
-    let (mut stage, own) = compared(&[1, 2, 3]);
+    let (mut stage, own) = leader_with_hash(&[1, 2, 3]);
     let other = StateHash { digest: !own.digest, ..own };
     stage.reports_hash(2, other);
     stage.reports_hash(3, other);
@@ -123,7 +123,7 @@ fn diverged_leader_is_suspect_and_goes_silent() {
 
 #[test]
 fn without_a_majority_there_is_an_alarm_and_nobody_is_blamed() {
-    let (mut stage, own) = compared(&[1, 2, 3]);
+    let (mut stage, own) = leader_with_hash(&[1, 2, 3]);
     stage.reports_hash(2, StateHash { digest: own.digest ^ 1, ..own });
     ticks(&mut stage, 20);
     assert_eq!(stage.alarms, 0, "one is still to speak");
@@ -135,7 +135,7 @@ fn without_a_majority_there_is_an_alarm_and_nobody_is_blamed() {
 
 #[test]
 fn the_hash_of_a_peer_that_forgot_is_not_counted() {
-    let (mut stage, own) = compared(&[1, 2, 3]);
+    let (mut stage, own) = leader_with_hash(&[1, 2, 3]);
     let other = StateHash { digest: !own.digest, ..own };
     let (term, end) = (stage.term(), stage.last().index - 1);
     let forgetful =
@@ -159,7 +159,7 @@ fn diverged_follower_is_suspect_and_stops_acking() {
         let Message::Append(append) = noops(id(1, 2), &[], 2) else { unreachable!() };
         Message::Append(Append { agreed: Some(StateHash { index, digest }), ..append })
     };
-    let own = digest_here(&stage);
+    let own = own_digest(&stage);
     stage.hear(2, 1, agreed(2, own));
     stage.hear(2, 1, agreed(99, 5));
     assert_eq!(stage.suspect, None, "what it has not applied says nothing");

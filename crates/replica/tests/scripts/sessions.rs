@@ -107,7 +107,7 @@ fn a_session_cannot_be_opened_in_the_future() {
 }
 
 /// A state with a full table: the sessions from 100 on, with one write each.
-fn full() -> MemState {
+fn full_table() -> MemState {
     let store = MemState::new();
     for session in 100..110 {
         run(&store, &stamped(session, 0, 1, put("a", "x")));
@@ -117,7 +117,7 @@ fn full() -> MemState {
 
 #[test]
 fn least_recently_used_session_is_evicted() {
-    let store = full();
+    let store = full_table();
     run(&store, &stamped(100, 0, 2, put("a", "used again")));
     run(&store, &stamped(200, store.applied().unwrap().index, 1, put("a", "one more than fits")));
     let before = revision(&store, "a");
@@ -134,7 +134,7 @@ fn least_recently_used_session_is_evicted() {
 fn an_answer_from_memory_does_not_make_a_session_younger() {
     // Only executed writes renew a session. Otherwise retries alone could evict the sessions of active
     // clients.
-    let store = full();
+    let store = full_table();
     run(&store, &stamped(100, 0, 1, put("a", "x")));
     run(&store, &stamped(200, store.applied().unwrap().index, 1, put("a", "y")));
     assert!(is_expired(run(&store, &stamped(100, 0, 1, put("a", "x"))).1));
@@ -142,7 +142,7 @@ fn an_answer_from_memory_does_not_make_a_session_younger() {
 
 #[test]
 fn session_older_than_the_floor_gets_a_usable_index() {
-    let store = full();
+    let store = full_table();
     run(&store, &stamped(200, 10, 1, put("a", "evicts")));
     let Outcome::Expired { index } = run(&store, &stamped(300, 0, 1, put("a", "x"))).1 else {
         panic!("it may be one that was forgotten")
@@ -152,7 +152,7 @@ fn session_older_than_the_floor_gets_a_usable_index() {
 
 #[test]
 fn a_refused_write_leaves_nothing_in_the_table() {
-    let store = full();
+    let store = full_table();
     for session in 300..400 {
         assert!(is_expired(run(&store, &stamped(session, 9_999, 1, put("a", "x"))).1));
     }

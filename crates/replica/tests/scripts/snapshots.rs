@@ -68,12 +68,12 @@ fn with_a_laggard(keep: u64) -> Stage {
     write_some(&mut stage, 10, 4);
     stage.give(Input::Compact { ticket: 99 });
     stage.flush();
-    lack(&mut stage);
+    laggard_rejects(&mut stage);
     stage
 }
 
 /// Member 3 always gives the same answer: that it lacks nearly everything.
-fn lack(stage: &mut Stage) {
+fn laggard_rejects(stage: &mut Stage) {
     let (term, mark) = (stage.term(), stage.replica.node().mark().index);
     let report = raft::Report { boot: 1, end: 1, ..raft::Report::default() };
     stage.hear(3, term, Message::Rejected { prev: mark, hint: id(term, 1), round: 0, report });
@@ -82,7 +82,7 @@ fn lack(stage: &mut Stage) {
 #[test]
 fn one_checkpoint_is_made_and_offered() {
     let mut stage = with_a_laggard(1_000);
-    (0..3).for_each(|_| lack(&mut stage));
+    (0..3).for_each(|_| laggard_rejects(&mut stage));
     assert_eq!(stage.checkpoints, 1);
     let mark = id(stage.term(), stage.replica.applied());
     stage.give(Input::Checkpointed(mark));
@@ -103,12 +103,12 @@ fn unreadable_checkpoint_is_replaced_while_a_peer_wants_it() {
     for made in 1..=2 {
         assert_eq!(stage.checkpoints, made);
         stage.give(Input::Checkpointed(id(stage.term(), stage.replica.applied())));
-        lack(&mut stage);
+        laggard_rejects(&mut stage);
         assert_eq!(stage.checkpoints, made);
         stage.give(Input::CheckpointUnusable);
         for _ in 0..5 {
             stage.give(Input::Tick);
-            lack(&mut stage);
+            laggard_rejects(&mut stage);
         }
     }
 }
@@ -123,7 +123,7 @@ fn no_repeated_flushes_during_a_fetch() {
     let before = stage.flushes;
     for round in 0..20 {
         write_some(&mut stage, 1_000 + 10 * round, 10);
-        lack(&mut stage);
+        laggard_rejects(&mut stage);
         if stage.flushes > before + round {
             stage.flush();
         }
@@ -218,8 +218,12 @@ fn lagging() -> (Stage, MemState) {
     (stage, ahead)
 }
 
-fn snapshot(stage: &Stage, of: &MemState) -> Snapshot {
-    Snapshot { mark: of.applied().unwrap(), generation: stage.replica.next_generation(), membership: None }
+fn snapshot(stage: &Stage, source: &MemState) -> Snapshot {
+    Snapshot {
+        mark: source.applied().unwrap(),
+        generation: stage.replica.next_generation(),
+        membership: None,
+    }
 }
 
 #[test]
@@ -231,7 +235,7 @@ fn staged_state_is_active_only_once_the_log_names_it() {
     stage.hear(2, 1, noops(id(1, 50), &[1], 51));
     assert_eq!(stage.job, None, "entries after the mark are not for the old state");
     stage.syncs = true;
-    stage.go_on();
+    stage.run_effects();
     assert_eq!(stage.job, Some(ApplyJob::Switch { generation: 1 }));
     assert_eq!(stage.replica.applied(), 2, "until the switch is made");
     stage.state = ahead;
@@ -260,7 +264,7 @@ fn running_apply_job_finishes_before_the_switch() {
     assert!(matches!(stage.job, Some(ApplyJob::Entries(_))));
     stage.give(Input::Staged(snapshot(&stage, &ahead)));
     stage.applies = true;
-    stage.go_on();
+    stage.run_effects();
     assert_eq!((stage.replica.applied(), stage.job.clone()), (4, Some(ApplyJob::Switch { generation: 1 })));
 }
 

@@ -113,10 +113,10 @@ impl Stage {
 
     pub fn give(&mut self, input: Input) {
         self.replica.handle(input);
-        self.go_on();
+        self.run_effects();
     }
 
-    pub fn go_on(&mut self) {
+    pub fn run_effects(&mut self) {
         loop {
             let Effects {
                 persist,
@@ -144,16 +144,18 @@ impl Stage {
             if apply.is_some() {
                 self.job = apply;
             }
-            if let Some(seq) = self.writing.front().copied().filter(|_| self.syncs) {
+            if self.syncs
+                && let Some(seq) = self.writing.front().copied()
+            {
                 self.writing.pop_front();
                 self.replica.handle(Input::Persisted(seq));
-            } else if !self.apply() {
+            } else if !self.try_apply() {
                 return;
             }
         }
     }
 
-    fn apply(&mut self) -> bool {
+    fn try_apply(&mut self) -> bool {
         match self.job.take_if(|job| self.applies && matches!(job, ApplyJob::Entries(_))) {
             Some(ApplyJob::Entries(entries)) => {
                 self.replica
@@ -177,8 +179,10 @@ impl Stage {
     pub fn peers_agree(&mut self) {
         while !self.sent.is_empty() {
             for Envelope { to, term, message, .. } in std::mem::take(&mut self.sent) {
+                if self.silent.contains(&to.0) {
+                    continue;
+                }
                 let answer = match message {
-                    _ if self.silent.contains(&to.0) => continue,
                     Message::PreVote { .. } => Message::PreVoteReply { granted: true, asked: term },
                     Message::RequestVote { .. } => Message::RequestVoteReply { granted: true },
                     Message::Append(append) => {
@@ -222,7 +226,8 @@ impl Stage {
 
     /// The reply to a ticket.
     pub fn reply(&self, ticket: Ticket) -> Option<Reply> {
-        let mut all = self.replies.iter().filter(|(of, _)| *of == ticket).map(|(_, reply)| reply.clone());
+        let mut all =
+            self.replies.iter().filter(|(other, _)| *other == ticket).map(|(_, reply)| reply.clone());
         let first = all.next();
         assert_eq!(all.next(), None, "answered twice");
         first

@@ -19,11 +19,11 @@ fn copies(db: &MemState) -> usize {
 }
 
 /// `cams/a` is written at one level, and then the other becomes active.
-fn stored(size: usize, written_at: u32, level: u32) -> MemState {
+fn state_with_value(size: usize, write_level: u32, level: u32) -> MemState {
     let db = fixture();
     run_all(
         &db,
-        [Operation::Level(written_at), set_trash("cams", KEEP_S, false), store("cams/a", value(size))],
+        [Operation::Level(write_level), set_trash("cams", KEEP_S, false), store("cams/a", value(size))],
     );
     run(&db, Operation::Level(level));
     db
@@ -35,7 +35,7 @@ fn moves_restores_and_copies_share_a_value_of_any_earlier_level() {
         SIZES.into_iter().flat_map(|size| [3, levels::TRASH, LEVEL].map(|level| (size, level)))
     {
         for is_restored_first in [false, true] {
-            let db = stored(size, written_at, LEVEL);
+            let db = state_with_value(size, written_at, LEVEL);
             if is_restored_first {
                 run_all(&db, [delete("cams/a")]);
                 run_all(&db, [undelete(&trashed(&db)[0], "cams/a")]);
@@ -69,21 +69,21 @@ fn second_copies_are_foreseen() {
                     "{transfer:?}, {written_at} to {level}"
                 );
             };
-            let db = &stored(size, written_at, level);
+            let db = &state_with_value(size, written_at, level);
             check(
                 db,
                 Transfer::Move { from: b"cams/a", to: b"cams/b" },
                 vec![rename(db, "cams/a", "cams/b")],
             );
-            let db = &stored(size, written_at, level);
+            let db = &state_with_value(size, written_at, level);
             check(
                 db,
                 Transfer::Move { from: b"cams/a", to: b"docs/b" },
                 vec![copy(db, "cams/a", "docs/b"), delete("cams/a")],
             );
-            let db = &stored(size, written_at, level);
+            let db = &state_with_value(size, written_at, level);
             check(db, Transfer::Copy(b"cams/a"), vec![copy(db, "cams/a", "cams/b")]);
-            let db = &stored(size, written_at, level);
+            let db = &state_with_value(size, written_at, level);
             run_all(db, [delete("cams/a")]);
             let entry = &trashed(db)[0];
             check(db, Transfer::Restore(entry), vec![undelete(entry, "cams/a")]);
@@ -93,11 +93,11 @@ fn second_copies_are_foreseen() {
 
 #[test]
 fn beyond_the_bounds_a_value_is_copied() {
-    let db = stored(SHARED_MIN_BYTES - 1, LEVEL, LEVEL);
+    let db = state_with_value(SHARED_MIN_BYTES - 1, LEVEL, LEVEL);
     run_all(&db, [rename(&db, "cams/a", "cams/b")]);
     assert_eq!(copies(&db), 2);
 
-    let db = stored(2_000, LEVEL, LEVEL);
+    let db = state_with_value(2_000, LEVEL, LEVEL);
     for number in 1..SHARERS_MAX {
         run(&db, copy(&db, "cams/a", &format!("docs/{number}")));
     }

@@ -24,7 +24,7 @@ fn overwrite(db: &MemState, metadata: replica::Metadata) {
 }
 
 /// Asks to purge all entries as short-lived. Returns when the others were replaced, and the ends of the gaps before them.
-fn left(db: &MemState) -> Vec<(u64, Option<u64>)> {
+fn purge_short_lived(db: &MemState) -> Vec<(u64, Option<u64>)> {
     run_all(db, [purge(db, "cams", PurgeCause::ShortLived)]);
     assert_eq!(state::trash(db, "cams").unwrap().unwrap().purged, None);
     trashed(db).iter().map(|entry| (entry.at.ms, entry.gap_until.map(|until| until.ms))).collect()
@@ -36,7 +36,10 @@ fn the_earliest_the_newest_and_those_of_an_hour_stay() {
     for ms in [1, 2, 3, 4, HOUR_MS + 4, 2 * HOUR_MS + 3, 2 * HOUR_MS + 4] {
         overwrite_at(&db, ms);
     }
-    assert_eq!(left(&db), [(2, None), (HOUR_MS + 4, Some(4)), (2 * HOUR_MS + 4, Some(2 * HOUR_MS + 3))]);
+    assert_eq!(
+        purge_short_lived(&db),
+        [(2, None), (HOUR_MS + 4, Some(4)), (2 * HOUR_MS + 4, Some(2 * HOUR_MS + 3))]
+    );
 }
 
 #[test]
@@ -48,7 +51,7 @@ fn the_newest_goes_only_if_the_live_file_continues_it() {
         let mut appended = metadata(ms);
         appended.set_continues(if is_continued { trashed(&db)[0].head.hash() } else { [0xee; 32] });
         overwrite(&db, appended);
-        assert_eq!(left(&db).len(), entries, "{is_continued} {ms}");
+        assert_eq!(purge_short_lived(&db).len(), entries, "{is_continued} {ms}");
     }
 }
 
@@ -58,7 +61,7 @@ fn a_wrong_clock_shortens_no_life() {
     for ms in [9 * HOUR_MS, 9 * HOUR_MS, 5, 0, 6, 7] {
         overwrite_at(&db, ms);
     }
-    assert_eq!(left(&db).len(), 5, "the clock was reset, and then unknown");
+    assert_eq!(purge_short_lived(&db).len(), 5, "the clock was reset, and then unknown");
 
     let db = with_trash();
     set_rules(&db, ADMIN, RING);
@@ -67,7 +70,7 @@ fn a_wrong_clock_shortens_no_life() {
     run(&db, Operation::Clock { at: 4 * 3_600 });
     overwrite_at(&db, 3);
     overwrite_at(&db, 4);
-    assert_eq!(left(&db).len(), 3, "the board started in 1970 again");
+    assert_eq!(purge_short_lived(&db).len(), 3, "the board started in 1970 again");
 }
 
 #[test]
