@@ -1,4 +1,5 @@
-//! The outcome of requests at one member; the tests play its peers.
+//! The outcome of requests at one member; the tests play its peers. A *ticket* pairs a request with its
+//! reply.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +17,7 @@ use storage::{Formation, LogImage, MemState, Started};
 
 const ME: NodeId = NodeId(1);
 
+/// The empty log of `ME` in a new cluster with these voters.
 fn image(voters: &[u64]) -> LogImage {
     let membership = Membership::of_voters(voters.iter().map(|id| NodeId(*id)));
     LogImage {
@@ -45,6 +47,7 @@ fn image_of_terms(terms: &[u64]) -> LogImage {
     let term_starts =
         tail.iter().enumerate().filter(|(i, entry)| *i == 0 || tail[i - 1].id.term != entry.id.term);
     let last = tail.last().map_or(LogId::ZERO, |entry| entry.id);
+
     LogImage {
         terms: term_starts.map(|(_, entry)| (entry.id.index, entry.id.term)).collect(),
         hard: HardState { term: last.term, vote: None },
@@ -58,6 +61,7 @@ fn id(term: u64, index: Index) -> LogId {
     LogId::new(Term(term), index)
 }
 
+/// Opens a replica whose state has applied the log up to `applied`.
 fn open(config: Config, image: LogImage, applied: LogId) -> Result<Replica, Error> {
     Replica::open(
         config,
@@ -72,7 +76,9 @@ struct Stage {
     replica: Replica,
     state: MemState,
     replies: Vec<(Ticket, Reply)>,
+    /// Outgoing messages that the peers have not handled yet.
     sent: Vec<Envelope>,
+    /// Whether log writes complete. A batch started while this is false never does.
     syncs: bool,
 }
 
@@ -82,7 +88,7 @@ impl Stage {
         Stage { replica, state: MemState::new(), replies: Vec::new(), sent: Vec::new(), syncs: true }
     }
 
-    /// A leader, elected by peers that agree to everything and have this much free space.
+    /// A leader with `disk_space`, elected by peers that agree to everything and report `peers_space`.
     fn leader(voters: &[u64], disk_space: DiskSpace, peers_space: DiskSpace) -> Stage {
         let mut stage = Stage::new(voters);
         stage.give(Input::DiskSpace(disk_space));
@@ -94,17 +100,21 @@ impl Stage {
         stage
     }
 
+    /// Passes an input to the replica, and executes its effects until nothing is left to persist or apply.
     fn give(&mut self, input: Input) {
         self.replica.handle(input);
+
         loop {
             let Effects { persist, send, apply, replies, .. } = self.replica.effects();
             self.sent.extend(send);
             self.replies.extend(replies);
+
             let persisted = if self.syncs { persist.map(|(seq, _)| Input::Persisted(seq)) } else { None };
             let applied = apply.map(|job| {
                 let ApplyJob::Entries(entries) = job else { panic!("a short log is in memory") };
                 Input::Applied(state::apply(&self.state, &entries).unwrap())
             });
+
             if persisted.is_none() && applied.is_none() {
                 return;
             }
@@ -112,10 +122,12 @@ impl Stage {
         }
     }
 
+    /// Delivers a message from a peer.
     fn hear(&mut self, from: u64, term: u64, message: Message) {
         self.give(Input::Message(Envelope { from: NodeId(from), to: ME, term: Term(term), message }));
     }
 
+    /// Lets the peers grant every vote and accept every append, until no message is left.
     fn peers_agree(&mut self, disk_space: DiskSpace) {
         while let Some(Envelope { to, term, message, .. }) = self.sent.pop() {
             let answer = match message {
@@ -140,7 +152,7 @@ impl Stage {
         self.give(Input::Write { ticket, command: Command { session: None, operation, origin: None }, acks });
     }
 
-    /// The reply to a ticket.
+    /// Returns the reply to a ticket, or `None` if there is none yet. Panics if there are two.
     fn reply(&self, ticket: Ticket) -> Option<Reply> {
         let mut all =
             self.replies.iter().filter(|(other, _)| *other == ticket).map(|(_, reply)| reply.clone());
@@ -174,7 +186,7 @@ fn refused(failure: Failure) -> Option<Reply> {
     Some(Reply::NotExecuted(failure))
 }
 
-/// The no-op of another leader, committed.
+/// The append with which the leader of `term` writes its no-op after `prev`, and commits it.
 fn take_over(term: u64, prev: LogId) -> Message {
     let entries = vec![Entry { id: id(term, prev.index + 1), payload: Payload::Noop }];
     Message::Append(Append {
@@ -208,6 +220,7 @@ fn a_member_that_does_not_lead_refuses_and_names_who_does() {
         (stage.reply(10), stage.reply(11)),
         (refused(Failure::NotLeader(None)), refused(Failure::NotLeader(None)))
     );
+
     stage.hear(2, 1, take_over(1, LogId::ZERO));
     stage.write(12, small_put(), None);
     assert_eq!(stage.reply(12), refused(Failure::NotLeader(Some(NodeId(2)))));
@@ -219,6 +232,7 @@ fn replaced_write_fails_and_uncertain_write_stays_open() {
     let (term, before) = (stage.term(), stage.last());
     stage.write(10, small_put(), None);
     stage.write(11, small_put(), None);
+
     // The leader of the next term has neither entry, and so far it has replaced only the first one.
     stage.hear(2, term + 1, take_over(term + 1, before));
     assert_eq!(stage.reply(10), refused(Failure::Overwritten));
@@ -233,6 +247,7 @@ fn a_write_that_a_later_leader_brings_back_is_done() {
     let (term, before) = (stage.term(), stage.last());
     stage.write(10, small_put(), None);
     let mine = stage.replica.node().entries(before.index + 1, before.index + 1, 1).unwrap();
+
     // The entry is truncated here by a leader two terms later, whose own entry is never committed...
     let entries = vec![Entry { id: id(term + 2, before.index + 1), payload: Payload::Noop }];
     stage.hear(
@@ -249,6 +264,7 @@ fn a_write_that_a_later_leader_brings_back_is_done() {
         }),
     );
     assert_eq!(stage.reply(10), None);
+
     // ...and then restored by a leader that has it, with its original id.
     stage.hear(
         3,
@@ -272,6 +288,7 @@ fn writes_of_two_terms_may_wait_at_one_index() {
     let (term, before) = (stage.term(), stage.last());
     (10..13).for_each(|ticket| stage.write(ticket, small_put(), None));
     let index = stage.last().index;
+
     // Another leader truncates all three and disappears. This member leads again, with its no-op before its
     // first write.
     let entries = vec![Entry { id: id(term + 1, before.index + 1), payload: Payload::Noop }];
@@ -288,6 +305,7 @@ fn writes_of_two_terms_may_wait_at_one_index() {
             agreed: None,
         }),
     );
+
     while !stage.replica.node().is_settled_leader() {
         stage.give(Input::Tick);
         stage.peers_agree(DiskSpace::Enough);
@@ -296,6 +314,7 @@ fn writes_of_two_terms_may_wait_at_one_index() {
         [10, 11].map(|ticket| stage.reply(ticket)),
         [const { Some(Reply::NotExecuted(Failure::Overwritten)) }; 2]
     );
+
     stage.write(20, small_put(), None);
     assert_eq!(stage.last().index, index);
     assert_eq!((stage.reply(12), stage.reply(20)), (None, None));
@@ -330,6 +349,7 @@ fn manifest_needs_a_quorum_of_acks_in_this_term() {
         stage.peers_agree(DiskSpace::Enough);
         stage.reply(ticket)
     };
+
     assert_eq!(upload(now, &[1]), refused(Failure::BlobNotHeld));
     assert_eq!(upload(now, &[1, 8, 9]), refused(Failure::BlobNotHeld), "non-members do not count");
     assert_eq!(upload(now - 1, &[1, 2, 3]), refused(Failure::BlobNotHeld), "said in another term");
@@ -338,6 +358,7 @@ fn manifest_needs_a_quorum_of_acks_in_this_term() {
         matches!(upload(now, &[2, 3]), Some(Reply::Written(_))),
         "the leader itself need not be among them"
     );
+
     stage.write(99, put(Value::Blob { hash: [5; 32], size: 1 }), None);
     assert_eq!(stage.reply(99), refused(Failure::BlobNotHeld));
 }
@@ -356,6 +377,7 @@ fn without_space_puts_are_refused_and_deletes_pass() {
         stage.write(10, small_put(), None);
         stage.write(11, delete(), None);
         stage.peers_agree(peers);
+
         match takes_puts {
             true => assert!(matches!(stage.reply(10), Some(Reply::Written(_)))),
             false => assert_eq!(stage.reply(10), refused(Failure::NoSpace), "{own:?} {peers:?}"),
@@ -374,10 +396,12 @@ fn too_much_that_waits_for_its_commit_is_refused_as_overload() {
         stage.give(Input::Tick);
         stage.peers_agree(DiskSpace::Enough);
     }
+
     for ticket in 0..100 {
         stage.write(ticket, small_put(), None);
     }
     assert_eq!(stage.reply(99), refused(Failure::Overloaded));
+
     stage.peers_agree(DiskSpace::Enough);
     assert!(matches!(stage.reply(0), Some(Reply::Written(_))));
     stage.write(100, small_put(), None);
@@ -392,6 +416,7 @@ fn a_state_and_a_log_that_contradict_each_other_are_refused() {
     for applied in [LogId::ZERO, id(1, 1), id(1, 2), id(3, 3), id(3, 4)] {
         assert_eq!(open(log(), applied).unwrap().applied(), applied.index);
     }
+
     assert!(matches!(open(log(), id(3, 5)), Err(Error::LogTooShort { .. })));
     assert!(matches!(open(image(&[1]), id(1, 1)), Err(Error::LogTooShort { .. })));
     assert!(matches!(open(log(), id(2, 3)), Err(Error::LogDiffers { .. })));
@@ -430,6 +455,7 @@ fn an_origin_enters_the_log_only_from_level_8_on() {
         let operation = delete();
         let command = Command { session: None, operation, origin: Some(Origin::default()) };
         stage.give(Input::Write { ticket, command, acks: None });
+
         assert_eq!(stage.reply(ticket) == refused(Failure::LevelInactive), level < 8, "at {level}");
         assert_eq!(stage.last() == last, level < 8, "at {level}");
     }

@@ -35,14 +35,14 @@ fn command(operation: Operation) -> Payload {
     Payload::Command(Command { session: None, operation, origin: None }.encode().into())
 }
 
-/// Makes entries of the payloads, numbered from the applied index on.
+/// Wraps the payloads in entries of term 1 that follow the applied index.
 fn entries(store: &MemState, payloads: impl IntoIterator<Item = Payload>) -> Vec<Entry> {
     let next = store.applied().unwrap().index + 1;
     let entry = |(i, payload)| Entry { id: LogId::new(Term(1), next + i as u64), payload };
     payloads.into_iter().enumerate().map(entry).collect()
 }
 
-/// Applies one entry and returns its outcome.
+/// Applies one entry and returns its outcome, or `None` if the entry is not a command.
 fn run(store: &MemState, payload: Payload) -> Option<Outcome> {
     let applied = state::apply(store, &entries(store, [payload])).unwrap();
     applied.outcomes[0].1
@@ -72,6 +72,7 @@ fn revisions_record_creation_and_last_write() {
         run(&store, put(b"a", inline("second"), Condition::Always)),
         Some(Outcome::Done(Some(inline_meta(2, 3, "second"))))
     );
+
     assert_eq!(run(&store, delete(b"a", Condition::Always)), Some(Outcome::Done(None)));
     assert_eq!(
         run(&store, put(b"a", inline("new"), Condition::Always)),
@@ -89,6 +90,7 @@ fn failed_condition_returns_the_key_unchanged() {
         Some(Outcome::ConditionFalse(None))
     );
     assert_eq!(run(&store, delete(b"a", Condition::Revision(1))), Some(Outcome::ConditionFalse(None)));
+
     assert_eq!(
         run(&store, put(b"a", inline("x"), Condition::Absent)),
         Some(Outcome::Done(Some(inline_meta(3, 3, "x"))))
@@ -105,6 +107,7 @@ fn failed_condition_returns_the_key_unchanged() {
         run(&store, delete(b"a", Condition::Absent)),
         Some(Outcome::ConditionFalse(Some(inline_meta(3, 3, "x"))))
     );
+
     assert_eq!(
         run(&store, put(b"a", inline("y"), Condition::Revision(3))),
         Some(Outcome::Done(Some(inline_meta(3, 7, "y"))))
@@ -131,6 +134,7 @@ fn within_one_batch_each_entry_sees_those_before_it() {
             put(b"a", inline("x"), Condition::Absent),
         ],
     );
+
     let applied = state::apply(&store, &batch).unwrap();
     assert!(
         applied.outcomes.iter().all(|(_, outcome)| matches!(outcome, Some(Outcome::Done(_)))),
@@ -149,15 +153,18 @@ fn a_blob_is_listed_once_while_any_key_refers_to_it() {
     {
         run(&store, put(name, value, Condition::Always));
     }
+
     let of = |name: u8, size| BlobRef { hash: [name; 32], size };
     assert_eq!(state::blobs(&store, None, 9).unwrap(), [of(3, 7), of(4, 8), of(0xff, 5)]);
     assert_eq!(state::blobs(&store, None, 1).unwrap(), [of(3, 7)]);
     assert_eq!(state::blobs(&store, Some([3; 32]), 9).unwrap(), [of(4, 8), of(0xff, 5)]);
     assert_eq!(state::blobs(&store, Some([0xff; 32]), 9).unwrap(), []);
+
     run(&store, delete(b"a", Condition::Always));
     run(&store, put(b"c", inline("small now"), Condition::Always));
     run(&store, put(b"d", blob(4, 8), Condition::Always));
     assert_eq!(state::blobs(&store, None, 9).unwrap(), [of(4, 8), of(0xff, 5)]);
+
     run(&store, put(b"e", blob(4, 8), Condition::Absent));
     run(&store, put(b"e", blob(5, 1), Condition::Absent));
     assert_eq!(
@@ -174,6 +181,7 @@ fn a_list_is_paged_in_byte_order_within_its_prefix() {
     for name in all.iter().rev() {
         run(&store, put(name, inline("v"), Condition::Always));
     }
+
     assert_eq!(list_keys(&store, b"", b"", 99), all);
     assert_eq!(list_keys(&store, b"a", b"", 99), all[1..6]);
     assert_eq!(list_keys(&store, b"a\xff", b"", 99), all[4..6], "a prefix that ends with the highest byte");
@@ -204,6 +212,7 @@ fn keys_of_every_length_are_found_again() {
     for length in lengths {
         run(&store, put(&vec![0xff; length], inline(&length.to_string()), Condition::Absent));
     }
+
     for length in lengths {
         let record = state::get(&store, &key(&vec![0xff; length])).unwrap().unwrap();
         assert_eq!(record.value, inline(&length.to_string()));
@@ -236,6 +245,7 @@ fn state_is_independent_of_batching_and_crashes() {
             _ => put(&[b'a' + (i % 5) as u8], inline(&i.to_string()), Condition::Always),
         })
         .collect();
+
     let one_by_one = MemState::new();
     let log = entries(&one_by_one, payloads);
     let mut hashes = vec![[0; 32]];
@@ -262,6 +272,7 @@ fn state_is_independent_of_batching_and_crashes() {
                 );
             }
         }
+
         let pairs = |store: &MemState| state::list(store, b"", b"", usize::MAX, usize::MAX).unwrap();
         assert_eq!(pairs(&store), pairs(&one_by_one));
         assert_eq!(state::blobs(&store, None, 99).unwrap(), state::blobs(&one_by_one, None, 99).unwrap());
@@ -287,6 +298,7 @@ fn level_0_entries_yield_a_stable_state() {
         condition: Condition::Always,
         expires: Some(300),
     };
+
     let mut payloads = vec![
         Payload::Noop,
         Payload::Membership(Membership::of_voters([1, 2, 3].map(NodeId))),
@@ -313,6 +325,7 @@ fn level_0_entries_yield_a_stable_state() {
         };
         Payload::Command(Command { session: Some(stamp), operation, origin: None }.encode().into())
     }));
+
     let store = MemState::new();
     let rules = Rules { hash_period: 16, sessions_max: 5, ..Rules::default() };
     let applied = state::apply_by(&rules, &store, &entries(&store, payloads)).unwrap();
@@ -321,6 +334,7 @@ fn level_0_entries_yield_a_stable_state() {
     assert_eq!(store.get(b"ka").unwrap().unwrap(), [1, 3, 3, 0, 0, 3, b'o', b'n', b'e']);
     let manifest = [&[1, 7, 7, 1, 0xac, 2, 1][..], &[3; 32], &[0x80, 0x80, 0x40]].concat();
     assert_eq!(store.get(b"kc").unwrap().unwrap(), manifest);
+
     let whole = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
     let mut hasher = blake3::Hasher::new();
     for (key, value) in store.scan(&whole).unwrap() {
@@ -344,6 +358,7 @@ fn different_write_at_one_index_changes_the_state() {
         hash_of(put(b"a", blob(1, 1), Condition::Always)),
         hash_of(put(b"a", blob(1, 2), Condition::Always)),
     ];
+
     for (i, one) in all.iter().enumerate() {
         assert!(!all[i + 1..].contains(one), "{i}");
     }
@@ -362,6 +377,7 @@ fn damaged_entries_and_records_are_errors_and_nothing_is_applied() {
         assert_eq!(store.applied().unwrap().index, 1);
         assert_eq!(state::get(&store, &key(b"b")).unwrap(), None);
     }
+
     for record in [&b""[..], &[9], &[1, 1], &[1, 1, 1, 0, 0, 1, b'x', 0]] {
         store.write(&[Write::Put(b"kbad".to_vec(), record.to_vec())], LogId::new(Term(1), 1)).unwrap();
         let error = state::get(&store, &key(b"bad")).unwrap_err().to_string();
@@ -369,6 +385,7 @@ fn damaged_entries_and_records_are_errors_and_nothing_is_applied() {
         assert!(state::list(&store, b"", b"", 9, 999).is_err());
         assert!(state::apply(&store, &entries(&store, [delete(b"bad", Condition::Always)])).is_err());
     }
+
     store.write(&[Write::Put(b"r12".to_vec(), b"34".to_vec())], LogId::new(Term(1), 1)).unwrap();
     assert!(state::blobs(&store, None, 9).is_err());
     store.write(&[Write::Put(b"mtally".to_vec(), b"34".to_vec())], LogId::new(Term(1), 1)).unwrap();
@@ -384,10 +401,12 @@ fn an_entry_applied_twice_is_our_own_bug() {
     let _ = state::apply(&store, &batch);
 }
 
-/// The newest changes stay in memory, and their limit counts keys and values only.
+/// The newest changes stay in memory, and their limit counts keys and values only. So a change must not keep
+/// an entry alive that is much larger than its value.
 #[test]
 fn changes_share_only_large_values_with_entries() {
     let store = MemState::new();
+    // Returns whether the reported change keeps the entry's buffer alive.
     let kept = |payload: Payload| {
         let Payload::Command(bytes) = payload.clone() else { unreachable!("it is one") };
         let before = Arc::strong_count(&bytes);
@@ -395,6 +414,7 @@ fn changes_share_only_large_values_with_entries() {
         assert_eq!(changes.keys.len(), 1);
         Arc::strong_count(&bytes) >= before
     };
+
     assert!(kept(put(b"picture", inline(&"x".repeat(1_000)), Condition::Always)));
     let headers = vec![("x-amz-meta-story".to_owned(), "y".repeat(2_000))];
     let metadata = Metadata { headers, ..Metadata::default() };

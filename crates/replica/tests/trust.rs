@@ -1,5 +1,7 @@
-//! What the cluster trusts, on the in-memory engine: what each change does, what it leaves alone, and that
-//! nothing else can reach these records.
+//! The trust records of a closed cluster (certificate authorities, tokens and cluster time), on the in-memory
+//! engine: what each change does, what it leaves alone, and that nothing else can reach these records.
+//!
+//! The helpers identify an authority or a token by a one-byte `name`, which fills its hash or id.
 
 use std::sync::Arc;
 
@@ -20,6 +22,7 @@ fn authority(name: u8) -> AuthorityRecord {
     AuthorityRecord { hash: [name; 32], cert: vec![name, 1, 2], key: vec![0xa7; 5] }
 }
 
+/// The change that founds a cluster with the authority `name`.
 fn found_cluster(name: u8, voters_wanted: u8, at: u64) -> TrustChange {
     TrustChange::Found { authority: authority(name), voters_wanted, at }
 }
@@ -47,6 +50,7 @@ fn token_until(name: u8, end: u64) -> TokenRecord {
     TokenRecord { expires: Some(end), ..token(name) }
 }
 
+/// Uses the token `name` on a board whose clock shows `at`.
 fn use_at(name: u8, at: u64) -> TrustChange {
     TrustChange::UseToken { id: id(name), at }
 }
@@ -80,7 +84,7 @@ fn delete(key: &[u8]) -> Command {
     }
 }
 
-/// Makes entries of the commands, numbered from the applied index on.
+/// Wraps the commands in entries of term 1 that follow the applied index.
 fn entries(store: &dyn StateStore, commands: &[Command]) -> Vec<Entry> {
     let next = store.applied().unwrap().index + 1;
     let entry = |(index, command): (u64, &Command)| Entry {
@@ -102,6 +106,7 @@ fn change(store: &dyn StateStore, change: TrustChange) -> TrustOutcome {
     }
 }
 
+/// The state of a cluster that was founded at `START` with authority 1, and wants three voters.
 fn new_cluster() -> MemState {
     let store = MemState::new();
     assert_eq!(change(&store, found_cluster(1, 3, START)), Changed);
@@ -112,16 +117,17 @@ fn trust(store: &dyn StateStore) -> Trust {
     state::trust(store).unwrap().expect("the cluster is founded")
 }
 
-/// Names of the authorities, newest first.
+/// Returns the names of the trusted authorities, newest first.
 fn signers(store: &dyn StateStore) -> Vec<u8> {
     trust(store).authorities.iter().map(|authority| authority.hash[0]).collect()
 }
 
-/// Name of the authority that the nodes show.
+/// Returns the name of the authority whose certificates the nodes present.
 fn shown(store: &dyn StateStore) -> u8 {
     trust(store).shown().hash[0]
 }
 
+/// Returns how often the token can still be used, or `None` if there is no limit.
 fn uses_left(store: &dyn StateStore, name: u8) -> Option<u32> {
     state::token(store, id(name)).unwrap().expect("it is in the table").uses_left
 }
@@ -130,7 +136,7 @@ fn pairs(store: &dyn StateStore) -> Vec<Pair> {
     store.scan(&Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX }).unwrap()
 }
 
-/// The state without the record that every entry changes.
+/// Returns all raw records except the one with the state hash, which every entry changes.
 fn all_but_the_tally(store: &dyn StateStore) -> Vec<Pair> {
     pairs(store).into_iter().filter(|(key, _)| key != b"mtally").collect()
 }
@@ -162,6 +168,7 @@ fn before_a_cluster_is_founded_there_is_nothing_to_change() {
     }
     assert_eq!(change(&store, revoke(1)), TokenUnknown);
     assert_eq!(change(&store, use_at(1, 0)), TokenUnknown);
+
     assert_eq!(all_but_the_tally(&store), []);
     assert_eq!((state::trust(&store).unwrap(), state::tokens(&store).unwrap()), (None, vec![]));
 }
@@ -180,6 +187,7 @@ fn a_token_is_granted_as_often_as_it_says_and_then_no_more() {
         assert_eq!(change(&store, use_at(1, START)), TokenUsedUp);
     }
     assert_eq!(uses_left(&store, 1), Some(0));
+
     change(&store, TrustChange::AddToken(token(2)));
     for _ in 0..50 {
         assert_eq!(change(&store, use_at(2, START)), Changed, "uses of this one are not counted");
@@ -193,6 +201,7 @@ fn last_use_of_a_token_goes_to_one_caller() {
         let store = new_cluster();
         change(&store, TrustChange::AddToken(single_use_token(1)));
         let all: Vec<Command> = (0..5).map(|_| trust_command(use_at(1, START))).collect();
+
         let mut granted = 0;
         for some in all.chunks(batch) {
             let applied = state::apply(&store, &entries(&store, some)).unwrap();
@@ -214,6 +223,7 @@ fn retried_token_use_counts_once() {
         session: Some(Stamp { session: 7, opened: 0, serial }),
         ..trust_command(use_at(1, START))
     };
+
     for _ in 0..4 {
         assert_eq!(run(&store, &stamped(1)), Outcome::Trust(Changed));
         assert_eq!(uses_left(&store, 1), Some(1));
@@ -234,6 +244,7 @@ fn token_expiry_uses_the_later_of_both_times() {
         Changed,
         "a board that boots in 1970 lets in as at cluster time"
     );
+
     change(&store, TrustChange::Time { at: START + 10 });
     assert_eq!(change(&store, use_at(1, 0)), TokenExpired, "and does not bring back what has ended");
     assert_eq!(change(&store, use_at(1, START + 9)), TokenExpired);
@@ -278,6 +289,7 @@ fn cluster_time_is_monotonic_and_ignores_token_uses() {
         assert_eq!(change(&store, TrustChange::Time { at }), outcome);
         assert_eq!(trust(&store).time, time);
     }
+
     change(&store, use_at(1, u64::MAX));
     change(&store, found_cluster(2, 1, u64::MAX));
     assert_eq!(trust(&store).time, START + 5);
@@ -320,6 +332,7 @@ fn rotation_steps_run_only_in_order() {
     let store = new_cluster();
     assert_eq!(change(&store, drop_authority(1)), Unchanged, "never the last");
     assert_eq!(change(&store, TrustChange::ShowNewest), Unchanged, "it is shown already");
+
     assert_eq!(change(&store, TrustChange::AddAuthority(authority(2))), Changed);
     assert_eq!((signers(&store), shown(&store)), (vec![2, 1], 1));
     assert_eq!(change(&store, TrustChange::AddAuthority(authority(2))), Unchanged);
@@ -333,12 +346,14 @@ fn rotation_steps_run_only_in_order() {
     assert_eq!(change(&store, drop_authority(1)), Unchanged, "the nodes still show it");
     assert_eq!(signers(&store), [2, 1]);
     assert_eq!(signers(&store).len(), AUTHORITIES_MAX);
+
     assert_eq!(change(&store, TrustChange::ShowNewest), Changed);
     assert_eq!((signers(&store), shown(&store)), (vec![2, 1], 2), "both stay trusted");
     assert_eq!(change(&store, TrustChange::ShowNewest), Unchanged);
     assert_eq!(change(&store, drop_authority(2)), Unchanged);
     assert_eq!(change(&store, drop_authority(1)), Changed);
     assert_eq!(trust(&store).authorities, [authority(2)]);
+
     change(&store, TrustChange::AddAuthority(authority(3)));
     assert_eq!(change(&store, drop_authority(3)), Changed, "a rotation may be taken back until it is shown");
     assert_eq!((signers(&store), shown(&store)), (vec![2], 2));
@@ -351,9 +366,11 @@ fn tokens_end_with_the_authority_that_they_name() {
     change(&store, TrustChange::AddAuthority(authority(2)));
     change(&store, TrustChange::AddToken(token(2)));
     assert_eq!(change(&store, use_at(1, START)), Changed, "the old one is still shown");
+
     change(&store, TrustChange::ShowNewest);
     assert_eq!(state::tokens(&store).unwrap(), []);
     assert_eq!(change(&store, use_at(2, START)), TokenUnknown);
+
     change(&store, TrustChange::AddToken(token(3)));
     change(&store, TrustChange::ShowNewest);
     change(&store, drop_authority(1));
@@ -376,6 +393,7 @@ fn a_record_larger_than_its_bound_is_not_taken() {
         key: vec![2; key],
     };
     let first = |authority| TrustChange::Found { authority, voters_wanted: 1, at: 0 };
+
     let store = MemState::new();
     assert_eq!(change(&store, first(of(1, AUTHORITY_MAX_BYTES, 1))), TooMany);
     assert_eq!(state::trust(&store).unwrap(), None);
@@ -393,7 +411,7 @@ fn a_record_larger_than_its_bound_is_not_taken() {
     assert_eq!(state::token(&store, id(1)).unwrap(), Some(client(KEY_MAX_BYTES)));
 }
 
-/// A cluster with two authorities and tokens of all kinds.
+/// A cluster with two authorities, a partly used node token and a client token.
 fn populated_cluster() -> MemState {
     let store = new_cluster();
     for step in [
@@ -420,6 +438,7 @@ fn no_key_that_a_client_can_name_shows_or_touches_any_of_it() {
     };
     let before = of_trust(&store);
     assert_eq!(before.len(), 3);
+
     let names: Vec<Vec<u8>> = before
         .iter()
         .map(|(key, _)| key.clone())
@@ -433,6 +452,7 @@ fn no_key_that_a_client_can_name_shows_or_touches_any_of_it() {
     for prefix in [&b""[..], b"t", b"tcluster", b"ttoken", b"k", b"\xff"] {
         assert_eq!(state::list(&store, prefix, b"", usize::MAX, usize::MAX).unwrap(), []);
     }
+
     for name in &names {
         run(&store, &put(name, b"a client's"));
     }
@@ -448,6 +468,7 @@ fn no_key_that_a_client_can_name_shows_or_touches_any_of_it() {
     assert_eq!(listed(b"", b""), sorted);
     assert_eq!(listed(b"t", b""), sorted[..5]);
     assert_eq!(listed(b"", b"ttoken\xff"), sorted[4..]);
+
     for name in &names {
         assert_eq!(run(&store, &delete(name)), Outcome::Done(None));
     }
@@ -510,12 +531,13 @@ fn snapshot_carries_the_trust_records() {
             time: START + 3
         }
     );
+
     assert_eq!(change(&*new, use_at(1, START)), Changed);
     assert_eq!(change(&lived, use_at(1, START)), Changed);
     assert_eq!(state::state_hash(&*new).unwrap(), state::state_hash(&lived).unwrap());
 }
 
-/// Every kind of change, on so few names that they affect each other, with puts in between.
+/// Draws every kind of change, on so few names that they affect each other, with puts in between.
 fn random_commands(count: u64) -> Vec<Command> {
     let mut random = fastrand::Rng::with_seed(5);
     let draw_command = |i: u64| {
@@ -538,6 +560,7 @@ fn random_commands(count: u64) -> Vec<Command> {
                 TrustChange::AddToken(TokenRecord { expires, uses_left, ..token(name) })
             }
         };
+
         let stamp = Stamp { session: random.u64(..5), opened: 0, serial: i / 3 };
         Command { session: random.bool().then_some(stamp), ..trust_command(change) }
     };
@@ -552,10 +575,12 @@ fn trust_is_independent_of_batching_and_crashes() {
         .iter()
         .flat_map(|entry| state::apply(&one_by_one, std::slice::from_ref(entry)).unwrap().outcomes)
         .collect();
+
     for outcome in [Changed, Unchanged, TokenUnknown, TokenExpired, TokenUsedUp, TooMany] {
         let count = outcomes.iter().filter(|(_, seen)| *seen == Some(Outcome::Trust(outcome))).count();
         assert!(count > 5, "{outcome:?} {count} times: it proves little");
     }
+
     for batch in [2, 13, 1_500] {
         let store = MemState::new();
         let mut crashes = 0;
@@ -584,6 +609,8 @@ fn debug_output_hides_secrets() {
         changes.iter().map(|change| format!("{:?} {:#?}", trust_command(change.clone()), change)).collect();
     let store = populated_cluster();
     shown.push(format!("{:?} {:?}", state::trust(&store).unwrap(), state::tokens(&store).unwrap()));
+
+    // 167 (0xa7) is the byte of the private keys, and 179 that of the tokens' secret hashes.
     for shown in shown {
         assert!(
             !shown.contains("167") && !shown.contains("179") && !shown.to_lowercase().contains("a7"),
@@ -610,6 +637,7 @@ fn damaged_records_are_errors_and_nothing_is_applied() {
             assert_eq!(store.applied().unwrap(), applied);
         }
     }
+
     let store = MemState::new();
     let beyond = Payload::Command(Arc::from([1, 0, 3, 9]));
     let unknown = [Entry { id: LogId::new(Term(1), 1), payload: beyond }];
@@ -634,7 +662,7 @@ fn a_table_that_no_change_could_have_made_is_an_error() {
 
     let (one, crowded) = (new_cluster(), new_cluster());
     for name in 0..=TOKENS_MAX as u8 {
-        // One token comes from a separate table.
+        // A table refuses the token beyond its limit, so that record is made in another state and copied.
         let target = if name == 0 { &one } else { &crowded };
         assert_eq!(change(target, TrustChange::AddToken(token(name))), Changed);
     }

@@ -1,4 +1,8 @@
-//! A state that has some buckets, and short names for what tests ask of it.
+//! The fixture of the object tests: a state with two buckets, shorthands for operations, and `audit`, which
+//! checks that the state's records agree with each other.
+//!
+//! A helper that returns an `Operation` only builds it; `run` applies it. Key prefixes such as `b'r'` are
+//! those of `src/state/layout.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +20,7 @@ use storage::{MemState, Pair, Scan, StateStore};
 /// The hash and the size that [`complete`] gives a value.
 pub const WHOLE: BlobRef = BlobRef { hash: [0xee; 32], size: 5 << 20 };
 
-/// A state with the buckets `cams` and `docs`.
+/// A state at feature level 0 with the buckets `cams` and `docs`. Its next entry gets index 3.
 pub fn fixture() -> MemState {
     let store = MemState::new();
     for name in ["cams", "docs"] {
@@ -30,20 +34,22 @@ pub fn run(store: &MemState, operation: Operation) -> Outcome {
     run_as(store, None, operation)
 }
 
+/// Like `run`, with an optional session stamp.
 pub fn run_as(store: &MemState, session: Option<Stamp>, operation: Operation) -> Outcome {
     apply_as(store, session, operation).outcomes[0].1.unwrap()
 }
 
+/// Like `run_as`, but returns the full report of apply instead of only the outcome.
 pub fn apply_as(store: &MemState, session: Option<Stamp>, operation: Operation) -> Applied {
     state::apply(store, &entries(store, [Command { session, operation, origin: None }])).unwrap()
 }
 
-/// Applies one operation, and returns what it changed.
+/// Applies one operation, and returns the changes of keys that apply reports.
 pub fn changes(store: &MemState, operation: Operation) -> Vec<Change> {
     apply_as(store, None, operation).changes.keys
 }
 
-/// Makes entries of the commands, numbered from the applied index on.
+/// Wraps the commands in entries of term 1 that follow the applied index.
 pub fn entries(store: &MemState, commands: impl IntoIterator<Item = Command>) -> Vec<Entry> {
     let next = store.applied().unwrap().index + 1;
     let entry = |(command, index): (Command, u64)| Entry {
@@ -57,6 +63,7 @@ pub fn key(name: &str) -> Key {
     Key::new(name).unwrap()
 }
 
+/// The hash and size of a made-up blob. Blobs sort by `name`, which fills the hash.
 pub fn blob_of(name: u8) -> BlobRef {
     BlobRef { hash: [name; 32], size: 1_000 + u64::from(name) }
 }
@@ -70,6 +77,7 @@ pub fn inline(text: &str) -> Value {
     Value::Inline(text.as_bytes().to_vec())
 }
 
+/// The metadata of a JPEG written at `ms`. The time is certain if `ms` is even.
 pub fn metadata(ms: u64) -> Metadata {
     let headers =
         vec![("content-type".into(), "image/jpeg".into()), ("x-amz-meta-ms".into(), ms.to_string())];
@@ -80,14 +88,17 @@ pub fn metadata(ms: u64) -> Metadata {
     }
 }
 
+/// Creates a bucket.
 pub fn make(name: &str) -> Operation {
     Operation::Bucket(BucketChange::Make { name: name.into(), at: WallTime::default() })
 }
 
+/// Removes a bucket.
 pub fn remove(name: &str) -> Operation {
     Operation::Bucket(BucketChange::Remove { name: name.into() })
 }
 
+/// Writes a value without metadata. The key need not be in a bucket.
 pub fn put(name: &str, value: Value) -> Operation {
     Operation::Put { key: key(name), value, condition: Condition::Always, expires: None }
 }
@@ -97,6 +108,7 @@ pub fn put_until(name: &str, value: Value, expires: u64) -> Operation {
     Operation::Put { key: key(name), value, condition: Condition::Always, expires: Some(expires) }
 }
 
+/// A transaction whose values get `metadata(8)`.
 pub fn transact(conditions: &[(&str, Check)], writes: &[(&str, TransactionWrite)]) -> Operation {
     let conditions = conditions.iter().map(|(name, check)| (key(name), check.clone())).collect();
     let writes = writes.iter().map(|(name, write)| (key(name), write.clone())).collect();
@@ -108,10 +120,12 @@ pub fn sets(text: &str) -> TransactionWrite {
     TransactionWrite::Put { value: text.into(), expires: None }
 }
 
+/// Like `store`, with a condition.
 pub fn store_if(name: &str, value: Value, condition: Condition) -> Operation {
     Operation::Store { key: key(name), value, condition, metadata: metadata(1), in_bucket: true }
 }
 
+/// Writes a value with `metadata(1)`. The key's bucket must exist.
 pub fn store(name: &str, value: Value) -> Operation {
     store_if(name, value, Condition::Always)
 }
@@ -120,7 +134,7 @@ pub fn delete(name: &str) -> Operation {
     Operation::Delete { key: key(name), condition: Condition::Always }
 }
 
-/// Copies the value that `from` has now.
+/// Copies the current revision of `from` to `name`, with `metadata(2)`.
 pub fn copy(store: &MemState, from: &str, name: &str) -> Operation {
     let revision = state::get(store, &key(from)).unwrap().unwrap().modified;
     Operation::Copy {
@@ -138,7 +152,7 @@ pub fn purge(store: &MemState, name: &str, cause: PurgeCause) -> Operation {
     Operation::Bucket(BucketChange::Purge { name: name.into(), ids, cause })
 }
 
-/// Begins an upload and returns its number.
+/// Begins an upload with `metadata(3)`, and returns its id.
 pub fn begin(store: &MemState, name: &str) -> u64 {
     match run(store, Operation::Upload(UploadChange::Begin { key: key(name), metadata: metadata(3) })) {
         Outcome::Object(ObjectOutcome::Begun { upload }) => upload,
@@ -146,7 +160,7 @@ pub fn begin(store: &MemState, name: &str) -> u64 {
     }
 }
 
-/// The blob `name` becomes part `number`.
+/// Stores the blob `name` as part `number` of an upload.
 pub fn part(upload: u64, number: u16, name: u8) -> Operation {
     let BlobRef { hash, size } = blob_of(name);
     let at = WallTime { ms: number.into(), is_certain: true };
@@ -157,7 +171,7 @@ pub fn abort(upload: u64) -> Operation {
     Operation::Upload(UploadChange::Abort { upload })
 }
 
-/// Completes an upload as it was at `changed`.
+/// Completes an upload with the parts `numbers`, provided that its last change was at index `changed`.
 pub fn complete_at(upload: u64, changed: u64, numbers: &[u16], condition: Condition) -> Operation {
     let mut chosen = PartSet::default();
     numbers.iter().for_each(|number| chosen.add(*number));
@@ -167,13 +181,13 @@ pub fn complete_at(upload: u64, changed: u64, numbers: &[u16], condition: Condit
     Operation::Upload(UploadChange::Complete { upload, changed, chosen, hash, size, etag, at, condition })
 }
 
-/// Completes an upload as it is now.
+/// Completes an upload with the parts `numbers`, provided that it does not change after this call.
 pub fn complete(store: &MemState, upload: u64, numbers: &[u16]) -> Operation {
     let changed = state::upload(store, upload).unwrap().unwrap().changed;
     complete_at(upload, changed, numbers, Condition::Always)
 }
 
-/// Makes a value of the parts 1, 2 and so on, which are these blobs.
+/// Runs a whole upload to the key `name`, with these blobs as its parts 1, 2 and so on.
 pub fn upload(store: &MemState, name: &str, blobs: &[u8]) -> Meta {
     let upload = begin(store, name);
     let numbers: Vec<u16> = (1..).take(blobs.len()).collect();
@@ -186,7 +200,7 @@ pub fn upload(store: &MemState, name: &str, blobs: &[u8]) -> Meta {
     }
 }
 
-/// The blobs that the parts of a key's value are.
+/// Returns the blobs of a key's multipart value, in the order of the parts.
 pub fn parts_of(store: &MemState, name: &str) -> Vec<BlobRef> {
     match state::get(store, &key(name)).unwrap().unwrap().value {
         Value::Parts { list, .. } => parts_in(store, list),
@@ -199,6 +213,7 @@ fn parts_in(store: &MemState, list: u64) -> Vec<BlobRef> {
     parts.iter().map(|part| BlobRef { hash: part.hash, size: part.size }).collect()
 }
 
+/// Returns every raw record of the state store, including the internal ones.
 pub fn pairs(store: &MemState) -> Vec<Pair> {
     let whole = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
     store.scan(&whole).unwrap()
@@ -216,9 +231,9 @@ fn all_records(store: &MemState) -> Vec<Record> {
     live.map(|(_, record)| record).chain(trashed).collect()
 }
 
-/// Checks that the state refers to the blobs of its values, trashes and open uploads, to each as often as they do,
-/// and that it has no parts and lists besides theirs. Then it checks the lists of values by age, of those that
-/// expire, and of the trashes.
+/// Checks that the state has exactly one reference for each use of a blob by a value, a trash entry or an
+/// open upload, and no orphaned parts or part lists. Also audits the separate values, the age index, the
+/// expiry index and the trashes.
 pub fn audit(store: &MemState) {
     let mut live = Vec::new();
     let mut lists = 0;
@@ -229,6 +244,7 @@ pub fn audit(store: &MemState) {
         parts += blobs.len();
         blobs
     };
+
     for record in all_records(store) {
         match record.value {
             Value::Inline(_) => {}
@@ -247,6 +263,7 @@ pub fn audit(store: &MemState) {
     assert_eq!(count(b'u'), uploads.len(), "uploads");
     audit_separate_values(store);
 
+    // The queries must find each blob once, however many references it has.
     live.sort();
     live.dedup();
     assert_eq!(state::blobs(store, None, usize::MAX).unwrap(), live);
@@ -260,12 +277,13 @@ pub fn audit(store: &MemState) {
             live[index + 1..].iter().copied().take(2).collect::<Vec<_>>()
         );
     }
+
     audit_ages(store);
     audit_expiries(store);
     audit_trashes(store);
 }
 
-/// Each entry is counted by its trash and is on its lists, and these have nothing else.
+/// Checks that the counters and lists of each trash cover exactly its entries.
 fn audit_trashes(store: &MemState) {
     let all = trashed(store);
     let mut entry_count = 0;
@@ -275,10 +293,12 @@ fn audit_trashes(store: &MemState) {
         let entries: Vec<_> =
             all.iter().filter(|entry| state::bucket_of(&entry.key) == Some(name.as_bytes())).collect();
         assert!(trash.keep_s > 0 || !entries.is_empty(), "{name} needs no record");
+
         let files = entries.iter().filter(|entry| entry.departure.is_none()).count();
         let bytes = entries.iter().map(|entry| entry.own_bytes()).sum();
         assert_eq!((trash.entries, trash.files, trash.bytes), (entries.len() as u64, files as u64, bytes));
 
+        // The tuples give each list's order: by arrival, or 0 where that does not count, and then by id.
         let later = entries.windows(2).filter(|pair| pair[0].key == pair[1].key).map(|pair| (0, pair[1].id));
         let lists: [(TrashList, BTreeSet<(u64, u64)>); 3] = [
             (TrashList::All, entries.iter().map(|entry| (0, entry.id)).collect()),
@@ -290,17 +310,20 @@ fn audit_trashes(store: &MemState) {
             assert_eq!(state::oldest_trash_ids(store, name, list, usize::MAX).unwrap(), expected, "{list:?}");
             list_item_count += expected.len();
         }
+
         for entry in &entries {
             let by_id = state::trash_entry(store, name, entry.id).unwrap().unwrap();
             assert_eq!((&by_id.key, &by_id.head), (&entry.key, &entry.head));
         }
         entry_count += entries.len();
     }
+
     assert_eq!(entry_count, all.len(), "entries without a trash");
     assert_eq!(pairs(store).iter().filter(|(key, _)| key.starts_with(b"gl")).count(), list_item_count);
 }
 
-/// Each separate value belongs to one record, or is shared by exactly the records that its list names.
+/// Checks that each separate value belongs to one record, or is shared by exactly the records that its list
+/// names.
 fn audit_separate_values(store: &MemState) {
     let mut records = Vec::new();
     for (key, head) in state::heads(store, b"", b"", usize::MAX, usize::MAX).unwrap() {
@@ -309,6 +332,7 @@ fn audit_separate_values(store: &MemState) {
     for entry in trashed(store) {
         records.push((entry.head.clone(), state::contents_of_entry(store, &entry).unwrap(), entry.into()));
     }
+
     let mut own_values = 0;
     let mut shared: BTreeMap<Content, usize> = BTreeMap::new();
     for (head, contents, holder) in records {
@@ -321,20 +345,23 @@ fn audit_separate_values(store: &MemState) {
             (HeadValue::Whole(_), _) => {}
         }
     }
+
     for (content, records) in &shared {
         assert_eq!(state::holders(store, *content, usize::MAX).unwrap().len(), *records);
     }
+
     let pairs = pairs(store);
     let count = |kind: u8| pairs.iter().filter(|(key, _)| key[0] == kind).count();
     assert_eq!(count(b'v'), own_values + shared.len(), "values");
     assert_eq!(count(b'y'), shared.len(), "lists of the records that share them");
 }
 
-/// From level 3 on, exactly the keys with a time to live are listed by their ends.
+/// Checks that the expiry index lists exactly the keys with a time to live, or none below feature level 3.
 fn audit_expiries(store: &MemState) {
     if state::level(store).unwrap() < 3 {
         return assert_eq!(state::next_expiry(store).unwrap(), None);
     }
+
     let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
     let expiries = records.iter().filter_map(|(key, record)| Some((record.expires?, key)));
     let mut expected: Vec<_> =
@@ -342,16 +369,19 @@ fn audit_expiries(store: &MemState) {
     expected.sort();
     let actual = pairs(store).into_iter().map(|(key, _)| key).filter(|key| key[0] == b'e');
     assert_eq!(actual.collect::<Vec<_>>(), expected);
+
     let next = records.iter().filter_map(|(_, record)| record.expires).min();
     assert_eq!(state::next_expiry(store).unwrap(), next);
 }
 
-/// A bucket with rules lists each of its values once, in the order in which they were written, and knows how
-/// large they are together.
+/// Checks that the age index of a bucket with rules lists each value once, in order of arrival, and that the
+/// bucket's usage matches the index.
 fn audit_ages(store: &MemState) {
     let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
     let move_count = records.iter().filter(|(_, record)| record.ordinal == MOVED_ORDINAL).count();
     assert_eq!(pairs(store).iter().filter(|(key, _)| key[0] == b'n').count(), move_count, "moves");
+
+    // A moved value keeps the revision and ordinal with which it first arrived.
     let arrival = |bucket: &str, record: &Record| -> (u64, u16) {
         if record.ordinal != MOVED_ORDINAL {
             return (record.modified, record.ordinal);
@@ -359,6 +389,7 @@ fn audit_ages(store: &MemState) {
         let key = [b"n", bucket.as_bytes(), b"/", &record.modified.to_be_bytes()].concat();
         postcard::from_bytes(&store.get(&key).unwrap().unwrap()[1..]).unwrap()
     };
+
     for bucket in state::buckets(store).unwrap() {
         let listed: Vec<_> = state::age_entries(store, &bucket.name, 0, usize::MAX).unwrap();
         let mut expected = Vec::new();
@@ -375,6 +406,7 @@ fn audit_ages(store: &MemState) {
                 .collect();
             assert_eq!(actual.collect::<Vec<_>>(), expected);
         }
+
         let usage = bucket.usage.unwrap_or_default();
         assert_eq!(usage.values, listed.len() as u64);
         assert_eq!(usage.bytes, listed.iter().map(|entry| entry.size).sum::<u64>());

@@ -1,4 +1,4 @@
-//! The table of incidents.
+//! The table of incidents, which records when each alert last began and ended.
 
 use replica::{
     Command, Operation,
@@ -21,6 +21,7 @@ fn end(subject: &str, at_ms: u64) -> Operation {
     Operation::Incident(IncidentChange::End { alert: "board-down".into(), subject: subject.into(), at_ms })
 }
 
+/// Returns when the subject's incident began and ended, or `None` if the table has no such incident.
 fn times(store: &MemState, subject: &str) -> Option<(Option<u64>, Option<u64>)> {
     let incident = state::incidents(store).unwrap().into_iter().find(|known| known.subject == subject);
     incident.map(|known| (known.since_ms, known.ended_ms))
@@ -33,9 +34,11 @@ fn repeated_changes_keep_the_first_times() {
     let batch = entries(&store, changes.map(|operation| Command { session: None, operation, origin: None }));
     state::apply(&store, &batch).unwrap();
     assert_eq!(times(&store, "pi2"), Some((Some(10), None)));
+
     run(&store, end("pi2", 30));
     run(&store, end("pi2", 40));
     assert_eq!(times(&store, "pi2"), Some((Some(10), Some(30))));
+
     run(&store, begin("pi2", Some(50)));
     assert_eq!(state::incidents(&store).unwrap(), [incident("pi2", Some(50))]);
 }
@@ -48,6 +51,7 @@ fn full_table_evicts_only_ended_incidents() {
     }
     run(&store, begin("new", Some(2)));
     assert_eq!(times(&store, "new"), None);
+
     run(&store, end("7", 9));
     run(&store, end("8", 5));
     run(&store, begin("new", Some(2)));

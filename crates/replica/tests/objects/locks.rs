@@ -1,4 +1,6 @@
-//! Locks, the note of the last backup, and the bytes of all records that feature level 3 adds.
+//! Locks, the records about backups, and the bytes of all records that feature level 3 adds.
+//!
+//! A lock's *fence* is its fencing number: the index of the entry that took it, plus an offset.
 
 use replica::{
     Command, Metadata, Operation, WallTime,
@@ -11,6 +13,7 @@ use storage::MemState;
 
 use super::fixture::{apply_as, delete, entries, fixture, inline, key, make, pairs, put, run};
 
+/// A lock as a client requests it. Apply assigns the fence.
 fn lock_request(name: &str, holder: u8) -> Lock {
     Lock {
         name: name.into(),
@@ -45,9 +48,11 @@ fn one_holder_has_a_lock_until_its_number_is_freed() {
     assert_eq!(take(&db, "door", 1), LockOutcome::Taken { fence: 3 }, "it asks once more");
     assert_eq!(take(&db, "doo", 2), LockOutcome::Taken { fence: 6 });
     assert_eq!(state::lock(&db, "door").unwrap(), Some(Lock { fence: 3, ..lock_request("door", 1) }));
+
     assert_eq!(free(&db, "door", 6), LockOutcome::NotHeld);
     assert_eq!(free(&db, "door", 3), LockOutcome::Freed);
     assert_eq!(free(&db, "door", 3), LockOutcome::NotHeld);
+
     assert_eq!(take(&db, "door", 2), LockOutcome::Taken { fence: 10 });
     assert_eq!(free(&db, "door", 3), LockOutcome::NotHeld, "an old number frees no new holder");
     let held = state::locks(&db).unwrap();
@@ -63,18 +68,20 @@ fn fences_jump_and_never_fall() {
     let raise =
         |floor| assert_eq!(change(&store, LockChange::RaiseFence { floor }), LockOutcome::FenceRaised);
     assert_eq!(take(&store, "held", 1), LockOutcome::Taken { fence: 1 });
+
     raise(5_000);
     assert_eq!(take(&store, "a", 1), LockOutcome::Taken { fence: 5_001 });
     raise(7);
     assert_eq!(take(&store, "b", 1), LockOutcome::Taken { fence: 5_003 });
     assert_eq!(free(&store, "held", 1), LockOutcome::Freed, "a held lock keeps its fence");
+
     raise(u64::MAX);
     assert_eq!(take(&store, "c", 1), LockOutcome::Taken { fence: state::FENCE_FLOOR_MAX + 1 });
     raise(u64::MAX);
     assert_eq!(take(&store, "d", 1), LockOutcome::Taken { fence: state::FENCE_FLOOR_MAX + 3 });
 }
 
-/// The leader reads all locks whenever this is reported.
+/// The leader reads all locks whenever apply reports that one has changed.
 #[test]
 fn only_take_and_free_report_changed_locks() {
     let db = fixture();
@@ -87,7 +94,7 @@ fn only_take_and_free_report_changed_locks() {
     assert!(changes(free(3)));
 }
 
-/// A leader that frees a lock cannot know what a later one has confirmed to the holder since.
+/// A deposed leader cannot know whether a later leader has renewed the holder's lease.
 #[test]
 fn a_leader_frees_the_lock_of_a_silent_holder_only_in_its_own_term() {
     let db = fixture();
@@ -108,6 +115,7 @@ fn locks_are_limited_in_number_and_size() {
     let long = LockChange::Take(Lock { who: "\u{e9}".repeat(999), ..lock_request("0", 1) });
     assert_eq!(change(&store, long), LockOutcome::Taken { fence: 2 });
     assert_eq!(state::lock(&store, "0").unwrap().unwrap().who, "\u{e9}".repeat(128));
+
     let others = (1..LOCKS_MAX).map(|number| Command {
         session: None,
         operation: Operation::Lock(LockChange::Take(lock_request(&number.to_string(), 1))),
@@ -116,6 +124,7 @@ fn locks_are_limited_in_number_and_size() {
     state::apply(&store, &entries(&store, others)).unwrap();
     assert_eq!(take(&store, "one more", 1), LockOutcome::TooMany);
     assert_eq!(take(&store, "0", 1), LockOutcome::Taken { fence: 2 });
+
     assert_eq!(free(&store, "0", 2), LockOutcome::Freed);
     assert!(matches!(take(&store, "one more", 1), LockOutcome::Taken { .. }));
     assert_eq!(state::locks(&store).unwrap().len(), LOCKS_MAX);
@@ -162,6 +171,7 @@ fn level_3_records_are_stable() {
         (b"mlocks", &[0, 0, 0, 0, 0, 0, 0, 1]),
         (b"ob/\0\0\0\0\0\0\0\x04\0\x01", &[1, 4, 3, b'b', b'/', b'k', 1, 0]),
     ];
+
     let found = pairs(&store);
     for (key, value) in expected {
         let record = found.iter().find(|(known, _)| known == key).map(|(_, value)| &value[..]);
@@ -179,6 +189,7 @@ fn a_report_replaces_the_protected_backups_of_its_directory() {
         run(&store, Operation::ProtectedBackups(report));
         state::protected_backups(&store).unwrap().iter().map(|backup| backup.number).collect()
     };
+
     assert_eq!(report("a", 1..3), [1, 2]);
     assert_eq!(report("b", 7..8), [1, 2, 7]);
     assert_eq!(report("a", 0..0), [7]);
@@ -197,6 +208,7 @@ fn findings_of_the_last_directories_are_kept() {
         run(&store, Operation::BackupFindings(findings));
         state::backup_findings(&store).unwrap().remove(0).directory
     };
+
     for directory in 0..state::BACKUP_FINDINGS_MAX {
         assert_eq!(report(directory, 1), "0");
     }

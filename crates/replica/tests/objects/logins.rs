@@ -20,6 +20,7 @@ fn authority(number: u8) -> AuthorityRecord {
     AuthorityRecord { hash: [number; 32], cert: vec![number], key: vec![number] }
 }
 
+/// The state of a closed cluster at the newest feature level, with authority 1 and the client token `TOKEN`.
 fn closed_cluster() -> MemState {
     let store = MemState::new();
     run(&store, Operation::Level(LEVEL));
@@ -30,6 +31,7 @@ fn closed_cluster() -> MemState {
     store
 }
 
+/// A login signed by authority 1, valid for the cluster's first year.
 fn login(id: u64) -> Login {
     Login {
         id,
@@ -70,6 +72,7 @@ fn nothing_takes_a_revocation_back() {
     let known = state::login(&store, 1).unwrap().unwrap();
     let revoke = LoginChange::Revoke { login: known, at: AT, with_token: true };
     assert_eq!(apply_as(&store, None, Operation::Login(revoke)).revoked_logins, [1]);
+
     assert_eq!(change(&store, LoginChange::Issue(login(1))), Unchanged, "a renewal");
     assert_eq!(outcome(&store, Operation::Used { used: UsedCredential::Login(login(1)), at: AT }), Unchanged);
     change(&store, LoginChange::Restore(vec![login(1)]));
@@ -98,20 +101,24 @@ fn full_table_drops_only_logins_that_cannot_be_valid() {
         TrustChange::ShowNewest,
         TrustChange::DropAuthority { hash: [1; 32] },
     ];
+
     for changes in [expire, rotate] {
         let store = closed_cluster();
         let token = state::token(&store, TOKEN).unwrap().unwrap();
         let all = (1..=LOGINS_MAX as u64).map(|id| Login { revoked: Some(AT), ..login(id) });
         assert_eq!(change(&store, LoginChange::Restore(all.collect())), Changed);
+
         let new = || LoginChange::Issue(Login { token: Some(TOKEN), valid_until: 9 * YEAR_S, ..login(0) });
         let older = UsedCredential::Login(login(u64::MAX));
         assert_eq!(outcome(&store, Operation::Used { used: older, at: AT }), Changed, "the reserve");
+
         for step in changes {
             run(&store, Operation::Trust(TrustChange::AddToken(token.clone())));
             assert_eq!(change(&store, new()), TooMany);
             assert!(is_revoked(&store, 1));
             run(&store, Operation::Trust(step));
         }
+
         assert_eq!(change(&store, new()), Changed);
         assert_eq!(state::logins(&store).unwrap().len(), 1);
         assert_eq!(state::last_use(&store, &Credential::Login(u64::MAX)).unwrap(), None);
@@ -124,6 +131,7 @@ fn last_use_ends_with_its_access_key() {
     let used = || outcome(&store, Operation::Used { used: UsedCredential::AccessKey("RK1".into()), at: AT });
     let last = || state::last_use(&store, &Credential::AccessKey("RK1".into())).unwrap();
     assert_eq!((used(), last()), (Unchanged, None));
+
     let key = AccessKey {
         id: "RK1".into(),
         secret: "secret".into(),
@@ -135,6 +143,7 @@ fn last_use_ends_with_its_access_key() {
     };
     run(&store, Operation::Access(AccessChange::Add(key)));
     assert_eq!((used(), last()), (Changed, Some(AT)));
+
     run(&store, Operation::Access(AccessChange::Revoke { id: "RK1".into() }));
     assert_eq!(last(), None);
 }

@@ -1,4 +1,5 @@
-//! What a mirror is told to send, and what it is known to have missed.
+//! Mirrors, which copy the files below a prefix to a remote: the files to send, the count of missed files,
+//! and the saved *position*, which records how far a mirror has got.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +17,7 @@ use super::fixture::{delete, fixture, inline, key, metadata, run, sets, store as
 
 const PREFIX: &[u8] = b"cams/a/";
 
+/// Starts or restarts a mirror of `PREFIX`. A new `fingerprint` resets its position.
 fn start(store: &MemState, name: &str, fingerprint: u64) -> Outcome {
     let settings = MirrorSettings {
         name: name.into(),
@@ -27,6 +29,7 @@ fn start(store: &MemState, name: &str, fingerprint: u64) -> Outcome {
     run(store, Operation::Mirror(MirrorChange::Start { settings, at: WallTime::default() }))
 }
 
+/// Adds the older values of `cams` to its age index, until the index is complete.
 fn finish_age_index(store: &MemState) {
     while state::bucket(store, "cams").unwrap().unwrap().is_being_indexed {
         run(store, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }));
@@ -42,6 +45,7 @@ fn pages_name_each_file_once_and_the_newest_first() {
     for seed in 0..6 {
         let (store, mut draw, mut names) = (fixture(), Draw::new(seed), BTreeSet::new());
         run(&store, Operation::Level(LEVEL));
+
         for step in 0..1_500 {
             if step == 300 * seed.min(4) {
                 start(&store, "m", 1);
@@ -69,6 +73,7 @@ fn pages_name_each_file_once_and_the_newest_first() {
             run(&store, operation);
         }
         finish_age_index(&store);
+
         let after = draw.below(500) as u64;
         let (mut through, mut listed, mut pages) = (u64::MAX, Vec::new(), 0);
         while through > after {
@@ -80,6 +85,7 @@ fn pages_name_each_file_once_and_the_newest_first() {
             );
             (through, pages) = (page.revisions.0, pages + 1);
         }
+
         let live = names.into_iter().filter_map(|name| Some((revision_of(&store, &name)?, name)));
         let wanted: BTreeSet<_> = live
             .filter(|(revision, name)| *revision > after && name.as_bytes().starts_with(PREFIX))
@@ -95,6 +101,7 @@ fn only_unsent_files_of_its_folder_count_as_missed() {
     finish_age_index(&store);
     let status = || state::mirrors(&store).unwrap().remove(0);
     assert_eq!(status().waiting_since, None);
+
     let revisions = ["a/sent", "a/gap", "b/other", "a/head", "a/new"].map(|name| {
         run(&store, put(&format!("cams/{name}"), inline("v")));
         store.applied().unwrap().index
@@ -111,12 +118,15 @@ fn only_unsent_files_of_its_folder_count_as_missed() {
             }),
         )
     };
+
     assert_eq!(save(0), Outcome::Object(ObjectOutcome::SourceChanged));
     save(1);
     assert!(status().waiting_since.is_some());
+
     run(&store, Operation::Bucket(BucketChange::Retire { name: "cams".into(), revisions: revisions.into() }));
     start(&store, "m", 1);
     assert_eq!((status().mirror.missed, status().mirror.position), (2, position));
+
     start(&store, "m", 2);
     assert_eq!((status().mirror.missed, status().mirror.position), (0, MirrorPosition::default()));
 }
@@ -139,6 +149,7 @@ fn position_is_saved_only_for_the_expected_copy() {
         run(&store, Operation::Mirror(change)) == Outcome::Object(ObjectOutcome::Changed)
     };
     let stored = || state::mirrors(&store).unwrap().remove(0).mirror;
+
     assert_eq!([prove(0, 7, 1), prove(0, 7, 1), prove(7, 8, 2), prove(7, 7, 3)], [true, true, true, false]);
     assert_eq!((stored().proof.copy_id, stored().position.head), (8, 2));
 

@@ -1,6 +1,6 @@
-//! Objects on the in-memory engine: values with what is known about them, buckets, access keys, uploads in
-//! parts, transactions, keys that expire, trashes, and locks. [`fixture::audit`] compares what the state refers to
-//! with the values, uploads and trashes that it has.
+//! Tests of objects on the in-memory engine: values with their metadata, buckets, access keys, multipart
+//! uploads, transactions, keys that expire, trashes, and locks. [`fixture::audit`] checks the state's blob
+//! references and indexes against its values, uploads and trashes.
 
 mod age_index;
 mod cameras;

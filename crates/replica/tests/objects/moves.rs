@@ -1,4 +1,4 @@
-//! Moves within a bucket: a new key and a new revision, and the same age.
+//! A move within a bucket gives a value a new key and a new revision, but keeps its age.
 
 use replica::{
     Condition, LEVEL, Metadata, Operation, WallTime,
@@ -15,19 +15,21 @@ const SEEDS: u64 = 20;
 const STEPS: u64 = 120;
 const NAMES: usize = 12;
 
+/// Builds a move of the current revision of `from`, which keeps the metadata.
 fn move_if(db: &MemState, from: &str, to: &str, condition: Condition) -> Operation {
     let source = state::get(db, &key(from)).unwrap().unwrap();
     let (revision, metadata) = (source.modified, source.metadata.unwrap_or_default());
     Operation::Move { from: key(from), revision, key: key(to), condition, metadata }
 }
 
+/// Runs one step of building the age index of `cams`. Returns false if there was nothing to do.
 fn index_older_values(db: &MemState) -> bool {
     run(db, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }))
         == Outcome::Object(ObjectOutcome::Changed)
 }
 
-/// Two buckets get the same writes, and in one of them the values are moved about, also before it has rules and
-/// while its list is made. Both must end with the same ages in the same order.
+/// Two states get the same writes. In one of them the values are also moved, even before the bucket has rules
+/// and while its age index is built. Both must end with the same ages in the same order.
 #[test]
 fn moves_change_no_age_and_no_order() {
     let mut moves = 0;
@@ -37,6 +39,7 @@ fn moves_change_no_age_and_no_order() {
         let run_both = |operation: Operation| both.iter().for_each(|db| _ = run(db, operation.clone()));
         run_both(Operation::Level(LEVEL));
         let rules_at = draw.below(STEPS as usize) as u64;
+
         // The key that a value has now, and the one that it was written under.
         let mut names: Vec<(String, String)> = Vec::new();
         for step in 0..STEPS {
@@ -75,9 +78,12 @@ fn moves_change_no_age_and_no_order() {
                     if names[at].0 == to {
                         continue;
                     }
+
                     let outcome = run(moving, move_if(moving, &names[at].0, &to, Condition::Always));
                     let index = moving.applied().unwrap().index;
                     assert!(matches!(outcome, Outcome::Done(Some(meta)) if meta.modified == index));
+
+                    // The other state gets one entry too, so that the revisions stay equal.
                     let replaced = names.iter().position(|(now, _)| *now == to);
                     names[at].0 = to;
                     run(still, delete(&replaced.map_or("cams/none".into(), |at| names.remove(at).1)));
@@ -88,6 +94,7 @@ fn moves_change_no_age_and_no_order() {
             }
             names.push((name.clone(), name));
         }
+
         both.iter().for_each(|db| while index_older_values(db) {});
         let mut expected = state::age_entries(still, "cams", 0, usize::MAX).unwrap();
         for aged in &mut expected {
@@ -101,6 +108,7 @@ fn moves_change_no_age_and_no_order() {
         assert_eq!(state::list(moving, b"", b"", 1, usize::MAX).unwrap(), [], "seed {seed}");
         audit(moving);
     }
+
     assert!(moves > SEEDS * 20, "{moves} moves prove little");
 }
 
@@ -113,6 +121,7 @@ fn a_move_that_cannot_be_done_changes_nothing() {
     let stale = move_if(&db, "cams/a", "cams/c", Condition::Always);
     run(&db, store("cams/a", blob(3)));
     let before = state::list(&db, b"", b"", 9, usize::MAX).unwrap();
+
     for (operation, outcome) in [
         (stale, Outcome::Object(ObjectOutcome::SourceChanged)),
         (move_if(&db, "cams/a", "cams/a", Condition::Always), Outcome::Object(ObjectOutcome::SourceChanged)),
@@ -128,7 +137,8 @@ fn a_move_that_cannot_be_done_changes_nothing() {
 fn moved_pictures_keep_their_order_of_arrival() {
     let db = fixture();
     run(&db, Operation::Level(LEVEL));
-    // The clock goes back before the last one.
+
+    // The clock goes back between `b` and `d`.
     for (name, ms) in [("c", 1_000), ("b", 5_000), ("d", 2_000), ("a", 3_000)] {
         let (key, condition) = (key(&format!("cams/yard/{name}.jpg")), Condition::Always);
         run(
@@ -136,6 +146,7 @@ fn moved_pictures_keep_their_order_of_arrival() {
             Operation::Store { key, value: blob(1), condition, metadata: metadata(ms), in_bucket: true },
         );
     }
+
     let arrivals = |camera: &str| -> Vec<(u8, u64)> {
         let listed = state::pictures(&db, camera.as_bytes(), PictureList::Undated, None, 9).unwrap();
         let mut found: Vec<_> =
@@ -144,6 +155,7 @@ fn moved_pictures_keep_their_order_of_arrival() {
         found
     };
     let before = arrivals("cams/yard/");
+
     for name in ["a", "b", "c", "d"] {
         let [from, to] = ["yard", "garden"].map(|camera| format!("cams/{camera}/{name}.jpg"));
         run(&db, move_if(&db, &from, &to, Condition::Absent));

@@ -1,4 +1,7 @@
 //! The index of pictures. The tests of `store::gallery` check which picture is the newest.
+//!
+//! The index's records have the prefix `i`: `ik` for indexed keys, `ia` for albums, and `it` for their
+//! timelines. `ib` and `im` record how far older keys have been indexed.
 
 use replica::{
     Condition, LEVEL, Metadata, Operation, Value,
@@ -8,12 +11,15 @@ use storage::MemState;
 
 use super::fixture::{blob, delete, fixture, inline, key, pairs, put, run, store};
 
+/// Returns the keys of the raw records under `prefix`, without the prefix.
 fn keys_under(state: &MemState, prefix: &[u8]) -> Vec<Vec<u8>> {
     pairs(state).into_iter().filter_map(|(key, _)| Some(key.strip_prefix(prefix)?.to_vec())).collect()
 }
 
-/// The index refers to no value that is gone, counts what it lists, and has every picture once it is complete.
-/// From level 8 on, commands say what is a picture.
+/// Checks that the index refers to no deleted value, and that its totals match its lists.
+///
+/// Below feature level 8, a complete index must also have every picture. From then on, the commands decide
+/// which values are pictures.
 pub fn audit(state: &MemState) {
     let indexed = keys_under(state, b"ik");
     let mut bytes = 0;
@@ -38,6 +44,8 @@ pub fn audit(state: &MemState) {
         }
     }
     assert_eq!(expected.len() + videos.len(), indexed.len());
+
+    // The cameras list only pictures, but their totals include videos.
     let cameras = state::camera_totals(state, b"", usize::MAX).unwrap();
     let mut listed = Vec::new();
     for (camera, totals) in &cameras {
@@ -53,6 +61,7 @@ pub fn audit(state: &MemState) {
     assert_eq!(cameras.iter().map(|(_, totals)| totals.bytes).sum::<u64>(), bytes);
     assert!(!indexed.is_empty() || keys_under(state, b"i").iter().all(|key| key == b"b" || key == b"m"));
 
+    // The timelines list exactly the files that have an album.
     let mut listed = Vec::new();
     let bounds = [i64::MIN, i64::MAX].map(|ms| (ms, Vec::new()));
     for album in keys_under(state, b"ia") {
@@ -79,6 +88,7 @@ fn nothing_is_indexed_below_level_6() {
         run(&state, operation);
     }
     assert!(keys_under(&state, b"i").is_empty());
+
     run(&state, Operation::Level(LEVEL));
     assert!(!state::has_picture_index(&state).unwrap());
     run(&state, Operation::IndexPictures { keys: 1 });
@@ -91,6 +101,7 @@ fn only_pictures_and_videos_are_indexed() {
     let state = fixture();
     run(&state, Operation::Level(LEVEL));
     assert!(state::has_picture_index(&state).unwrap(), "a state without keys needs no build");
+
     let typed = |name, content_type: &str| {
         let metadata =
             Metadata { headers: vec![("content-type".into(), content_type.into())], ..Metadata::default() };
@@ -108,6 +119,7 @@ fn only_pictures_and_videos_are_indexed() {
         run(&state, operation);
     }
     assert_eq!(keys_under(&state, b"i"), [b"b", b"m"]);
+
     for operation in [
         put("cams/a.JPG", inline("x")),
         put("cams/b.mp4", inline("x")),
@@ -120,6 +132,7 @@ fn only_pictures_and_videos_are_indexed() {
     }
     let indexed = keys_under(&state, b"ik");
     assert_eq!(indexed.len(), 6);
+
     for name in indexed {
         run(&state, delete(str::from_utf8(&name).unwrap()));
     }

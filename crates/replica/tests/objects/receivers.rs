@@ -38,6 +38,7 @@ fn ids_are_not_reused_and_receivers_are_bounded() {
     }
     assert_eq!(add(&store, "http://host/more", 1), TooMany);
     assert_eq!(add(&store, "http://host/0", 1), Unchanged);
+
     let last = RECEIVERS_MAX as u64;
     assert_eq!(change(&store, NotifyChange::Remove { id: last }), Changed);
     assert_eq!(change(&store, NotifyChange::Remove { id: last }), Unchanged);
@@ -55,6 +56,7 @@ fn progress_needs_the_current_version_and_outlives_new_settings() {
         change(&store, NotifyChange::Advance { id: 1, version, progress })
     };
     assert_eq!((advance(1), advance(2)), (Changed, SourceChanged));
+
     assert_eq!(add(&store, "http://host/hush", 5), Changed);
     let receiver = state::receiver(&store, 1).unwrap().unwrap();
     assert_eq!((receiver.settings.after_s, receiver.progress.enqueued), (5, 1));

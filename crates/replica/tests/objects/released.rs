@@ -1,5 +1,5 @@
-//! Logs as clusters of feature levels 0 to 2 and 8 have them. Released nodes work beside new ones during an
-//! upgrade, and open data of each other, so both must make the same state of such a log.
+//! Logs of feature levels 0 to 2 and 8 must yield the same state as in the released versions. During an
+//! upgrade, released nodes work beside new ones, and they open each other's data.
 
 use replica::{
     Command, Condition, Operation, Stamp, TrustChange, WallTime,
@@ -16,7 +16,7 @@ use super::fixture::{
 const KEYS: [&str; 5] = ["cams/a", "cams/b", "cams/b/c", "docs/a", "k"];
 const ENTRIES: usize = 400;
 
-/// The next command. The hashes below belong to exactly these.
+/// Draws the next random command. Any change to the draws invalidates the hashes below.
 fn draw_command(state: &MemState, draw: &mut Draw) -> Command {
     let name = KEYS[draw.below(KEYS.len())];
     let other = KEYS[draw.below(KEYS.len())];
@@ -26,6 +26,7 @@ fn draw_command(state: &MemState, draw: &mut Draw) -> Command {
     let upload = state::uploads(state).unwrap().last().map(|upload| (upload.id, upload.changed));
     let bucket = "cams".to_owned();
     let now = WallTime { ms: 5_000, is_certain: true };
+
     let operation = match (draw.below(24), upload) {
         (0, _) => put_until(name, value, 5),
         (1 | 2, _) => put(name, value),
@@ -57,13 +58,14 @@ fn draw_command(state: &MemState, draw: &mut Draw) -> Command {
             _ => Operation::Trust(TrustChange::Time { at: 7 }),
         },
     };
+
     let applied = state.applied().unwrap().index;
     let stamp =
         Stamp { session: draw.below(9) as u64, opened: applied.saturating_sub(9), serial: applied / 8 };
     Command { session: (draw.below(4) == 0).then_some(stamp), operation, origin: None }
 }
 
-/// Applies the log of a seed, and returns it with the hash of the state.
+/// Draws and applies a random log. Returns the log and the resulting state hash.
 pub fn log(seed: u64) -> (Vec<raft::Entry>, [u8; 32]) {
     let state = MemState::new();
     let mut draw = Draw::new(seed);
@@ -109,6 +111,7 @@ fn level_8_writes_the_released_trashes_and_values() {
         PurgeForSpace,
         EmptyTrash,
     ];
+
     let state = MemState::new();
     let mut draw = Draw::new(8);
     super::fixture::run(&state, Operation::Level(8));
@@ -120,6 +123,7 @@ fn level_8_writes_the_released_trashes_and_values() {
         let origin = Some(samples::origin(&state, &mut draw));
         state::apply(&state, &entries(&state, [Command { session: None, operation, origin }])).unwrap();
     }
+
     assert!(state::trashes(&state).unwrap().iter().any(|trash| trash.restores > 10));
     assert_eq!(
         u64::from_be_bytes(*state::state_hash(&state).unwrap().first_chunk().unwrap()),

@@ -1,4 +1,4 @@
-//! Which copies a peer offers for a damaged value, and what a repair leaves as it is.
+//! Repair of damaged values: which copies a peer offers, and that a repair changes no record of the state.
 
 use replica::{
     LEVEL, Operation, Value,
@@ -10,11 +10,13 @@ use super::fixture::{fixture, pairs, run, store};
 
 const LARGE_BYTES: usize = 20_000;
 
+/// Stores a large value filled with `byte`, and returns its revision.
 fn write(db: &MemState, name: &str, byte: u8) -> u64 {
     run(db, store(name, Value::Inline(vec![byte; LARGE_BYTES])));
     db.applied().unwrap().index
 }
 
+/// Returns the raw key and the bytes of the first record that holds a large value.
 fn large_record(db: &MemState) -> (Vec<u8>, Vec<u8>) {
     pairs(db).into_iter().find(|(_, record)| record.len() >= LARGE_BYTES).unwrap()
 }
@@ -32,6 +34,7 @@ fn copy_of_a_value_with_its_key_has_the_same_revision() {
     assert_eq!(state::copy_for_peer(&peer, b"mtally", last).unwrap(), None, "only values are offered");
 }
 
+/// Applies an entry that changes no key, and returns its index.
 fn apply_unrelated_entry(db: &MemState) -> u64 {
     run(db, Operation::Collect);
     db.applied().unwrap().index

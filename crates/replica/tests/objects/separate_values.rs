@@ -8,19 +8,21 @@ use storage::MemState;
 
 use super::fixture::{audit, copy, delete, fixture, key, metadata, pairs, run, store};
 
-/// Longer than all other records together.
+/// The size of a large value, which exceeds that of all other records together.
 const LARGE_BYTES: usize = 20_000;
 
 fn large(byte: u8) -> Value {
     Value::Inline(vec![byte; LARGE_BYTES])
 }
 
-/// The records that are as long as a large value.
+/// Returns the key prefix of each record that holds a large value: `k` for a key's own record, and `v` for a
+/// separate value.
 fn long_record_kinds(db: &MemState) -> Vec<u8> {
     let long = pairs(db).into_iter().filter(|(_, record)| record.len() >= LARGE_BYTES);
     long.map(|(key, _)| key[0]).collect()
 }
 
+/// The fixture at the newest feature level.
 fn newest_fixture() -> MemState {
     let db = fixture();
     run(&db, Operation::Level(LEVEL));
@@ -49,6 +51,7 @@ fn reverse_listing_mirrors_the_forward_one() {
     for name in ["cams/a", "cams/b/1", "cams/b/2", "cams/b0", "cams/c"] {
         run(&db, store(name, large(1)));
     }
+
     for prefix in ["", "cams/", "cams/b/", "other"] {
         let all = state::heads(&db, prefix.as_bytes(), b"", 9, usize::MAX).unwrap();
         for before in [None, Some(""), Some("cams/b/2"), Some("cams/b/3"), Some("z")] {
@@ -70,6 +73,7 @@ fn a_large_value_goes_with_its_key() {
     run(&db, copy(&db, "cams/a", "cams/c"));
     assert_eq!(long_record_kinds(&db), [b'v'; 2], "the copy shares its value");
     audit(&db);
+
     run(&db, store("cams/a", Value::Inline(vec![3; SEPARATE_MIN_BYTES - 1])));
     assert_eq!(run(&db, delete("cams/b")), Outcome::Done(None));
     assert_eq!(long_record_kinds(&db), [b'v']);
@@ -86,6 +90,7 @@ fn old_large_value_stays_inline_until_replaced() {
     assert_eq!(long_record_kinds(&db), [b'k']);
     let (_, head) = state::heads(&db, b"", b"", 9, usize::MAX).unwrap().remove(0);
     assert_eq!((head.value, head.meta.size), (HeadValue::Whole(large(1)), LARGE_BYTES as u64));
+
     run(&db, store("cams/a", large(2)));
     assert_eq!(long_record_kinds(&db), [b'v']);
     assert_eq!(state::get(&db, &key("cams/a")).unwrap().unwrap().value, large(2));

@@ -1,6 +1,6 @@
-//! Random sequences of all kinds of commands: a state is a function of its log, however the entries are batched, and
-//! refers to exactly the blobs of its values, trashes and open uploads. The changes that members report add up to the
-//! same keys as the state has.
+//! Random sequences of all kinds of commands. A state must be a function of its log, however the entries are
+//! batched, and must refer to exactly the blobs of its values, trashes and open uploads. Replaying the
+//! reported changes must yield the keys of the state.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +19,13 @@ use super::fixture::{abort, audit, begin, delete, entries, fixture, pairs, purge
 
 const SEQUENCES: u64 = 60;
 const ENTRIES: usize = 800;
-/// The entry that brings the state to the newest feature level. The one before begins halfway there.
+/// The index after which the log raises the feature level to the newest one. Halfway there, it raises it to
+/// the level before.
 const NEWEST_LEVEL_AT: usize = 200;
 /// Small limits, so that sessions are forgotten and some values are stored separately.
 const RULES: Rules = Rules { hash_period: 8, sessions_max: 5, separate_min_bytes: 5 };
-/// Half of all commands are of these kinds, so that values, uploads, buckets and trashes exist for the others.
+/// Kinds that are drawn more often, so that values, uploads, buckets and trashes exist for the other
+/// commands.
 const FREQUENT: [Kind; 19] = [
     Kind::Put,
     Kind::Store,
@@ -46,8 +48,8 @@ const FREQUENT: [Kind; 19] = [
     Kind::PurgeDue,
 ];
 
-/// The next entry. A command often repeats the one before it, or its kind: that is where a read would miss a write
-/// of the same batch.
+/// Draws the payload of the next entry, within the active feature level. A command often repeats the `last`
+/// one, or its kind: that is where a read would miss a write of the same batch.
 fn draw_payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payload {
     let applied = store.applied().unwrap().index;
     let roll = draw.below(40);
@@ -65,11 +67,13 @@ fn draw_payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payl
             _ => draw.pick(Kind::ALL).sample(store, draw),
         }
     };
+
     let level = state::level(store).unwrap();
     if operation.spec().level > level {
         return draw_payload(store, draw, last);
     }
     last.clone_from(&operation);
+
     let stamp = Stamp {
         session: draw.below(9) as u64,
         opened: applied.saturating_sub(draw.below(30) as u64),
@@ -81,7 +85,7 @@ fn draw_payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payl
     )
 }
 
-/// What a log led to, apart from the state itself.
+/// The reports of apply, accumulated over a log.
 #[derive(Debug, Default, PartialEq)]
 struct Effects {
     outcomes: Vec<(LogId, Option<Outcome>)>,
@@ -100,13 +104,14 @@ impl Effects {
         self.released.extend(applied.released);
     }
 
-    /// Who has heard all changes knows all keys.
+    /// Checks that the changes are ordered and unique, and that replaying them yields the keys of the state.
     fn audit_changes(&self, store: &MemState) {
         let change_id = |change: &Change| (change.revision, change.key.clone());
         assert!(self.changes.is_sorted_by_key(|change| change.revision));
         let mut ids: Vec<_> = self.changes.iter().map(change_id).collect();
         ids.sort();
         assert!(ids.is_sorted_by(|one, next| one < next), "an entry changes each key once at most");
+
         let mut live_keys = BTreeMap::new();
         for change in &self.changes {
             match &change.kind {
@@ -114,6 +119,7 @@ impl Effects {
                 written => drop(live_keys.insert(change.key.clone(), written.clone())),
             }
         }
+
         let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
         let expected = records.into_iter().map(|(key, record)| {
             let meta = record.meta();
@@ -126,6 +132,7 @@ impl Effects {
     }
 }
 
+/// Returns each content (a blob or a shared value) with every record that holds it, grouped by hash shard.
 fn all_holders(store: &MemState) -> BTreeMap<Shard, Vec<(Content, Holder)>> {
     let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let add = |content: Content, holder| all.entry(content.shard()).or_default().push((content, holder));
@@ -134,6 +141,8 @@ fn all_holders(store: &MemState) -> BTreeMap<Shard, Vec<(Content, Holder)>> {
 }
 
 /// Draws a log while applying it entry by entry. Each entry must report the shards whose holders it changes.
+///
+/// Returns the log, the final state, the effects, and the state hash at every index from 0 on.
 fn draw_and_apply_log(draw: &mut Draw) -> (Vec<Entry>, MemState, Effects, Vec<[u8; 32]>) {
     let store = MemState::new();
     let mut log = Vec::new();
@@ -141,14 +150,17 @@ fn draw_and_apply_log(draw: &mut Draw) -> (Vec<Entry>, MemState, Effects, Vec<[u
     let mut chain = vec![[0; 32]];
     let mut last = Operation::Collect;
     let mut holders = BTreeMap::new();
+
     for index in 1..=ENTRIES {
         let entry =
             Entry { id: LogId::new(Term(1), index as u64), payload: draw_payload(&store, draw, &mut last) };
         let applied = state::apply_by(&RULES, &store, std::slice::from_ref(&entry)).unwrap();
+
         let before = std::mem::replace(&mut holders, all_holders(&store));
         for shard in before.keys().chain(holders.keys()) {
             assert!(before.get(shard) == holders.get(shard) || applied.touched.contains(shard), "{entry:?}");
         }
+
         chain.push(applied.hash);
         effects.add(applied);
         log.push(entry);
@@ -157,10 +169,11 @@ fn draw_and_apply_log(draw: &mut Draw) -> (Vec<Entry>, MemState, Effects, Vec<[u
             super::pictures::audit(&store);
         }
     }
+
     (log, store, effects, chain)
 }
 
-/// Removes every key, upload and entry of a trash, which must leave nothing of them.
+/// Removes every key, upload and trash entry, and checks that none of their records remain.
 fn clear(store: &MemState) {
     for (name, _) in state::list(store, b"", b"", usize::MAX, usize::MAX).unwrap() {
         assert_eq!(run(store, delete(std::str::from_utf8(&name).unwrap())), Outcome::Done(None));
@@ -171,6 +184,8 @@ fn clear(store: &MemState) {
     for trash in state::trashes(store).unwrap() {
         run(store, purge(store, &trash.name, PurgeCause::Asked));
     }
+
+    // The prefixes are those of `src/state/layout.rs`.
     let is_leftover =
         |key: &[u8]| b"krpquevnwy".contains(&key[0]) || key.starts_with(b"ge") || key.starts_with(b"gl");
     let leftovers: Vec<_> = pairs(store).into_iter().filter(|(key, _)| is_leftover(key)).collect();
@@ -185,6 +200,8 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
         let draw = &mut Draw::new(seed);
         let (log, expected, effects, chain) = draw_and_apply_log(draw);
         effects.audit_changes(&expected);
+
+        // Count the outcomes, to show at the end that the random logs reach each of them.
         for (_, outcome) in &effects.outcomes {
             match outcome {
                 Some(Outcome::Committed { .. }) => seen[9] += 1,
@@ -219,6 +236,8 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
         }
         let ends = |change: &&Change| change.kind == ChangeKind::Deleted(state::DeleteReason::Expired);
         seen[13] += effects.changes.iter().filter(ends).count();
+
+        // The same log in batches must give the same hashes, effects and records.
         for longest in [ENTRIES, 3, 30] {
             let (store, mut found) = (MemState::new(), Effects::default());
             let mut at = 0;
@@ -232,12 +251,14 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
             assert_eq!(found, effects, "seed {seed}");
             assert_eq!(pairs(&store), pairs(&expected), "seed {seed}");
         }
+
         clear(&expected);
     }
+
     assert!(seen.iter().all(|times| *times > 10), "{seen:?}: too few of some outcome prove little");
 }
 
-/// Random sequences never get this far.
+/// The random sequences never open enough uploads to reach the limit.
 #[test]
 fn the_limit_of_uploads_holds_within_a_batch() {
     let store = fixture();
@@ -248,6 +269,7 @@ fn the_limit_of_uploads_holds_within_a_batch() {
         operation: Operation::Upload(state::UploadChange::Begin { key, metadata }),
         origin: None,
     };
+
     let applied = state::apply(&store, &entries(&store, [command.clone(), command])).unwrap();
     assert_eq!(applied.outcomes[1].1, Some(Outcome::Object(ObjectOutcome::TooMany)));
 }

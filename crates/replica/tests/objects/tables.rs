@@ -37,6 +37,7 @@ fn access_key(id: &str) -> AccessKey {
     }
 }
 
+/// An authority whose certificate and private key together have this many bytes.
 fn authority(bytes: usize) -> AuthorityRecord {
     AuthorityRecord { hash: [7; 32], cert: vec![1; bytes - 5], key: vec![0xa7; 5] }
 }
@@ -57,6 +58,7 @@ fn plain_bucket(name: &str, made: WallTime) -> Bucket {
 fn a_key_belongs_to_the_bucket_before_its_first_slash() {
     let store = MemState::new();
     change(&store, Operation::Bucket(BucketChange::Make { name: "cams".into(), at: WallTime::default() }));
+
     for (key, belongs) in [
         (&b"cams/front/1.jpg"[..], true),
         (b"/x", false),
@@ -89,6 +91,7 @@ fn only_a_bucket_without_keys_is_removed() {
         run(&db, put(other, inline("its name only begins alike")));
     }
     run(&db, put("cams/a", blob(1)));
+
     assert_eq!(change(&db, remove("cams")), BucketNotEmpty);
     run(&db, delete("cams/a"));
     assert_eq!(change(&db, remove("cams")), Changed);
@@ -102,12 +105,14 @@ fn cors_rules_are_bounded_and_deleted_with_their_bucket() {
     let store = MemState::new();
     let rules = |origin: &str| vec![CorsRule { origins: vec![origin.into()], ..CorsRule::default() }];
     let set = |rules| change(&store, Operation::Bucket(BucketChange::SetCors { name: "cams".into(), rules }));
+
     assert_eq!(set(rules("*")), NoBucket);
     change(&store, make("cams"));
     assert_eq!([set(rules("*")), set(rules("*"))], [Changed, Unchanged]);
     assert_eq!(set(rules(&"a".repeat(CORS_MAX_BYTES))), TooMany);
     assert_eq!(state::cors(&store, "cams").unwrap(), rules("*"));
     assert_eq!([set(vec![]), set(vec![]), set(rules("*"))], [Changed, Unchanged, Changed]);
+
     change(&store, remove("cams"));
     change(&store, make("cams"));
     assert_eq!(state::cors(&store, "cams").unwrap(), []);
@@ -119,12 +124,14 @@ fn buckets_are_limited_in_number_and_their_names_in_length() {
     let name = |length| "b".repeat(length);
     assert_eq!(change(&store, make(&name(BUCKET_NAME_MAX_BYTES + 1))), TooMany);
     assert_eq!(change(&store, make(&name(BUCKET_NAME_MAX_BYTES))), Changed);
+
     for number in 1..BUCKETS_MAX {
         assert_eq!(change(&store, make(&format!("b{number}"))), Changed);
     }
     assert_eq!(change(&store, make("one-more")), TooMany);
     assert_eq!(change(&store, make("b1")), Unchanged, "it is there");
     assert_eq!(state::buckets(&store).unwrap().len(), BUCKETS_MAX);
+
     change(&store, remove("b1"));
     assert_eq!(change(&store, make("one-more")), Changed);
 }
@@ -139,6 +146,7 @@ fn an_access_key_is_never_overwritten_and_is_gone_when_revoked() {
     assert_eq!(state::access_keys(&store).unwrap(), ["a", "b"].map(access_key));
     assert_eq!(state::access_key(&store, "b").unwrap(), Some(access_key("b")));
     assert_eq!(state::access_key(&store, "").unwrap(), None);
+
     for outcome in [Changed, Unchanged] {
         assert_eq!(access(&store, AccessChange::Revoke { id: "b".into() }), outcome);
         assert_eq!(state::access_keys(&store).unwrap(), [access_key("a")]);
@@ -153,6 +161,7 @@ fn rotation_replaces_the_secret_once() {
         let secret = state::NewSecret(secret.into());
         access(&store, AccessChange::Rotate { id: "a".into(), secret, rotation })
     };
+
     assert_eq!(rotate(1, "no key"), Unchanged);
     access(&store, AccessChange::Add(access_key("a")));
     assert_eq!([rotate(2, "early"), rotate(1, "one"), rotate(1, "retry")], [Unchanged, Changed, Unchanged]);
@@ -160,6 +169,7 @@ fn rotation_replaces_the_secret_once() {
     assert_eq!(rotate(3, &"s".repeat(512)), TooMany);
     assert_eq!(access(&store, AccessChange::Add(access_key("a"))), Unchanged, "as a restore does");
     assert_eq!(state::access_keys(&store).unwrap(), [AccessKey { secret: "two".into(), ..access_key("a") }]);
+
     access(&store, AccessChange::Revoke { id: "a".into() });
     assert_eq!(state::last_rotation(&store, "a").unwrap(), None);
 }
@@ -171,14 +181,17 @@ fn revoked_ids_stay_revoked_from_level_5() {
     let add_and_revoke = |id: &str| {
         assert_eq!([add(id), access(&store, AccessChange::Revoke { id: id.into() })], [Changed, Changed]);
     };
+
     run(&store, Operation::Level(4));
     add_and_revoke("first");
     assert!(pairs(&store).iter().all(|(key, _)| key[0] != b'a'), "nodes of level 4 write no such record");
+
     run(&store, Operation::Level(5));
     add_and_revoke("first");
     (1..state::REVOKED_KEYS_MAX).for_each(|number| add_and_revoke(&number.to_string()));
     assert_eq!(add("first"), Unchanged);
     assert_eq!(state::access_keys(&store).unwrap(), []);
+
     add_and_revoke("one more");
     assert_eq!([add("first"), add("1"), add("one more")], [Changed, Unchanged, Unchanged]);
 }
@@ -191,17 +204,20 @@ fn access_keys_are_limited_in_number_and_size() {
         prefix: vec![b'p'; prefix],
         ..access_key("0")
     };
+
     // The id and the name have 7 bytes.
     for (key, outcome) in
         [(long(506, 0), TooMany), (long(0, KEY_MAX_BYTES + 1), TooMany), (long(505, KEY_MAX_BYTES), Changed)]
     {
         assert_eq!(access(&store, AccessChange::Add(key)), outcome);
     }
+
     for number in 1..ACCESS_KEYS_MAX {
         assert_eq!(access(&store, AccessChange::Add(access_key(&number.to_string()))), Changed);
     }
     assert_eq!(access(&store, AccessChange::Add(access_key("one more"))), TooMany);
     assert_eq!(state::access_keys(&store).unwrap().len(), ACCESS_KEYS_MAX);
+
     access(&store, AccessChange::Revoke { id: "7".into() });
     assert_eq!(access(&store, AccessChange::Add(access_key("one more"))), Changed);
 }
@@ -225,11 +241,13 @@ fn replacing_the_https_authority_keeps_the_upload_secret() {
     let replace = |old, new| access(&store, AccessChange::ReplaceAuthority { old: [old; 32], new });
     assert_eq!(replace(1, numbered(2)), Unchanged);
     assert_eq!(state::upload_secret(&store).unwrap(), None);
+
     access(&store, AccessChange::Authority(numbered(1)));
-    // As version 0.2 derives it.
+    // This is how version 0.2 derives the secret.
     let secret = Some(blake3::derive_key("rusty-kv 2026-12-20 ids of uploads in parts", &[1; 40]));
     assert_eq!(state::upload_secret(&store).unwrap(), secret);
     assert_eq!(replace(1, authority(AUTHORITY_MAX_BYTES + 1)), TooMany);
+
     for old in [1, 2] {
         assert_eq!(replace(old, numbered(old + 1)), Changed);
         assert_eq!(replace(old, numbered(9)), Unchanged, "a repeated request");
@@ -254,6 +272,7 @@ fn an_upload_begins_at_the_time_by_which_it_expires() {
     let began = |store: &MemState| -> Vec<u64> {
         state::uploads(store).unwrap().iter().map(|upload: &Upload| upload.began).collect()
     };
+
     let open = fixture();
     run(&open, Operation::Clock { at: 77 });
     begin(&open, "cams/a");
@@ -282,10 +301,13 @@ fn neither_debug_output_nor_any_key_shows_a_secret() {
     }
     shown.push(format!("{:?}", state::access_keys(&store).unwrap()));
     shown.push(format!("{:?}", state::http_authority(&store).unwrap()));
+
+    // 167 is 0xa7, the byte of the authority's private key.
     for shown in shown {
         assert!(!shown.contains("hush") && !shown.contains("167"), "{shown}");
         assert!(shown.contains("camera") || shown.contains('7'), "it still says what it is about: {shown}");
     }
+
     for (name, _) in pairs(&store) {
         run(&store, put(std::str::from_utf8(&name).unwrap(), inline("a key with the bytes of a record")));
     }
@@ -300,9 +322,11 @@ fn a_state_of_a_newer_version_is_neither_made_nor_opened() {
     let store = MemState::new();
     run(&store, Operation::Level(LEVEL));
     assert!(state::position(&store).is_ok());
+
     let newer = Command { session: None, operation: Operation::Level(LEVEL + 1), origin: None };
     let refused = state::apply(&store, &entries(&store, [newer])).unwrap_err();
     assert!(refused.to_string().contains("newer version"), "{refused}");
+
     let level = Write::Put(b"mlevel".to_vec(), u64::from(LEVEL + 1).to_be_bytes().to_vec());
     store.write(&[level], LogId::new(Term(1), 2)).unwrap();
     assert!(matches!(state::position(&store), Err(Error::TooNew { level }) if level == LEVEL + 1));

@@ -1,4 +1,4 @@
-//! Transactions: all or nothing, and what several values with one revision mean for the rules of buckets.
+//! Transactions: their atomicity, and how a bucket's rules treat several values with one revision.
 
 use replica::{
     Command, INLINE_VALUE_MAX_BYTES, Key, Metadata, Operation, Stamp, WallTime,
@@ -16,13 +16,14 @@ use super::fixture::{
 
 const DELETE: TransactionWrite = TransactionWrite::Delete;
 
+/// Limits the size of the bucket `cams`.
 fn set_rules(db: &MemState, max_bytes: u64, when_full: WhenFull) {
     let rules = BucketRules { keep_s: None, max_bytes: Some(max_bytes), when_full };
     let change = BucketChange::SetRules { name: "cams".into(), rules, now: WallTime::default() };
     assert_eq!(run(db, Operation::Bucket(change)), Outcome::Object(ObjectOutcome::Changed));
 }
 
-/// The state without its hash.
+/// Returns all raw records except the one with the state hash, which every entry changes.
 fn contents(db: &MemState) -> Vec<Pair> {
     pairs(db).into_iter().filter(|(key, _)| key != b"mtally").collect()
 }
@@ -47,6 +48,7 @@ fn a_transaction_is_executed_only_if_every_condition_holds() {
         ("b", Check::Value(Vec::new())),
         ("blob", Check::Value(vec![1; 32])),
     ];
+
     let before = contents(&db);
     for fails in failing {
         let conditions = [&holding[..], std::slice::from_ref(&fails), &[("a", Check::Absent)]].concat();
@@ -54,6 +56,7 @@ fn a_transaction_is_executed_only_if_every_condition_holds() {
         assert_eq!(applied.outcomes[0].1, Some(Outcome::ConditionFailed { condition: 4 }), "{fails:?}");
         assert_eq!((applied.changes.keys, contents(&db) == before), (vec![], true), "{fails:?}");
     }
+
     let committed = run(&db, transact(&holding, &[("a", DELETE), ("b", sets("2"))]));
     assert_eq!(committed, Outcome::Committed { revision: 12 });
     assert_eq!(state::get(&db, &key("a")).unwrap(), None);
@@ -68,6 +71,7 @@ fn all_that_it_writes_has_its_revision_and_changes_once() {
     let applied = apply_as(&db, None, transact(&[], &writes));
     assert_eq!(applied.outcomes[0].1, Some(Outcome::Committed { revision: 5 }));
     assert!(!applied.released.is_empty());
+
     let written = |name: &str, created, text: &str| Change {
         revision: 5,
         key: name.to_owned().into(),
@@ -100,6 +104,7 @@ fn a_retried_transaction_changes_nothing_a_second_time() {
     let first = apply_as(&db, stamp, add.clone());
     run(&db, put("a", inline("newer")));
     let again = apply_as(&db, stamp, add);
+
     assert_eq!((first.changes.keys.len(), again.changes.keys.len()), (2, 0));
     assert_eq!(first.outcomes[0].1, Some(Outcome::Committed { revision: 3 }));
     assert_eq!(again.outcomes[0].1, first.outcomes[0].1);
@@ -114,6 +119,7 @@ fn one_that_a_full_bucket_refuses_leaves_no_trace() {
     run(&db, put_until("cams/a", inline("12345"), 900));
     run(&db, put("docs/b", blob(1)));
     let before = contents(&db);
+
     let writes =
         [("cams/a", sets("1")), ("docs/b", DELETE), ("cams/b", sets("1234567890")), ("c", sets("3"))];
     let refused = apply_as(&db, None, transact(&[], &writes));
@@ -121,7 +127,7 @@ fn one_that_a_full_bucket_refuses_leaves_no_trace() {
     assert_eq!((refused.changes.keys, refused.released), (vec![], vec![]));
     assert_eq!(contents(&db), before);
 
-    // Only the whole must fit, in whatever order it is written.
+    // Only the final result must fit, whatever the order of the writes.
     let exchange = transact(&[], &[("cams/b", sets("1234567890")), ("cams/a", DELETE)]);
     assert!(matches!(run(&db, exchange), Outcome::Committed { .. }));
     set_rules(&db, 5, WhenFull::Refuse);
@@ -146,12 +152,14 @@ fn later_rules_cover_values_of_a_transaction() {
         if rules_come_later {
             set_rules(&db, 99, WhenFull::DeleteOldest);
         }
-        // One is replaced before it is listed.
+
+        // If the rules came later, this replaces a value of the transaction before the age index has it.
         run(&db, put("cams/b", inline("4")));
         while run(&db, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }))
             == Outcome::Object(ObjectOutcome::Changed)
         {}
         audit(&db);
+
         let page = |after, most| -> Vec<String> {
             let aged = state::age_entries(&db, "cams", after, most).unwrap();
             aged.into_iter().map(|aged| String::from_utf8(aged.key).unwrap()).collect()
@@ -186,6 +194,7 @@ fn what_is_no_transaction_cannot_be_made_and_not_be_decoded() {
     };
     let sets = |keys, bytes| (0..keys).map(|number| (key(number), set(bytes))).collect::<Vec<_>>();
     let most = TRANSACTION_KEYS_MAX;
+
     assert_eq!(new(vec![(key(1), Check::Absent)], vec![], 0), Err(InvalidTransaction::Empty));
     assert_eq!(new(vec![], sets(most, 1), 0), Ok(()));
     assert_eq!(new(vec![], sets(most + 1, 1), 0), Err(InvalidTransaction::TooMany));
@@ -194,6 +203,7 @@ fn what_is_no_transaction_cannot_be_made_and_not_be_decoded() {
         new(vec![], vec![(key(1), set(1)), (key(2), set(1)), (key(1), set(1))], 0),
         Err(InvalidTransaction::KeyTwice)
     );
+
     assert_eq!(new(vec![], sets(1, INLINE_VALUE_MAX_BYTES), 0), Ok(()));
     assert_eq!(new(vec![], sets(1, INLINE_VALUE_MAX_BYTES + 1), 0), Err(InvalidTransaction::ValueTooLarge));
     let long = Check::Value(vec![0; INLINE_VALUE_MAX_BYTES + 1]);
@@ -205,7 +215,7 @@ fn what_is_no_transaction_cannot_be_made_and_not_be_decoded() {
         "every value keeps the headers"
     );
 
-    // No conditions, the writes, and what is known of the values.
+    // The bytes around `writes` encode a transaction without conditions and with empty metadata.
     let decode = |writes: &[u8]| Command::decode(&[&[1, 0, 11, 0], writes, &[0, 0, 0, 0]].concat()).map(drop);
     assert!(decode(&[2, 1, b'a', 1, 1, b'b', 1]).is_ok());
     assert_eq!(decode(&[2, 1, b'a', 1, 1, b'a', 1]).unwrap_err().to_string(), "malformed command");

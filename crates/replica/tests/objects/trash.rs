@@ -1,4 +1,6 @@
-//! What enters a trash, what comes back from it, and when it leaves.
+//! The trash of a bucket: which values enter it, how they are restored, and when they are purged.
+//!
+//! An *entry* is a deleted or replaced value in a trash. To *purge* an entry is to delete it for good.
 
 use replica::{
     Actor, Command, Condition, LEVEL, Operation, Origin, Value, WallTime,
@@ -17,6 +19,7 @@ use super::fixture::{
 mod sharing;
 mod short_lived;
 
+/// How long the trash keeps an entry.
 const KEEP_S: u64 = 100;
 const ADMIN: Origin =
     Origin { actor: Actor::Board, is_admin: true, at: WallTime { ms: 5, is_certain: true }, media: None };
@@ -26,10 +29,12 @@ const CHANGED: Outcome = Outcome::Object(ObjectOutcome::Changed);
 const UNCHANGED: Outcome = Outcome::Object(ObjectOutcome::Unchanged);
 const NO_RULES: BucketRules = BucketRules { keep_s: None, max_bytes: None, when_full: WhenFull::Refuse };
 const KEEP_10: BucketRules = BucketRules { keep_s: Some(10), ..NO_RULES };
+/// The rules of a ring buffer: a full bucket evicts its oldest values.
 const RING: BucketRules =
     BucketRules { keep_s: None, max_bytes: Some(1 << 30), when_full: WhenFull::DeleteOldest };
 
-/// Each way to store the bytes of `cams/a`.
+/// Functions that write `cams/a` in each form: inside its record, as a separate value, as a blob, and in
+/// parts.
 const VALUES: [fn(&MemState); 4] = [
     |db| _ = run(db, store("cams/a", inline("small"))),
     |db| _ = run(db, store("cams/a", large())),
@@ -37,11 +42,12 @@ const VALUES: [fn(&MemState); 4] = [
     |db| _ = upload(db, "cams/a", &[1, 2]),
 ];
 
+/// A value just large enough to be stored separately from its record.
 fn large() -> Value {
     Value::Inline(vec![7; SEPARATE_MIN_BYTES])
 }
 
-/// `cams` has a trash, and `docs` has none.
+/// The fixture at the newest feature level, with a trash for `cams` and none for `docs`.
 fn with_trash() -> MemState {
     let db = fixture();
     run(&db, Operation::Level(LEVEL));
@@ -49,6 +55,7 @@ fn with_trash() -> MemState {
     db
 }
 
+/// Applies one operation on behalf of `origin`, and audits the state.
 fn run_by(db: &MemState, origin: Origin, operation: Operation) -> Outcome {
     let command = Command { session: None, operation, origin: Some(origin) };
     let outcome = state::apply(db, &entries(db, [command])).unwrap().outcomes[0].1.unwrap();
@@ -56,6 +63,7 @@ fn run_by(db: &MemState, origin: Origin, operation: Operation) -> Outcome {
     outcome
 }
 
+/// Applies each operation as `WRITER`, with an audit, and ignores the outcomes.
 fn run_all(db: &MemState, operations: impl IntoIterator<Item = Operation>) {
     operations.into_iter().for_each(|operation| _ = run_by(db, WRITER, operation));
 }
@@ -64,12 +72,14 @@ fn set_trash(name: &str, keep_s: u64, may_shorten: bool) -> Operation {
     Operation::Bucket(BucketChange::SetTrash { name: name.into(), keep_s, may_shorten })
 }
 
+/// Sets the rules of `cams`, and completes its age index.
 fn set_rules(db: &MemState, origin: Origin, rules: BucketRules) {
     let change = BucketChange::SetRules { name: "cams".into(), rules, now: WallTime::default() };
     assert_eq!(run_by(db, origin, Operation::Bucket(change)), CHANGED);
     while run(db, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() })) == CHANGED {}
 }
 
+/// Deletes the oldest value of `cams`, as the leader does to enforce the bucket's rules.
 fn retire_oldest(db: &MemState) {
     let revisions = vec![state::age_entries(db, "cams", 0, 1).unwrap()[0].revision];
     assert_eq!(
@@ -78,7 +88,7 @@ fn retire_oldest(db: &MemState) {
     );
 }
 
-/// Advances the clock, and purges what is due then. Returns how many entries are left.
+/// Advances the expiry clock to `at`, and purges the entries that are due. Returns how many are left.
 fn entries_left_at(db: &MemState, at: u64) -> usize {
     run_all(db, [Operation::Clock { at }, purge(db, "cams", PurgeCause::Due)]);
     trashed(db).len()
@@ -130,12 +140,14 @@ fn every_deletion_and_overwrite_enters() {
             complete(db, upload, &[1])
         },
     ];
+
     for write in VALUES {
         for (number, way) in ways.iter().enumerate() {
             let db = with_trash();
             run_all(&db, [store("cams/b", blob(8)), store("cams/b", blob(9))]);
             write(&db);
             let before = record(&db, a);
+
             run_by(&db, WRITER, way(&db));
             let entry = &trashed(&db)[0];
             assert_eq!(
@@ -173,6 +185,7 @@ fn a_trash_does_not_count_in_the_size_of_its_bucket() {
 fn only_an_admins_rules_delete_for_good() {
     let (keep_1, small_ring) =
         (BucketRules { keep_s: Some(1), ..NO_RULES }, BucketRules { max_bytes: Some(9), ..RING });
+    // Each case has the changes of the rules, and whether a value that they delete stays in the trash.
     let cases: [(&[(Origin, BucketRules)], bool); 9] = [
         (&[(ADMIN, KEEP_10)], false),
         (&[(ADMIN, RING)], false),
@@ -182,7 +195,7 @@ fn only_an_admins_rules_delete_for_good() {
         (&[(WRITER, keep_1), (ADMIN, KEEP_10)], false),
         // The admin has changed only the size.
         (&[(WRITER, KEEP_10), (ADMIN, BucketRules { max_bytes: Some(9), ..KEEP_10 })], true),
-        // The rule by which the leader has chosen is taken back before the deletion is applied.
+        // The rule by which the leader chose the value is removed before the deletion is applied.
         (&[(WRITER, keep_1), (WRITER, NO_RULES)], true),
         (
             &[
@@ -193,6 +206,7 @@ fn only_an_admins_rules_delete_for_good() {
             true,
         ),
     ];
+
     for (changes, enters) in cases {
         let db = with_trash();
         run(&db, store("cams/a", blob(1)));
@@ -210,6 +224,7 @@ fn only_an_admin_shortens_the_time() {
     set_rules(&db, WRITER, KEEP_10);
     run(&db, Operation::Clock { at: 10 });
     retire_oldest(&db);
+
     for keep_s in [0, 1] {
         assert_eq!(run(&db, set_trash("cams", keep_s, false)), UNCHANGED);
     }
@@ -232,6 +247,7 @@ fn nothing_stays_beyond_an_admins_rules() {
         run_all(&db, is_bucket_removed.then(|| remove("cams")));
         assert_eq!((entries_left_at(&db, 9), entries_left_at(&db, 10)), (1, 0));
     }
+
     let db = with_trash();
     set_rules(&db, ADMIN, RING);
     run_all(&db, ["cams/a", "cams/b", "cams/c"].map(|name| store(name, blob(1))));
@@ -249,6 +265,7 @@ fn a_trash_outlives_its_bucket() {
     run_all(&db, [store("cams/a", blob(1)), delete("cams/a")]);
     assert_eq!(run_by(&db, WRITER, remove("cams")), CHANGED);
     assert_eq!(entries_left_at(&db, KEEP_S - 1), 1);
+
     let restore = undelete(&trashed(&db)[0], "cams/a");
     assert_eq!(run(&db, restore.clone()), Outcome::Object(ObjectOutcome::NoBucket));
     run_all(&db, [make("cams"), restore]);
@@ -274,12 +291,14 @@ fn a_restore_keeps_bytes_headers_times_and_age() {
         };
         let ages = || state::age_entries(&db, "cams", 0, usize::MAX).unwrap();
         let before = (contents("cams/a"), ages());
+
         run_all(&db, [delete("cams/a"), Operation::Clock { at: 6 }]);
         let entry = trashed(&db).remove(0);
         // The second value cannot have the same position in the order of age.
         run_all(&db, [undelete(&entry, "cams/a"), undelete(&entry, "cams/again")]);
         run_all(&db, [purge(&db, "cams", PurgeCause::Asked)]);
         assert_eq!(contents("cams/again"), before.0);
+
         run_all(&db, [delete("cams/again")]);
         assert_eq!((contents("cams/a"), ages()), before);
         assert_eq!(run(&db, undelete(&entry, "cams/a")), Outcome::Object(ObjectOutcome::SourceChanged));
@@ -304,6 +323,7 @@ fn two_versions_with_one_blob_each_keep_it() {
     run_all(&db, [store("cams/a", blob(1)), store("cams/a", blob(1)), delete("cams/a")]);
     let hash = blob_of(1).hash;
     assert_eq!(state::keys_of_blob(&db, &hash, 9).unwrap(), [b"cams/a"]);
+
     for (entry, files) in trashed(&db).iter().zip(1..) {
         assert!(state::refers_to(&db, &hash).unwrap());
         let change =
@@ -324,6 +344,7 @@ fn keys_with_zero_bytes_keep_their_order_and_their_entries() {
     for name in names.iter().rev() {
         run_all(&db, [store(name, inline(name)), store(name, blob(1)), delete(name)]);
     }
+
     let all = trashed(&db);
     let keys: Vec<&[u8]> = all.iter().map(|entry| &entry.key[..]).collect();
     assert_eq!(keys, names.map(|name| [name.as_bytes(); 2]).concat());
@@ -332,6 +353,7 @@ fn keys_with_zero_bytes_keep_their_order_and_their_entries() {
         let rest = state::trash_entries(&db, b"cams/", Some((&entry.key, entry.id)), 99, usize::MAX);
         assert_eq!(rest.unwrap(), all[next..]);
     }
+
     for (name, versions) in names.iter().zip(all.chunks(2)) {
         run_all(&db, [undelete(&versions[0], name)]);
         assert_eq!(record(&db, name).value, inline(name));
@@ -351,6 +373,7 @@ fn the_live_copy_is_followed_through_eight_moves() {
         assert_eq!(live_copy(0), (number <= 8).then(|| to.into_bytes()));
     }
     assert_eq!(live_copy(1).unwrap(), b"cams/9");
+
     run_all(&db, [delete("cams/9")]);
     assert_eq!(live_copy(1), None);
     run_all(&db, [undelete(&trashed(&db)[1], "cams/z")]);
@@ -368,6 +391,7 @@ fn at_the_limit_only_an_empty_trash_without_a_bucket_makes_way() {
             run(&db, operation);
         }
     }
+
     assert_eq!(run(&db, set_trash("docs", KEEP_S, false)), Outcome::Object(ObjectOutcome::TooMany));
     run(&db, purge(&db, "b7", PurgeCause::Asked));
     assert_eq!(run(&db, set_trash("docs", KEEP_S, false)), CHANGED);

@@ -1,4 +1,4 @@
-//! Uploads in parts, from their beginning to the value that they become.
+//! Multipart uploads, from their beginning to the value that they become.
 
 use replica::{
     Condition, Etag, Metadata, Operation, Stamp, Value, WallTime,
@@ -24,6 +24,7 @@ fn the_chosen_parts_become_the_value_and_the_others_are_forgotten() {
         assert_eq!(run(&db, part(id, number, name)), object_outcome(ObjectOutcome::Changed));
         audit(&db);
     }
+
     let open = state::upload(&db, id).unwrap().unwrap();
     assert_eq!((open.key, open.metadata, open.changed), (key("cams/film"), metadata(3), 7));
     let numbers = |after| -> Vec<u16> {
@@ -58,6 +59,7 @@ fn headers_of_an_open_upload_can_change() {
         run(&db, Operation::Upload(change))
     };
     let stored = || state::upload(&db, id).unwrap().unwrap().metadata;
+
     for unset in [None, Some(&*"x".repeat(replica::HEADERS_MAX_BYTES))] {
         assert_eq!(set(Some("first")), object_outcome(ObjectOutcome::Changed));
         set(Some("second"));
@@ -65,6 +67,7 @@ fn headers_of_an_open_upload_can_change() {
         set(unset);
         assert_eq!(stored(), metadata(3));
     }
+
     run(&db, abort(id));
     assert_eq!(set(Some("third")), object_outcome(ObjectOutcome::NoUpload));
     audit(&db);
@@ -78,12 +81,14 @@ fn part_belongs_to_its_uploads_until_they_complete() {
     for (id, number) in [(other, 1), (film, 2), (film, 1)] {
         run(&db, part(id, number, 1));
     }
+
     let found = |max_items| -> Vec<_> {
         let uploads = state::uploads_of_blob(&db, &[1; 32], max_items).unwrap();
         uploads.into_iter().map(|upload| (upload.id, upload.key)).collect()
     };
     assert_eq!(found(9), [(film, key("cams/film")), (other, key("docs/film"))]);
     assert_eq!(found(1), [(film, key("cams/film"))]);
+
     run(&db, complete(&db, film, &[1, 2]));
     run(&db, abort(other));
     assert_eq!(found(9), []);
@@ -121,15 +126,18 @@ fn what_concerns_no_open_upload_says_so() {
     for name in ["film", "other/film"] {
         assert_eq!(run(&db, begin_in(name)), object_outcome(ObjectOutcome::NoBucket));
     }
+
     let (aborted, completed) = (begin(&db, "cams/a"), begin(&db, "cams/b"));
     assert_eq!(run(&db, abort(aborted)), object_outcome(ObjectOutcome::Changed));
     run(&db, complete(&db, completed, &[]));
+
     let before = pairs(&db);
     for id in [0, aborted, completed, u64::MAX] {
         for change in [part(id, 1, 1), abort(id), complete_at(id, completed, &[], Condition::Always)] {
             assert_eq!(run(&db, change), object_outcome(ObjectOutcome::NoUpload));
         }
     }
+
     let unchanged = |pairs: &[(Vec<u8>, Vec<u8>)]| -> Vec<_> {
         pairs.iter().filter(|(key, _)| key != b"mtally").cloned().collect()
     };
@@ -158,10 +166,12 @@ fn an_upload_outlives_its_bucket_but_is_not_completed_without_it() {
     let (id, other) = (begin(&db, "cams/film"), begin(&db, "cams/other"));
     run(&db, part(id, 1, 1));
     run(&db, part(other, 1, 2));
+
     assert_eq!(run(&db, remove("cams")), object_outcome(ObjectOutcome::Changed), "an open upload is no key");
     let complete = complete(&db, id, &[1]);
     assert_eq!(run(&db, complete.clone()), object_outcome(ObjectOutcome::NoBucket));
     audit(&db);
+
     assert_eq!(run(&db, abort(other)), object_outcome(ObjectOutcome::Changed));
     run(&db, make("cams"));
     assert!(matches!(run(&db, complete), Outcome::Done(Some(_))));
@@ -176,9 +186,11 @@ fn a_completion_whose_condition_is_false_leaves_the_upload_open() {
     let id = begin(&db, "cams/film");
     run(&db, part(id, 1, 2));
     let changed = db.applied().unwrap().index;
+
     let refused = run(&db, complete_at(id, changed, &[1], Condition::Absent));
     assert_eq!(refused, Outcome::ConditionFalse(Some(there)));
     assert_eq!(state::blobs(&db, None, 9).unwrap(), [1, 2].map(blob_of));
+
     let Outcome::Done(Some(meta)) = run(&db, complete_at(id, changed, &[1], Condition::Revision(3))) else {
         panic!("the condition holds")
     };
@@ -213,6 +225,7 @@ fn whatever_replaces_a_value_in_parts_leaves_none_of_them() {
             state::apply(db, &entries(db, commands)).unwrap();
         },
     ];
+
     for (way, blobs) in ways.into_iter().zip([&[][..], &[9], &[], &[1, 9], &[], &[9]]) {
         let db = fixture();
         run(&db, store("cams/small", inline("x")));
@@ -232,11 +245,13 @@ fn a_completion_that_is_repeated_takes_effect_once() {
     let first = run_as(&db, stamp(1), begun.clone());
     assert_eq!(first, object_outcome(ObjectOutcome::Begun { upload: 3 }));
     assert_eq!(run_as(&db, stamp(1), begun), first, "the same upload, not another");
+
     run_as(&db, stamp(2), part(3, 1, 1));
     let complete = complete(&db, 3, &[1]);
     let done = run_as(&db, stamp(3), complete.clone());
     assert!(matches!(done, Outcome::Done(Some(_))));
     assert_eq!(run_as(&db, stamp(3), complete.clone()), done);
+
     run(&db, delete("cams/film"));
     assert_eq!(run_as(&db, stamp(3), complete.clone()), done);
     assert_eq!(state::get(&db, &key("cams/film")).unwrap(), None, "it was deleted since");
@@ -255,12 +270,14 @@ fn value_with_many_parts_is_fully_stored_and_deleted() {
         origin: None,
     });
     state::apply(&db, &entries(&db, all)).unwrap();
+
     let even: Vec<u16> = (1..=PARTS).filter(|number| number % 2 == 0).collect();
     run(&db, complete(&db, id, &even));
     run(&db, copy(&db, "cams/film", "cams/copy"));
     let expected: Vec<_> = even.iter().map(|number| blob_of(*number as u8)).collect();
     assert_eq!(parts_of(&db, "cams/copy"), expected);
     audit(&db);
+
     run(&db, delete("cams/film"));
     run(&db, delete("cams/copy"));
     audit(&db);
@@ -282,6 +299,7 @@ fn a_thousand_uploads_are_open_at_a_time() {
 
 #[test]
 fn impossible_records_are_errors() {
+    // Makes a state, and damages it by copying the raw record `from` to the key `to`.
     let plant = |from: &[u8], to: &[u8]| {
         let db = fixture();
         upload(&db, "cams/a", &[1, 2]);
@@ -292,6 +310,7 @@ fn impossible_records_are_errors() {
         db.write(&[Write::Put(to.to_vec(), record)], db.applied().unwrap()).unwrap();
         (db, id)
     };
+
     let fails = |db: &MemState, operation: Operation| {
         let (before, log) =
             (pairs(db), entries(db, [replica::Command { session: None, operation, origin: None }]));

@@ -1,4 +1,4 @@
-//! Values with what is known about them, and copies of values.
+//! Values with their metadata, and copies of values.
 
 use replica::{
     Condition, Etag, Metadata, Operation, Value, WallTime,
@@ -29,6 +29,7 @@ fn metadata_round_trips() {
         metadata(7),
         Metadata { written: certain, etag: Etag::Parts { md5: [9; 16], count: 10_000 }, headers: many },
     ];
+
     for metadata in abouts {
         for value in [inline(""), inline("text"), blob(1)] {
             let written = Operation::Store {
@@ -39,6 +40,7 @@ fn metadata_round_trips() {
                 in_bucket: true,
             };
             let Outcome::Done(Some(meta)) = run(&db, written) else { panic!("it was not written") };
+
             let expected = Record {
                 created: 3,
                 modified: db.applied().unwrap().index,
@@ -54,6 +56,7 @@ fn metadata_round_trips() {
             assert_eq!(all, [(b"cams/a".to_vec(), expected)]);
         }
     }
+
     assert_eq!(record(&db, "cams/a").metadata.unwrap().header("x-amz-meta-2"), Some("\u{e9}\u{e9}"));
     audit(&db);
 }
@@ -72,6 +75,7 @@ fn who_asks_for_a_bucket_writes_only_into_one() {
     let db = fixture();
     for name in ["cam/a", "camss/a", "cams", "/cams/a", "a/cams/b"] {
         assert_eq!(run(&db, store(name, inline("x"))), refused(ObjectOutcome::NoBucket), "{name}");
+
         let anywhere = Operation::Store {
             key: key(name),
             value: inline("x"),
@@ -80,10 +84,12 @@ fn who_asks_for_a_bucket_writes_only_into_one() {
             in_bucket: false,
         };
         assert!(matches!(run(&db, anywhere), Outcome::Done(Some(_))), "{name}");
+
         let copied = copy(&db, name, "docs/copy");
         assert!(matches!(run(&db, copied), Outcome::Done(Some(_))), "from anywhere");
         assert_eq!(run(&db, copy(&db, "docs/copy", name)), refused(ObjectOutcome::NoBucket), "{name}");
     }
+
     assert!(matches!(run(&db, store("cams/", inline("a folder"))), Outcome::Done(Some(_))));
 }
 
@@ -92,11 +98,13 @@ fn a_value_is_stored_only_if_its_condition_holds() {
     let db = fixture();
     let first = Meta { created: 3, modified: 3, size: 1, blob: None };
     assert_eq!(run(&db, store_if("cams/a", inline("1"), Condition::Absent)), Outcome::Done(Some(first)));
+
     for condition in [Condition::Absent, Condition::Revision(2)] {
         let refused = run(&db, store_if("cams/a", blob(1), condition));
         assert_eq!(refused, Outcome::ConditionFalse(Some(first)));
     }
     assert_eq!(record(&db, "cams/a").value, inline("1"));
+
     assert_eq!(
         run(&db, store_if("cams/a", inline("22"), Condition::Revision(3))),
         Outcome::Done(Some(Meta { modified: 6, size: 2, ..first }))
@@ -111,6 +119,7 @@ fn copy_has_the_source_value_and_its_own_metadata() {
         Operation::Put { key: key("a"), value: blob(1), condition: Condition::Always, expires: Some(9) };
     run(&db, source);
     run(&db, store("cams/old", blob(2)));
+
     for (name, created) in [("cams/new", 5), ("cams/old", 4)] {
         assert!(matches!(run(&db, copy(&db, "a", name)), Outcome::Done(Some(_))));
         let modified = db.applied().unwrap().index;
@@ -124,6 +133,7 @@ fn copy_has_the_source_value_and_its_own_metadata() {
         };
         assert_eq!(record(&db, name), copied);
     }
+
     assert_eq!(state::blobs(&db, None, 9).unwrap(), [blob_of(1)], "the replaced value is let go");
     assert_eq!(state::keys_of_blob(&db, &[1; 32], 9).unwrap(), [&b"a"[..], b"cams/new", b"cams/old"]);
     run(&db, delete("a"));
@@ -159,6 +169,7 @@ fn copy_onto_itself_changes_only_metadata() {
     run(&db, store("cams/inline", inline("1")));
     run(&db, store("cams/blob", blob(1)));
     upload(&db, "cams/parts", &[1, 2, 1]);
+
     for name in ["cams/inline", "cams/blob", "cams/parts"] {
         let before = record(&db, name);
         let Outcome::Done(Some(meta)) = run(&db, copy(&db, name, name)) else { panic!("{name}") };
@@ -178,10 +189,12 @@ fn a_copy_of_a_value_in_parts_has_parts_of_its_own() {
     run(&db, copy(&db, "cams/a", "cams/b"));
     run(&db, copy(&db, "cams/b", "docs/c"));
     audit(&db);
+
     for gone in ["cams/a", "cams/b"] {
         run(&db, delete(gone));
         audit(&db);
     }
+
     let Record { value: Value::Parts { hash, size, .. }, .. } = record(&db, "docs/c") else {
         panic!("another kind of value")
     };
@@ -199,11 +212,13 @@ fn a_blob_is_listed_once_whether_it_is_a_value_or_a_part() {
     upload(&db, "cams/a", &[0xff, 4, 5, 4]);
     upload(&db, "cams/b", &[9, 0]);
     audit(&db);
+
     assert_eq!(state::blobs(&db, None, 3).unwrap(), [0, 4, 5].map(blob_of));
     assert_eq!(state::blobs(&db, Some([5; 32]), 99).unwrap(), [6, 9, 0xff].map(blob_of));
     assert_eq!(state::blobs(&db, Some([0xff; 32]), 99).unwrap(), []);
     assert_eq!(state::keys_of_blob(&db, &[4; 32], 9).unwrap(), [&b"b"[..], b"cams/a"]);
     assert_eq!(state::keys_of_blob(&db, &[4; 32], 1).unwrap(), [b"b"]);
+
     for name in ["a", "b", "c", "d"] {
         run(&db, delete(name));
     }
@@ -216,6 +231,7 @@ fn records_are_paged_within_their_prefix_from_any_key_on() {
     for name in ["cams/a", "cams/b", "cams/b/c", "cams0", "docs/a"] {
         run(&db, put(name, inline(name)));
     }
+
     let names = |prefix: &str, from: &str, max_items| -> Vec<String> {
         let found = state::records(&db, prefix.as_bytes(), from.as_bytes(), max_items, usize::MAX).unwrap();
         let name = |(name, record): (Vec<u8>, Record)| {
@@ -225,6 +241,7 @@ fn records_are_paged_within_their_prefix_from_any_key_on() {
         };
         found.into_iter().map(name).collect()
     };
+
     assert_eq!(names("cams/", "", 9), ["cams/a", "cams/b", "cams/b/c"]);
     assert_eq!(names("cams/", "cams/b", 9), ["cams/b", "cams/b/c"], "from a key, not after it");
     assert_eq!(names("cams/", "cams/b", 1), ["cams/b"]);

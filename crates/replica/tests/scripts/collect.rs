@@ -1,5 +1,8 @@
 //! Which members must hold a blob before its manifest enters the log, and when unreferenced blobs may be
 //! deleted.
+//!
+//! A *manifest* is the entry that assigns a blob to a key. Unreferenced blobs are *garbage*, and may be
+//! deleted only after a `collect` entry.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +16,8 @@ fn manifest() -> Operation {
     Operation::Put { key: Key::new(*b"k").unwrap(), value, condition: Condition::Always, expires: None }
 }
 
+/// Proposes a manifest whose blob `nodes` have confirmed in this term, after the `collect` entry at the given
+/// index (0 if none). Returns the reply once the peers have answered.
 fn upload(stage: &mut Stage, ticket: u64, collect: Index, nodes: &[u64]) -> Option<Reply> {
     let nodes: BTreeSet<NodeId> = nodes.iter().map(|id| NodeId(*id)).collect();
     let acks = Some(BlobAcks { term: Term(stage.term()), collect, nodes });
@@ -69,6 +74,7 @@ fn garbage_is_collected_sooner_without_space() {
         ticks(&mut stage, 2_000);
         stage.collected.len()
     };
+
     assert!((15..=21).contains(&collections(&[2, 3])));
     assert!((1..=3).contains(&collections(&[3])));
 }
@@ -79,10 +85,12 @@ fn collect_soon_collects_once_when_there_is_garbage() {
     stage.give(Input::Garbage(true));
     ticks(&mut stage, 50);
     assert_eq!(stage.collected.len(), 1);
+
     stage.give(Input::Garbage(false));
     stage.give(Input::CollectSoon);
     ticks(&mut stage, 100);
     assert_eq!(stage.collected.len(), 1, "there is none");
+
     stage.give(Input::Garbage(true));
     ticks(&mut stage, 500);
     assert_eq!(stage.collected.len(), 2, "the next one takes its time");
@@ -96,6 +104,7 @@ fn whoever_leads_next_does_not_collect_again_at_once() {
     let Message::Append(append) = noops(id(0, 0), &[], 1) else { unreachable!() };
     stage.hear(2, 1, Message::Append(raft::Append { entries: vec![entry], ..append }));
     assert_eq!(stage.collected, [1]);
+
     stage.give(Input::Garbage(true));
     stage.lead();
     ticks(&mut stage, 600);
@@ -108,12 +117,14 @@ fn whoever_leads_next_does_not_collect_again_at_once() {
 fn appended_collect_voids_earlier_blob_acks() {
     let mut stage = Stage::leader(&[1, 2, 3], limits(10_000));
     assert!(matches!(upload(&mut stage, 10, 0, &[1, 2, 3]), Some(Reply::Written(_))));
+
     stage.give(Input::Garbage(true));
     let before = stage.last();
     while stage.last() == before {
         stage.give(Input::Tick);
     }
     assert_eq!(stage.collected, [], "no quorum has it yet");
+
     let collect = stage.last().index;
     assert_eq!(upload(&mut stage, 11, 0, &[1, 2, 3]), NOT_HELD);
     assert!(matches!(upload(&mut stage, 12, collect, &[1, 2]), Some(Reply::Written(_))));
@@ -135,6 +146,7 @@ fn leader_waits_for_a_possibly_unapplied_collect() {
     assert!(stage.replica.node().is_settled_leader());
     assert_eq!(stage.replica.collect_index(), None);
     assert_eq!(upload(&mut stage, 10, 0, &[1, 2, 3]), NOT_HELD);
+
     stage.applies = true;
     stage.run_effects();
     assert_eq!(stage.replica.collect_index(), Some(0));
@@ -154,10 +166,12 @@ fn truncated_collect_is_not_awaited() {
         stage.give(Input::Tick);
     }
     stage.give(Input::Garbage(false));
+
     let term = stage.term();
     stage.sent.clear();
     stage.hear(2, term + 1, noops(before, &[term + 1], before.index + 1));
     stage.sent.clear();
+
     stage.lead();
     assert_eq!(stage.replica.collect_index(), Some(0), "no log has one");
     assert!(matches!(upload(&mut stage, 10, 0, &[1, 2, 3]), Some(Reply::Written(_))));
@@ -172,6 +186,7 @@ fn in_a_joint_phase_a_blob_needs_a_quorum_of_each_half() {
         .give(Input::Change { ticket: 1, change: Change::AddLearner(NodeId(4), Intent::Replace(NodeId(3))) });
     ticks(&mut stage, 100);
     assert!(stage.replica.node().membership().is_joint());
+
     assert_eq!(upload(&mut stage, 10, 0, &[1, 4]), NOT_HELD, "two of the new three, one of the old");
     assert_eq!(upload(&mut stage, 11, 0, &[1, 3]), NOT_HELD, "and the other way round");
     assert!(matches!(upload(&mut stage, 12, 0, &[1, 3, 4]), Some(Reply::Written(_))));
@@ -182,12 +197,15 @@ fn the_word_of_a_peer_that_forgot_is_none() {
     let mut stage = Stage::leader(&[1, 2, 3], limits(10_000));
     stage.write(1, super::stage::put("a", "x"));
     stage.peers_agree();
+
+    // Member 2 restarts without an entry that it had acknowledged.
     let (term, end) = (stage.term(), stage.last().index - 1);
     let report = Report { boot: 2, end, disk_space: DiskSpace::Enough, ..Report::default() };
     for round in [0, 1] {
         stage.hear(2, term, Message::Accepted { matched: end, durable: end, round, report });
     }
     stage.reports.insert(2, report);
+
     // Member 2 answered first so far. The leader turns to member 3 with the next tick.
     stage.tick();
     assert_eq!(upload(&mut stage, 10, 0, &[1, 2]), NOT_HELD, "what it reported before may be lost as well");

@@ -1,4 +1,5 @@
-//! Scripted tests of one member with its state, input by input: what its peers, its threads and its disks do.
+//! Scripted tests of one member with its state. Each test plays the member's peers, threads and disks, input
+//! by input.
 //!
 //! [`stage::Stage`] runs the member under test. `sessions` does not need it, because the state alone decides
 //! what a retried write means.

@@ -1,4 +1,7 @@
 //! A retried write takes effect once: what the state remembers about sessions, and for how long.
+//!
+//! The numbers in `stamped(7, 0, 1, ..)` are the session's id, the index at which it was opened, and the
+//! write's serial number.
 
 use std::sync::Arc;
 
@@ -30,6 +33,7 @@ fn run(store: &MemState, command: &Command) -> (Index, Outcome) {
     (index, applied.outcomes[0].1.expect("a command has an outcome"))
 }
 
+/// Returns the key's revision, or 0 if the key does not exist.
 fn revision(store: &MemState, key: &str) -> Index {
     state::get(store, &Key::new(key.as_bytes()).unwrap()).unwrap().map_or(0, |record| record.modified)
 }
@@ -45,6 +49,7 @@ fn retried_write_gets_the_cached_outcome() {
     let again = run(&store, &stamped(7, 0, 1, put("a", "x")));
     assert_eq!(again.1, first.1);
     assert_eq!(revision(&store, "a"), first.0);
+
     // The answer is the same, whatever happened to the key in between.
     run(&store, &stamped(8, 0, 1, put("a", "another's")));
     assert_eq!(run(&store, &stamped(7, 0, 1, put("a", "x"))).1, first.1);
@@ -63,9 +68,11 @@ fn retried_write_repeats_its_failed_condition() {
         ),
         _ => unreachable!(),
     };
+
     run(&store, &stamped(8, 0, 1, put("a", "there")));
     let (_, refused) = run(&store, &absent(1));
     assert!(matches!(refused, Outcome::ConditionFalse(Some(_))));
+
     run(
         &store,
         &stamped(
@@ -106,7 +113,7 @@ fn a_session_cannot_be_opened_in_the_future() {
     assert!(matches!(run(&store, &stamped(7, 2, 1, put("a", "x"))).1, Outcome::Done(_)));
 }
 
-/// A state with a full table: the sessions from 100 on, with one write each.
+/// A state whose session table is full: it has the sessions 100 to 109, with one write each.
 fn full_table() -> MemState {
     let store = MemState::new();
     for session in 100..110 {
@@ -120,6 +127,7 @@ fn least_recently_used_session_is_evicted() {
     let store = full_table();
     run(&store, &stamped(100, 0, 2, put("a", "used again")));
     run(&store, &stamped(200, store.applied().unwrap().index, 1, put("a", "one more than fits")));
+
     let before = revision(&store, "a");
     assert!(is_expired(run(&store, &stamped(101, 0, 1, put("a", "x"))).1), "executed twice otherwise");
     assert_eq!(revision(&store, "a"), before);
@@ -156,6 +164,7 @@ fn a_refused_write_leaves_nothing_in_the_table() {
     for session in 300..400 {
         assert!(is_expired(run(&store, &stamped(session, 9_999, 1, put("a", "x"))).1));
     }
+
     for session in 100..110 {
         assert_eq!(
             run(&store, &stamped(session, 0, 0, put("a", "x"))).1,
@@ -175,11 +184,13 @@ fn sessions_are_independent_of_batching_and_crashes() {
         })
         .collect();
     let log = entries(1, &commands);
+
     let one_by_one = MemState::new();
     let outcomes: Vec<_> = log
         .iter()
         .flat_map(|entry| state::apply_by(&RULES, &one_by_one, std::slice::from_ref(entry)).unwrap().outcomes)
         .collect();
+
     let count = |of: fn(&Outcome) -> bool| {
         outcomes.iter().filter(|(_, outcome)| outcome.as_ref().is_some_and(of)).count()
     };
@@ -188,6 +199,7 @@ fn sessions_are_independent_of_batching_and_crashes() {
             && count(|outcome| matches!(outcome, Outcome::Done(_))) > 20,
         "or it proves little"
     );
+
     for batch in [2, 13, 400] {
         let store = MemState::new();
         let mut crashes = 0;
@@ -205,7 +217,8 @@ fn sessions_are_independent_of_batching_and_crashes() {
         }
         assert_eq!(state::state_hash(&store).unwrap(), state::state_hash(&one_by_one).unwrap());
     }
-    // One that remembers the sessions from batch to batch.
+
+    // An `Applier`, which caches the sessions from batch to batch, must give the same results.
     let store = MemState::new();
     let mut applier = Applier::new(RULES, Arc::new(store.clone()));
     for (entries, outcomes) in log.chunks(3).zip(outcomes.chunks(3)) {
@@ -214,7 +227,7 @@ fn sessions_are_independent_of_batching_and_crashes() {
     assert_eq!(state::state_hash(&store).unwrap(), state::state_hash(&one_by_one).unwrap());
 }
 
-/// Every write needs its session. Nobody else writes the state, so the applier knows it from the write before.
+/// Every write needs its session. Only the applier writes the state, so it can cache the session.
 #[test]
 fn one_who_applies_reads_a_session_once() {
     let store = MemState::new();
@@ -227,7 +240,7 @@ fn one_who_applies_reads_a_session_once() {
     assert_eq!(applier.apply(&log[1..]).unwrap().outcomes[0].1, first);
 }
 
-/// The same holds for the state hash and the counters.
+/// The applier also caches the *tally*: the record with the state hash and the counters.
 #[test]
 fn one_who_applies_reads_the_tally_once() {
     let log = entries(1, &[stamped(7, 0, 1, put("a", "x")), stamped(7, 0, 2, put("b", "y"))]);
@@ -249,6 +262,7 @@ fn the_applier_reads_the_level_again_only_after_it_was_raised() {
     let reference = MemState::new();
     let store = MemState::new();
     let mut applier = Applier::new(RULES, Arc::new(store.clone()));
+
     for entry in log.chunks(1) {
         if entry[0].id == log[3].id {
             store.write(&[Write::Delete(b"mlevel".to_vec())], log[2].id).unwrap();

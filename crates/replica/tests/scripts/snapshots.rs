@@ -1,4 +1,8 @@
-//! The log is cut up to the flushed state, and a fetched state replaces the member's own.
+//! Log compaction and snapshots: the log is cut up to the flushed state, and a fetched state replaces the
+//! member's own.
+//!
+//! The *mark* is the position just before the log's first entry. A leader offers a *checkpoint* of its state
+//! to a peer that is behind the mark. The peer *stages* the fetched copy, and then switches to it.
 
 use raft::{DiskSpace, Index, Message, Snapshot, StateHash};
 use replica::{ApplyJob, Failure, Input, Limits, Reply, state};
@@ -6,6 +10,7 @@ use storage::{MemState, StateStore};
 
 use super::stage::{Stage, id, noops, put};
 
+/// Commits `count` writes, one after the other.
 fn write_some(stage: &mut Stage, first_ticket: u64, count: u64) {
     for ticket in first_ticket..first_ticket + count {
         stage.write(ticket, put("a", "x"));
@@ -20,20 +25,24 @@ fn the_log_is_cut_only_where_the_flushed_state_stands() {
     stage.flush();
     let flushed = stage.replica.applied();
     assert_eq!(stage.replica.node().mark().index, 0, "short enough");
+
     write_some(&mut stage, 20, 40);
     assert_eq!(
         (stage.flushes, stage.replica.node().mark().index),
         (1, 0),
         "asked once, and nothing cut before it is answered"
     );
+
     stage.give(Input::Flushed(id(stage.term(), flushed)));
     assert_eq!(stage.replica.node().mark().index, flushed, "as far as that flush reached");
+
     stage.flush();
     let (applied, mark) = (stage.replica.applied(), stage.replica.node().mark().index);
     assert!(mark > flushed && applied - mark >= 8, "{mark} of {applied}");
 }
 
-/// The state has usually written that much by itself, and a flush for the newest entries would add a small table.
+/// The state has usually flushed up to the mark by itself, and a flush for the newest entries would add a
+/// small table.
 #[test]
 fn cut_needs_a_flush_only_up_to_its_mark() {
     let mut stage = Stage::leader(&[1, 2, 3], Stage::keeping(8));
@@ -52,6 +61,7 @@ fn who_asks_for_a_cut_gets_it_after_a_flush() {
     stage.give(Input::Compact { ticket: 20 });
     stage.give(Input::Compact { ticket: 21 });
     assert_eq!((stage.flushes, stage.reply(20)), (1, None));
+
     let applied = id(stage.term(), stage.replica.applied());
     stage.flush();
     assert_eq!(
@@ -72,7 +82,7 @@ fn with_a_laggard(keep: u64) -> Stage {
     stage
 }
 
-/// Member 3 always gives the same answer: that it lacks nearly everything.
+/// Member 3 rejects an append at the mark, and reports that its log ends at index 1.
 fn laggard_rejects(stage: &mut Stage) {
     let (term, mark) = (stage.term(), stage.replica.node().mark().index);
     let report = raft::Report { boot: 1, end: 1, ..raft::Report::default() };
@@ -84,12 +94,14 @@ fn one_checkpoint_is_made_and_offered() {
     let mut stage = with_a_laggard(1_000);
     (0..3).for_each(|_| laggard_rejects(&mut stage));
     assert_eq!(stage.checkpoints, 1);
+
     let mark = id(stage.term(), stage.replica.applied());
     stage.give(Input::Checkpointed(mark));
     stage.sent.clear();
     for _ in 0..5 {
         stage.give(Input::Tick);
     }
+
     let offers = stage.sent.iter().filter_map(|envelope| match &envelope.message {
         Message::Append(append) if envelope.to.0 == 3 => append.offer,
         _ => None,
@@ -120,6 +132,7 @@ fn no_repeated_flushes_during_a_fetch() {
     let mut stage = with_a_laggard(8);
     let mark = id(stage.term(), stage.replica.applied());
     stage.give(Input::Checkpointed(mark));
+
     let before = stage.flushes;
     for round in 0..20 {
         write_some(&mut stage, 1_000 + 10 * round, 10);
@@ -128,14 +141,16 @@ fn no_repeated_flushes_during_a_fetch() {
             stage.flush();
         }
     }
+
     assert_eq!(stage.replica.node().mark(), mark, "it can go on from there");
     assert_eq!(stage.flushes, before);
 }
 
-/// The entries that are written during the transfer, far more than the log usually keeps.
+/// How many entries are written during a snapshot transfer: far more than the log usually keeps.
 const BACKLOG: u64 = 100;
 
-/// Member 3 has just installed the snapshot at the returned index.
+/// Returns a leader, and the index of the snapshot that member 3 has just installed, `BACKLOG` entries
+/// behind.
 fn after_a_long_transfer() -> (Stage, Index) {
     let mut stage = with_a_laggard(8);
     let mark = stage.replica.applied();
@@ -145,6 +160,7 @@ fn after_a_long_transfer() -> (Stage, Index) {
     (stage, mark)
 }
 
+/// Member 3 reports that its log is durable up to `index`.
 fn acknowledge(stage: &mut Stage, index: Index, disk_space: DiskSpace) {
     let report = raft::Report { boot: 1, end: index, disk_space, ..raft::Report::default() };
     stage.hear(3, stage.term(), Message::Accepted { matched: index, durable: index, round: 0, report });
@@ -199,6 +215,7 @@ fn silence_a_full_disk_and_a_requested_cut_end_the_wait() {
     let full_disk = |stage: &mut Stage, mark| acknowledge(stage, mark, DiskSpace::Floor);
     let request = |stage: &mut Stage, _| stage.give(Input::Compact { ticket: 2_000 });
     let events: [fn(&mut Stage, Index); 3] = [silence, full_disk, request];
+
     for (number, event) in events.into_iter().enumerate() {
         let (mut stage, mark) = after_a_long_transfer();
         event(&mut stage, mark);
@@ -207,7 +224,7 @@ fn silence_a_full_disk_and_a_requested_cut_end_the_wait() {
     }
 }
 
-/// A follower that has applied two entries, and a state that is far ahead of it.
+/// Returns a follower that has applied two entries, and a separate state that has applied 50.
 fn lagging() -> (Stage, MemState) {
     let mut stage = Stage::new(&[1, 2, 3], Limits::default());
     stage.hear(2, 1, noops(id(0, 0), &[1, 1], 2));
@@ -218,6 +235,7 @@ fn lagging() -> (Stage, MemState) {
     (stage, ahead)
 }
 
+/// Describes `source` as a snapshot that is staged as the member's next generation.
 fn snapshot(stage: &Stage, source: &MemState) -> Snapshot {
     Snapshot {
         mark: source.applied().unwrap(),
@@ -234,10 +252,12 @@ fn staged_state_is_active_only_once_the_log_names_it() {
     assert_eq!((stage.job.clone(), stage.writing.len()), (None, 1));
     stage.hear(2, 1, noops(id(1, 50), &[1], 51));
     assert_eq!(stage.job, None, "entries after the mark are not for the old state");
+
     stage.syncs = true;
     stage.run_effects();
     assert_eq!(stage.job, Some(ApplyJob::Switch { generation: 1 }));
     assert_eq!(stage.replica.applied(), 2, "until the switch is made");
+
     stage.state = ahead;
     stage.job = None;
     stage.give(Input::Switched(state::position(&stage.state).unwrap()));
@@ -290,6 +310,7 @@ fn install_pauses_fetches_flushes_and_cuts() {
     let Message::Append(append) = noops(id(1, 60), &[], 60) else { unreachable!() };
     stage.hear(2, 1, Message::Append(raft::Append { offer: Some(id(1, 60)), ..append.clone() }));
     assert_eq!((stage.fetch, stage.flushes), (None, 0));
+
     stage.state = ahead;
     stage.give(Input::Switched(state::position(&stage.state).unwrap()));
     assert!(stage.replica.node().mark().index == 50);
@@ -304,12 +325,14 @@ fn what_became_of_writes_that_a_snapshot_skips_stays_unknown() {
     stage.write(10, put("a", "in doubt"));
     stage.give(Input::Change { ticket: 11, change: raft::Change::Remove(raft::NodeId(3)) });
     stage.hear(2, term + 1, noops(last, &[], last.index));
+
     let ahead = MemState::new();
     let entries: Vec<_> =
         (1..=50).map(|index| raft::Entry { id: id(term + 1, index), payload: raft::Payload::Noop }).collect();
     state::apply(&ahead, &entries).unwrap();
     stage.give(Input::Staged(snapshot(&stage, &ahead)));
     assert_eq!((stage.reply(10), stage.reply(11)), (None, None));
+
     stage.state = ahead;
     stage.give(Input::Switched(state::position(&stage.state).unwrap()));
     assert_eq!(
@@ -330,10 +353,12 @@ fn snapshot_completes_waiting_reads() {
         .find_map(|envelope| if let Message::ReadIndex { id } = envelope.message { Some(id) } else { None });
     stage.hear(2, 1, Message::ReadIndexReply { id: asked.expect("the leader is asked"), index: Some(40) });
     assert_eq!(stage.reply(10), None);
+
     stage.give(Input::Staged(snapshot(&stage, &ahead)));
     stage.state = ahead;
     stage.give(Input::Switched(state::position(&stage.state).unwrap()));
     assert_eq!(stage.reply(10), Some(Reply::ReadNow));
+
     stage.write(11, put("a", "x"));
     assert_eq!(stage.reply(11), Some(Reply::NotExecuted(Failure::NotLeader(Some(raft::NodeId(2))))));
 }
@@ -343,10 +368,12 @@ fn hashes_made_by_the_old_state_are_still_held_against_it() {
     let mut stage = Stage::new(&[1, 2, 3], Limits::default());
     stage.rules.hash_period = 1;
     stage.hear(2, 1, noops(id(0, 0), &[1, 1], 2));
+
     let (_, ahead) = lagging();
     stage.give(Input::Staged(snapshot(&stage, &ahead)));
     stage.state = ahead;
     stage.give(Input::Switched(state::position(&stage.state).unwrap()));
+
     let Message::Append(append) = noops(id(1, 50), &[], 50) else { unreachable!() };
     stage.hear(
         2,

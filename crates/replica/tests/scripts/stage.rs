@@ -1,5 +1,5 @@
-//! One member under test. Its disk syncs and applies at once by default, and its peers agree to
-//! everything when asked to.
+//! The harness of the scripted tests: one member, with simulated peers and disk. By default the member syncs
+//! and applies at once. Its peers answer only when the test lets them, and then agree to everything.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -21,22 +21,30 @@ pub struct Stage {
     pub replica: Replica,
     pub state: MemState,
     pub rules: Rules,
+    /// Outgoing messages that the peers have not handled yet.
     pub sent: Vec<Envelope>,
-    /// Batches started and not yet completed.
+    /// Log batches that were started and are not yet synced.
     pub writing: VecDeque<Seq>,
+    /// Whether log batches are synced at once. If false, they wait in `writing`.
     pub syncs: bool,
-    /// A job on the state that the test has to answer: a switch, or one that was held back.
+    /// The pending job on the state: a switch, which the test must answer, or entries that were held back.
     pub job: Option<ApplyJob>,
+    /// Whether entries are applied at once. If false, they wait in `job`.
     pub applies: bool,
+    /// How many flushes of the state the member has requested.
     pub flushes: u64,
-    /// What the last of these flushes has to make durable.
+    /// The index up to which the last requested flush must make the state durable.
     pub flush_through: Option<Index>,
+    /// How many checkpoints the member has requested.
     pub checkpoints: u64,
+    /// The snapshot that the member currently wants to fetch.
     pub fetch: Option<Fetch>,
     pub suspect: Option<SuspectReason>,
+    /// How often the member has reported that the states differ and no majority agrees.
     pub alarms: u64,
+    /// The indexes of the `collect` entries that the member has reported as applied.
     pub collected: Vec<Index>,
-    /// What a peer reports about itself. A peer without an entry is healthy and lacks no blob.
+    /// The report that each peer sends with its answers. A peer without one is healthy and lacks no blob.
     pub reports: BTreeMap<u64, Report>,
     /// Peers that answer nothing.
     pub silent: BTreeSet<u64>,
@@ -44,6 +52,7 @@ pub struct Stage {
 }
 
 impl Stage {
+    /// A member of a new cluster, with an empty log and an empty state.
     pub fn new(voters: &[u64], limits: Limits) -> Stage {
         let membership = Membership::of_voters(voters.iter().map(|id| NodeId(*id)));
         let image = LogImage {
@@ -63,6 +72,7 @@ impl Stage {
         };
         let position =
             Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, level: 0, membership: None };
+
         Stage {
             replica: Replica::open(Config::with_defaults(ME, 7, 1), limits, image, position).unwrap(),
             state: MemState::new(),
@@ -97,6 +107,7 @@ impl Stage {
         Limits { keep: LogLimits { bytes: u64::MAX, entries }, ..Limits::default() }
     }
 
+    /// Lets 300 ticks pass, in which the member must become the leader.
     pub fn lead(&mut self) {
         self.give(Input::DiskSpace(DiskSpace::Enough));
         for _ in 0..300 {
@@ -105,17 +116,19 @@ impl Stage {
         assert!(self.replica.node().is_settled_leader());
     }
 
-    /// One tick passes, and all peers answer.
+    /// Lets one tick pass, and the peers answer.
     pub fn tick(&mut self) {
         self.give(Input::Tick);
         self.peers_agree();
     }
 
+    /// Passes an input to the replica, and runs its effects.
     pub fn give(&mut self, input: Input) {
         self.replica.handle(input);
         self.run_effects();
     }
 
+    /// Records the replica's effects, and syncs and applies as far as `syncs` and `applies` allow.
     pub fn run_effects(&mut self) {
         loop {
             let Effects {
@@ -131,6 +144,7 @@ impl Stage {
                 collected,
                 ..
             } = self.replica.effects();
+
             self.sent.extend(send);
             self.replies.extend(replies);
             self.flushes += u64::from(flush.is_some());
@@ -144,6 +158,7 @@ impl Stage {
             if apply.is_some() {
                 self.job = apply;
             }
+
             if self.syncs
                 && let Some(seq) = self.writing.front().copied()
             {
@@ -155,6 +170,7 @@ impl Stage {
         }
     }
 
+    /// Runs the pending job if it holds entries and `applies` is set. Returns whether it did.
     fn try_apply(&mut self) -> bool {
         match self.job.take_if(|job| self.applies && matches!(job, ApplyJob::Entries(_))) {
             Some(ApplyJob::Entries(entries)) => {
@@ -172,10 +188,13 @@ impl Stage {
         self.give(Input::Flushed(self.state.applied_durable().unwrap()));
     }
 
+    /// Delivers a message from a peer.
     pub fn hear(&mut self, from: u64, term: u64, message: Message) {
         self.give(Input::Message(Envelope { from: NodeId(from), to: ME, term: Term(term), message }));
     }
 
+    /// Lets the peers grant every vote and accept every append, until no message is left. Other messages, and
+    /// those to `silent` peers, are dropped.
     pub fn peers_agree(&mut self) {
         while !self.sent.is_empty() {
             for Envelope { to, term, message, .. } in std::mem::take(&mut self.sent) {
@@ -208,7 +227,7 @@ impl Stage {
         }
     }
 
-    /// From now on this peer reports this hash with every answer.
+    /// Makes the peer report this state hash with every answer from now on.
     pub fn reports_hash(&mut self, peer: u64, hash: StateHash) {
         self.reports.insert(
             peer,
@@ -224,7 +243,7 @@ impl Stage {
         });
     }
 
-    /// The reply to a ticket.
+    /// Returns the reply to a ticket, or `None` if there is none yet. Panics if there are two.
     pub fn reply(&self, ticket: Ticket) -> Option<Reply> {
         let mut all =
             self.replies.iter().filter(|(other, _)| *other == ticket).map(|(_, reply)| reply.clone());
@@ -255,11 +274,12 @@ pub fn put(key: &str, value: &str) -> Operation {
     }
 }
 
+/// The write number `serial` of a session that was opened at the log index `opened`.
 pub fn stamped(session: u64, opened: u64, serial: u64, operation: Operation) -> Command {
     Command { session: Some(Stamp { session, opened, serial }), operation, origin: None }
 }
 
-/// Another leader's no-ops of these terms after `prev`, committed up to `commit`.
+/// An append from another leader: no-ops of these terms after `prev`, with the commit index `commit`.
 pub fn noops(prev: LogId, terms: &[u64], commit: Index) -> Message {
     let entries = (prev.index + 1..)
         .zip(terms)

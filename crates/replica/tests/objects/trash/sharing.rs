@@ -13,12 +13,13 @@ fn value(size: usize) -> Value {
     Value::Inline(vec![7; size])
 }
 
-/// How many records of the state contain such a value.
+/// Counts the raw records that contain the bytes of a `value()`.
 fn copies(db: &MemState) -> usize {
     pairs(db).iter().filter(|(_, record)| record.windows(500).any(|bytes| bytes == [7; 500])).count()
 }
 
-/// `cams/a` is written at one level, and then the other becomes active.
+/// A state with a trash in which `cams/a` was written at feature level `write_level`, and which was then
+/// raised to `level`.
 fn state_with_value(size: usize, write_level: u32, level: u32) -> MemState {
     let db = fixture();
     run_all(
@@ -40,6 +41,7 @@ fn moves_restores_and_copies_share_a_value_of_any_earlier_level() {
                 run_all(&db, [delete("cams/a")]);
                 run_all(&db, [undelete(&trashed(&db)[0], "cams/a")]);
             }
+
             run_all(&db, [rename(&db, "cams/a", "cams/b")]);
             assert_eq!(state::trash(&db, "cams").unwrap().unwrap().bytes, 0);
             run_all(&db, [copy(&db, "cams/b", "docs/c"), delete("cams/b")]);
@@ -69,20 +71,24 @@ fn second_copies_are_foreseen() {
                     "{transfer:?}, {written_at} to {level}"
                 );
             };
+
             let db = &state_with_value(size, written_at, level);
             check(
                 db,
                 Transfer::Move { from: b"cams/a", to: b"cams/b" },
                 vec![rename(db, "cams/a", "cams/b")],
             );
+
             let db = &state_with_value(size, written_at, level);
             check(
                 db,
                 Transfer::Move { from: b"cams/a", to: b"docs/b" },
                 vec![copy(db, "cams/a", "docs/b"), delete("cams/a")],
             );
+
             let db = &state_with_value(size, written_at, level);
             check(db, Transfer::Copy(b"cams/a"), vec![copy(db, "cams/a", "cams/b")]);
+
             let db = &state_with_value(size, written_at, level);
             run_all(db, [delete("cams/a")]);
             let entry = &trashed(db)[0];

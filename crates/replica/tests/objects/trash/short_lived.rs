@@ -1,4 +1,6 @@
 //! Apply purges only short-lived versions without an alert, and marks the gaps that they leave.
+//!
+//! A version is *short-lived* if it was live for under an hour; `state::is_short_lived` has the exceptions.
 
 use super::*;
 
@@ -8,6 +10,7 @@ fn overwrite_at(db: &MemState, ms: u64) {
     overwrite(db, metadata(ms));
 }
 
+/// Writes `cams/a` at the time that `metadata` names.
 fn overwrite(db: &MemState, metadata: replica::Metadata) {
     let origin = Origin { at: metadata.written, ..WRITER };
     run_by(
@@ -23,7 +26,8 @@ fn overwrite(db: &MemState, metadata: replica::Metadata) {
     );
 }
 
-/// Asks to purge all entries as short-lived. Returns when the others were replaced, and the ends of the gaps before them.
+/// Asks to purge all entries as short-lived. Returns for each remaining entry when it was replaced, and the
+/// end of the gap before it, if there is one.
 fn purge_short_lived(db: &MemState) -> Vec<(u64, Option<u64>)> {
     run_all(db, [purge(db, "cams", PurgeCause::ShortLived)]);
     assert_eq!(state::trash(db, "cams").unwrap().unwrap().purged, None);
