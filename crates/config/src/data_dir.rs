@@ -12,18 +12,18 @@ pub fn default(port: u16, host_env: &HostEnv) -> Option<PathBuf> {
         host_env.vars.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_os_str())
     };
     // systemd separates several directories with colons; the first is ours.
-    let given = var("STATE_DIRECTORY")
+    let systemd_dir = var("STATE_DIRECTORY")
         .and_then(|list| list.to_str())
         .and_then(|list| list.split(':').next())
         .filter(|dir| !dir.is_empty());
-    if let Some(directory) = given {
+    if let Some(directory) = systemd_dir {
         return Some(PathBuf::from(directory));
     }
     // The XDG base directory specification: a relative path is to be ignored.
-    let absolute = |path: &&OsStr| path.as_encoded_bytes().starts_with(b"/");
-    let state = match var("XDG_STATE_HOME").filter(absolute) {
+    let is_absolute = |path: &&OsStr| path.as_encoded_bytes().starts_with(b"/");
+    let state = match var("XDG_STATE_HOME").filter(is_absolute) {
         Some(state) => PathBuf::from(state),
-        None => PathBuf::from(var("HOME").filter(absolute)?).join(".local/state"),
+        None => PathBuf::from(var("HOME").filter(is_absolute)?).join(".local/state"),
     };
     Some(state.join("rusty-kv").join(port.to_string()))
 }

@@ -10,19 +10,19 @@ use super::settings::Settings;
 /// Takes over the variables that set a key, and reports those that were probably meant for a key but name
 /// none. Other variables with the prefix, such as the client's `RUSTY_KV_ADDR`, are ignored.
 pub fn read(vars: &[(OsString, OsString)], settings: &mut Settings) {
-    let mut ours: Vec<(&str, &OsString)> =
+    let mut prefixed_vars: Vec<(&str, &OsString)> =
         vars.iter().filter_map(|(name, value)| Some((name.to_str()?, value))).collect();
-    ours.retain(|(name, _)| name.starts_with("RUSTY_KV_"));
-    ours.sort();
-    for (name, value) in ours {
+    prefixed_vars.retain(|(name, _)| name.starts_with("RUSTY_KV_"));
+    prefixed_vars.sort();
+    for (name, value) in prefixed_vars {
         let source = Source::Env(name.to_owned());
         let Some(key) = KEYS.into_iter().find(|key| key.env() == name) else {
-            let meant = did_you_mean::env(name);
+            let suggestion = did_you_mean::env(name);
             let has_section = SECTIONS
                 .iter()
                 .any(|(section, _)| name.starts_with(&format!("RUSTY_KV_{}_", section.to_uppercase())));
-            if meant.is_some() || has_section {
-                let advice = meant.map_or_else(
+            if suggestion.is_some() || has_section {
+                let advice = suggestion.map_or_else(
                     || "variables are RUSTY_KV_SECTION_KEY, as RUSTY_KV_NODE_PORT for node.port".to_owned(),
                     |key| format!("did you mean {}?", key.env()),
                 );

@@ -75,16 +75,16 @@ pub(super) fn is_invisible(c: char) -> bool {
 
 /// A user's text, escaped and shortened to fit on one line of an error.
 pub(super) fn quoted(text: &str) -> String {
-    let mut shown = visible(&text.chars().take(QUOTED_MAX_CHARS).collect::<String>());
+    let mut excerpt = visible(&text.chars().take(QUOTED_MAX_CHARS).collect::<String>());
     if text.chars().nth(QUOTED_MAX_CHARS).is_some() {
-        shown.push_str("...");
+        excerpt.push_str("...");
     }
-    shown
+    excerpt
 }
 
 /// The text with control characters and invisible ones escaped.
 pub(super) fn visible(text: &str) -> String {
-    let shown =
+    let escape =
         |c: char| if c.is_control() || is_invisible(c) { c.escape_default().collect() } else { vec![c] };
-    text.chars().flat_map(shown).collect()
+    text.chars().flat_map(escape).collect()
 }

@@ -24,15 +24,18 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
         files.push(path.to_owned());
     }
     // Notepad adds this extension, and Windows hides it.
-    ignored.extend(Some(path.with_added_extension("txt")).filter(|copy| copy.exists()));
+    let txt_copy = path.with_added_extension("txt");
+    if txt_copy.exists() {
+        ignored.push(txt_copy);
+    }
     let folder = path.with_file_name("conf.d");
-    match drop_ins(&folder) {
+    match list_drop_ins(&folder) {
         Ok(entries) => {
             for entry in entries {
                 let name = entry.file_name().unwrap_or_default().to_string_lossy();
                 if name.ends_with(".toml") && !name.starts_with('.') {
                     files.push(entry);
-                } else if !is_expected(&name) {
+                } else if !is_silently_ignored(&name) {
                     ignored.push(entry);
                 }
             }
@@ -44,10 +47,9 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
         ),
     }
     for file in &files {
-        match text_of(file) {
-            Ok(text) => {
-                settings.in_line_order(|settings| FileReader { path: file, text: &text, settings }.document())
-            }
+        match read_text(file) {
+            Ok(text) => settings
+                .in_line_order(|settings| FileReader { path: file, text: &text, settings }.read_document()),
             Err(UnreadableFile { problem, advice }) => settings.add_error(whole_file(file), problem, advice),
         }
     }
@@ -55,7 +57,7 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
 }
 
 /// Whether a file in `conf.d` is not meant as configuration: the package's README, and what editors leave.
-fn is_expected(name: &str) -> bool {
+fn is_silently_ignored(name: &str) -> bool {
     name == "README" || name.ends_with('~') || name.ends_with(".swp")
 }
 
@@ -64,7 +66,7 @@ fn is_missing(path: &Path) -> bool {
     path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
-fn drop_ins(folder: &Path) -> io::Result<Vec<PathBuf>> {
+fn list_drop_ins(folder: &Path) -> io::Result<Vec<PathBuf>> {
     if is_missing(folder) {
         return Ok(Vec::new());
     }
@@ -80,7 +82,7 @@ struct UnreadableFile {
     advice: &'static str,
 }
 
-fn text_of(path: &Path) -> Result<String, UnreadableFile> {
+fn read_text(path: &Path) -> Result<String, UnreadableFile> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(CONFIG_FILE_MAX_BYTES + 1).read_to_end(&mut bytes));
     read.map_err(|error| UnreadableFile {
@@ -91,11 +93,11 @@ fn text_of(path: &Path) -> Result<String, UnreadableFile> {
         let problem = format!("cannot be read: it is larger than {CONFIG_FILE_MAX_BYTES} bytes");
         return Err(UnreadableFile { problem, advice: "name a TOML file with the keys of a node" });
     }
-    decoded(bytes)
+    decode_utf8(bytes)
 }
 
 /// Decodes UTF-8. The parser accepts the byte order mark that some editors put in front.
-fn decoded(bytes: Vec<u8>) -> Result<String, UnreadableFile> {
+fn decode_utf8(bytes: Vec<u8>) -> Result<String, UnreadableFile> {
     // UTF-16 without a byte order mark is recognized by the zero bytes between the letters.
     let is_utf16 = bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") || bytes.contains(&0);
     if is_utf16 {
@@ -118,7 +120,7 @@ fn editor_damage(text: &str, offset: usize) -> Option<&'static str> {
     }
     line.chars().take_while(|c| *c != '#').find_map(|c| match c {
         '\u{2018}'..='\u{201f}' | '«' | '»' => Some("it has a curly quote"),
-        _ if is_invisible(c) => Some("it has a no-break space or another invisible character"),
+        c if is_invisible(c) => Some("it has a no-break space or another invisible character"),
         _ => None,
     })
 }
@@ -135,14 +137,16 @@ struct FileReader<'a> {
 }
 
 impl FileReader<'_> {
-    fn document(mut self) {
+    fn read_document(mut self) {
         let (table, errors) = DeTable::parse_recoverable(self.text);
-        let mut last = None;
+        let mut last_damage = None;
         for error in &errors {
             let source = error.span().map_or_else(|| whole_file(self.path), |span| self.source(&span));
             let cause = error.span().and_then(|span| editor_damage(self.text, span.start));
             // One such character causes several errors.
-            if cause.is_some() && last.replace((source.clone(), cause)) == Some((source.clone(), cause)) {
+            if cause.is_some()
+                && last_damage.replace((source.clone(), cause)) == Some((source.clone(), cause))
+            {
                 continue;
             }
             self.settings.add_error(
@@ -159,17 +163,17 @@ impl FileReader<'_> {
             return;
         }
         for (name, value) in table.get_ref() {
-            self.section(name.get_ref(), &name.span(), value.get_ref());
+            self.read_section(name.get_ref(), &name.span(), value.get_ref());
         }
     }
 
-    fn section(&mut self, section: &str, span: &Range<usize>, value: &DeValue<'_>) {
+    fn read_section(&mut self, section: &str, span: &Range<usize>, value: &DeValue<'_>) {
         let source = self.source(span);
         let is_known = SECTIONS.iter().any(|(known, _)| *known == section);
         match value {
             DeValue::Table(keys) if is_known => {
                 for (name, value) in keys {
-                    self.key(section, name.get_ref(), &name.span(), value.get_ref(), &value.span());
+                    self.read_key(section, name.get_ref(), &name.span(), value.get_ref(), &value.span());
                 }
             }
             DeValue::Table(_) => {
@@ -204,7 +208,7 @@ impl FileReader<'_> {
         }
     }
 
-    fn key(
+    fn read_key(
         &mut self,
         section: &str,
         name: &str,

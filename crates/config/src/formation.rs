@@ -72,9 +72,9 @@ pub fn formation(settings: &mut Settings, port: Option<u16>) -> Option<Formation
 /// The parsed peers. An empty list is valid.
 fn peers(settings: &mut Settings, port: Option<u16>) -> Option<Vec<Peer>> {
     let source = settings.source(&PEERS);
-    let written = settings.list(&PEERS)?.to_vec();
+    let peer_texts = settings.list(&PEERS)?.to_vec();
     let mut peers: Vec<Peer> = Vec::new();
-    for text in &written {
+    for text in &peer_texts {
         let allowed = match text.parse::<Peer>() {
             Err(error) => error.to_string(),
             Ok(peer) if is_loopback(&peer) && Some(peer.port) == port => {
@@ -88,8 +88,8 @@ fn peers(settings: &mut Settings, port: Option<u16>) -> Option<Vec<Peer>> {
         };
         settings.reject(&PEERS, &format!("\"{text}\""), source.clone(), allowed);
     }
-    if written.len() >= CLUSTER_MAX_NODES {
-        let problem = format!("{} names {} nodes", PEERS.path, written.len());
+    if peer_texts.len() >= CLUSTER_MAX_NODES {
+        let problem = format!("{} names {} nodes", PEERS.path, peer_texts.len());
         settings.add_error(
             source,
             problem,
@@ -97,7 +97,7 @@ fn peers(settings: &mut Settings, port: Option<u16>) -> Option<Vec<Peer>> {
         );
         return None;
     }
-    (peers.len() == written.len()).then_some(peers)
+    (peers.len() == peer_texts.len()).then_some(peers)
 }
 
 /// Whether this address means the machine that dials it, whichever machine that is.

@@ -198,13 +198,13 @@ fn data_dir(settings: &mut Settings, port: Option<u16>, host_env: &HostEnv) -> O
         Setting::Set(path) => Some(PathBuf::from(path)),
         Setting::Broken => None,
         Setting::Unset => {
-            let found = data_dir::default(port?, host_env);
-            if found.is_none() {
+            let default_dir = data_dir::default(port?, host_env);
+            if default_dir.is_none() {
                 let problem =
                     format!("{} is not set, and without HOME there is no default", options::DATA_DIR.path);
                 settings.add_error(Source::Default, problem, "set node.data_dir in the file, or --data-dir");
             }
-            found
+            default_dir
         }
     }
 }
@@ -215,10 +215,12 @@ fn storage(settings: &Settings, host_env: &HostEnv) -> Option<Storage> {
         Some(usize::try_from(bytes(settings.integer(key)?)).expect("memory sizes fit a 64-bit machine"))
     };
     let low_mark = settings.integer(&options::LOW_MARK_MIB)?;
-    let in_memory = match settings.switch(&options::ALLOW_MEMORY)? {
-        true => InMemory::Allowed,
-        false if host_env.is_packaged_service() => InMemory::Refused,
-        false => InMemory::Alert,
+    let in_memory = if settings.switch(&options::ALLOW_MEMORY)? {
+        InMemory::Allowed
+    } else if host_env.is_packaged_service() {
+        InMemory::Refused
+    } else {
+        InMemory::Alert
     };
     Some(Storage {
         in_memory,

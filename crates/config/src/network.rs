@@ -60,15 +60,15 @@ pub enum Listen {
 }
 
 pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option<Network> {
-    let named = settings.list(&INTERFACES)?.to_vec();
+    let interface_names = settings.list(&INTERFACES)?.to_vec();
     let formation = formation?;
-    let scope = Scope::from_names(named);
+    let scope = Scope::from_names(interface_names);
     let loopback_only = scope == Scope::Loopback;
-    let are_peers_here =
+    let are_all_peers_local =
         scope == Scope::Lan && matches!(formation, Formation::Peers(peers) if peers.iter().all(is_loopback));
-    let beyond = asks_beyond_this_machine(settings, formation, &scope);
+    let remote_setting = setting_that_needs_other_machines(settings, formation, &scope);
 
-    if loopback_only && let Some((source, problem)) = beyond {
+    if loopback_only && let Some((source, problem)) = remote_setting {
         let advice = format!(
             "{} = lo ({}) keeps this node to itself: name peers on 127.0.0.1, or take lo out",
             INTERFACES.path,
@@ -77,7 +77,7 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
         settings.add_error(source, problem, advice);
         return None;
     }
-    let listen = match (settings.switch(&INSECURE)?, beyond) {
+    let listen = match (settings.switch(&INSECURE)?, remote_setting) {
         (false, Some((source, problem))) => {
             let advice = "nodes that find each other without a token form an open cluster, and that listens \
                           on loopback only. Either take it out and use \
@@ -89,7 +89,7 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
             return None;
         }
         (false, None) => Listen::Loopback,
-        (true, _) if loopback_only || are_peers_here => Listen::Loopback,
+        (true, _) if loopback_only || are_all_peers_local => Listen::Loopback,
         (true, _) => Listen::Any,
     };
     let mdns_enabled = settings.switch(&MDNS)? && !matches!(formation, Formation::Peers(_));
@@ -135,7 +135,7 @@ fn https_files(settings: &mut Settings) -> Option<Option<HttpsFiles>> {
 }
 
 /// A setting that makes sense only if other machines reach this node, and where it was set.
-fn asks_beyond_this_machine(
+fn setting_that_needs_other_machines(
     settings: &Settings,
     formation: &Formation,
     scope: &Scope,

@@ -11,8 +11,8 @@ use super::value::Value;
 
 /// The values from the layers read so far, and the errors in them.
 pub struct Settings {
-    given: BTreeMap<&'static str, (Value, Source)>,
-    broken: BTreeSet<&'static str>,
+    values: BTreeMap<&'static str, (Value, Source)>,
+    rejected_keys: BTreeSet<&'static str>,
     errors: Vec<SettingError>,
 }
 
@@ -27,35 +27,35 @@ pub enum Setting<T> {
 impl Settings {
     /// The built-in defaults.
     pub fn defaults() -> Settings {
-        let mut given = BTreeMap::new();
+        let mut values = BTreeMap::new();
         for key in KEYS {
             if let Default::Fixed(literal) = key.default {
                 let value =
                     DeValue::parse(literal).ok().and_then(|value| key.kind.from_toml(value.get_ref()));
-                given.insert(key.path, (value.expect("a default is allowed for its key"), Source::Default));
+                values.insert(key.path, (value.expect("a default is allowed for its key"), Source::Default));
             }
         }
-        Settings { given, broken: BTreeSet::new(), errors: Vec::new() }
+        Settings { values, rejected_keys: BTreeSet::new(), errors: Vec::new() }
     }
 
     /// Sets a value, which overrides earlier ones.
     pub fn set(&mut self, key: &'static Key, value: Value, source: Source) {
-        self.given.insert(key.path, (value, source));
+        self.values.insert(key.path, (value, source));
     }
 
     /// Sets a value from the text of a flag or a variable, if it is allowed for `key`.
     pub fn set_text(&mut self, key: &'static Key, text: &OsStr, source: Source) {
-        let shown = format!("\"{}\"", text.display());
+        let quoted_text = format!("\"{}\"", text.display());
         match text.to_str().map(|text| key.kind.from_text(text)) {
             Some(Some(value)) => self.set(key, value, source),
-            Some(None) => self.reject(key, &shown, source, key.kind.allowed_in_text()),
-            None => self.reject(key, &shown, source, "UTF-8 text".to_owned()),
+            Some(None) => self.reject(key, &quoted_text, source, key.kind.allowed_in_text()),
+            None => self.reject(key, &quoted_text, source, "UTF-8 text".to_owned()),
         }
     }
 
     /// Records that `written` is not allowed for `key`. Checks across keys then leave the key out.
     pub fn reject(&mut self, key: &'static Key, written: &str, source: Source, allowed: String) {
-        self.broken.insert(key.path);
+        self.rejected_keys.insert(key.path);
         self.add_error(
             source,
             format!("{} = {} is not allowed", key.path, quoted(written)),
@@ -69,9 +69,9 @@ impl Settings {
 
     /// Runs `read`, then sorts the errors that it found by line, because the parser yields keys by name.
     pub fn in_line_order(&mut self, read: impl FnOnce(&mut Settings)) {
-        let before = self.errors.len();
+        let first_new_error = self.errors.len();
         read(self);
-        self.errors[before..].sort_by_key(|error| match error.source {
+        self.errors[first_new_error..].sort_by_key(|error| match error.source {
             Source::File { line, .. } => line,
             _ => 0,
         });
@@ -118,19 +118,19 @@ impl Settings {
     ) -> Setting<T> {
         match read(self, key) {
             Some(value) => Setting::Set(value),
-            None if self.broken.contains(key.path) => Setting::Broken,
+            None if self.rejected_keys.contains(key.path) => Setting::Broken,
             None => Setting::Unset,
         }
     }
 
     /// Where the key's value came from.
     pub fn source(&self, key: &'static Key) -> Source {
-        self.given.get(key.path).map_or(Source::Default, |(_, source)| source.clone())
+        self.values.get(key.path).map_or(Source::Default, |(_, source)| source.clone())
     }
 
     /// The source to report when two keys contradict each other: that of `key`, unless only the other one was
     /// set.
-    pub fn nearer_source(&self, key: &'static Key, other: &'static Key) -> Source {
+    pub fn conflict_source(&self, key: &'static Key, other: &'static Key) -> Source {
         match self.source(key) {
             Source::Default => self.source(other),
             source => source,
@@ -138,9 +138,9 @@ impl Settings {
     }
 
     fn valid_value(&self, key: &'static Key) -> Option<&Value> {
-        if self.broken.contains(key.path) {
+        if self.rejected_keys.contains(key.path) {
             return None;
         }
-        self.given.get(key.path).map(|(value, _)| value)
+        self.values.get(key.path).map(|(value, _)| value)
     }
 }

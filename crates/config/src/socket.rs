@@ -8,13 +8,13 @@ const NAME: &str = "control.sock";
 
 /// In the runtime directory that systemd provides, otherwise in the data directory.
 pub fn socket(data_dir: &Path, host_env: &HostEnv) -> PathBuf {
-    let given = host_env
+    let runtime_dirs = host_env
         .vars
         .iter()
         .find(|(name, _)| name == "RUNTIME_DIRECTORY")
         .and_then(|(_, value)| value.to_str());
     // systemd separates several directories with colons; the first is ours.
-    match given.and_then(|list| list.split(':').next()).filter(|dir| !dir.is_empty()) {
+    match runtime_dirs.and_then(|list| list.split(':').next()).filter(|dir| !dir.is_empty()) {
         Some(directory) => Path::new(directory).join(NAME),
         None => data_dir.join(NAME),
     }

@@ -23,7 +23,7 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
     let heartbeat = settings.integer(&HEARTBEAT_MS);
     let election_min = settings.integer(&ELECTION_MIN_MS);
     let election_max = settings.integer(&ELECTION_MAX_MS);
-    let mut is_sound = true;
+    let mut is_consistent = true;
     if let (Some(heartbeat), Some(min)) = (heartbeat, election_min)
         && min < 2 * heartbeat
     {
@@ -38,8 +38,8 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
             2 * heartbeat,
             min / 2
         );
-        settings.add_error(settings.nearer_source(&ELECTION_MIN_MS, &HEARTBEAT_MS), problem, advice);
-        is_sound = false;
+        settings.add_error(settings.conflict_source(&ELECTION_MIN_MS, &HEARTBEAT_MS), problem, advice);
+        is_consistent = false;
     }
     if let (Some(min), Some(max)) = (election_min, election_max)
         && 10 * max < 12 * min
@@ -53,8 +53,8 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
             "nodes would ask for votes at the same time: allowed is election_max_ms >= {}",
             (12 * min).div_ceil(10)
         );
-        settings.add_error(settings.nearer_source(&ELECTION_MAX_MS, &ELECTION_MIN_MS), problem, advice);
-        is_sound = false;
+        settings.add_error(settings.conflict_source(&ELECTION_MAX_MS, &ELECTION_MIN_MS), problem, advice);
+        is_consistent = false;
     }
     let timing = Timing {
         heartbeat: Duration::from_millis(heartbeat?),
@@ -62,7 +62,7 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
         election_max: Duration::from_millis(election_max?),
         disk_stall: Duration::from_millis(settings.integer(&DISK_STALL_MS)?),
     };
-    is_sound.then_some(timing)
+    is_consistent.then_some(timing)
 }
 
 /// `timing.heartbeat_ms = 200 (default)`.

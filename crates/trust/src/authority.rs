@@ -44,9 +44,9 @@ impl Authority {
         let serial = certificate::new_serial(now)?;
         // The serial gives two authorities of one cluster different names, so that only one of them has to be
         // tried to find the signer of a certificate.
-        let mut params = blank(&format!("rusty-kv authority {}", hex::encode(serial)), &serial, NO_END);
+        let mut params = base_params(&format!("rusty-kv authority {}", hex::encode(serial)), &serial, NO_END);
         params.distinguished_name.push(DnType::OrganizationName, cluster_name);
-        params.subject_alt_names.push(uri(&own_uri(&cluster_id)));
+        params.subject_alt_names.push(uri(&authority_uri(&cluster_id)));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         let cert = params.self_signed(key.inner()).map_err(no_randomness)?.der().to_vec();
@@ -57,8 +57,8 @@ impl Authority {
     pub fn from_der(cert_der: &[u8], key_pkcs8_der: &[u8]) -> Result<Authority, Error> {
         let key = KeyPair::from_pkcs8(key_pkcs8_der)?.into_inner();
         let cluster_id = cluster_of(cert_der)?;
-        let certified = certificate::read(cert_der, |cert| Ok(cert.subject_public_key_info().to_vec()))?;
-        if certified != key.subject_public_key_info() {
+        let certified_key = certificate::read(cert_der, |cert| Ok(cert.subject_public_key_info().to_vec()))?;
+        if certified_key != key.subject_public_key_info() {
             return Err(Error::KeyMismatch);
         }
         let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(cert_der), key)
@@ -107,7 +107,8 @@ impl Authority {
             }
         };
         let key = requested_key(csr_der)?;
-        let mut params = blank(&name, &certificate::new_serial(now)?, UnixSecs(now.0.saturating_add(life_s)));
+        let mut params =
+            base_params(&name, &certificate::new_serial(now)?, UnixSecs(now.0.saturating_add(life_s)));
         params.subject_alt_names =
             vec![uri(&subject.to_uri()), SanType::DnsName(ia5(&tls::host_name(&self.cluster_id)))];
         params.is_ca = IsCa::ExplicitNoCa;
@@ -134,30 +135,31 @@ pub fn hash_of(cert_der: &[u8]) -> [u8; 32] {
 /// The cluster that an authority's certificate names. A certificate of a node or client is refused.
 pub(crate) fn cluster_of(cert_der: &[u8]) -> Result<[u8; 16], Error> {
     certificate::read(cert_der, |cert| {
-        let id =
-            certificate::only_uri(cert)?.strip_prefix(SCHEME).and_then(|rest| rest.strip_suffix(AUTHORITY));
+        let id = certificate::only_uri(cert)?
+            .strip_prefix(SCHEME)
+            .and_then(|rest| rest.strip_suffix(AUTHORITY_SUFFIX));
         id.and_then(decode_hex).ok_or_else(|| Error::malformed("authority", "it names no cluster"))
     })
 }
 
-const AUTHORITY: &str = "/authority";
+const AUTHORITY_SUFFIX: &str = "/authority";
 
-fn own_uri(cluster_id: &[u8; 16]) -> String {
-    format!("{SCHEME}{}{AUTHORITY}", hex::encode(cluster_id))
+fn authority_uri(cluster_id: &[u8; 16]) -> String {
+    format!("{SCHEME}{}{AUTHORITY_SUFFIX}", hex::encode(cluster_id))
 }
 
-fn blank(name: &str, serial: &[u8], end: UnixSecs) -> CertificateParams {
+fn base_params(name: &str, serial: &[u8], end: UnixSecs) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     params.serial_number = Some(SerialNumber::from_slice(serial));
-    params.not_before = at(BEGINNING).into();
+    params.not_before = system_time(BEGINNING).into();
     // A certificate cannot express a later time; trying to would panic.
-    params.not_after = at(end.min(NO_END)).into();
+    params.not_after = system_time(end.min(NO_END)).into();
     params
 }
 
-fn at(time: UnixSecs) -> SystemTime {
+fn system_time(time: UnixSecs) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(time.0)
 }
 

@@ -30,11 +30,14 @@ pub fn subject_of(cert_der: &[u8]) -> Result<Subject, Error> {
     read(cert_der, |cert| only_uri(cert)?.parse())
 }
 
-pub(crate) fn read<T>(der: &[u8], then: impl FnOnce(&EndEntityCert) -> Result<T, Error>) -> Result<T, Error> {
+pub(crate) fn read<T>(
+    der: &[u8],
+    extract: impl FnOnce(&EndEntityCert) -> Result<T, Error>,
+) -> Result<T, Error> {
     Error::check_size("certificate", der.len(), CERTIFICATE_MAX_BYTES)?;
     let der = CertificateDer::from(der);
     let cert = EndEntityCert::try_from(&der).map_err(|why| Error::malformed("certificate", why))?;
-    then(&cert)
+    extract(&cert)
 }
 
 /// A certificate with a second name is refused, because it would be ambiguous.

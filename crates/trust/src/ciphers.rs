@@ -62,15 +62,15 @@ mod tests {
     const NAME: &str = "pi1.local";
 
     fn server(provider: CryptoProvider) -> (ServerConfig, RootCertStore) {
-        let made = rcgen::generate_simple_self_signed([NAME.to_owned()]).unwrap();
+        let self_signed = rcgen::generate_simple_self_signed([NAME.to_owned()]).unwrap();
         let mut roots = RootCertStore::empty();
-        roots.add(made.cert.der().clone()).unwrap();
-        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+        roots.add(self_signed.cert.der().clone()).unwrap();
+        let key = PrivateKeyDer::Pkcs8(self_signed.signing_key.serialize_der().into());
         let config = ServerConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key)
+            .with_single_cert(vec![self_signed.cert.der().clone()], key)
             .unwrap();
         (config, roots)
     }

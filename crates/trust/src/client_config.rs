@@ -16,13 +16,13 @@ use crate::{Clock, Credentials, Error, tls};
 /// The configuration for calls that use the name from [`server_name`](crate::server_name). The clock is read
 /// in each handshake. Changed credentials need a new configuration.
 pub fn client_config(credentials: &Credentials, clock: Clock) -> Result<Arc<ClientConfig>, Error> {
-    let servers =
+    let verifier =
         Arc::new(ServerVerifier(Verifier::new(credentials.subject()?.cluster_id, &credentials.authorities)?));
     let config = ClientConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(clock)))
         .with_protocol_versions(tls::VERSIONS)
         .expect("ring speaks TLS 1.3")
         .dangerous()
-        .with_custom_certificate_verifier(servers)
+        .with_custom_certificate_verifier(verifier)
         .with_client_auth_cert(credentials.chain()?, credentials.key())
         .map_err(Error::Tls)?;
     Ok(Arc::new(hardened(config)))

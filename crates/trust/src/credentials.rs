@@ -40,17 +40,17 @@ impl Credentials {
 
     /// The hash of the authority that signed this certificate.
     pub fn signer(&self) -> Result<[u8; 32], Error> {
-        self.signed().map(|signer| hash_of(signer))
+        self.signer_cert().map(|signer| hash_of(signer))
     }
 
     /// The certificates sent in a handshake: this one and that of its signer. So a peer that knows only the
     /// signer's hash can verify them.
     pub(crate) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
-        Ok(vec![CertificateDer::from(self.leaf.clone()), CertificateDer::from(self.signed()?.clone())])
+        Ok(vec![CertificateDer::from(self.leaf.clone()), CertificateDer::from(self.signer_cert()?.clone())])
     }
 
-    fn signed(&self) -> Result<&Vec<u8>, Error> {
-        self.authorities.iter().find(|authority| signed_by(&self.leaf, authority)).ok_or(Error::NoSigner)
+    fn signer_cert(&self) -> Result<&Vec<u8>, Error> {
+        self.authorities.iter().find(|authority| is_signed_by(&self.leaf, authority)).ok_or(Error::NoSigner)
     }
 
     /// The private key as text (RFC 7468).
@@ -74,6 +74,6 @@ impl fmt::Debug for Credentials {
 }
 
 /// Whether `authority` has signed `leaf`, regardless of its expiry.
-fn signed_by(leaf: &[u8], authority: &[u8]) -> bool {
+fn is_signed_by(leaf: &[u8], authority: &[u8]) -> bool {
     Verifier::of_one(authority).is_ok_and(|verifier| verifier.has_signed(leaf))
 }

@@ -58,13 +58,13 @@ impl CustomCertificate {
             return Err(Error::malformed("certificate", why));
         }
         let provider = Arc::new(ciphers::crypto_provider());
-        let certified = CertifiedKey::from_der(chain, key, &provider).map_err(|error| match error {
+        let certified_key = CertifiedKey::from_der(chain, key, &provider).map_err(|error| match error {
             rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => Error::KeyMismatch,
             _ => {
                 Error::malformed("private key", "it is not RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519")
             }
         })?;
-        let config = https_config(provider, Arc::new(SingleCertAndKey::from(certified)));
+        let config = https_config(provider, Arc::new(SingleCertAndKey::from(certified_key)));
         Ok(CustomCertificate { leaf, config, not_before, not_after })
     }
 
@@ -95,9 +95,9 @@ mod tests {
     /// A certificate and its key.
     fn issue(names: &[&str]) -> (String, String) {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        let made = rcgen::generate_simple_self_signed(names).unwrap();
-        let key = to_pem(&made.signing_key.serialize_der()).replace("CERTIFICATE", "PRIVATE KEY");
-        (to_pem(made.cert.der()), key)
+        let self_signed = rcgen::generate_simple_self_signed(names).unwrap();
+        let key = to_pem(&self_signed.signing_key.serialize_der()).replace("CERTIFICATE", "PRIVATE KEY");
+        (to_pem(self_signed.cert.der()), key)
     }
 
     fn load(chain: &str, key: &str) -> Result<CustomCertificate, Error> {

@@ -25,10 +25,10 @@ impl Grant {
     /// Whether this grant allows an action that needs the role `needed` and touches `key`; `None` if it
     /// concerns no single key.
     pub fn allows(&self, needed: Role, key: Option<&[u8]>) -> bool {
-        let within = match key {
+        let is_within_prefix = match key {
             Some(key) => key.starts_with(&self.prefix),
             None => self.prefix.is_empty() || needed == Role::Read,
         };
-        self.role >= needed && within
+        self.role >= needed && is_within_prefix
     }
 }

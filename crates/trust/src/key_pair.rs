@@ -27,8 +27,8 @@ impl KeyPair {
     pub fn from_pkcs8(der: &[u8]) -> Result<KeyPair, Error> {
         Error::check_size("private key", der.len(), KEY_MAX_BYTES)?;
         let der = PrivatePkcs8KeyDer::from(der);
-        let read = rcgen::KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ECDSA_P256_SHA256);
-        read.map(KeyPair).map_err(|why| Error::malformed("private key", why))
+        let key_pair = rcgen::KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ECDSA_P256_SHA256);
+        key_pair.map(KeyPair).map_err(|why| Error::malformed("private key", why))
     }
 
     /// The private key, as PKCS 8. Store it where only its owner can read it.

@@ -52,8 +52,9 @@ impl ServerCertVerifier for PinnedVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let pinned = others.iter().take(CHAIN_MAX).find(|cert| authority::hash_of(cert) == self.ca_hash);
-        let verifier = Verifier::of_one(pinned.ok_or_else(|| refused(Error::NotPinned))?).map_err(refused)?;
+        let ca_cert = others.iter().take(CHAIN_MAX).find(|cert| authority::hash_of(cert) == self.ca_hash);
+        let verifier =
+            Verifier::of_one(ca_cert.ok_or_else(|| refused(Error::NotPinned))?).map_err(refused)?;
         verifier.check_server(leaf, now).map(|()| ServerCertVerified::assertion())
     }
 

@@ -23,11 +23,11 @@ pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Serv
     if !matches!(subject.who, Principal::Node(_)) {
         return Err(Error::NotANode);
     }
-    let callers = Arc::new(CallerVerifier(Verifier::new(subject.cluster_id, &credentials.authorities)?));
+    let verifier = Arc::new(CallerVerifier(Verifier::new(subject.cluster_id, &credentials.authorities)?));
     let mut config = ServerConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(clock)))
         .with_protocol_versions(tls::VERSIONS)
         .expect("ring speaks TLS 1.3")
-        .with_client_cert_verifier(callers)
+        .with_client_cert_verifier(verifier)
         .with_single_cert(credentials.chain()?, credentials.key())
         .map_err(Error::Tls)?;
     ciphers::set_server_order(&mut config);

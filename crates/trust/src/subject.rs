@@ -82,8 +82,10 @@ fn read_id(text: &str) -> Result<u64, Error> {
 
 /// Accepts only lower-case digits, so that each value has exactly one spelling.
 pub(crate) fn decode_hex<T: hex::FromHex>(text: &str) -> Option<T> {
-    let is_lower_case = !text.bytes().any(|byte| byte.is_ascii_uppercase());
-    T::from_hex(text).ok().filter(|_| is_lower_case)
+    if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        return None;
+    }
+    T::from_hex(text).ok()
 }
 
 fn malformed(why: &'static str) -> Error {

@@ -16,7 +16,7 @@ pub fn server_name(cluster_id: &[u8; 16]) -> ServerName<'static> {
 /// The name to use for a caller that has only a token. TLS requires a name, but
 /// [`pinned_config`](crate::pinned_config) does not check it.
 pub fn joining_name() -> ServerName<'static> {
-    ServerName::DnsName(DnsName::try_from_str(JOINING).expect("this is a name"))
+    ServerName::DnsName(DnsName::try_from_str(JOINING_NAME).expect("this is a name"))
 }
 
 pub(crate) fn host_name(cluster_id: &[u8; 16]) -> String {
@@ -31,7 +31,7 @@ pub const ALGORITHMS: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorithms {
 };
 
 const DOMAIN: &str = "rusty-kv.internal";
-const JOINING: &str = "join.rusty-kv.internal";
+const JOINING_NAME: &str = "join.rusty-kv.internal";
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { signature_verification_algorithms: ALGORITHMS, ..ciphers::crypto_provider() })

@@ -17,7 +17,7 @@ use ring::digest;
 use crate::{Error, random};
 
 /// Length of every token's text.
-pub const TOKEN_BYTES: usize = MARK.len() + HASH_CHARS + 1 + SECRET_CHARS;
+pub const TOKEN_BYTES: usize = VERSION_PREFIX.len() + HASH_CHARS + 1 + ID_AND_SECRET_CHARS;
 
 #[derive(Clone)]
 pub struct Token {
@@ -42,8 +42,13 @@ impl Token {
 
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let secret = [&self.id[..], &self.secret].concat();
-        write!(f, "{MARK}{}.{}", URL_SAFE_NO_PAD.encode(self.ca_hash), URL_SAFE_NO_PAD.encode(secret))
+        let id_and_secret = [&self.id[..], &self.secret].concat();
+        write!(
+            f,
+            "{VERSION_PREFIX}{}.{}",
+            URL_SAFE_NO_PAD.encode(self.ca_hash),
+            URL_SAFE_NO_PAD.encode(id_and_secret)
+        )
     }
 }
 
@@ -51,13 +56,14 @@ impl FromStr for Token {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Token, Error> {
-        let rest = text.strip_prefix(MARK).ok_or_else(|| malformed("it does not begin with rkv1."))?;
-        let (hash, secret) = rest.split_once('.').ok_or_else(|| malformed("it has no second part"))?;
-        if (hash.len(), secret.len()) != (HASH_CHARS, SECRET_CHARS) {
+        let rest =
+            text.strip_prefix(VERSION_PREFIX).ok_or_else(|| malformed("it does not begin with rkv1."))?;
+        let (hash, id_and_secret) = rest.split_once('.').ok_or_else(|| malformed("it has no second part"))?;
+        if (hash.len(), id_and_secret.len()) != (HASH_CHARS, ID_AND_SECRET_CHARS) {
             return Err(malformed("it is not of the right length; was it copied in full?"));
         }
-        let secret: [u8; ID_BYTES + SECRET_BYTES] = decode(secret)?;
-        let (id, secret) = secret.split_at(ID_BYTES);
+        let id_and_secret: [u8; ID_BYTES + SECRET_BYTES] = decode(id_and_secret)?;
+        let (id, secret) = id_and_secret.split_at(ID_BYTES);
         Ok(Token {
             ca_hash: decode(hash)?,
             id: id.try_into().expect("an id is as long as an id"),
@@ -72,11 +78,11 @@ impl fmt::Debug for Token {
     }
 }
 
-const MARK: &str = "rkv1.";
+const VERSION_PREFIX: &str = "rkv1.";
 const ID_BYTES: usize = 8;
 const SECRET_BYTES: usize = 16;
 const HASH_CHARS: usize = 43;
-const SECRET_CHARS: usize = 32;
+const ID_AND_SECRET_CHARS: usize = 32;
 
 fn decode<const N: usize>(text: &str) -> Result<[u8; N], Error> {
     // The error does not repeat the text, which may be a secret with one mistyped character.

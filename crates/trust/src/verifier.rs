@@ -74,7 +74,7 @@ impl Verifier {
 
     /// Checks a server's certificate: only a node may serve.
     pub fn check_server(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<(), rustls::Error> {
-        match self.admit(leaf, SERVE, now)?.who {
+        match self.verified_subject(leaf, SERVER_AUTH, now)?.who {
             Principal::Node(_) => Ok(()),
             Principal::Client { .. } => Err(refused(Error::NotANode)),
         }
@@ -82,20 +82,20 @@ impl Verifier {
 
     /// Checks a caller's certificate, which may be a node's or a client's.
     pub fn check_caller(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<(), rustls::Error> {
-        self.admit(leaf, CALL, now).map(|_| ())
+        self.verified_subject(leaf, CLIENT_AUTH, now).map(|_| ())
     }
 
     pub fn has_signed(&self, leaf: &[u8]) -> bool {
-        self.chains(&CertificateDer::from(leaf), CALL, BEGINNING.for_tls()).is_ok()
+        self.verify_chain(&CertificateDer::from(leaf), CLIENT_AUTH, BEGINNING.for_tls()).is_ok()
     }
 
-    fn admit(
+    fn verified_subject(
         &self,
         leaf: &CertificateDer<'_>,
-        part: &'static [u8],
+        usage: &'static [u8],
         now: UnixTime,
     ) -> Result<Subject, rustls::Error> {
-        self.chains(leaf, part, now)?;
+        self.verify_chain(leaf, usage, now)?;
         let subject = subject_of(leaf).map_err(refused)?;
         if subject.cluster_id != self.cluster_id {
             return Err(refused(Error::OtherCluster { ours: self.cluster_id, theirs: subject.cluster_id }));
@@ -103,16 +103,16 @@ impl Verifier {
         Ok(subject)
     }
 
-    fn chains(
+    fn verify_chain(
         &self,
         leaf: &CertificateDer<'_>,
-        part: &'static [u8],
+        usage: &'static [u8],
         now: UnixTime,
     ) -> Result<(), rustls::Error> {
         // Limits the size of the certificate before anything about it is proven.
         read(leaf, |_| Ok(())).map_err(refused)?;
         let cert = EndEntityCert::try_from(leaf).map_err(to_tls_error)?;
-        cert.verify_for_usage(ALGORITHMS.all, &self.anchors, &[], now, KeyUsage::required(part), None, None)
+        cert.verify_for_usage(ALGORITHMS.all, &self.anchors, &[], now, KeyUsage::required(usage), None, None)
             .map_err(to_tls_error)?;
         Ok(())
     }
@@ -125,8 +125,8 @@ pub fn refused(why: Error) -> rustls::Error {
 }
 
 /// Extended key usage `id-kp-serverAuth` and `id-kp-clientAuth`, RFC 5280, section 4.2.1.12.
-const SERVE: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
-const CALL: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
+const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
+const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 
 fn anchor(cert: &[u8]) -> Result<TrustAnchor<'static>, Error> {
     authority::cluster_of(cert)?;

@@ -107,13 +107,13 @@ impl WebAuthority {
         if cert.public_key().raw != key.subject_public_key_info() {
             return Err(Error::KeyMismatch);
         }
-        let first = &chain_der[..chain_der.len() - root.len()];
-        let root_offset = if root.is_empty() { 0 } else { first.len() };
+        let issuer_der = &chain_der[..chain_der.len() - root.len()];
+        let root_offset = if root.is_empty() { 0 } else { issuer_der.len() };
         let root_name = certificate::read(&chain_der[root_offset..], |root| Ok(root.subject().to_vec()))?;
-        if certificate::read(first, |first| Ok(first.issuer() != root_name))? {
+        if certificate::read(issuer_der, |cert| Ok(cert.issuer() != root_name))? {
             return Err(Error::malformed("authority", "its root is missing"));
         }
-        let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(first), key)
+        let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(issuer_der), key)
             .map_err(|why| Error::malformed("authority", why))?;
         Ok(WebAuthority { chain: chain_der.to_vec(), root_offset, issuer })
     }
@@ -185,7 +185,7 @@ impl WebAuthority {
         let begins = UnixSecs(now.0.saturating_sub(WEB_LIFE_S)).clamp(AUTHORITY_BEGINS, AUTHORITY_ENDS);
         let ends = UnixSecs(now.0.saturating_add(WEB_LIFE_S)).clamp(AUTHORITY_BEGINS, AUTHORITY_ENDS);
         let mut params =
-            blank(&format!("rusty-kv node {holder}"), &certificate::new_serial(now)?, begins, ends);
+            base_params(&format!("rusty-kv node {holder}"), &certificate::new_serial(now)?, begins, ends);
         params.subject_alt_names = subjects;
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -230,9 +230,10 @@ struct Certificates {
 
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let is_own = |asked: &str| self.names.iter().any(|name| name.eq_ignore_ascii_case(asked));
-        let by_name = hello.server_name().is_some_and(is_own);
-        Some(if by_name { self.names_only.clone() } else { self.with_addresses.clone() })
+        let is_own =
+            |requested_name: &str| self.names.iter().any(|name| name.eq_ignore_ascii_case(requested_name));
+        let asks_for_own_name = hello.server_name().is_some_and(is_own);
+        Some(if asks_for_own_name { self.names_only.clone() } else { self.with_addresses.clone() })
     }
 }
 
@@ -252,8 +253,8 @@ fn authority_params(
     let serial = certificate::new_serial(now)?;
     // Distinguishes it from its predecessor and from that of another cluster with the same name, also for people
     // who look at the list of authorities on their phone.
-    let mark = hex::encode(&serial[serial.len() - 4..]);
-    let mut params = blank(&format!("{name} {mark}"), &serial, AUTHORITY_BEGINS, AUTHORITY_ENDS);
+    let suffix = hex::encode(&serial[serial.len() - 4..]);
+    let mut params = base_params(&format!("{name} {suffix}"), &serial, AUTHORITY_BEGINS, AUTHORITY_ENDS);
     params.distinguished_name.push(DnType::OrganizationName, cluster_name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(depth));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
@@ -292,7 +293,7 @@ fn der(tag: u8, content: &[u8]) -> Vec<u8> {
     [head, content].concat()
 }
 
-fn blank(name: &str, serial: &[u8], begins: UnixSecs, ends: UnixSecs) -> CertificateParams {
+fn base_params(name: &str, serial: &[u8], begins: UnixSecs, ends: UnixSecs) -> CertificateParams {
     let at = |time: UnixSecs| SystemTime::UNIX_EPOCH + Duration::from_secs(time.0);
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
@@ -349,8 +350,8 @@ mod tests {
     const NOW: UnixSecs = UnixSecs(1_800_000_000);
 
     fn authority() -> WebAuthority {
-        let made = WebAuthority::make("garden", NOW).unwrap();
-        WebAuthority::from_der(made.chain_der(), made.key_der()).unwrap()
+        let original = WebAuthority::make("garden", NOW).unwrap();
+        WebAuthority::from_der(original.chain_der(), original.key_der()).unwrap()
     }
 
     fn leaf(authority: &WebAuthority, subjects: Vec<SanType>) -> Vec<u8> {
@@ -359,14 +360,14 @@ mod tests {
 
     fn verify(authority: &WebAuthority, leaf: &[u8], at: UnixSecs) -> Result<(), webpki::Error> {
         let (cert, leaf) = (CertificateDer::from(authority.root_der()), CertificateDer::from(leaf));
-        let between = [CertificateDer::from(&authority.chain[..authority.root_offset])];
+        let intermediates = [CertificateDer::from(&authority.chain[..authority.root_offset])];
         let anchors = [webpki::anchor_from_trusted_cert(&cert).unwrap()];
         let leaf = EndEntityCert::try_from(&leaf).unwrap();
         let algorithms = &[webpki::ring::ECDSA_P256_SHA256];
         leaf.verify_for_usage(
             algorithms,
             &anchors,
-            &between,
+            &intermediates,
             at.for_tls(),
             KeyUsage::server_auth(),
             None,

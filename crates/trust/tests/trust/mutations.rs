@@ -8,9 +8,9 @@ use crate::support::*;
 fn mutated(good: &[u8], seed: u64, rounds: usize) -> impl Iterator<Item = Vec<u8>> {
     let mut random = fastrand::Rng::with_seed(seed);
     let good = good.to_vec();
-    let beginnings = good.clone();
-    let cut = (0..good.len()).map(move |bytes| beginnings[..bytes].to_vec());
-    let changed = (0..rounds).map(move |_| {
+    let original = good.clone();
+    let prefixes = (0..good.len()).map(move |bytes| original[..bytes].to_vec());
+    let mutations = (0..rounds).map(move |_| {
         let mut bytes = good.clone();
         for _ in 0..=random.usize(..3) {
             let at = random.usize(..bytes.len());
@@ -26,7 +26,7 @@ fn mutated(good: &[u8], seed: u64, rounds: usize) -> impl Iterator<Item = Vec<u8
         }
         bytes
     });
-    cut.chain(changed)
+    prefixes.chain(mutations)
 }
 
 const ROUNDS: usize = 4_000;

@@ -19,7 +19,7 @@ fn a_subject_has_one_spelling_and_it_is_this() {
 fn every_subject_survives_its_text() {
     let mut random = Rng::with_seed(1);
     for _ in 0..10_000 {
-        let subject = any(&mut random);
+        let subject = random_subject(&mut random);
         assert_eq!(subject.to_uri().parse(), Ok(subject));
     }
 }
@@ -75,7 +75,7 @@ fn a_changed_subject_is_refused_or_is_what_it_says() {
     let mut random = Rng::with_seed(2);
     let mut accepted = 0;
     for _ in 0..50_000 {
-        let mut text = any(&mut random).to_uri().into_bytes();
+        let mut text = random_subject(&mut random).to_uri().into_bytes();
         for _ in 0..=random.usize(..2) {
             let at = random.usize(..text.len());
             match random.usize(..3) {
@@ -129,7 +129,7 @@ fn a_prefix_narrows_every_role() {
     }
 }
 
-fn any(random: &mut Rng) -> Subject {
+fn random_subject(random: &mut Rng) -> Subject {
     let mut cluster_id = [0; 16];
     random.fill(&mut cluster_id);
     let id = random.u64(..) >> random.usize(..64);

@@ -109,9 +109,9 @@ pub fn at(time: UnixSecs) -> Clock {
 
 /// A clock that the test controls.
 pub fn manual_clock() -> (Arc<AtomicU64>, Clock) {
-    let manual_clock = Arc::new(AtomicU64::new(NOW.0));
-    let read = manual_clock.clone();
-    (manual_clock, Arc::new(move || UnixSecs(read.load(Ordering::Relaxed))))
+    let seconds = Arc::new(AtomicU64::new(NOW.0));
+    let shared_seconds = seconds.clone();
+    (seconds, Arc::new(move || UnixSecs(shared_seconds.load(Ordering::Relaxed))))
 }
 
 pub fn serve(credentials: &Credentials) -> Arc<ServerConfig> {
@@ -177,15 +177,15 @@ pub fn handshake(
     let mut server = Connection::from(ServerConnection::new(server.clone()).unwrap());
     let mut caller = Connection::from(ClientConnection::new(caller.clone(), name).unwrap());
     while server.is_handshaking() || caller.is_handshaking() {
-        let moved = carry(&mut caller, &mut server).map_err(Refused::ByServer)?;
-        let back = carry(&mut server, &mut caller).map_err(Refused::ByCaller)?;
-        assert!(moved + back > 0, "both ends wait for each other");
+        let sent_bytes = deliver(&mut caller, &mut server).map_err(Refused::ByServer)?;
+        let answered_bytes = deliver(&mut server, &mut caller).map_err(Refused::ByCaller)?;
+        assert!(sent_bytes + answered_bytes > 0, "both ends wait for each other");
     }
-    for answered in [false, true] {
-        let (from, to) = if answered { (&mut server, &mut caller) } else { (&mut caller, &mut server) };
+    for is_answer in [false, true] {
+        let (from, to) = if is_answer { (&mut server, &mut caller) } else { (&mut caller, &mut server) };
         from.writer().write_all(&[7]).unwrap();
-        let carried = carry(from, to);
-        carried.map_err(if answered { Refused::ByCaller } else { Refused::ByServer })?;
+        let result = deliver(from, to);
+        result.map_err(if is_answer { Refused::ByCaller } else { Refused::ByServer })?;
         let mut byte = [0];
         to.reader().read_exact(&mut byte).unwrap();
         assert_eq!(byte, [7]);
@@ -231,9 +231,10 @@ pub fn hello_of_tls12(is_caller: bool) -> Vec<u8> {
     let no_session = [0];
     // A caller offers lists of ciphers and of compressions, each preceded by its length in bytes. A server
     // names one of each.
-    let (kind, choice) = match is_caller {
-        true => (1, [&[0, 2], &ECDHE_ECDSA_AES_128_GCM[..], &[1, 0], &SIGNED_WITH_ECDSA].concat()),
-        false => (2, [&ECDHE_ECDSA_AES_128_GCM[..], &[0]].concat()),
+    let (kind, choice) = if is_caller {
+        (1, [&[0, 2], &ECDHE_ECDSA_AES_128_GCM[..], &[1, 0], &SIGNED_WITH_ECDSA].concat())
+    } else {
+        (2, [&ECDHE_ECDSA_AES_128_GCM[..], &[0]].concat())
     };
     let body = [&VERSION[..], &[7; 32], &no_session, &choice].concat();
     let length = |bytes: usize| u8::try_from(bytes).expect("it is short");
@@ -264,7 +265,7 @@ fn identity(chain: &[&[u8]], key: &[u8]) -> SingleCertAndKey {
     SingleCertAndKey::from(CertifiedKey::new(chain, provider().key_provider.load_private_key(key).unwrap()))
 }
 
-fn carry(from: &mut Connection, to: &mut Connection) -> Result<usize, rustls::Error> {
+fn deliver(from: &mut Connection, to: &mut Connection) -> Result<usize, rustls::Error> {
     let mut wire = Vec::new();
     while from.wants_write() {
         from.write_tls(&mut wire).unwrap();
