@@ -5,12 +5,13 @@ use std::path::PathBuf;
 
 use super::HostEnv;
 
-/// The directory that systemd provides, otherwise one for each port in the user's state directory. `None` if
-/// the user has no home.
+/// Returns the default data directory: the one that systemd provides, or else `rusty-kv/PORT` in the user's
+/// state directory. Returns `None` if the environment names neither.
 pub fn default(port: u16, host_env: &HostEnv) -> Option<PathBuf> {
     let var = |name: &str| {
         host_env.vars.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_os_str())
     };
+
     // systemd separates several directories with colons; the first is ours.
     let systemd_dir = var("STATE_DIRECTORY")
         .and_then(|list| list.to_str())
@@ -19,6 +20,7 @@ pub fn default(port: u16, host_env: &HostEnv) -> Option<PathBuf> {
     if let Some(directory) = systemd_dir {
         return Some(PathBuf::from(directory));
     }
+
     // The XDG base directory specification: a relative path is to be ignored.
     let is_absolute = |path: &&OsStr| path.as_encoded_bytes().starts_with(b"/");
     let state = match var("XDG_STATE_HOME").filter(is_absolute) {

@@ -7,13 +7,14 @@ use super::error::Source;
 use super::options::{KEYS, SECTIONS};
 use super::settings::Settings;
 
-/// Takes over the variables that set a key, and reports those that were probably meant for a key but name
-/// none. Other variables with the prefix, such as the client's `RUSTY_KV_ADDR`, are ignored.
+/// Applies the variables that set a key, and reports those that were probably meant for a key but name none.
+/// Other variables with the prefix, such as the client's `RUSTY_KV_ADDR`, are ignored.
 pub fn read(vars: &[(OsString, OsString)], settings: &mut Settings) {
     let mut prefixed_vars: Vec<(&str, &OsString)> =
         vars.iter().filter_map(|(name, value)| Some((name.to_str()?, value))).collect();
     prefixed_vars.retain(|(name, _)| name.starts_with("RUSTY_KV_"));
     prefixed_vars.sort();
+
     for (name, value) in prefixed_vars {
         let source = Source::Env(name.to_owned());
         let Some(key) = KEYS.into_iter().find(|key| key.env() == name) else {
@@ -30,6 +31,7 @@ pub fn read(vars: &[(OsString, OsString)], settings: &mut Settings) {
             }
             continue;
         };
+
         settings.set_text(key, value, source);
     }
 }

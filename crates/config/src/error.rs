@@ -7,14 +7,14 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
     Default,
-    /// `line` counts from 1; 0 is the file as a whole.
+    /// A line of a file. `line` counts from 1; 0 is the file as a whole.
     File {
         path: PathBuf,
         line: usize,
     },
-    /// The variable's name.
+    /// The environment variable of this name.
     Env(String),
-    /// Without the dashes.
+    /// The flag of this name, which is given without the dashes.
     Flag(&'static str),
 }
 
@@ -22,7 +22,7 @@ pub enum Source {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingError {
     pub source: Source,
-    /// Names the key and the value.
+    /// What is wrong, usually with the key and the value.
     pub problem: String,
     /// What is allowed, or what to do next.
     pub advice: String,
@@ -73,7 +73,7 @@ pub(super) fn is_invisible(c: char) -> bool {
         || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }
 
-/// A user's text, escaped and shortened to fit on one line of an error.
+/// Escapes and shortens a user's text to fit on one line of an error. Adds no quotation marks.
 pub(super) fn quoted(text: &str) -> String {
     let mut excerpt = visible(&text.chars().take(QUOTED_MAX_CHARS).collect::<String>());
     if text.chars().nth(QUOTED_MAX_CHARS).is_some() {
@@ -82,7 +82,7 @@ pub(super) fn quoted(text: &str) -> String {
     excerpt
 }
 
-/// The text with control characters and invisible ones escaped.
+/// Escapes the control characters and invisible characters in `text`.
 pub(super) fn visible(text: &str) -> String {
     let escape =
         |c: char| if c.is_control() || is_invisible(c) { c.escape_default().collect() } else { vec![c] };

@@ -1,7 +1,7 @@
 //! The name and the address that all boards of a cluster share.
 //!
-//! With a shared address, HTTP and FTP listen on all addresses, because it moves between boards; and no peer
-//! is named by it.
+//! The shared address moves between the boards. So if one is set, HTTP and FTP must not listen on a single
+//! address, and the list of peers must not contain it.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -10,17 +10,19 @@ use super::formation::Formation;
 use super::options::{FTP, HTTP, PEERS, SHARED_ADDRESS, SHARED_NAME, SHARED_ROUTER_ID};
 use super::settings::Settings;
 
+/// The shared name and address, under which clients reach the cluster even if a board is down.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FailoverConfig {
-    /// One label in lower case, without `.local`.
+    /// The shared mDNS name: one label in lower case, without `.local`.
     pub name: Option<String>,
+    /// The shared address, which VRRP keeps on a working board.
     pub address: Option<Ipv4Addr>,
     /// VRRP's router id, from 1 to 255. `None`: it is derived from the address.
     pub router_id: Option<u8>,
 }
 
 impl FailoverConfig {
-    /// The router id that is set, or else derived; `None` without an address.
+    /// Returns the configured router id, or else one derived from the address. `None` if there is no address.
     pub fn effective_router_id(&self) -> Option<u8> {
         // The last byte is unique within a /24. VRRP has no id 0.
         let derived = match self.address?.octets()[3] {
@@ -44,10 +46,13 @@ pub fn turned_off(settings: &Settings) -> TurnedOff {
     TurnedOff { address: is_off(&SHARED_ADDRESS), name: is_off(&SHARED_NAME), ftp: is_off(&FTP) }
 }
 
+/// Reads the shared name and address, and records an error if the listeners or peers conflict with the
+/// address. Returns `None` if one of the values was rejected.
 pub fn read(settings: &mut Settings, formation: &Formation) -> Option<FailoverConfig> {
     let name = Some(settings.text(&SHARED_NAME)?).filter(|name| !name.is_empty()).map(str::to_owned);
     let address: Option<Ipv4Addr> = settings.text(&SHARED_ADDRESS)?.parse().ok();
     let router_id = u8::try_from(settings.integer(&SHARED_ROUTER_ID)?).ok().filter(|id| *id > 0);
+
     if let Some(address) = address {
         check_listeners(settings, address);
         check_peers(settings, formation, address);
@@ -55,6 +60,7 @@ pub fn read(settings: &mut Settings, formation: &Formation) -> Option<FailoverCo
     Some(FailoverConfig { name, address, router_id })
 }
 
+/// Records an error for each HTTP or FTP listener that is bound to a single address.
 fn check_listeners(settings: &mut Settings, shared: Ipv4Addr) {
     for key in [&HTTP, &FTP] {
         let listener = settings.text(key).and_then(|text| text.parse::<SocketAddr>().ok());
@@ -71,6 +77,7 @@ fn check_listeners(settings: &mut Settings, shared: Ipv4Addr) {
     }
 }
 
+/// Records an error if the list of peers contains the shared address.
 fn check_peers(settings: &mut Settings, formation: &Formation, shared: Ipv4Addr) {
     let Formation::Peers(peers) = formation else { return };
     if let Some(peer) = peers.iter().find(|peer| peer.to_string().starts_with(&format!("{shared}:"))) {

@@ -23,11 +23,13 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
     if required || !is_missing(path) {
         files.push(path.to_owned());
     }
+
     // Notepad adds this extension, and Windows hides it.
     let txt_copy = path.with_added_extension("txt");
     if txt_copy.exists() {
         ignored.push(txt_copy);
     }
+
     let folder = path.with_file_name("conf.d");
     match list_drop_ins(&folder) {
         Ok(entries) => {
@@ -46,6 +48,7 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
             "make it readable for this user",
         ),
     }
+
     for file in &files {
         match read_text(file) {
             Ok(text) => settings
@@ -53,6 +56,7 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
             Err(UnreadableFile { problem, advice }) => settings.add_error(whole_file(file), problem, advice),
         }
     }
+
     (files, ignored)
 }
 
@@ -61,11 +65,13 @@ fn is_silently_ignored(name: &str) -> bool {
     name == "README" || name.ends_with('~') || name.ends_with(".swp")
 }
 
-/// A link to a file that does not exist is not treated as missing, so that it is reported as an error.
+/// Returns whether nothing exists at `path`. A dangling link does not count as missing, so that it is
+/// reported as an error.
 fn is_missing(path: &Path) -> bool {
     path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
+/// Lists the entries of `conf.d` in name order. A missing folder counts as empty.
 fn list_drop_ins(folder: &Path) -> io::Result<Vec<PathBuf>> {
     if is_missing(folder) {
         return Ok(Vec::new());
@@ -82,6 +88,7 @@ struct UnreadableFile {
     advice: &'static str,
 }
 
+/// Reads a UTF-8 file of at most `CONFIG_FILE_MAX_BYTES`.
 fn read_text(path: &Path) -> Result<String, UnreadableFile> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(CONFIG_FILE_MAX_BYTES + 1).read_to_end(&mut bytes));
@@ -89,6 +96,7 @@ fn read_text(path: &Path) -> Result<String, UnreadableFile> {
         problem: format!("cannot be read: {error}"),
         advice: "name an existing, readable TOML file",
     })?;
+
     if bytes.len() as u64 > CONFIG_FILE_MAX_BYTES {
         let problem = format!("cannot be read: it is larger than {CONFIG_FILE_MAX_BYTES} bytes");
         return Err(UnreadableFile { problem, advice: "name a TOML file with the keys of a node" });
@@ -104,6 +112,7 @@ fn decode_utf8(bytes: Vec<u8>) -> Result<String, UnreadableFile> {
         let advice = "save it as UTF-8: in Notepad by \"Save as\", where \"Encoding\" stands below the name";
         return Err(UnreadableFile { problem: "is saved as UTF-16, and TOML is UTF-8".into(), advice });
     }
+
     String::from_utf8(bytes).map_err(|error| {
         let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
@@ -112,7 +121,8 @@ fn decode_utf8(bytes: Vec<u8>) -> Result<String, UnreadableFile> {
     })
 }
 
-/// What an editor or a web page has put into the line at this offset, and the user cannot see.
+/// Looks for a hard-to-see cause of a syntax error in the line at byte `offset`, such as a curly quote from
+/// an editor or a web page. Returns its description for the error message.
 fn editor_damage(text: &str, offset: usize) -> Option<&'static str> {
     let line = text.lines().nth(text.get(..offset)?.matches('\n').count())?;
     if line.contains('\r') {
@@ -137,13 +147,14 @@ struct FileReader<'a> {
 }
 
 impl FileReader<'_> {
+    /// Parses the file and applies its keys. If it has syntax errors, only records those.
     fn read_document(mut self) {
         let (table, errors) = DeTable::parse_recoverable(self.text);
         let mut last_damage = None;
         for error in &errors {
             let source = error.span().map_or_else(|| whole_file(self.path), |span| self.source(&span));
             let cause = error.span().and_then(|span| editor_damage(self.text, span.start));
-            // One such character causes several errors.
+            // One damaged character causes several parser errors in its line. Report it once.
             if cause.is_some()
                 && last_damage.replace((source.clone(), cause)) == Some((source.clone(), cause))
             {
@@ -158,15 +169,18 @@ impl FileReader<'_> {
                 },
             );
         }
+
         // After a syntax error the parser only guesses, which would lead to further errors that are not real.
         if !errors.is_empty() {
             return;
         }
+
         for (name, value) in table.get_ref() {
             self.read_section(name.get_ref(), &name.span(), value.get_ref());
         }
     }
 
+    /// Reads one top-level entry, which must be the table of a known section.
     fn read_section(&mut self, section: &str, span: &Range<usize>, value: &DeValue<'_>) {
         let source = self.source(span);
         let is_known = SECTIONS.iter().any(|(known, _)| *known == section);
@@ -208,6 +222,7 @@ impl FileReader<'_> {
         }
     }
 
+    /// Applies one `name = value` of a section, or records why the name or the value is not allowed.
     fn read_key(
         &mut self,
         section: &str,
@@ -230,6 +245,7 @@ impl FileReader<'_> {
                 advice,
             );
         };
+
         let source = self.source(value_span);
         match key.kind.from_toml(value) {
             Some(value) => self.settings.set(key, value, source),
@@ -243,6 +259,7 @@ impl FileReader<'_> {
         }
     }
 
+    /// Returns the file and the line in which `span` begins.
     fn source(&self, span: &Range<usize>) -> Source {
         let line = 1 + self.text.as_bytes()[..span.start].iter().filter(|byte| **byte == b'\n').count();
         Source::File { path: self.path.to_owned(), line }

@@ -9,11 +9,13 @@ use super::settings::Settings;
 /// A flag as it was given.
 #[derive(Clone, Debug)]
 pub struct GivenFlag {
-    /// Without the dashes; one that the table of keys names.
+    /// The flag's name without the dashes. It must be one that `KEYS` lists.
     pub long: &'static str,
+    /// The flag's value, not yet parsed.
     pub text: OsString,
 }
 
+/// Applies the flags in order, and records an error for each value that is not allowed.
 pub fn read(flags: &[GivenFlag], settings: &mut Settings) {
     for flag in flags {
         let keys: Vec<&'static Key> = keys_of_flag(flag.long).collect();
@@ -26,6 +28,8 @@ pub fn read(flags: &[GivenFlag], settings: &mut Settings) {
             [first, second] => (first, second),
             _ => unreachable!("the table knows --{} for one key or two", flag.long),
         };
+
+        // A flag for two keys has the form `MIN-MAX`.
         match flag.text.to_str().and_then(|text| text.split_once('-')) {
             Some((low, high)) => {
                 settings.set_text(first, low.as_ref(), source.clone());

@@ -14,15 +14,17 @@ const CLUSTER_MAX_NODES: usize = 7;
 /// How a node that belongs to no cluster gets into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Formation {
-    /// It forms a cluster with exactly these nodes, at these addresses. There are one to six of them, and
-    /// none is this node's own address on loopback.
+    /// The node forms a cluster with exactly these peers. There are one to six of them, and none is this
+    /// node's own address on loopback.
     Peers(Vec<Peer>),
-    /// It forms a cluster of this many nodes, itself included, that find each other by mDNS.
+    /// The node forms a cluster of this many nodes, itself included, that find each other by mDNS.
     Expect(NonZeroU8),
-    /// It forms none by itself: it starts blank and stays pending until it is asked to create or join one.
+    /// The node forms no cluster by itself, and stays pending until it is asked to create or join one.
     Pending,
 }
 
+/// Derives the formation from `cluster.peers` and `cluster.expect`. Returns `None` after a recorded error.
+/// `port` is this node's own, or `None` if it was rejected.
 pub fn formation(settings: &mut Settings, port: Option<u16>) -> Option<Formation> {
     let peers = peers(settings, port);
     let expect = match settings.optional(&EXPECT, Settings::integer) {
@@ -32,6 +34,7 @@ pub fn formation(settings: &mut Settings, port: Option<u16>) -> Option<Formation
         ),
         Setting::Broken => return None,
     };
+
     match (peers?, expect) {
         (peers, None) if peers.is_empty() => Some(Formation::Pending),
         (peers, None) => Some(Formation::Peers(peers)),
@@ -69,10 +72,12 @@ pub fn formation(settings: &mut Settings, port: Option<u16>) -> Option<Formation
     }
 }
 
-/// The parsed peers. An empty list is valid.
+/// Parses `cluster.peers`, which may be empty. Records an error and returns `None` if there are too many
+/// peers, or if one is malformed, repeated, or this node itself.
 fn peers(settings: &mut Settings, port: Option<u16>) -> Option<Vec<Peer>> {
     let source = settings.source(&PEERS);
     let peer_texts = settings.list(&PEERS)?.to_vec();
+
     let mut peers: Vec<Peer> = Vec::new();
     for text in &peer_texts {
         let allowed = match text.parse::<Peer>() {
@@ -88,6 +93,7 @@ fn peers(settings: &mut Settings, port: Option<u16>) -> Option<Vec<Peer>> {
         };
         settings.reject(&PEERS, &format!("\"{text}\""), source.clone(), allowed);
     }
+
     if peer_texts.len() >= CLUSTER_MAX_NODES {
         let problem = format!("{} names {} nodes", PEERS.path, peer_texts.len());
         settings.add_error(
@@ -97,6 +103,7 @@ fn peers(settings: &mut Settings, port: Option<u16>) -> Option<Vec<Peer>> {
         );
         return None;
     }
+
     (peers.len() == peer_texts.len()).then_some(peers)
 }
 

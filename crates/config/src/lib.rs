@@ -4,7 +4,8 @@
 //! files of `conf.d` beside it in name order, the environment, flags. [`KEYS`] is the one list of what can be
 //! set. This crate turns the layers into a [`Config`] in which every value is allowed, so that no later code
 //! has to check again.
-//! - All errors are reported at once, each with its location.
+//! - All errors are reported at once, each with its location. Only checks across keys may be skipped after
+//!   another error.
 //! - An unknown key is an error: a misspelt limit must not silently have no effect.
 //! - A wrong value is an error even if a later layer overrides it.
 //! - Nothing here touches the network or creates a file.
@@ -49,8 +50,10 @@ use settings::{Setting, Settings};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     pub node_name: NodeName,
+    /// The TCP port for gRPC, which clients and the other nodes call.
     pub port: u16,
-    /// May be relative to the working directory, may not exist yet.
+    /// The directory for all persistent data. It may be relative to the working directory, and may not exist
+    /// yet.
     pub data_dir: PathBuf,
     /// The socket where the node listens for callers on its own board.
     pub socket: PathBuf,
@@ -73,7 +76,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// What the user should hear of, though the node can start.
+    /// Returns messages about problems that do not keep the node from starting: one for each ignored file.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.ignored_files.iter().map(|file| {
             format!(
@@ -84,32 +87,37 @@ impl Config {
     }
 }
 
+/// How a node uses its disk and memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Storage {
     pub in_memory: InMemory,
     /// Free space below which writes are refused. `None`: it depends on the size of the disk.
     pub low_mark_bytes: Option<u64>,
-    /// Log kept although the state no longer needs it.
+    /// How much of the Raft log is kept after it has been applied, so that other nodes can catch up.
     pub log_keep_bytes: u64,
+    /// The same limit as a number of entries. Whichever is reached first applies.
     pub log_keep_entries: u64,
+    /// Disk space for cached thumbnails; 0 turns the cache on the disk off.
     pub thumbnail_cache_bytes: u64,
+    /// Whether thumbnails are made when pictures arrive, instead of at their first view.
     pub background_thumbnails: bool,
     pub block_cache_bytes: usize,
-    /// For each database.
+    /// The size of one write buffer (memtable). Each database has up to two.
     pub write_buffer_bytes: usize,
 }
 
-/// What follows if the data directory is in memory.
+/// What a node does if its data directory is in memory, where a reboot loses every write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InMemory {
+    /// The node runs without an alert, because `storage.allow_memory` is set.
     Allowed,
-    /// For a node that is started by hand, often as a trial in `/tmp`.
+    /// The node runs, but raises an alert. This is for nodes started by hand, often as a trial in `/tmp`.
     Alert,
-    /// For the packaged service: an alert, and no new node.
+    /// A new node does not start, and an existing one raises an alert. This is for the packaged service.
     Refused,
 }
 
-/// The most that one node handles at the same time.
+/// Limits on the work that one node takes on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     pub requests_queued: usize,
@@ -130,13 +138,14 @@ pub struct Request {
     pub flags: Vec<GivenFlag>,
 }
 
-/// Reads all layers.
+/// Reads all layers, and returns the checked configuration or the errors found in it.
 pub fn load(request: &Request, host_env: &HostEnv) -> Result<Config, ConfigError> {
     let mut settings = Settings::defaults();
     let file = request.file.as_ref().unwrap_or(&host_env.default_file);
     let (files, ignored_files) = file::read(file, request.file.is_some(), &mut settings);
     env::read(&host_env.vars, &mut settings);
     flag::read(&request.flags, &mut settings);
+
     let config = build_config(&mut settings, files, ignored_files, host_env);
     let errors = settings.into_errors();
     match config {
@@ -148,19 +157,22 @@ pub fn load(request: &Request, host_env: &HostEnv) -> Result<Config, ConfigError
     }
 }
 
-/// Checks every part before it gives up because of a missing one, so that all errors are found.
+/// Builds the configuration from the merged layers. Returns `None` only if `settings` has recorded an error;
+/// it may have errors with `Some` too.
 fn build_config(
     settings: &mut Settings,
     files: Vec<PathBuf>,
     ignored_files: Vec<PathBuf>,
     host_env: &HostEnv,
 ) -> Option<Config> {
+    // No `?` yet: an error in one part must not hide those in the other parts.
     let port =
         settings.integer(&options::PORT).map(|port| u16::try_from(port).expect("a port is at most 65535"));
     let formation = formation::formation(settings, port);
     let network = network::network(settings, formation.as_ref());
     let timing = timing::timing(settings);
     let data_dir = data_dir(settings, port, host_env);
+
     let node_name = match settings.optional(&options::NODE_NAME, Settings::text) {
         Setting::Unset => {
             NodeName::from_hostname(host_env.hostname.trim().split('.').next().unwrap_or_default())
@@ -174,6 +186,7 @@ fn build_config(
         Setting::Broken => return None,
     };
     let replace_after = settings.integer(&options::REPLACE_AFTER_S)?;
+
     Some(Config {
         node_name,
         board,
@@ -193,6 +206,7 @@ fn build_config(
     })
 }
 
+/// Returns the configured data directory, or else the default. Records an error if there is neither.
 fn data_dir(settings: &mut Settings, port: Option<u16>, host_env: &HostEnv) -> Option<PathBuf> {
     match settings.optional(&options::DATA_DIR, Settings::text) {
         Setting::Set(path) => Some(PathBuf::from(path)),
@@ -214,6 +228,7 @@ fn storage(settings: &Settings, host_env: &HostEnv) -> Option<Storage> {
     let size = |key| {
         Some(usize::try_from(bytes(settings.integer(key)?)).expect("memory sizes fit a 64-bit machine"))
     };
+
     let low_mark = settings.integer(&options::LOW_MARK_MIB)?;
     let in_memory = if settings.switch(&options::ALLOW_MEMORY)? {
         InMemory::Allowed
@@ -222,6 +237,7 @@ fn storage(settings: &Settings, host_env: &HostEnv) -> Option<Storage> {
     } else {
         InMemory::Alert
     };
+
     Some(Storage {
         in_memory,
         low_mark_bytes: (low_mark > 0).then(|| bytes(low_mark)),

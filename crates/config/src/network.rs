@@ -20,30 +20,35 @@ use super::options::{
 };
 use super::settings::Settings;
 
+/// The listeners of a node, and the scope of its mDNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
+    /// Where the gRPC port listens unless the node is a member of a closed cluster.
     pub listen: Listen,
-    /// The interfaces on which mDNS works. `None`: mDNS is off, as it always is with [`Formation::Peers`].
+    /// The interfaces on which mDNS works unless the node is a member of a closed cluster. `None`: mDNS is
+    /// off, as it always is with [`Formation::Peers`].
     pub mdns: Option<Scope>,
-    /// The same two for a member of a closed cluster.
+    /// Replaces `listen` for a member of a closed cluster.
     pub listen_when_closed: Listen,
+    /// Replaces `mdns` for a member of a closed cluster. It does not depend on the formation.
     pub mdns_when_closed: Option<Scope>,
-    /// The address for metrics and health checks.
+    /// The address for metrics and health checks; `None` if they are off.
     pub metrics: Option<SocketAddr>,
-    /// The address for HTTP and S3.
+    /// The address for HTTP and S3; `None` if they are off.
     pub http: Option<SocketAddr>,
     /// The owner's own certificate for https.
     pub https_files: Option<HttpsFiles>,
-    /// The address for FTP.
+    /// The address for FTP, if this board sets one.
     pub ftp: Option<SocketAddr>,
-    /// Where FTP clients connect for their files.
+    /// The ports for passive FTP data connections.
     pub ftp_passive_ports: RangeInclusive<u16>,
-    /// These and `ftp` are the board's own values. A running node adds those of its cluster.
+    /// The shared name and address. Like `ftp`, these are the board's own values; a running node adds those
+    /// of its cluster.
     pub shared: FailoverConfig,
     pub turned_off: TurnedOff,
 }
 
-/// Two PEM files, which may be the same one.
+/// The PEM files of a certificate and its private key. Both may be the same file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpsFiles {
     pub certificate: PathBuf,
@@ -59,6 +64,8 @@ pub enum Listen {
     Any,
 }
 
+/// Reads the network settings, and checks that they fit the formation. `None`, as the result or as
+/// `formation`, means that an error was recorded.
 pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option<Network> {
     let interface_names = settings.list(&INTERFACES)?.to_vec();
     let formation = formation?;
@@ -77,6 +84,7 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
         settings.add_error(source, problem, advice);
         return None;
     }
+
     let listen = match (settings.switch(&INSECURE)?, remote_setting) {
         (false, Some((source, problem))) => {
             let advice = "nodes that find each other without a token form an open cluster, and that listens \
@@ -92,14 +100,17 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
         (true, _) if loopback_only || are_all_peers_local => Listen::Loopback,
         (true, _) => Listen::Any,
     };
+
     let mdns_enabled = settings.switch(&MDNS)? && !matches!(formation, Formation::Peers(_));
     let mdns = mdns_enabled.then(|| if listen == Listen::Loopback { Scope::Loopback } else { scope.clone() });
     let listen_when_closed = if loopback_only { Listen::Loopback } else { Listen::Any };
     let mdns_when_closed = settings.switch(&MDNS)?.then_some(scope);
+
     let metrics = settings.text(&METRICS)?.parse().ok();
     let http = settings.text(&HTTP)?.parse().ok();
     let ftp = settings.text(&FTP)?.parse().ok();
     let ftp_passive_ports = ports(settings.text(&FTP_PASSIVE_PORTS)?).expect("allowed ports are ports");
+
     Some(Network {
         listen,
         mdns,
@@ -115,7 +126,8 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
     })
 }
 
-/// The files are not read here: a bad one must not keep the node from starting.
+/// Returns the paths of the owner's certificate and key: `Some(None)` if none is configured, and `None` after
+/// a recorded error. The files are not read here, because a bad one must not keep the node from starting.
 fn https_files(settings: &mut Settings) -> Option<Option<HttpsFiles>> {
     let (certificate, key) = match (settings.text(&HTTPS_CERTIFICATE)?, settings.text(&HTTPS_KEY)?) {
         ("", "") => return Some(None),
@@ -134,7 +146,8 @@ fn https_files(settings: &mut Settings) -> Option<Option<HttpsFiles>> {
     Some(Some(HttpsFiles { certificate: certificate.into(), key: key.into() }))
 }
 
-/// A setting that makes sense only if other machines reach this node, and where it was set.
+/// Finds a setting that makes sense only if other machines reach this node. Returns its source, and its
+/// description for an error message.
 fn setting_that_needs_other_machines(
     settings: &Settings,
     formation: &Formation,
@@ -145,6 +158,7 @@ fn setting_that_needs_other_machines(
     {
         return Some((settings.source(&PEERS), format!("{} names {peer}, another machine", PEERS.path)));
     }
+
     match (scope, formation) {
         (Scope::Lan, Formation::Expect(nodes)) if nodes.get() > 1 => Some((
             settings.source(&EXPECT),

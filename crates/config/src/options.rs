@@ -17,6 +17,7 @@ use super::value::{Kind, Rule};
 pub struct Key {
     /// `section.name`, as in `node.port`.
     pub path: &'static str,
+    /// The type of the value, and which values are allowed.
     pub kind: Kind,
     pub default: Default,
     /// The TOML literal that the packaged file sets in place of the default.
@@ -31,15 +32,16 @@ pub struct Key {
 pub enum Default {
     /// A TOML literal.
     Fixed(&'static str),
-    /// No fixed value: what is done instead, and an example as a TOML literal.
+    /// There is no fixed value. `says` describes what applies instead, and `example` is a TOML literal.
     Otherwise { says: &'static str, example: &'static str },
 }
 
 /// A command line flag. If two keys name the same flag, its text is `FIRST-SECOND`, in the table's order.
 #[derive(Clone, Copy, Debug)]
 pub struct Flag {
-    /// Without the dashes.
+    /// The flag's name without the dashes.
     pub long: &'static str,
+    /// The placeholder for the value in `--help`; empty for a switch.
     pub value_name: &'static str,
 }
 
@@ -537,11 +539,12 @@ pub static LOG_LEVEL: Key = Key {
 };
 
 impl Key {
+    /// Returns the part of the path before the dot: `node` for `node.port`.
     pub fn section(&self) -> &'static str {
         self.split().0
     }
 
-    /// The part after the section.
+    /// Returns the part of the path after the dot: `port` for `node.port`.
     pub fn name(&self) -> &'static str {
         self.split().1
     }
@@ -556,7 +559,7 @@ impl Key {
     }
 }
 
-/// The key of this path, `section.name`.
+/// Looks a key up by its path, `section.name`.
 pub fn find(path: &str) -> Option<&'static Key> {
     KEYS.iter().copied().find(|key| key.path == path)
 }
@@ -571,13 +574,14 @@ pub fn in_section(section: &str) -> impl Iterator<Item = &'static Key> {
     KEYS.iter().copied().filter(move |key| key.section() == section)
 }
 
-/// Stricter than what is accepted from other nodes, so that no two names differ only in case.
+/// Returns whether `text` may be configured as a cluster's name. The rule is stricter than for names from
+/// other nodes, so that no two names differ only in case.
 fn is_cluster_name(text: &str) -> bool {
     text.parse::<ClusterName>().is_ok()
         && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
 }
 
-/// One label of a host name (RFC 1123), in lower case.
+/// Returns whether `text` is one lower-case label of a host name (RFC 1123), or empty.
 pub fn is_shared_name(text: &str) -> bool {
     const LABEL_BYTES: usize = 63;
     text.len() <= LABEL_BYTES
@@ -586,12 +590,12 @@ pub fn is_shared_name(text: &str) -> bool {
         && !text.ends_with('-')
 }
 
-/// A unicast address that another host can reach.
+/// Returns whether `text` is a unicast IPv4 address that another host can reach.
 pub fn is_shared_address(text: &str) -> bool {
     text.parse::<Ipv4Addr>().is_ok_and(|ip| (1..224).contains(&ip.octets()[0]) && !ip.is_loopback())
 }
 
-/// The ports of `FIRST-LAST`, if the range is valid and contains no privileged port.
+/// Parses the port range `FIRST-LAST`. Returns `None` if it is invalid or contains a privileged port.
 pub fn ports(text: &str) -> Option<RangeInclusive<u16>> {
     const UNPRIVILEGED: u16 = 1_024;
     let (first, last) = text.split_once('-')?;
@@ -599,11 +603,13 @@ pub fn ports(text: &str) -> Option<RangeInclusive<u16>> {
     (UNPRIVILEGED <= first && first <= last).then_some(first..=last)
 }
 
+/// Returns whether `text` is usable as a path. `~` for the home directory is not: only a shell expands it.
 fn is_path(text: &str) -> bool {
     !text.is_empty() && !text.contains('\0') && text != "~" && !text.starts_with("~/")
 }
 
-/// What Linux allows (IFNAMSIZ less the closing zero).
+/// Returns whether `text` can name a network interface. Linux allows 15 bytes: `IFNAMSIZ` less the closing
+/// zero.
 fn is_interface(text: &str) -> bool {
     (1..=15).contains(&text.len()) && text.chars().all(|c| c.is_ascii_graphic() && c != '/' && c != ',')
 }

@@ -10,8 +10,13 @@ use super::options::{Default, KEYS, Key};
 use super::value::Value;
 
 /// The values from the layers read so far, and the errors in them.
+///
+/// The typed getters, such as `integer`, return `None` if the key has no value or a value for it was
+/// rejected. They panic if the value has another type.
 pub struct Settings {
+    /// The latest allowed value of each key, by the key's path.
     values: BTreeMap<&'static str, (Value, Source)>,
+    /// The paths of the keys for which any layer had a wrong value. A later layer does not clear this.
     rejected_keys: BTreeSet<&'static str>,
     errors: Vec<SettingError>,
 }
@@ -25,7 +30,7 @@ pub enum Setting<T> {
 }
 
 impl Settings {
-    /// The built-in defaults.
+    /// Creates settings that hold only the built-in defaults.
     pub fn defaults() -> Settings {
         let mut values = BTreeMap::new();
         for key in KEYS {
@@ -43,7 +48,8 @@ impl Settings {
         self.values.insert(key.path, (value, source));
     }
 
-    /// Sets a value from the text of a flag or a variable, if it is allowed for `key`.
+    /// Sets a value from the text of a flag or a variable, or records an error if it is not allowed for
+    /// `key`.
     pub fn set_text(&mut self, key: &'static Key, text: &OsStr, source: Source) {
         let quoted_text = format!("\"{}\"", text.display());
         match text.to_str().map(|text| key.kind.from_text(text)) {
@@ -81,7 +87,6 @@ impl Settings {
         self.errors
     }
 
-    /// A number that is given or has a default; `None` if the given value is wrong.
     pub fn integer(&self, key: &'static Key) -> Option<u64> {
         match self.valid_value(key)? {
             Value::Integer(number) => Some(*number),
@@ -110,7 +115,8 @@ impl Settings {
         }
     }
 
-    /// The value of a key without a fixed default; `read` is one of the methods above.
+    /// Returns the value of a key without a fixed default, and tells an unset key from a rejected one. `read`
+    /// is one of the typed getters.
     pub fn optional<'a, T>(
         &'a self,
         key: &'static Key,

@@ -6,13 +6,14 @@ use super::HostEnv;
 
 const NAME: &str = "control.sock";
 
-/// In the runtime directory that systemd provides, otherwise in the data directory.
+/// Returns the socket's path: in the runtime directory that systemd provides, or else in the data directory.
 pub fn socket(data_dir: &Path, host_env: &HostEnv) -> PathBuf {
     let runtime_dirs = host_env
         .vars
         .iter()
         .find(|(name, _)| name == "RUNTIME_DIRECTORY")
         .and_then(|(_, value)| value.to_str());
+
     // systemd separates several directories with colons; the first is ours.
     match runtime_dirs.and_then(|list| list.split(':').next()).filter(|dir| !dir.is_empty()) {
         Some(directory) => Path::new(directory).join(NAME),

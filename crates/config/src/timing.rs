@@ -15,14 +15,16 @@ pub struct Timing {
     pub heartbeat: Duration,
     pub election_min: Duration,
     pub election_max: Duration,
-    /// A leader steps down if a sync takes longer than this.
+    /// A leader steps down if its sync takes longer than this while the other voters commit without it.
     pub disk_stall: Duration,
 }
 
+/// Reads the timeouts, and checks them against each other. Returns `None` after a recorded error.
 pub fn timing(settings: &mut Settings) -> Option<Timing> {
     let heartbeat = settings.integer(&HEARTBEAT_MS);
     let election_min = settings.integer(&ELECTION_MIN_MS);
     let election_max = settings.integer(&ELECTION_MAX_MS);
+
     let mut is_consistent = true;
     if let (Some(heartbeat), Some(min)) = (heartbeat, election_min)
         && min < 2 * heartbeat
@@ -41,6 +43,7 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
         settings.add_error(settings.conflict_source(&ELECTION_MIN_MS, &HEARTBEAT_MS), problem, advice);
         is_consistent = false;
     }
+
     if let (Some(min), Some(max)) = (election_min, election_max)
         && 10 * max < 12 * min
     {
@@ -56,6 +59,7 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
         settings.add_error(settings.conflict_source(&ELECTION_MAX_MS, &ELECTION_MIN_MS), problem, advice);
         is_consistent = false;
     }
+
     let timing = Timing {
         heartbeat: Duration::from_millis(heartbeat?),
         election_min: Duration::from_millis(election_min?),
@@ -65,7 +69,7 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
     is_consistent.then_some(timing)
 }
 
-/// `timing.heartbeat_ms = 200 (default)`.
+/// Formats a value and its source for an error message, as in `timing.heartbeat_ms = 50 (default)`.
 fn describe(settings: &Settings, key: &'static Key, value: u64) -> String {
     format!("{} = {value} ({})", key.path, settings.source(key))
 }

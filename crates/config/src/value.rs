@@ -2,7 +2,7 @@
 
 use toml::de::DeValue;
 
-/// A value of the right kind.
+/// The parsed value of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
     Integer(u64),
@@ -11,35 +11,39 @@ pub enum Value {
     List(Vec<String>),
 }
 
-/// What is allowed for a key.
+/// The type of a key's value, and which values are allowed.
 #[derive(Debug)]
 pub enum Kind {
-    /// `of` is the unit, empty where there is none.
+    /// A whole number from `min` to `max`, inclusive. `of` is the unit, or empty if there is none.
     Integer {
         min: u64,
         max: u64,
         of: &'static str,
     },
+    /// `true` or `false`.
     Switch,
+    /// One of these words.
     OneOf(&'static [&'static str]),
     Text(Rule),
-    /// In plain text, the items are separated by commas. The example is a TOML literal.
+    /// A list of texts that each satisfy `rule`. In plain text, they are separated by commas. The example is
+    /// a TOML literal.
     List {
         rule: Rule,
         example: &'static str,
     },
 }
 
-/// What a text must be.
+/// A condition that a text must satisfy.
 #[derive(Debug)]
 pub struct Rule {
     /// The rule as shown to users.
     pub says: &'static str,
+    /// Returns whether a text satisfies the rule.
     pub holds: fn(&str) -> bool,
 }
 
 impl Kind {
-    /// The value that a TOML literal stands for, if it is allowed.
+    /// Converts a TOML literal. Returns `None` if it has another type or is not allowed.
     pub fn from_toml(&self, literal: &DeValue<'_>) -> Option<Value> {
         let value = match (self, literal) {
             (Kind::Integer { .. }, DeValue::Integer(digits)) => {
@@ -52,10 +56,11 @@ impl Kind {
             ),
             _ => return None,
         };
+
         self.allows(&value).then_some(value)
     }
 
-    /// The value that a flag's or an environment variable's text stands for, if it is allowed.
+    /// Parses the text of a flag or an environment variable. Returns `None` if it is not allowed.
     pub fn from_text(&self, text: &str) -> Option<Value> {
         let value = match self {
             Kind::Integer { .. } => Value::Integer(text.parse().ok()?),
@@ -68,7 +73,7 @@ impl Kind {
         self.allows(&value).then_some(value)
     }
 
-    /// What is allowed, in TOML, for an error message.
+    /// Describes the allowed values as they are written in TOML, for an error message.
     pub fn allowed_in_toml(&self) -> String {
         match self {
             Kind::Text(rule) => format!("in quotes, {}", rule.says),
@@ -78,7 +83,7 @@ impl Kind {
         }
     }
 
-    /// What is allowed in a flag or an environment variable, for an error message.
+    /// Describes the allowed values as they are written in a flag or a variable, for an error message.
     pub fn allowed_in_text(&self) -> String {
         match self {
             Kind::Integer { min, max, of: "" } => format!("a whole number from {min} to {max}"),

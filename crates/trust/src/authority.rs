@@ -30,6 +30,7 @@ pub const CLUSTER_NAME_MAX_BYTES: usize = 64;
 /// still in use.
 pub const AUTHORITIES_MAX: usize = 4;
 
+/// A cluster's certificate authority (CA): its self-signed certificate and its private key.
 pub struct Authority {
     cluster_id: [u8; 16],
     cert: Vec<u8>,
@@ -42,6 +43,7 @@ impl Authority {
         Error::check_size("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
         let key = KeyPair::make()?;
         let serial = certificate::new_serial(now)?;
+
         // The serial gives two authorities of one cluster different names, so that only one of them has to be
         // tried to find the signer of a certificate.
         let mut params = base_params(&format!("rusty-kv authority {}", hex::encode(serial)), &serial, NO_END);
@@ -49,11 +51,12 @@ impl Authority {
         params.subject_alt_names.push(uri(&authority_uri(&cluster_id)));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+
         let cert = params.self_signed(key.inner()).map_err(no_randomness)?.der().to_vec();
         Ok(Authority { cluster_id, cert, issuer: Issuer::new(params, key.into_inner()) })
     }
 
-    /// Loads an existing authority.
+    /// Loads an existing authority. Fails if the key does not belong to the certificate.
     pub fn from_der(cert_der: &[u8], key_pkcs8_der: &[u8]) -> Result<Authority, Error> {
         let key = KeyPair::from_pkcs8(key_pkcs8_der)?.into_inner();
         let cluster_id = cluster_of(cert_der)?;
@@ -61,6 +64,7 @@ impl Authority {
         if certified_key != key.subject_public_key_info() {
             return Err(Error::KeyMismatch);
         }
+
         let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(cert_der), key)
             .map_err(|why| Error::malformed("authority", why))?;
         Ok(Authority { cluster_id, cert: cert_der.to_vec(), issuer })
@@ -96,6 +100,7 @@ impl Authority {
         if subject.cluster_id != self.cluster_id {
             return Err(Error::OtherCluster { ours: self.cluster_id, theirs: subject.cluster_id });
         }
+
         let (name, usages) = match &subject.who {
             Principal::Node(id) => (
                 format!("node {id:016x}"),
@@ -107,6 +112,7 @@ impl Authority {
             }
         };
         let key = requested_key(csr_der)?;
+
         let mut params =
             base_params(&name, &certificate::new_serial(now)?, UnixSecs(now.0.saturating_add(life_s)));
         params.subject_alt_names =
@@ -132,7 +138,8 @@ pub fn hash_of(cert_der: &[u8]) -> [u8; 32] {
     digest::digest(&digest::SHA256, cert_der).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// The cluster that an authority's certificate names. A certificate of a node or client is refused.
+/// Returns the id of the cluster that an authority's certificate names. A certificate of a node or client is
+/// refused.
 pub(crate) fn cluster_of(cert_der: &[u8]) -> Result<[u8; 16], Error> {
     certificate::read(cert_der, |cert| {
         let id = certificate::only_uri(cert)?
@@ -148,6 +155,8 @@ fn authority_uri(cluster_id: &[u8; 16]) -> String {
     format!("{SCHEME}{}{AUTHORITY_SUFFIX}", hex::encode(cluster_id))
 }
 
+/// Returns the parameters that all these certificates share: a name, a serial, and validity from 1970 to
+/// `end`.
 fn base_params(name: &str, serial: &[u8], end: UnixSecs) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
@@ -167,6 +176,7 @@ fn uri(text: &str) -> SanType {
     SanType::URI(ia5(text))
 }
 
+/// Converts `text` to IA5String, the ASCII string type of certificates.
 fn ia5(text: &str) -> rcgen::string::Ia5String {
     text.try_into().expect("names of ours are ASCII")
 }

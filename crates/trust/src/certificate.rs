@@ -24,12 +24,13 @@ pub const CLIENT_LIFE_S: u64 = 365 * 86_400;
 /// prefix, is less than a third of this.
 pub const CERTIFICATE_MAX_BYTES: usize = 4 << 10;
 
-/// The subject that the certificate names. It is proven only for the first certificate of a TLS peer, once
-/// the handshake is complete; for any other certificate it is an unverified claim.
+/// Returns the subject that the certificate names. It is proven only for the first certificate of a TLS peer,
+/// once the handshake is complete; for any other certificate it is an unverified claim.
 pub fn subject_of(cert_der: &[u8]) -> Result<Subject, Error> {
     read(cert_der, |cert| only_uri(cert)?.parse())
 }
 
+/// Checks the size of a certificate, parses it, and passes it to `extract`.
 pub(crate) fn read<T>(
     der: &[u8],
     extract: impl FnOnce(&EndEntityCert) -> Result<T, Error>,
@@ -40,7 +41,8 @@ pub(crate) fn read<T>(
     extract(&cert)
 }
 
-/// A certificate with a second name is refused, because it would be ambiguous.
+/// Returns the one URI among the certificate's alternative names. Fails if there is none, or if a second one
+/// makes it ambiguous.
 pub(crate) fn only_uri<'a>(cert: &EndEntityCert<'a>) -> Result<&'a str, Error> {
     let mut names = cert.valid_uri_names();
     match (names.next(), names.next()) {
@@ -50,7 +52,7 @@ pub(crate) fn only_uri<'a>(cert: &EndEntityCert<'a>) -> Result<&'a str, Error> {
     }
 }
 
-/// A certificate as text (RFC 7468).
+/// Encodes a certificate as PEM text (RFC 7468).
 pub fn to_pem(der: &[u8]) -> String {
     labelled_pem("CERTIFICATE", der)
 }
@@ -62,7 +64,7 @@ pub(crate) fn labelled_pem(label: &str, der: &[u8]) -> String {
     format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }
 
-/// The last second in which the certificate is valid.
+/// Returns the last second in which the certificate is valid.
 pub fn expires(der: &[u8]) -> Result<UnixSecs, Error> {
     Error::check_size("certificate", der.len(), CERTIFICATE_MAX_BYTES)?;
     let (rest, cert) =
@@ -70,11 +72,12 @@ pub fn expires(der: &[u8]) -> Result<UnixSecs, Error> {
     if !rest.is_empty() {
         return Err(Error::malformed("certificate", "something follows it"));
     }
+
     let end = cert.validity().not_after.timestamp();
     u64::try_from(end).map(UnixSecs).map_err(|_| Error::malformed("certificate", "it ended before 1970"))
 }
 
-/// When the certificate was signed.
+/// Returns when the certificate was signed, as recorded in its serial number.
 pub fn issued(der: &[u8]) -> Result<UnixSecs, Error> {
     read(der, |cert| {
         // DER encodes the serial as a signed number: leading zeros are removed, and one is added if the
@@ -86,10 +89,12 @@ pub fn issued(der: &[u8]) -> Result<UnixSecs, Error> {
             .checked_sub(digits.len())
             .ok_or_else(|| Error::malformed("certificate", "its serial is too long"))?;
         serial[start..].copy_from_slice(digits);
+
         Ok(UnixSecs(u64::from_be_bytes(*serial.first_chunk().expect("a serial is longer than its time"))))
     })
 }
 
+/// Creates a serial number: `now` in 8 big-endian bytes, followed by 8 random bytes.
 pub(crate) fn new_serial(now: UnixSecs) -> Result<[u8; SERIAL_BYTES], Error> {
     let mut serial = [0; SERIAL_BYTES];
     let (time, rest) = serial.split_at_mut(size_of::<u64>());

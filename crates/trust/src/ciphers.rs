@@ -16,7 +16,7 @@ const CHACHA20: [CipherSuite; 3] = [
     CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 ];
 
-/// The cryptography for a TLS configuration, with the cipher that is fastest on this CPU first.
+/// Returns the cryptography for a TLS configuration, with the cipher that is fastest on this CPU first.
 pub fn crypto_provider() -> CryptoProvider {
     provider_for(has_aes_instructions())
 }
@@ -26,6 +26,7 @@ fn ring_defaults() -> CryptoProvider {
     ring::default_provider()
 }
 
+/// Returns ring's provider with the ChaCha20 suites last if `has_aes`, and first otherwise.
 fn provider_for(has_aes: bool) -> CryptoProvider {
     let mut provider = ring_defaults();
     provider.cipher_suites.sort_by_key(|suite| CHACHA20.contains(&suite.suite()) == has_aes);
@@ -38,7 +39,8 @@ pub(crate) fn set_server_order(config: &mut ServerConfig) {
     config.ignore_client_order = first.is_some_and(|suite| CHACHA20.contains(&suite.suite()));
 }
 
-/// GCM also needs carry-less multiplication. On arm64, `aes` includes it.
+/// Returns whether this CPU accelerates AES-GCM. That takes carry-less multiplication too, which the `aes`
+/// feature of arm64 includes.
 fn has_aes_instructions() -> bool {
     #[cfg(target_arch = "aarch64")]
     return std::arch::is_aarch64_feature_detected!("aes");
@@ -61,10 +63,12 @@ mod tests {
 
     const NAME: &str = "pi1.local";
 
+    /// Creates a server that follows the client's order of ciphers, and a root store that trusts it.
     fn server(provider: CryptoProvider) -> (ServerConfig, RootCertStore) {
         let self_signed = rcgen::generate_simple_self_signed([NAME.to_owned()]).unwrap();
         let mut roots = RootCertStore::empty();
         roots.add(self_signed.cert.der().clone()).unwrap();
+
         let key = PrivateKeyDer::Pkcs8(self_signed.signing_key.serialize_der().into());
         let config = ServerConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
@@ -75,6 +79,7 @@ mod tests {
         (config, roots)
     }
 
+    /// Like `server`, but chooses the cipher by this module's rules.
     fn current_server(has_aes: bool) -> (ServerConfig, RootCertStore) {
         let (mut config, roots) = server(provider_for(has_aes));
         set_server_order(&mut config);
@@ -92,6 +97,7 @@ mod tests {
             let name = ServerName::try_from(NAME).unwrap();
             let mut from = Connection::from(ClientConnection::new(Arc::new(config), name).unwrap());
             let mut to = Connection::from(ServerConnection::new(Arc::new(server.clone())).unwrap());
+
             while from.is_handshaking() || to.is_handshaking() {
                 let mut wire = Vec::new();
                 assert!(from.write_tls(&mut wire).unwrap() > 0, "both ends wait for each other");
@@ -99,6 +105,7 @@ mod tests {
                 to.process_new_packets().unwrap();
                 (from, to) = (to, from);
             }
+
             format!("{:?}", to.negotiated_cipher_suite().unwrap()).contains("CHACHA20")
         })
     }

@@ -13,8 +13,8 @@ use crate::clock::GivenTime;
 use crate::verifier::{Verifier, only_our_signatures, to_tls_error};
 use crate::{Clock, Credentials, Error, tls};
 
-/// The configuration for calls that use the name from [`server_name`](crate::server_name). The clock is read
-/// in each handshake. Changed credentials need a new configuration.
+/// Builds the configuration for calls that use the name from [`server_name`](crate::server_name). The clock
+/// is read in each handshake. Changed credentials need a new configuration.
 pub fn client_config(credentials: &Credentials, clock: Clock) -> Result<Arc<ClientConfig>, Error> {
     let verifier =
         Arc::new(ServerVerifier(Verifier::new(credentials.subject()?.cluster_id, &credentials.authorities)?));
@@ -28,6 +28,7 @@ pub fn client_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Clie
     Ok(Arc::new(hardened(config)))
 }
 
+/// Applies the settings that all callers share: HTTP/2 only, no session resumption, and no SNI.
 pub(crate) fn hardened(mut config: ClientConfig) -> ClientConfig {
     config.alpn_protocols = tls::protocols();
     // A resumed session would not be checked again.
@@ -38,6 +39,7 @@ pub(crate) fn hardened(mut config: ClientConfig) -> ClientConfig {
     config
 }
 
+/// Accepts a server that is a node of the cluster, and whose certificate covers the requested name.
 #[derive(Debug)]
 struct ServerVerifier(Verifier);
 

@@ -12,7 +12,7 @@ use rustls::time_provider::TimeProvider;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct UnixSecs(pub u64);
 
-/// Read once in each handshake.
+/// The source of the time against which certificates are checked. It is read in each handshake.
 pub type Clock = Arc<dyn Fn() -> UnixSecs + Send + Sync>;
 
 /// The start of every certificate's validity.

@@ -8,6 +8,7 @@ use crate::certificate::{expires, issued, labelled_pem};
 use crate::verifier::Verifier;
 use crate::{Error, Principal, Subject, UnixSecs, hash_of, subject_of};
 
+/// Everything that a node or client needs for mutual TLS. All fields are DER-encoded.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
     /// The certificate of this node or client.
@@ -28,8 +29,8 @@ impl Credentials {
         expires(&self.leaf)
     }
 
-    /// When to renew the certificate. For a client, that is after a twelfth of its lifetime, so that most of it
-    /// is left after each use. For a node, it is after two thirds.
+    /// Returns when to renew the certificate. For a client, that is after a twelfth of its lifetime, so that
+    /// most of it is left after each use. For a node, it is after two thirds.
     pub fn renew_at(&self) -> Result<UnixSecs, Error> {
         let (start, end) = (issued(&self.leaf)?.0, self.expires()?.0);
         let life = end.saturating_sub(start);
@@ -38,7 +39,8 @@ impl Credentials {
         Ok(UnixSecs(start.min(end) + age))
     }
 
-    /// The hash of the authority that signed this certificate.
+    /// Returns the hash of the trusted authority that signed this certificate, or `NoSigner` if there is
+    /// none.
     pub fn signer(&self) -> Result<[u8; 32], Error> {
         self.signer_cert().map(|signer| hash_of(signer))
     }
@@ -53,7 +55,7 @@ impl Credentials {
         self.authorities.iter().find(|authority| is_signed_by(&self.leaf, authority)).ok_or(Error::NoSigner)
     }
 
-    /// The private key as text (RFC 7468).
+    /// Returns the private key as PEM text (RFC 7468).
     pub fn key_pem(&self) -> String {
         labelled_pem("PRIVATE KEY", &self.key)
     }

@@ -21,6 +21,7 @@ use crate::{Error, UnixSecs, ciphers, web::https_config};
 /// The longest file with a chain or a key. A chain of four RSA certificates has 8 KiB.
 pub const PEM_FILE_MAX_BYTES: usize = 64 << 10;
 
+/// The owner's own certificate for https, with a TLS configuration that serves it.
 pub struct CustomCertificate {
     leaf: CertificateDer<'static>,
     config: Arc<ServerConfig>,
@@ -29,7 +30,8 @@ pub struct CustomCertificate {
 }
 
 impl CustomCertificate {
-    /// `chain_pem` begins with the server's certificate. Both texts may be the same.
+    /// Loads a certificate chain and its private key. The chain must begin with the server's certificate. One
+    /// text that contains both may be passed twice.
     pub fn from_pem(chain_pem: &[u8], key_pem: &[u8]) -> Result<CustomCertificate, Error> {
         Error::check_size("certificate", chain_pem.len(), PEM_FILE_MAX_BYTES)?;
         Error::check_size("private key", key_pem.len(), PEM_FILE_MAX_BYTES)?;
@@ -37,12 +39,14 @@ impl CustomCertificate {
         if String::from_utf8_lossy(key_pem).contains("ENCRYPTED") {
             return Err(Error::malformed("private key", "it has a passphrase; `openssl pkey` removes that"));
         }
+
         let chain: Vec<_> = CertificateDer::pem_slice_iter(without_bom(chain_pem))
             .collect::<Result<_, _>>()
             .map_err(|_| Error::malformed("certificate", "its PEM text is damaged or incomplete"))?;
         let leaf = chain.first().cloned();
         let leaf = leaf.ok_or_else(|| Error::malformed("certificate", "there is none in PEM format"))?;
-        // The parser's own errors can quote the file.
+
+        // The parser's own errors are replaced, because they can quote the key.
         let key = PrivateKeyDer::from_pem_slice(without_bom(key_pem)).map_err(|error| match error {
             pem::Error::NoItemsFound => Error::malformed("private key", "there is none in PEM format"),
             _ => Error::malformed("private key", "its PEM text is damaged or incomplete"),
@@ -57,6 +61,7 @@ impl CustomCertificate {
             let why = "the first one has no host name (subjectAltName); the server's must come first";
             return Err(Error::malformed("certificate", why));
         }
+
         let provider = Arc::new(ciphers::crypto_provider());
         let certified_key = CertifiedKey::from_der(chain, key, &provider).map_err(|error| match error {
             rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => Error::KeyMismatch,
@@ -68,7 +73,8 @@ impl CustomCertificate {
         Ok(CustomCertificate { leaf, config, not_before, not_after })
     }
 
-    /// The TLS configuration for a client that asks for this name (SNI), if the certificate covers it.
+    /// Returns the TLS configuration for a client that asks for `name` (SNI), or `None` if the certificate
+    /// does not cover that name.
     pub fn config_for(&self, name: &str) -> Option<Arc<ServerConfig>> {
         let leaf = EndEntityCert::try_from(&self.leaf).ok()?;
         leaf.verify_is_valid_for_subject_name(&ServerName::try_from(name).ok()?).ok()?;
@@ -82,7 +88,7 @@ impl fmt::Debug for CustomCertificate {
     }
 }
 
-/// Editors on Windows write one.
+/// Strips the byte order mark that editors on Windows write.
 fn without_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
@@ -92,7 +98,7 @@ mod tests {
     use super::*;
     use crate::to_pem;
 
-    /// A certificate and its key.
+    /// Returns a self-signed certificate for `names`, and its key, both as PEM.
     fn issue(names: &[&str]) -> (String, String) {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let self_signed = rcgen::generate_simple_self_signed(names).unwrap();
@@ -108,6 +114,7 @@ mod tests {
     fn is_chosen_only_for_its_names() {
         let (chain, key) = issue(&["cams.example", "*.home.example"]);
         let certificate = load(&chain, &key).unwrap();
+
         for (name, is_covered) in [
             ("cams.example", true),
             ("CAMS.example", true),
@@ -136,6 +143,7 @@ mod tests {
         let (nameless, nameless_key) = issue(&["192.168.1.7"]);
         let padded = |bytes: usize| chain.clone() + &"\n".repeat(bytes - chain.len());
         load(&padded(PEM_FILE_MAX_BYTES), &key).unwrap();
+
         for (chain, key, expected) in [
             (&chain[..], &other_key[..], "does not belong"),
             (&key, &chain, "there is none in PEM"),

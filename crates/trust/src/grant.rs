@@ -14,6 +14,7 @@ use crate::Role;
 /// Longest prefix of a grant. It is limited because it is sent in every handshake.
 pub const PREFIX_MAX_BYTES: usize = 256;
 
+/// A client's permissions: a role, limited to the keys with a prefix.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Grant {
     pub role: Role,
@@ -22,8 +23,8 @@ pub struct Grant {
 }
 
 impl Grant {
-    /// Whether this grant allows an action that needs the role `needed` and touches `key`; `None` if it
-    /// concerns no single key.
+    /// Returns whether this grant allows an action that needs the role `needed` and touches `key`. `key` is
+    /// `None` for an action that concerns no single key.
     pub fn allows(&self, needed: Role, key: Option<&[u8]>) -> bool {
         let is_within_prefix = match key {
             Some(key) => key.starts_with(&self.prefix),

@@ -1,4 +1,5 @@
-//! A key pair that never leaves the machine on which it was made; only certificate requests do.
+//! Key pairs and certificate requests. A node or client sends a request to get its certificate, so the signer
+//! never sees its private key.
 //!
 //! Keys and handshakes use only ECDSA P-256, because a single algorithm is easier to get right.
 
@@ -14,12 +15,14 @@ use crate::Error;
 
 /// Longest private key that is read.
 pub const KEY_MAX_BYTES: usize = 1 << 10;
-/// Longest request that is read.
+/// Longest certificate request that is read.
 pub const REQUEST_MAX_BYTES: usize = 2 << 10;
 
+/// An ECDSA P-256 key pair.
 pub struct KeyPair(rcgen::KeyPair);
 
 impl KeyPair {
+    /// Generates a random key pair.
     pub fn make() -> Result<KeyPair, Error> {
         rcgen::KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map(KeyPair).map_err(no_randomness)
     }
@@ -36,7 +39,8 @@ impl KeyPair {
         self.0.serialized_der()
     }
 
-    /// A certificate request for this key. It contains no name, because the signer decides the subject.
+    /// Creates a certificate request for this key. It contains no name, because the signer decides the
+    /// subject.
     pub fn csr(&self) -> Result<Vec<u8>, Error> {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
@@ -58,8 +62,8 @@ impl fmt::Debug for KeyPair {
     }
 }
 
-/// The public key of a request, after checking that the sender holds the private key. Everything else in the
-/// request is ignored.
+/// Returns the public key of a certificate request, after checking that the request is signed with the
+/// matching private key. Everything else in the request is ignored.
 pub(crate) fn requested_key(csr_der: &[u8]) -> Result<rcgen::SubjectPublicKeyInfo, Error> {
     Error::check_size("request", csr_der.len(), REQUEST_MAX_BYTES)?;
     let (rest, csr) =
@@ -67,19 +71,21 @@ pub(crate) fn requested_key(csr_der: &[u8]) -> Result<rcgen::SubjectPublicKeyInf
     if !rest.is_empty() {
         return Err(Error::malformed("request", "something follows it"));
     }
+
     let info = &csr.certification_request_info;
     let key = rcgen::SubjectPublicKeyInfo::from_der(info.subject_pki.raw)
         .map_err(|why| Error::malformed("request", why))?;
     if rcgen::PublicKeyData::algorithm(&key) != &PKCS_ECDSA_P256_SHA256 {
         return Err(Error::malformed("request", "its key is not for ECDSA P-256"));
     }
+
     UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, rcgen::PublicKeyData::der_bytes(&key))
         .verify(info.raw, &csr.signature_value.data)
         .map_err(|_| Error::UnprovenRequest)?;
     Ok(key)
 }
 
-/// Making a key or signing with it fails only for lack of randomness.
+/// Converts an error from making a key or signing with it. Both fail only for lack of randomness.
 pub(crate) fn no_randomness(why: rcgen::Error) -> Error {
     Error::NoRandomness(why.to_string())
 }

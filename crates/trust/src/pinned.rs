@@ -22,8 +22,8 @@ use crate::clock::{BEGINNING, GivenTime};
 use crate::verifier::{Verifier, only_our_signatures, refused};
 use crate::{Error, authority, tls};
 
-/// The configuration for calls that use [`joining_name`](crate::joining_name). The server's certificate
-/// identifies the cluster that answered: see [`subject_of`](crate::subject_of).
+/// Builds the configuration for calls that use [`joining_name`](crate::joining_name). The server's
+/// certificate identifies the cluster that answered: see [`subject_of`](crate::subject_of).
 pub fn pinned_config(ca_hash: [u8; 32]) -> Arc<ClientConfig> {
     let config =
         ClientConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(Arc::new(|| BEGINNING))))
@@ -35,9 +35,11 @@ pub fn pinned_config(ca_hash: [u8; 32]) -> Arc<ClientConfig> {
     Arc::new(hardened(config))
 }
 
-/// Most certificates after the server's own that are hashed. A node sends two certificates in all.
+/// How many certificates after the server's own are searched for the pinned authority. A node sends two
+/// certificates in all.
 const CHAIN_MAX: usize = 4;
 
+/// Accepts a node whose certificate was signed by the authority with the hash `ca_hash`.
 #[derive(Debug)]
 struct PinnedVerifier {
     ca_hash: [u8; 32],

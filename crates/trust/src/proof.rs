@@ -12,11 +12,14 @@ use crate::Error;
 
 const EXPORTER_LABEL: &[u8] = b"EXPORTER-rusty-kv-admission";
 
-/// A value that only the two ends of the TLS session know. Available once the handshake is complete.
+/// Returns the session's exported keying material, a value that only its two ends know. Fails until the
+/// handshake is complete.
 pub fn exporter<Side>(session: &ConnectionCommon<Side>) -> Result<[u8; 32], Error> {
     session.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(Error::Tls)
 }
 
+/// Computes the proof for the certificate request `csr` in one TLS session: an HMAC-SHA256 that is keyed with
+/// the hash of the token's secret.
 pub fn prove(secret_hash: &[u8; 32], exporter: &[u8; 32], csr: &[u8]) -> [u8; 32] {
     hmac::sign(&key(secret_hash), &message(exporter, csr))
         .as_ref()
@@ -24,7 +27,8 @@ pub fn prove(secret_hash: &[u8; 32], exporter: &[u8; 32], csr: &[u8]) -> [u8; 32
         .expect("HMAC-SHA256 has 32 bytes")
 }
 
-/// Compares in constant time, so that a proof cannot be guessed byte by byte.
+/// Returns whether `proof` is valid for this secret, session and request. Compares in constant time, so that
+/// a proof cannot be guessed byte by byte.
 pub fn verify_proof(secret_hash: &[u8; 32], exporter: &[u8; 32], csr: &[u8], proof: &[u8]) -> bool {
     hmac::verify(&key(secret_hash), &message(exporter, csr), proof).is_ok()
 }

@@ -16,13 +16,14 @@ use crate::clock::GivenTime;
 use crate::verifier::{Verifier, only_our_signatures};
 use crate::{Clock, Credentials, Error, Principal, ciphers, tls};
 
-/// The configuration for a node. The clock is read in each handshake. Changed credentials need a new
-/// configuration.
+/// Builds the configuration with which a node serves; a client's credentials are refused. The clock is read
+/// in each handshake. Changed credentials need a new configuration.
 pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<ServerConfig>, Error> {
     let subject = credentials.subject()?;
     if !matches!(subject.who, Principal::Node(_)) {
         return Err(Error::NotANode);
     }
+
     let verifier = Arc::new(CallerVerifier(Verifier::new(subject.cluster_id, &credentials.authorities)?));
     let mut config = ServerConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(clock)))
         .with_protocol_versions(tls::VERSIONS)
@@ -30,6 +31,7 @@ pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Serv
         .with_client_cert_verifier(verifier)
         .with_single_cert(credentials.chain()?, credentials.key())
         .map_err(Error::Tls)?;
+
     ciphers::set_server_order(&mut config);
     config.alpn_protocols = tls::protocols();
     // A resumed session would not be checked again.
@@ -38,6 +40,7 @@ pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Serv
     Ok(Arc::new(config))
 }
 
+/// Accepts the nodes and clients of the cluster, and callers without a certificate.
 #[derive(Debug)]
 struct CallerVerifier(Verifier);
 

@@ -17,6 +17,7 @@ pub struct Subject {
     pub who: Principal,
 }
 
+/// A node or a client, identified by its id within the cluster.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Principal {
     Node(u64),
@@ -45,6 +46,7 @@ impl FromStr for Subject {
         let rest = uri.strip_prefix(SCHEME).ok_or_else(|| malformed("it does not begin with rusty-kv://"))?;
         let (cluster, who) = rest.split_at_checked(CLUSTER_DIGITS).ok_or_else(|| malformed(CLUSTER_FORM))?;
         let cluster_id = decode_hex(cluster).ok_or_else(|| malformed(CLUSTER_FORM))?;
+
         let who = if let Some(id) = who.strip_prefix(NODE) {
             Principal::Node(read_id(id)?)
         } else if let Some(client) = who.strip_prefix(CLIENT) {
@@ -62,10 +64,10 @@ const ROLE: &str = "?role=";
 const PREFIX: &str = "&prefix=";
 const CLUSTER_DIGITS: usize = 32;
 const CLUSTER_FORM: &str = "the cluster id is not 32 lower-case hex digits";
-/// Enough for the longest client subject: the fixed parts are far shorter than the 128 bytes allowed for
-/// them.
+/// The longest URI that is parsed: the longest prefix in hex, and a generous 128 bytes for the other parts.
 const URI_MAX_BYTES: usize = 128 + 2 * PREFIX_MAX_BYTES;
 
+/// Parses the part of a client's URI after `/client/`.
 fn read_client(text: &str) -> Result<Principal, Error> {
     let (id, rest) = text.split_once(ROLE).ok_or_else(|| malformed("it names no role"))?;
     let (role, prefix) = rest.split_once(PREFIX).ok_or_else(|| malformed("it names no prefix"))?;
@@ -80,7 +82,7 @@ fn read_id(text: &str) -> Result<u64, Error> {
         .ok_or_else(|| malformed("the id is not 16 lower-case hex digits"))
 }
 
-/// Accepts only lower-case digits, so that each value has exactly one spelling.
+/// Decodes hex. Accepts only lower-case digits, so that each value has exactly one spelling.
 pub(crate) fn decode_hex<T: hex::FromHex>(text: &str) -> Option<T> {
     if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
         return None;

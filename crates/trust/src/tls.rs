@@ -1,4 +1,4 @@
-//! Settings that all handshakes share.
+//! Settings that all handshakes among nodes and clients share. Those for https are in `web`.
 
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ pub fn joining_name() -> ServerName<'static> {
     ServerName::DnsName(DnsName::try_from_str(JOINING_NAME).expect("this is a name"))
 }
 
+/// Returns the DNS name that the certificates of a cluster's nodes and clients carry.
 pub(crate) fn host_name(cluster_id: &[u8; 16]) -> String {
     format!("{}.{DOMAIN}", hex::encode(cluster_id))
 }
@@ -33,10 +34,12 @@ pub const ALGORITHMS: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorithms {
 const DOMAIN: &str = "rusty-kv.internal";
 const JOINING_NAME: &str = "join.rusty-kv.internal";
 
+/// Returns the crypto provider, restricted to verifying signatures with `ALGORITHMS`.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { signature_verification_algorithms: ALGORITHMS, ..ciphers::crypto_provider() })
 }
 
+/// Returns the protocols for ALPN: only HTTP/2, which gRPC uses.
 pub(crate) fn protocols() -> Vec<Vec<u8>> {
     vec![b"h2".to_vec()]
 }

@@ -19,8 +19,10 @@ use crate::{Error, random};
 /// Length of every token's text.
 pub const TOKEN_BYTES: usize = VERSION_PREFIX.len() + HASH_CHARS + 1 + ID_AND_SECRET_CHARS;
 
+/// A secret that admits boards or clients to a cluster.
 #[derive(Clone)]
 pub struct Token {
+    /// The hash of the certificate of the authority that the token's holder is to trust.
     pub ca_hash: [u8; 32],
     /// Identifies the token in the cluster's records. Not secret.
     pub id: [u8; 8],
@@ -62,6 +64,7 @@ impl FromStr for Token {
         if (hash.len(), id_and_secret.len()) != (HASH_CHARS, ID_AND_SECRET_CHARS) {
             return Err(malformed("it is not of the right length; was it copied in full?"));
         }
+
         let id_and_secret: [u8; ID_BYTES + SECRET_BYTES] = decode(id_and_secret)?;
         let (id, secret) = id_and_secret.split_at(ID_BYTES);
         Ok(Token {
@@ -84,6 +87,7 @@ const SECRET_BYTES: usize = 16;
 const HASH_CHARS: usize = 43;
 const ID_AND_SECRET_CHARS: usize = 32;
 
+/// Decodes one base64url part of a token into exactly `N` bytes.
 fn decode<const N: usize>(text: &str) -> Result<[u8; N], Error> {
     // The error does not repeat the text, which may be a secret with one mistyped character.
     let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| malformed("a part of it is not base64url"))?;

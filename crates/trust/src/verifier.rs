@@ -20,8 +20,8 @@ use crate::clock::BEGINNING;
 use crate::tls::ALGORITHMS;
 use crate::{AUTHORITIES_MAX, Error, Principal, Subject, authority, subject_of};
 
-/// The methods with which every verifier checks signatures, so that one policy applies to all peers. They fit
-/// both verifier traits of rustls.
+/// Expands to the methods with which every verifier checks signatures, so that one policy applies to all
+/// peers. They fit both verifier traits of rustls.
 macro_rules! only_our_signatures {
     () => {
         fn verify_tls12_signature(
@@ -50,6 +50,7 @@ macro_rules! only_our_signatures {
 
 pub(crate) use only_our_signatures;
 
+/// Checks certificates against the trusted authorities of one cluster.
 #[derive(Debug)]
 pub struct Verifier {
     cluster_id: [u8; 16],
@@ -85,10 +86,12 @@ impl Verifier {
         self.verified_subject(leaf, CLIENT_AUTH, now).map(|_| ())
     }
 
+    /// Returns whether a trusted authority has signed `leaf`, regardless of its expiry.
     pub fn has_signed(&self, leaf: &[u8]) -> bool {
         self.verify_chain(&CertificateDer::from(leaf), CLIENT_AUTH, BEGINNING.for_tls()).is_ok()
     }
 
+    /// Verifies `leaf` for `usage`, and returns its subject, which must belong to this cluster.
     fn verified_subject(
         &self,
         leaf: &CertificateDer<'_>,
@@ -103,6 +106,8 @@ impl Verifier {
         Ok(subject)
     }
 
+    /// Checks that a trusted authority has signed `leaf` directly, for the extended key usage `usage`, and
+    /// that `leaf` is valid at `now`.
     fn verify_chain(
         &self,
         leaf: &CertificateDer<'_>,
@@ -111,6 +116,7 @@ impl Verifier {
     ) -> Result<(), rustls::Error> {
         // Limits the size of the certificate before anything about it is proven.
         read(leaf, |_| Ok(())).map_err(refused)?;
+
         let cert = EndEntityCert::try_from(leaf).map_err(to_tls_error)?;
         cert.verify_for_usage(ALGORITHMS.all, &self.anchors, &[], now, KeyUsage::required(usage), None, None)
             .map_err(to_tls_error)?;
@@ -118,7 +124,7 @@ impl Verifier {
     }
 }
 
-/// A refusal for which TLS has no specific alert. The peer learns only that its certificate is not
+/// Wraps a refusal for which TLS has no specific alert. The peer learns only that its certificate is not
 /// acceptable.
 pub fn refused(why: Error) -> rustls::Error {
     CertificateError::Other(OtherError(Arc::new(why))).into()
@@ -128,7 +134,9 @@ pub fn refused(why: Error) -> rustls::Error {
 const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 
+/// Converts an authority's certificate into a trust anchor.
 fn anchor(cert: &[u8]) -> Result<TrustAnchor<'static>, Error> {
+    // Refuses the certificate of a node or client, which would otherwise become an authority.
     authority::cluster_of(cert)?;
     let der = CertificateDer::from(cert);
     let anchor = webpki::anchor_from_trusted_cert(&der).map_err(|why| Error::malformed("authority", why))?;

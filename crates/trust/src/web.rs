@@ -8,8 +8,8 @@
 //!   are not on the root, where Java ignores them.
 //! - The constraints are not critical, because mbedTLS does not implement them and would reject the chain. So
 //!   they do not protect its users from a stolen card.
-//! - A certificate for a name or an address outside of these would be refused as a whole. So such names are
-//!   left out.
+//! - Devices would refuse a whole certificate for one name or address outside the constraints. So such names
+//!   and addresses are left out.
 //! - Other people's devices judge these certificates, by their own clocks and rules. Apple's refuse a
 //!   certificate that is valid for more than 825 days, whoever has signed it. A node cannot know how wrong
 //!   its clock is, so the certificate is valid for as long before the time of its signing as after it.
@@ -67,9 +67,12 @@ const NETWORKS: [(IpAddr, u32); 8] = [
 /// The extension `nameConstraints` (RFC 5280, 4.2.1.10).
 const NAME_CONSTRAINTS_OID: [u64; 4] = [2, 5, 29, 30];
 
+/// The certificate authority for https. Its issuer, which signs the nodes' certificates, is an intermediate,
+/// or the root itself in a legacy authority.
 pub struct WebAuthority {
     /// The issuer's certificate, followed by the root's unless the issuer is the root.
     chain: Vec<u8>,
+    /// Where the root's certificate begins in `chain`; 0 if there is no intermediate.
     root_offset: usize,
     issuer: Issuer<'static, rcgen::KeyPair>,
 }
@@ -80,15 +83,18 @@ impl WebAuthority {
         let (root_key, key) = (KeyPair::make()?, KeyPair::make()?);
         let root_params = authority_params("rusty-kv https", cluster_name, 1, now)?;
         let root = root_params.self_signed(root_key.inner()).map_err(no_randomness)?;
+
         let mut params = authority_params("rusty-kv https intermediate", cluster_name, 0, now)?;
         params.use_authority_key_identifier_extension = true;
         params.custom_extensions.push(name_constraints());
         let root_issuer = Issuer::new(root_params, root_key.into_inner());
         let intermediate = params.signed_by(key.inner(), &root_issuer).map_err(no_randomness)?;
+
         WebAuthority::from_der(&[&intermediate.der()[..], &root.der()[..]].concat(), key.key_der())
     }
 
-    /// Creates a root that has the constraints and signs by itself. Version 0.2 can load no other kind.
+    /// Creates a legacy authority: a root that has the constraints and signs the nodes' certificates itself.
+    /// Version 0.2 can load no other kind.
     pub fn make_legacy(cluster_name: &str, now: UnixSecs) -> Result<WebAuthority, Error> {
         let key = KeyPair::make()?;
         let mut params = authority_params("rusty-kv https", cluster_name, 0, now)?;
@@ -107,12 +113,15 @@ impl WebAuthority {
         if cert.public_key().raw != key.subject_public_key_info() {
             return Err(Error::KeyMismatch);
         }
+
+        // A legacy chain has only one certificate, which is both the issuer and the root.
         let issuer_der = &chain_der[..chain_der.len() - root.len()];
         let root_offset = if root.is_empty() { 0 } else { issuer_der.len() };
         let root_name = certificate::read(&chain_der[root_offset..], |root| Ok(root.subject().to_vec()))?;
         if certificate::read(issuer_der, |cert| Ok(cert.issuer() != root_name))? {
             return Err(Error::malformed("authority", "its root is missing"));
         }
+
         let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(issuer_der), key)
             .map_err(|why| Error::malformed("authority", why))?;
         Ok(WebAuthority { chain: chain_der.to_vec(), root_offset, issuer })
@@ -129,7 +138,7 @@ impl WebAuthority {
         &self.chain[self.root_offset..]
     }
 
-    /// The same, as text.
+    /// The certificate that devices trust, as PEM text.
     pub fn root_pem(&self) -> String {
         certificate::to_pem(self.root_der())
     }
@@ -143,13 +152,13 @@ impl WebAuthority {
         self.issuer.key().serialized_der()
     }
 
-    /// The hash of the root.
+    /// The SHA-256 hash of the root's certificate.
     pub fn hash(&self) -> [u8; 32] {
         hash_of(self.root_der())
     }
 
-    /// The TLS configuration of a server with a new key and certificates for these names and addresses, as
-    /// far as the authority may sign for them. `holder` is only for people who look at a certificate.
+    /// Builds a server's TLS configuration, with a new key and new certificates. Names and addresses outside
+    /// the constraints are left out. `holder` names the node, only for people who look at a certificate.
     pub fn server_config(
         &self,
         holder: &str,
@@ -159,6 +168,7 @@ impl WebAuthority {
     ) -> Result<Arc<ServerConfig>, Error> {
         let names: Vec<String> = names.iter().filter(|name| is_private_name(name)).cloned().collect();
         let addresses = addresses.iter().copied().filter(|address| is_private_address(*address));
+
         let provider = Arc::new(ciphers::crypto_provider());
         let key = KeyPair::make()?;
         let certify = |subjects: Vec<SanType>| {
@@ -169,12 +179,14 @@ impl WebAuthority {
             let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.key_der().to_vec()));
             CertifiedKey::from_der(chain, key, &provider).map(Arc::new).map_err(Error::Tls)
         };
+
         let dns_names = || names.iter().map(|name| dns(name));
         let names_only = certify(dns_names().collect())?;
         let with_addresses = certify(dns_names().chain(addresses.map(SanType::IpAddress)).collect())?;
         Ok(https_config(provider, Arc::new(Certificates { names, names_only, with_addresses })))
     }
 
+    /// Signs a node's certificate for `subjects`. Its validity is cut to that of the authority.
     fn sign(
         &self,
         key: &KeyPair,
@@ -184,6 +196,7 @@ impl WebAuthority {
     ) -> Result<Vec<u8>, Error> {
         let begins = UnixSecs(now.0.saturating_sub(WEB_LIFE_S)).clamp(AUTHORITY_BEGINS, AUTHORITY_ENDS);
         let ends = UnixSecs(now.0.saturating_add(WEB_LIFE_S)).clamp(AUTHORITY_BEGINS, AUTHORITY_ENDS);
+
         let mut params =
             base_params(&format!("rusty-kv node {holder}"), &certificate::new_serial(now)?, begins, ends);
         params.subject_alt_names = subjects;
@@ -200,7 +213,7 @@ impl fmt::Debug for WebAuthority {
     }
 }
 
-/// The TLS settings of https, whichever certificate is presented.
+/// Builds the TLS configuration for https, whichever certificates are presented.
 pub(crate) fn https_config(
     provider: Arc<CryptoProvider>,
     certificates: Arc<dyn ResolvesServerCert>,
@@ -214,7 +227,8 @@ pub(crate) fn https_config(
     ciphers::set_server_order(&mut config);
     // A client that offers only protocols that are not listed is rejected; `curl --http1.0` offers one.
     config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
-    // wolfSSL drops the connection at a ticket's nonce of 32 bytes. A full handshake costs one signature more.
+    // Send no session tickets: wolfSSL drops the connection if a ticket's nonce has 32 bytes. A full
+    // handshake costs one signature more.
     config.send_tls13_tickets = 0;
     Arc::new(config)
 }
@@ -223,6 +237,7 @@ pub(crate) fn https_config(
 /// any certificate that has one. A client that asks for a name (SNI) needs no addresses, and gets none.
 #[derive(Debug)]
 struct Certificates {
+    /// The DNS names that both certificates cover.
     names: Vec<String>,
     names_only: Arc<CertifiedKey>,
     with_addresses: Arc<CertifiedKey>,
@@ -242,7 +257,8 @@ pub fn is_legacy_web_root(root_der: &[u8]) -> bool {
     parse_x509_certificate(root_der).is_ok_and(|(_, root)| matches!(root.name_constraints(), Ok(Some(_))))
 }
 
-/// `depth`: how many authorities may follow this one in a chain.
+/// Returns the parameters of a root or an intermediate. `depth` is how many authorities may follow it in a
+/// chain.
 fn authority_params(
     name: &str,
     cluster_name: &str,
@@ -251,8 +267,9 @@ fn authority_params(
 ) -> Result<CertificateParams, Error> {
     Error::check_size("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
     let serial = certificate::new_serial(now)?;
-    // Distinguishes it from its predecessor and from that of another cluster with the same name, also for people
-    // who look at the list of authorities on their phone.
+
+    // The suffix distinguishes the authority from its predecessor and from that of another cluster with the
+    // same name, also for people who look at the list of authorities on their phone.
     let suffix = hex::encode(&serial[serial.len() - 4..]);
     let mut params = base_params(&format!("{name} {suffix}"), &serial, AUTHORITY_BEGINS, AUTHORITY_ENDS);
     params.distinguished_name.push(DnType::OrganizationName, cluster_name);
@@ -261,13 +278,16 @@ fn authority_params(
     Ok(params)
 }
 
-/// Permits [`DOMAINS`] and [`NETWORKS`]. rcgen's own extension is always critical and precedes `basicConstraints`,
-/// which wolfSSL then misses. A custom extension comes last.
+/// Encodes the name constraints, which permit only [`DOMAINS`] and [`NETWORKS`].
+///
+/// rcgen's own extension is always critical and precedes `basicConstraints`, which wolfSSL then misses. A
+/// custom extension comes last.
 fn name_constraints() -> CustomExtension {
     const SEQUENCE: u8 = 0x30;
     const PERMITTED_SUBTREES: u8 = 0xa0;
     const DNS_NAME: u8 = 0x82;
     const IP_ADDRESS: u8 = 0x87;
+
     let domains = DOMAINS.iter().map(|domain| der(DNS_NAME, domain.as_bytes()));
     let networks = NETWORKS.iter().map(|(network, length)| {
         let mask = (u128::MAX << (u128::BITS - length)).to_be_bytes();
@@ -277,12 +297,13 @@ fn name_constraints() -> CustomExtension {
         };
         der(IP_ADDRESS, &[&address[..], &mask[..address.len()]].concat())
     });
+
     let subtrees: Vec<u8> = domains.chain(networks).flat_map(|name| der(SEQUENCE, &name)).collect();
     let content = der(SEQUENCE, &der(PERMITTED_SUBTREES, &subtrees));
     CustomExtension::from_oid_content(&NAME_CONSTRAINTS_OID, content)
 }
 
-/// One DER element.
+/// Encodes one DER element: its tag, length and content.
 fn der(tag: u8, content: &[u8]) -> Vec<u8> {
     let length = u16::try_from(content.len()).expect("the constraints are short");
     let head: &[u8] = match length.to_be_bytes() {
@@ -293,6 +314,8 @@ fn der(tag: u8, content: &[u8]) -> Vec<u8> {
     [head, content].concat()
 }
 
+/// Returns the parameters that all certificates for https share. They are valid only for server
+/// authentication.
 fn base_params(name: &str, serial: &[u8], begins: UnixSecs, ends: UnixSecs) -> CertificateParams {
     let at = |time: UnixSecs| SystemTime::UNIX_EPOCH + Duration::from_secs(time.0);
     let mut params = CertificateParams::default();
@@ -309,6 +332,7 @@ fn dns(name: &str) -> SanType {
     SanType::DnsName(name.try_into().expect("a private name is ASCII"))
 }
 
+/// Returns whether `name` is a well-formed host name within one of `DOMAINS`.
 fn is_private_name(name: &str) -> bool {
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
@@ -320,6 +344,7 @@ fn is_private_name(name: &str) -> bool {
         let rest = name.strip_suffix(*domain);
         rest.is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
     };
+
     name.len() <= 253 && name.split('.').all(is_label) && DOMAINS.iter().any(is_below)
 }
 
@@ -349,6 +374,7 @@ mod tests {
 
     const NOW: UnixSecs = UnixSecs(1_800_000_000);
 
+    /// Creates an authority, and reloads it from its stored form.
     fn authority() -> WebAuthority {
         let original = WebAuthority::make("garden", NOW).unwrap();
         WebAuthority::from_der(original.chain_der(), original.key_der()).unwrap()
@@ -358,12 +384,14 @@ mod tests {
         authority.sign(&KeyPair::make().unwrap(), "pi1", subjects, NOW).unwrap()
     }
 
+    /// Verifies `leaf` as a device that trusts the root would at the time `at`.
     fn verify(authority: &WebAuthority, leaf: &[u8], at: UnixSecs) -> Result<(), webpki::Error> {
         let (cert, leaf) = (CertificateDer::from(authority.root_der()), CertificateDer::from(leaf));
         let intermediates = [CertificateDer::from(&authority.chain[..authority.root_offset])];
         let anchors = [webpki::anchor_from_trusted_cert(&cert).unwrap()];
         let leaf = EndEntityCert::try_from(&leaf).unwrap();
         let algorithms = &[webpki::ring::ECDSA_P256_SHA256];
+
         leaf.verify_for_usage(
             algorithms,
             &anchors,
@@ -383,6 +411,7 @@ mod tests {
             assert!(is_private_name(private));
             assert_eq!(verify(&authority, &leaf(&authority, vec![dns(private)]), NOW), Ok(()), "{private}");
         }
+
         for public in ["bank.example", "local.example", "evillocal", "pi1"] {
             assert!(!is_private_name(public));
             let leaf = leaf(&authority, vec![dns("pi1.local"), dns(public)]);
@@ -392,6 +421,7 @@ mod tests {
                 "{public}"
             );
         }
+
         for (address, is_private) in [
             ("10.255.0.1", true),
             ("172.31.0.1", true),
@@ -468,7 +498,7 @@ mod tests {
         assert!(matches!(load(&[own.root_der()]), Err(Error::KeyMismatch)), "the root's key is not kept");
     }
 
-    /// A client that has completed a handshake with pi1, and verified it as `name`.
+    /// Returns a client that has completed a handshake with pi1, and verified it as `name`.
     fn connect(
         authority: &WebAuthority,
         name: &'static str,
@@ -478,6 +508,7 @@ mod tests {
         let names = ["pi1.local".to_owned(), "pi1.example".to_owned()];
         let addresses = ["192.168.1.7".parse().unwrap(), "8.8.8.8".parse().unwrap()];
         let server = authority.server_config("pi1", &names, &addresses, NOW).unwrap();
+
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from(authority.root_der().to_vec())).unwrap();
         #[expect(deprecated, reason = "a client without post-quantum key exchange")]
@@ -488,6 +519,7 @@ mod tests {
             .with_root_certificates(roots)
             .with_no_client_auth();
         adjust(&mut config);
+
         let mut client =
             ClientConnection::new(Arc::new(config), ServerName::try_from(name).unwrap()).unwrap();
         let mut server = ServerConnection::new(server).unwrap();

@@ -1,7 +1,10 @@
+//! Tests join tokens, and the proofs with which their holders are admitted.
+
 use trust::{Error, KeyPair, Token, exporter, joining_name, pinned_config, prove, verify_proof};
 
 use crate::support::*;
 
+/// Connects to a node as a caller that has only a token.
 fn session(garden: &Cluster) -> Session {
     handshake(&serve(&garden.node(1)), &pinned_config(garden.authority.hash()), joining_name()).unwrap()
 }
@@ -28,6 +31,7 @@ fn a_proof_is_good_for_its_session_its_request_and_its_secret_alone() {
     assert!(!verify_proof(&token.secret_hash(), &here, &other_csr, &proof));
     let guess = Token::make(garden.authority.hash()).unwrap();
     assert!(!verify_proof(&guess.secret_hash(), &here, &csr, &proof));
+
     // The proof is replayed later, or relayed by a man in the middle.
     let there = exporter(&other.server).unwrap();
     assert!(!verify_proof(&token.secret_hash(), &there, &csr, &proof));
@@ -37,11 +41,13 @@ fn a_proof_is_good_for_its_session_its_request_and_its_secret_alone() {
 fn altered_proof_is_refused() {
     let (secret, exporter, csr) = ([1; 32], [2; 32], [3; 100]);
     let proof = prove(&secret, &exporter, &csr);
+
     for bit in 0..256 {
         let mut changed = proof;
         changed[bit / 8] ^= 1 << (bit % 8);
         assert!(!verify_proof(&secret, &exporter, &csr, &changed));
     }
+
     for bytes in 0..32 {
         assert!(!verify_proof(&secret, &exporter, &csr, &proof[..bytes]));
     }
@@ -93,6 +99,7 @@ fn no_two_tokens_share_an_id_or_a_secret() {
 fn every_malformed_token_is_refused_without_being_repeated() {
     let good = Token::make([9; 32]).unwrap().to_string();
     let (hash, secret) = good["rkv1.".len()..].split_once('.').unwrap();
+
     for bad in [
         String::new(),
         "rkv1".into(),

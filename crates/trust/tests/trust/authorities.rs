@@ -1,3 +1,5 @@
+//! Tests authorities and credentials: signing, reloading, expiry, and the input that they refuse.
+
 use rcgen::{BasicConstraints, CertificateParams, CustomExtension, DnType, IsCa, SanType};
 use rustls::pki_types::CertificateDer;
 use trust::{
@@ -56,6 +58,7 @@ fn a_request_decides_nothing_but_its_own_key() {
     let leaf = garden.authority.sign(&csr, &subject, NOW, LIFE_S).unwrap();
     assert_eq!(subject_of(&leaf), Ok(subject));
     assert!(!leaf.windows(4).any(|bytes| bytes == b"wish"));
+
     let wished = rogue_server(&[&leaf, garden.authority.cert_der()], &key.serialize_der());
     assert_says(&caller_refuses(&wished, &call(&garden.node(1)), garden.name()), "InvalidPurpose");
     let caller = rogue_caller(&[&leaf], &key.serialize_der());
@@ -72,6 +75,7 @@ fn a_request_for_a_key_that_its_sender_does_not_hold_is_refused() {
     );
     let mut csr = CertificateParams::default().serialize_request(&mine).unwrap().der().to_vec();
     garden.authority.sign(&csr, &subject, NOW, LIFE_S).unwrap();
+
     let point = mine.public_key_raw();
     let offset = csr.windows(point.len()).position(|bytes| bytes == point).unwrap();
     csr[offset..offset + point.len()].copy_from_slice(theirs.public_key_raw());
@@ -90,6 +94,7 @@ fn csr_with_wrong_key_type_or_trailing_bytes_is_refused() {
             "P-256",
         );
     }
+
     let csr = [KeyPair::make().unwrap().csr().unwrap(), vec![0]].concat();
     assert_says(&garden.authority.sign(&csr, &subject, NOW, LIFE_S).unwrap_err().to_string(), "follows");
 }
@@ -132,6 +137,7 @@ fn credentials_know_when_they_end_and_when_to_be_renewed() {
             "signed at {start} for {life_s}"
         );
     }
+
     for (start, life_s) in [(u64::MAX, u64::MAX), (0, u64::MAX), (u64::MAX, 0)] {
         let node = garden.issue(Principal::Node(1), UnixSecs(start), life_s);
         assert_eq!(node.expires(), Ok(UnixSecs(NO_END)));
@@ -158,6 +164,7 @@ fn credentials_that_do_not_fit_together_make_no_config() {
         assert_eq!(server, trust::client_config(&credentials, at(NOW)).unwrap_err());
         server
     };
+
     assert_eq!(
         both(Credentials { authorities: vec![barn.authority.cert_der().to_vec()], ..node.clone() }),
         Error::NoSigner
@@ -173,6 +180,7 @@ fn credentials_that_do_not_fit_together_make_no_config() {
     );
     assert!(matches!(both(Credentials { key: garden.node(2).key, ..node.clone() }), Error::Tls(_)));
     assert!(matches!(both(Credentials { key: Vec::new(), ..node.clone() }), Error::Tls(_)));
+
     // Trusting a node's certificate would make that node an authority.
     assert!(matches!(
         both(Credentials { authorities: vec![node.leaf.clone()], ..node.clone() }),
@@ -199,6 +207,7 @@ fn a_key_survives_being_kept() {
     let key = KeyPair::make().unwrap();
     let kept = KeyPair::from_pkcs8(key.key_der()).unwrap();
     assert_eq!(kept.key_der(), key.key_der());
+
     let garden = Cluster::new(1);
     let leaf =
         garden.authority.sign(&kept.csr().unwrap(), &garden.node(1).subject().unwrap(), NOW, LIFE_S).unwrap();
@@ -217,6 +226,7 @@ fn a_certificate_says_the_same_to_another_reader() {
     assert!(rest.is_empty() && !cert.is_ca());
     assert_eq!(cert.validity().not_before.timestamp(), 0);
     assert_eq!(cert.subject().to_string(), "CN=node 00000000000000a1");
+
     let (_, authority) = x509_parser::parse_x509_certificate(garden.authority.cert_der()).unwrap();
     assert!(authority.is_ca());
     assert_eq!(cert.issuer(), authority.subject());

@@ -1,3 +1,5 @@
+//! Tests which peers a TLS handshake accepts, and why it refuses the others.
+
 use std::sync::atomic::Ordering;
 
 use rcgen::ExtendedKeyUsagePurpose;
@@ -55,6 +57,7 @@ fn a_certificate_that_names_another_cluster_is_refused_whoever_signed_it() {
     let elsewhere = Subject { cluster_id: [2; 16], who: Principal::Node(1) }.to_uri();
     let stray = garden.misuse(&[elsewhere], BOTH);
     let (chain, ours) = ([&stray.leaf[..], garden.authority.cert_der()], garden.node(1));
+
     assert_says(
         &caller_refuses(&rogue_server(&chain, &stray.key), &call(&ours), garden.name()),
         "OtherCluster",
@@ -75,6 +78,7 @@ fn a_self_made_certificate_with_all_the_right_names_is_refused() {
     let forged = forge(&garden.authority, wrong_key.key_der(), &[node_uri(&garden, 1)], BOTH);
     assert_eq!(subject_of(&forged.leaf), subject_of(&ours.leaf));
     let chain = [&forged.leaf[..], garden.authority.cert_der()];
+
     assert_says(
         &caller_refuses(&rogue_server(&chain, &forged.key), &call(&ours), garden.name()),
         "BadSignature",
@@ -102,6 +106,7 @@ fn a_stolen_certificate_is_worth_nothing_without_its_key() {
     let (ours, stolen) = (garden.node(1), garden.node(2).leaf);
     let other = KeyPair::make().unwrap();
     let chain = [&stolen[..], garden.authority.cert_der()];
+
     assert_says(
         &caller_refuses(&rogue_server(&chain, other.key_der()), &call(&ours), garden.name()),
         "BadSignature",
@@ -136,6 +141,7 @@ fn both_the_purpose_and_the_name_of_a_node_are_needed_to_serve() {
     let ours = garden.node(1);
     let client = garden.client(5).subject().unwrap().to_uri();
     let call_only = &[ExtendedKeyUsagePurpose::ClientAuth][..];
+
     for (uri, usages, why) in [
         (client, BOTH, "NotANode"),
         (node_uri(&garden, 1), call_only, "InvalidPurpose"),
@@ -147,6 +153,7 @@ fn both_the_purpose_and_the_name_of_a_node_are_needed_to_serve() {
         assert_says(&caller_refuses(&rogue, &call(&ours), garden.name()), why);
         assert_says(&caller_refuses(&rogue, &pinned_config(garden.authority.hash()), joining_name()), why);
     }
+
     let serve_only = garden.misuse(&[node_uri(&garden, 1)], &[ExtendedKeyUsagePurpose::ServerAuth]);
     let caller = rogue_caller(&[&serve_only.leaf], &serve_only.key);
     assert_says(&server_refuses(&serve(&ours), &caller, garden.name()), "InvalidPurpose");
@@ -219,6 +226,7 @@ fn a_certificate_ends_with_its_last_second_by_the_clock_given() {
         |now| trust::server_config(&node, at(now)).unwrap(),
         |now| trust::client_config(&client, at(now)).unwrap(),
     );
+
     handshake(&server(end), &caller(end), garden.name()).unwrap();
     assert_says(&server_refuses(&server(later), &caller(end), garden.name()), "expired");
     assert_says(&caller_refuses(&server(end), &caller(later), garden.name()), "expired");
@@ -230,6 +238,7 @@ fn every_handshake_checks_the_clock() {
     let (manual_clock, clock) = manual_clock();
     let server = trust::server_config(&garden.node(1), clock).unwrap();
     let caller = call(&garden.client(5));
+
     for _ in 0..3 {
         let session = handshake(&server, &caller, garden.name()).unwrap();
         assert_eq!(
@@ -238,6 +247,7 @@ fn every_handshake_checks_the_clock() {
             "a resumed session would not be judged"
         );
     }
+
     manual_clock.fetch_add(LIFE_S + 1, Ordering::Relaxed);
     assert_says(&server_refuses(&server, &caller, garden.name()), "expired");
 }
@@ -253,8 +263,8 @@ fn boards_that_boot_in_1970_speak_with_each_other_and_with_the_rest() {
     }
 }
 
-/// The machine that runs this test is such a board, because its clock is decades past the expiry of these
-/// certificates.
+/// The machine that runs this test stands in for a board whose clock is far ahead: by its clock, these
+/// certificates expired decades ago.
 #[test]
 fn a_board_whose_own_clock_is_far_ahead_is_believed_by_the_clusters_time() {
     let garden = Cluster::new(1);
@@ -275,12 +285,14 @@ fn while_two_authorities_overlap_old_and_new_certificates_are_good_on_both_sides
         credentials.authorities = both.clone();
         credentials
     };
+
     for server in [before.node(1), after.node(1)] {
         for caller in [before.node(2), after.client(5)] {
             handshake(&serve(&trusting_both(server.clone())), &call(&trusting_both(caller)), before.name())
                 .unwrap();
         }
     }
+
     // A node that does not know the new authority yet accepts only what the old one signed, in both
     // directions.
     let late = before.node(3);
@@ -288,8 +300,10 @@ fn while_two_authorities_overlap_old_and_new_certificates_are_good_on_both_sides
     handshake(&serve(&late), &call(&trusting_both(before.node(1))), before.name()).unwrap();
     caller_refuses(&serve(&trusting_both(after.node(1))), &call(&late), before.name());
     server_refuses(&serve(&late), &call(&trusting_both(after.node(1))), before.name());
+
     // Once the old authority is no longer trusted, the certificates it signed are refused.
     server_refuses(&serve(&after.node(1)), &call(&trusting_both(before.node(2))), before.name());
+
     // A token identifies the signer, at any position among the trusted authorities.
     for signer in [&before, &after] {
         handshake(
@@ -318,6 +332,7 @@ fn an_authority_that_merely_lies_in_the_chain_vouches_for_nobody() {
     let impostor = rogue.node(1);
     let ca = garden.authority.cert_der();
     let pinned = pinned_config(garden.authority.hash());
+
     for chain in [
         vec![&impostor.leaf[..], ca],
         vec![&impostor.leaf, rogue.authority.cert_der(), ca],
@@ -337,6 +352,7 @@ fn a_pinned_authority_must_be_sent_and_within_the_first_few_certificates() {
     let ca = garden.authority.cert_der();
     let pinned = pinned_config(garden.authority.hash());
     let filler = &node.leaf[..];
+
     for (chain, found) in [
         (vec![filler, filler, filler, filler, ca], true),
         (vec![filler, filler, filler, filler, filler, ca], false),
@@ -357,12 +373,14 @@ fn old_tls_and_other_alpn_are_refused() {
     let node = garden.node(1);
     let server = ServerConnection::new(serve(&node)).unwrap();
     assert_says(&refuses_bytes(server, &hello_of_tls12(true)), "SupportedVersionsExtensionRequired");
+
     for (config, name) in
         [(call(&garden.client(5)), garden.name()), (pinned_config(garden.authority.hash()), joining_name())]
     {
         let caller = ClientConnection::new(config, name).unwrap();
         assert_says(&refuses_bytes(caller, &hello_of_tls12(false)), "ServerTlsVersionIsDisabledByOurConfig");
     }
+
     assert_says(
         &server_refuses(&serve(&node), &anonymous_caller(b"http/1.1"), garden.name()),
         "known protocol",

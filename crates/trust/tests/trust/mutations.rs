@@ -4,12 +4,14 @@ use trust::{Authority, Credentials, KeyPair, Token, joining_name, pinned_config,
 
 use crate::support::*;
 
-/// Every proper prefix of `good`, then copies with bits flipped or with bytes replaced, removed or inserted.
+/// Yields every proper prefix of `good`, then `rounds` copies with bits flipped or with bytes replaced,
+/// removed or inserted.
 fn mutated(good: &[u8], seed: u64, rounds: usize) -> impl Iterator<Item = Vec<u8>> {
     let mut random = fastrand::Rng::with_seed(seed);
     let good = good.to_vec();
     let original = good.clone();
     let prefixes = (0..good.len()).map(move |bytes| original[..bytes].to_vec());
+
     let mutations = (0..rounds).map(move |_| {
         let mut bytes = good.clone();
         for _ in 0..=random.usize(..3) {
@@ -26,6 +28,7 @@ fn mutated(good: &[u8], seed: u64, rounds: usize) -> impl Iterator<Item = Vec<u8
         }
         bytes
     });
+
     prefixes.chain(mutations)
 }
 
@@ -49,6 +52,7 @@ fn mutated_certificates_are_not_trusted() {
     let (ours, theirs) = (garden.node(1), garden.node(2));
     let (server, caller, pinned) = (serve(&ours), call(&ours), pinned_config(garden.authority.hash()));
     let ca = garden.authority.cert_der();
+
     for leaf in mutated(&theirs.leaf, 4, 200).filter(|leaf| !leaf.is_empty() && *leaf != theirs.leaf) {
         let rogue = rogue_server(&[&leaf, ca], &theirs.key);
         assert!(handshake(&rogue, &caller, garden.name()).is_err());
@@ -62,6 +66,7 @@ fn mutated_authorities_never_match_the_pin() {
     let garden = Cluster::new(1);
     let node = garden.node(1);
     let pinned = pinned_config(garden.authority.hash());
+
     for (round, cert) in mutated(garden.authority.cert_der(), 5, ROUNDS)
         .filter(|cert| cert != garden.authority.cert_der())
         .enumerate()
@@ -83,6 +88,7 @@ fn mutated_csr_never_signs_another_key() {
     let subject = garden.client(5).subject().unwrap();
     let key = KeyPair::make().unwrap();
     let csr = key.csr().unwrap();
+
     for csr in mutated(&csr, 6, ROUNDS).filter(|mutated| *mutated != csr) {
         if let Ok(leaf) = garden.authority.sign(&csr, &subject, NOW, LIFE_S) {
             let signed = Credentials {

@@ -1,3 +1,5 @@
+//! Tests the URI form of subjects, and what roles and prefixes allow.
+
 use fastrand::Rng;
 use trust::{Grant, PREFIX_MAX_BYTES, Principal, Role, Subject};
 
@@ -65,6 +67,7 @@ fn every_malformed_subject_is_refused() {
     ] {
         assert!(bad.parse::<Subject>().is_err(), "{bad}");
     }
+
     let longest = CLIENT.replace("63616d2f", &"00".repeat(PREFIX_MAX_BYTES));
     assert_eq!(longest.parse::<Subject>().unwrap().to_uri(), longest);
 }
@@ -84,12 +87,14 @@ fn a_changed_subject_is_refused_or_is_what_it_says() {
                 _ => text.insert(at, b"0af/?&="[random.usize(..7)]),
             }
         }
+
         let text = String::from_utf8(text).unwrap();
         if let Ok(subject) = text.parse::<Subject>() {
             accepted += 1;
             assert_eq!(subject.to_uri(), text);
         }
     }
+
     assert!((1_000..49_000).contains(&accepted), "the noise must reach both outcomes: {accepted} accepted");
 }
 
@@ -116,10 +121,12 @@ fn a_prefix_narrows_every_role() {
             for inside in [&b"cam/"[..], b"cam/1", b"cam/\xff\0"] {
                 assert_eq!(grant.allows(needed, Some(inside)), enough);
             }
+
             // A listing is checked by its prefix: a shorter one would also show keys outside the grant.
             for outside in [&b""[..], b"c", b"cam", b"cam0", b"Cam/", b"\0cam/"] {
                 assert!(!grant.allows(needed, Some(outside)));
             }
+
             assert_eq!(
                 grant.allows(needed, None),
                 needed == Role::Read,

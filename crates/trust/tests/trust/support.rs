@@ -22,6 +22,7 @@ use trust::{Authority, Clock, Credentials, Grant, KeyPair, Principal, Role, Subj
 pub const NOW: UnixSecs = UnixSecs(1_800_000_000);
 pub const LIFE_S: u64 = 90 * 24 * 3600;
 
+/// A cluster, reduced to its id and one authority.
 pub struct Cluster {
     pub id: [u8; 16],
     pub authority: Authority,
@@ -32,7 +33,7 @@ impl Cluster {
         Cluster { id: [id; 16], authority: Authority::make([id; 16], "garden", NOW).unwrap() }
     }
 
-    /// The same cluster with another authority.
+    /// Returns the same cluster with a new authority.
     pub fn successor(&self) -> Cluster {
         Cluster { id: self.id, authority: Authority::make(self.id, "garden", NOW).unwrap() }
     }
@@ -41,6 +42,7 @@ impl Cluster {
         self.issue(Principal::Node(id), NOW, LIFE_S)
     }
 
+    /// Issues the credentials of a client that is an admin for all keys.
     pub fn client(&self, id: u64) -> Credentials {
         self.issue(
             Principal::Client { id, grant: Grant { role: Role::Admin, prefix: Vec::new() } },
@@ -49,6 +51,7 @@ impl Cluster {
         )
     }
 
+    /// Issues credentials with a new key, which trust only this authority.
     pub fn issue(&self, who: Principal, now: UnixSecs, life_s: u64) -> Credentials {
         let key = KeyPair::make().unwrap();
         let leaf = self
@@ -66,13 +69,13 @@ impl Cluster {
         trust::server_name(&self.id)
     }
 
-    /// A certificate that is signed with the authority's own key but breaks the authority's rules.
+    /// Signs a certificate with the authority's own key, but without applying the authority's rules.
     pub fn misuse(&self, uris: &[String], usages: &[ExtendedKeyUsagePurpose]) -> Credentials {
         forge(&self.authority, self.authority.key_der(), uris, usages)
     }
 }
 
-/// A certificate that names `authority` as its issuer but is signed with any given key.
+/// Forges a certificate that names `authority` as its issuer but is signed with `signing_key`.
 pub fn forge(
     authority: &Authority,
     signing_key: &[u8],
@@ -83,6 +86,7 @@ pub fn forge(
     let signing_key =
         rcgen::KeyPair::from_pkcs8_der_and_sign_algo(&signing_key, &PKCS_ECDSA_P256_SHA256).unwrap();
     let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(authority.cert_der()), signing_key).unwrap();
+
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
@@ -92,6 +96,7 @@ pub fn forge(
         uris.iter().map(|uri| SanType::URI(uri.as_str().try_into().unwrap())).collect();
     let host = trust::server_name(&authority.cluster_id()).to_str().into_owned();
     params.subject_alt_names.push(SanType::DnsName(host.try_into().unwrap()));
+
     let leaf = params.signed_by(&key, &issuer).unwrap().der().to_vec();
     Credentials { leaf, key: key.serialize_der(), authorities: vec![authority.cert_der().to_vec()] }
 }
@@ -100,24 +105,28 @@ pub fn node_uri(cluster: &Cluster, id: u64) -> String {
     Subject { cluster_id: cluster.id, who: Principal::Node(id) }.to_uri()
 }
 
+/// The usages of a node's certificate: serving and calling.
 pub const BOTH: &[ExtendedKeyUsagePurpose] =
     &[ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
 
+/// Returns a clock that stands still at `time`.
 pub fn at(time: UnixSecs) -> Clock {
     Arc::new(move || time)
 }
 
-/// A clock that the test controls.
+/// Returns a counter of seconds that the test controls, and a clock that reads it. It starts at `NOW`.
 pub fn manual_clock() -> (Arc<AtomicU64>, Clock) {
     let seconds = Arc::new(AtomicU64::new(NOW.0));
     let shared_seconds = seconds.clone();
     (seconds, Arc::new(move || UnixSecs(shared_seconds.load(Ordering::Relaxed))))
 }
 
+/// Returns the real server configuration, with its clock at `NOW`.
 pub fn serve(credentials: &Credentials) -> Arc<ServerConfig> {
     trust::server_config(credentials, at(NOW)).unwrap()
 }
 
+/// Returns the real caller configuration, with its clock at `NOW`.
 pub fn call(credentials: &Credentials) -> Arc<ClientConfig> {
     trust::client_config(credentials, at(NOW)).unwrap()
 }
@@ -181,6 +190,7 @@ pub fn handshake(
         let answered_bytes = deliver(&mut server, &mut caller).map_err(Refused::ByCaller)?;
         assert!(sent_bytes + answered_bytes > 0, "both ends wait for each other");
     }
+
     for is_answer in [false, true] {
         let (from, to) = if is_answer { (&mut server, &mut caller) } else { (&mut caller, &mut server) };
         from.writer().write_all(&[7]).unwrap();
@@ -190,6 +200,7 @@ pub fn handshake(
         to.reader().read_exact(&mut byte).unwrap();
         assert_eq!(byte, [7]);
     }
+
     match (server, caller) {
         (Connection::Server(server), Connection::Client(caller)) => Ok(Session { server, caller }),
         _ => unreachable!(),
@@ -220,8 +231,8 @@ pub fn caller_refuses(
     }
 }
 
-/// The first handshake message of a peer that speaks only TLS 1.2. For callers and servers it begins the same
-/// way.
+/// Encodes the first message of a peer that speaks only TLS 1.2: a ClientHello if `is_caller`, or else a
+/// ServerHello.
 pub fn hello_of_tls12(is_caller: bool) -> Vec<u8> {
     const RECORD: [u8; 3] = [22, 3, 3];
     const VERSION: [u8; 2] = [3, 3];
@@ -229,6 +240,7 @@ pub fn hello_of_tls12(is_caller: bool) -> Vec<u8> {
     /// The signature algorithms extension with one entry.
     const SIGNED_WITH_ECDSA: [u8; 10] = [0, 8, 0, 13, 0, 4, 0, 2, 4, 3];
     let no_session = [0];
+
     // A caller offers lists of ciphers and of compressions, each preceded by its length in bytes. A server
     // names one of each.
     let (kind, choice) = if is_caller {
@@ -236,6 +248,7 @@ pub fn hello_of_tls12(is_caller: bool) -> Vec<u8> {
     } else {
         (2, [&ECDHE_ECDSA_AES_128_GCM[..], &[0]].concat())
     };
+
     let body = [&VERSION[..], &[7; 32], &no_session, &choice].concat();
     let length = |bytes: usize| u8::try_from(bytes).expect("it is short");
     [&RECORD[..], &[0, length(body.len() + 4)], &[kind, 0, 0, length(body.len())], &body].concat()
@@ -258,18 +271,20 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// Does not check whether the key belongs to the certificate.
+/// Pairs a chain with a key, without checking that the key belongs to the certificate.
 fn identity(chain: &[&[u8]], key: &[u8]) -> SingleCertAndKey {
     let chain = chain.iter().map(|cert| CertificateDer::from(cert.to_vec())).collect();
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.to_vec()));
     SingleCertAndKey::from(CertifiedKey::new(chain, provider().key_provider.load_private_key(key).unwrap()))
 }
 
+/// Passes all pending TLS bytes from one end to the other. Returns their number, or the receiver's error.
 fn deliver(from: &mut Connection, to: &mut Connection) -> Result<usize, rustls::Error> {
     let mut wire = Vec::new();
     while from.wants_write() {
         from.write_tls(&mut wire).unwrap();
     }
+
     let mut rest = &wire[..];
     while !rest.is_empty() {
         to.read_tls(&mut rest).unwrap();
@@ -278,6 +293,7 @@ fn deliver(from: &mut Connection, to: &mut Connection) -> Result<usize, rustls::
     Ok(wire.len())
 }
 
+/// A verifier that accepts every server's certificate and signature.
 #[derive(Debug)]
 struct AcceptAll;
 
