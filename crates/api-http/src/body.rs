@@ -27,7 +27,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const RATE_MIN_BYTES: u64 = 1 << 10;
 
 pub struct RequestBody<B = Incoming> {
-    body: B,
+    inner: B,
     /// What was peeked at and is still to be read.
     peeked: VecDeque<io::Result<Frame<Bytes>>>,
     timeout: RateTimeout,
@@ -40,7 +40,7 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> RequestBody<B> {
         let timeout = RateTimeout::new(IDLE_TIMEOUT, RATE_MIN_BYTES);
         let is_read = Arc::new(AtomicBool::new(body.is_end_stream()));
         RequestBody {
-            body,
+            inner: body,
             peeked: VecDeque::new(),
             timeout,
             timer: Box::pin(sleep_until(Instant::now())),
@@ -95,37 +95,37 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for Request
     type Error = io::Error;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
-        let body = self.get_mut();
-        if let Some(peeked) = body.peeked.pop_front() {
+        let this = self.get_mut();
+        if let Some(peeked) = this.peeked.pop_front() {
             return Poll::Ready(Some(peeked));
         }
-        if let Poll::Ready(frame) = Pin::new(&mut body.body).poll_frame(cx) {
+        if let Poll::Ready(frame) = Pin::new(&mut this.inner).poll_frame(cx) {
             let frame = frame.map(|frame| frame.map_err(io::Error::other));
             let bytes = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
-            body.timeout.record_bytes(bytes.map_or(0, Bytes::len), Instant::now());
-            if frame.is_none() || body.body.is_end_stream() {
-                body.is_read.store(true, Ordering::Relaxed);
+            this.timeout.record_bytes(bytes.map_or(0, Bytes::len), Instant::now());
+            if frame.is_none() || this.inner.is_end_stream() {
+                this.is_read.store(true, Ordering::Relaxed);
             }
             return Poll::Ready(frame);
         }
-        if let Some(until) = body.timeout.begin_wait(Instant::now()) {
-            body.timer.as_mut().reset(until);
+        if let Some(until) = this.timeout.begin_wait(Instant::now()) {
+            this.timer.as_mut().reset(until);
         }
-        ready!(body.timer.as_mut().poll(cx));
+        ready!(this.timer.as_mut().poll(cx));
         Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::TimedOut, "the body came too slowly"))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.peeked.is_empty() && self.body.is_end_stream()
+        self.peeked.is_empty() && self.inner.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
         let frames = self.peeked.iter().flatten().filter_map(Frame::data_ref);
         let peeked: u64 = frames.map(|bytes| bytes.len() as u64).sum();
-        let left = self.body.size_hint();
+        let remaining = self.inner.size_hint();
         let mut hint = SizeHint::new();
-        hint.set_lower(left.lower() + peeked);
-        if let Some(upper) = left.upper() {
+        hint.set_lower(remaining.lower() + peeked);
+        if let Some(upper) = remaining.upper() {
             hint.set_upper(upper + peeked);
         }
         hint

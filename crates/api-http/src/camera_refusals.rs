@@ -20,15 +20,18 @@ impl Uploader {
         let status = response.status();
         // A client that sends a condition expects that it may be false.
         let is_refusal = status >= StatusCode::BAD_REQUEST && status != StatusCode::PRECONDITION_FAILED;
-        let Some(principal) = self.0.get().filter(|_| is_refusal) else { return };
+        if !is_refusal {
+            return;
+        }
+        let Some(principal) = self.0.get() else { return };
         let body = response.body().bytes().unwrap_or_default();
-        let cause = format!("HTTP {}: {}", status.as_u16(), message(&String::from_utf8_lossy(&body)));
+        let cause = format!("HTTP {}: {}", status.as_u16(), error_message(&String::from_utf8_lossy(&body)));
         store::record_refusal(store.node(), principal, path.trim_start_matches('/').as_bytes(), &cause);
     }
 }
 
 /// The message of an error in S3's XML or in plain text.
-fn message(body: &str) -> &str {
+fn error_message(body: &str) -> &str {
     let in_xml = body.split_once("<Message>").and_then(|(_, rest)| rest.split_once("</Message>"));
     in_xml.map_or(body, |(message, _)| message)
 }

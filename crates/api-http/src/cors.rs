@@ -27,15 +27,18 @@ pub fn is_preflight<B>(request: &Request<B>) -> bool {
 
 /// A missing bucket gets the same error as one without rules, because anybody may ask.
 pub async fn preflight(keyring: &Keyring, request: &Parts) -> S3Result<Response<Body>> {
-    let text = |name| request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let header_text =
+        |name| request.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let lists = request.headers.get_all(ACCESS_CONTROL_REQUEST_HEADERS).into_iter();
     let names = lists.filter_map(|list| list.to_str().ok()).flat_map(|list| list.split(','));
     let names: Vec<&str> = names.map(str::trim).filter(|name| !name.is_empty()).collect();
     let rules = keyring.cors(&bucket(&request.uri)).await.map_err(to_s3)?;
-    let Some(headers) = allowed(&rules, text(ORIGIN), text(ACCESS_CONTROL_REQUEST_METHOD), &names) else {
-        let line =
+    let Some(headers) =
+        response_headers(&rules, header_text(ORIGIN), header_text(ACCESS_CONTROL_REQUEST_METHOD), &names)
+    else {
+        let message =
             "no CORS rule of the bucket allows this origin, method and headers; PutBucketCors sets rules";
-        return Err(with_status(StatusCode::FORBIDDEN, "AccessForbidden", line));
+        return Err(with_status(StatusCode::FORBIDDEN, "AccessForbidden", message));
     };
     let mut response = Response::new(Body::empty());
     *response.headers_mut() = headers;
@@ -62,7 +65,7 @@ impl CorsRequest {
         response.append(VARY, HeaderValue::from_static("origin"));
         let Some(origin) = self.origin.as_ref().and_then(|origin| origin.to_str().ok()) else { return };
         let rules = keyring.cors(&bucket(&self.uri)).await.unwrap_or_default();
-        response.extend(allowed(&rules, origin, self.method.as_str(), &[]).unwrap_or_default());
+        response.extend(response_headers(&rules, origin, self.method.as_str(), &[]).unwrap_or_default());
     }
 }
 
@@ -72,7 +75,7 @@ fn bucket(uri: &Uri) -> String {
 }
 
 /// The response headers by the first rule that allows the request.
-fn allowed(rules: &[CorsRule], origin: &str, method: &str, headers: &[&str]) -> Option<HeaderMap> {
+fn response_headers(rules: &[CorsRule], origin: &str, method: &str, headers: &[&str]) -> Option<HeaderMap> {
     let is_among = |patterns: &[String], text: &str| patterns.iter().any(|pattern| matches(pattern, text));
     let rule = rules.iter().find(|rule| {
         is_among(&rule.origins, origin)
@@ -80,7 +83,7 @@ fn allowed(rules: &[CorsRule], origin: &str, method: &str, headers: &[&str]) -> 
             && headers.iter().all(|name| is_among(&rule.headers, name))
     })?;
     let is_for_all = rule.origins.iter().any(|pattern| pattern == "*");
-    let all = [
+    let values = [
         (ACCESS_CONTROL_ALLOW_ORIGIN, if is_for_all { "*" } else { origin }.to_owned()),
         (ACCESS_CONTROL_ALLOW_METHODS, rule.methods.join(", ")),
         (ACCESS_CONTROL_ALLOW_HEADERS, headers.join(", ")),
@@ -88,7 +91,7 @@ fn allowed(rules: &[CorsRule], origin: &str, method: &str, headers: &[&str]) -> 
         (ACCESS_CONTROL_MAX_AGE, rule.max_age_s.map(|seconds| seconds.to_string()).unwrap_or_default()),
     ];
     let header = |(name, value): (HeaderName, String)| Some((name, HeaderValue::try_from(value).ok()?));
-    all.into_iter().filter(|(_, value)| !value.is_empty()).map(header).collect()
+    values.into_iter().filter(|(_, value)| !value.is_empty()).map(header).collect()
 }
 
 /// Host names and header names ignore case. `*` stands for any text.
@@ -127,7 +130,7 @@ mod tests {
     fn one_rule_must_allow_origin_method_and_headers() {
         let rules = [rule("http://wiki", "PUT", "x-amz-*"), rule("*", "GET", "range")];
         let origin = |origin, method, headers: &[&str]| {
-            allowed(&rules, origin, method, headers)?.remove(ACCESS_CONTROL_ALLOW_ORIGIN)
+            response_headers(&rules, origin, method, headers)?.remove(ACCESS_CONTROL_ALLOW_ORIGIN)
         };
         assert_eq!(origin("http://wiki", "PUT", &["X-Amz-Acl"]).unwrap(), "http://wiki");
         assert_eq!(origin("http://other", "GET", &[]).unwrap(), "*");

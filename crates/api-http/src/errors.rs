@@ -64,8 +64,8 @@ fn node_error(error: &node::Error) -> S3Error {
 
 /// S3 never runs out of space and has no code for it. Most clients do not retry after this status, and the
 /// others do so a few times; after a 503 they would go on.
-fn no_space(line: &'static str) -> S3Error {
-    with_status(StatusCode::INSUFFICIENT_STORAGE, "InsufficientStorage", line)
+fn no_space(message: &'static str) -> S3Error {
+    with_status(StatusCode::INSUFFICIENT_STORAGE, "InsufficientStorage", message)
 }
 
 /// The error for a bucket that does not exist.
@@ -83,8 +83,8 @@ fn outcome_unknown() -> S3Error {
 }
 
 /// An error with a code that `s3s` does not know.
-pub fn with_status(status: StatusCode, code: &'static str, line: &'static str) -> S3Error {
-    let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), line);
+pub fn with_status(status: StatusCode, code: &'static str, message: &'static str) -> S3Error {
+    let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message);
     error.set_status_code(status);
     error
 }

@@ -11,10 +11,10 @@ use crate::{
 
 pub struct FormReader {
     body: RequestBody,
-    form: FormParser,
+    parser: FormParser,
     /// The head that ended the current part.
-    next: Option<PartHead>,
-    allowed_bytes: u64,
+    next_head: Option<PartHead>,
+    budget_bytes: u64,
 }
 
 /// `None` if the request is not a form.
@@ -24,38 +24,38 @@ pub fn boundary_of(headers: &HeaderMap) -> Option<&str> {
 
 impl FormReader {
     pub fn new(boundary: &str, body: RequestBody) -> FormReader {
-        FormReader { body, form: FormParser::new(boundary), next: None, allowed_bytes: u64::MAX }
+        FormReader { body, parser: FormParser::new(boundary), next_head: None, budget_bytes: u64::MAX }
     }
 
     /// From now on, fails instead of waiting for more of the body once this many bytes have arrived.
     pub fn limit(&mut self, bytes: u64) {
-        self.allowed_bytes = bytes;
+        self.budget_bytes = bytes;
     }
 
     /// Skips to the next part; `None` at the end of a complete form.
     pub async fn part(&mut self) -> S3Result<Option<PartHead>> {
         while self.bytes().await?.is_some() {}
-        Ok(self.next.take())
+        Ok(self.next_head.take())
     }
 
     /// The next bytes of the current part; `None` when it is complete.
     pub async fn bytes(&mut self) -> S3Result<Option<Bytes>> {
-        while self.next.is_none() {
+        while self.next_head.is_none() {
             match self
-                .form
+                .parser
                 .step()
                 .map_err(|MalformedForm| s3_error!(InvalidRequest, "this form cannot be read"))?
             {
                 FormEvent::Bytes(bytes) => return Ok(Some(bytes)),
-                FormEvent::Part(part) => self.next = Some(part),
+                FormEvent::Part(part) => self.next_head = Some(part),
                 FormEvent::End => break,
-                FormEvent::More if self.allowed_bytes == 0 => return Err(fields_too_large()),
+                FormEvent::More if self.budget_bytes == 0 => return Err(fields_too_large()),
                 FormEvent::More => match self.body.next().await {
                     Some(Ok(bytes)) => {
-                        self.allowed_bytes = self.allowed_bytes.saturating_sub(bytes.len() as u64);
-                        self.form.take(&bytes);
+                        self.budget_bytes = self.budget_bytes.saturating_sub(bytes.len() as u64);
+                        self.parser.take(&bytes);
                     }
-                    None if self.form.may_end() => break,
+                    None if self.parser.may_end() => break,
                     _ => return Err(broken_off()),
                 },
             }

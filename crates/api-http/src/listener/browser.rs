@@ -30,22 +30,22 @@ const SEC_FETCH_SITE: &str = "sec-fetch-site";
 /// A browser that is logged in.
 struct BrowserSession {
     key: AccessKey,
-    pass: SessionToken,
+    token: SessionToken,
 }
 
 impl HttpServer {
     /// Answers a call of the page.
-    pub async fn call(
+    pub async fn page_call(
         &self,
         client: ClientConnection,
         password: Option<(String, String)>,
         request: Request<RequestBody>,
     ) -> Response<Body> {
-        let result = self.answer_call(client, password, request).await;
+        let result = self.try_page_call(client, password, request).await;
         result.unwrap_or_else(|refusal| refusal.respond())
     }
 
-    async fn answer_call(
+    async fn try_page_call(
         &self,
         client: ClientConnection,
         password: Option<(String, String)>,
@@ -53,45 +53,48 @@ impl HttpServer {
     ) -> Result<Response<Body>, PageError> {
         let (request, body) = request.into_parts();
         let headers = &request.headers;
-        let reads = request.method == Method::GET;
-        if !reads && is_from_foreign_page(headers) {
+        let is_read = request.method == Method::GET;
+        if !is_read && is_from_foreign_page(headers) {
             return Err(cross_origin_error());
         }
-        if !reads && request.uri.path() == "/-/logout" {
+        if !is_read && request.uri.path() == "/-/logout" {
             let mut response = json(&());
             response.headers_mut().insert(SET_COOKIE, no_cookie(client.is_encrypted));
             return Ok(response);
         }
         self.check_serving().await?;
-        let is_state = reads && request.uri.path() == "/-/state";
-        let is_login = !reads && request.uri.path() == "/-/login";
+        let is_state = is_read && request.uri.path() == "/-/state";
+        let is_login = !is_read && request.uri.path() == "/-/login";
         // Whoever is logged in may see why nothing else works now, also after following a link to another board.
         // The cookie for that link opens nothing without its access key, which every other call checks again.
-        let keyring = match is_state || is_login && password.is_none() {
-            true if self.page.is_cut_off() => self.store.local_keyring(),
-            true => self.store.keyring().await.unwrap_or_else(|_| self.store.local_keyring()),
-            false => self.store.keyring().await?,
+        let may_be_stale = is_state || is_login && password.is_none();
+        let keyring = if !may_be_stale {
+            self.store.keyring().await?
+        } else if self.page.is_cut_off() {
+            self.store.local_keyring()
+        } else {
+            self.store.keyring().await.unwrap_or_else(|_| self.store.local_keyring())
         };
         if is_login {
             return self.log_in(&keyring, client, password, headers).await;
         }
-        let (key, pass) = match password {
-            Some((id, secret)) => (self.key(&keyring, client, &id, &secret).await?, None),
+        let (key, token) = match password {
+            Some((id, secret)) => (self.authenticate(&keyring, client, &id, &secret).await?, None),
             None => self
                 .session(&keyring, client, headers)
                 .await
-                .map(|session| (session.key, Some(session.pass)))?,
+                .map(|session| (session.key, Some(session.token)))?,
         };
         let names_origin = headers.contains_key(ORIGIN) || headers.contains_key(SEC_FETCH_SITE);
-        if !reads && pass.is_some() && !names_origin {
+        if !is_read && token.is_some() && !names_origin {
             return Err(cross_origin_error());
         }
         if is_state {
             keyring.record_use(&key);
             let now_s = authority::time(self.store.node()).await?.0;
-            let renewed = pass.as_ref().and_then(|pass| pass.renewed(&key, now_s));
-            let onwards = pass.map(|pass| pass.onwards(&key, now_s));
-            let mut response = self.page.state(self.store.node(), key, onwards.as_ref()).await?;
+            let renewed = token.as_ref().and_then(|token| token.renewed(&key, now_s));
+            let link_token = token.map(|token| token.onwards(&key, now_s));
+            let mut response = self.page.state(self.store.node(), key, link_token.as_ref()).await?;
             if let Some(renewed) = renewed {
                 response.headers_mut().insert(SET_COOKIE, renewed.cookie(client.is_encrypted, now_s));
             }
@@ -109,24 +112,25 @@ impl HttpServer {
         headers: &HeaderMap,
     ) -> Result<Response<Body>, PageError> {
         let now_s = authority::time(self.store.node()).await?.0;
-        let (key, pass) = match password {
+        let (key, token) = match password {
             Some((id, secret)) => {
-                let key = self.key(keyring, client, &id, &secret).await?;
-                let pass = SessionToken::session(&key, now_s);
-                (key, pass)
+                let key = self.authenticate(keyring, client, &id, &secret).await?;
+                let token = SessionToken::session(&key, now_s);
+                (key, token)
             }
             None => {
-                let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-                let link = given.and_then(|given| given.strip_prefix("Bearer ")).and_then(SessionToken::read);
+                let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+                let link =
+                    header.and_then(|header| header.strip_prefix("Bearer ")).and_then(SessionToken::read);
                 let Some(link) = link else { return Err(not_logged_in(keyring, client).await?) };
-                let BrowserSession { key, pass } = self.admit(keyring, client, link).await?;
-                let pass = pass.used(&key);
-                (key, pass)
+                let BrowserSession { key, token } = self.verify_token(keyring, client, link).await?;
+                let token = token.used(&key);
+                (key, token)
             }
         };
         Principal::Key(key).check_any(Access::Read)?;
         let mut response = json(&());
-        response.headers_mut().insert(SET_COOKIE, pass.cookie(client.is_encrypted, now_s));
+        response.headers_mut().insert(SET_COOKIE, token.cookie(client.is_encrypted, now_s));
         Ok(response)
     }
 
@@ -136,13 +140,13 @@ impl HttpServer {
         client: ClientConnection,
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, S3Error> {
-        let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-        if !reads || SessionToken::of(request.headers(), client.is_encrypted).is_none() {
-            return Err(unauthenticated(client, &self.keys().await?));
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+        if !is_read || SessionToken::of(request.headers(), client.is_encrypted).is_none() {
+            return Err(unauthenticated(client, &self.require_access_keys().await?));
         }
         let keyring = self.store.keyring().await.map_err(to_s3)?;
         let Ok(BrowserSession { key, .. }) = self.session(&keyring, client, request.headers()).await else {
-            return Err(unauthenticated(client, &self.keys().await?));
+            return Err(unauthenticated(client, &self.require_access_keys().await?));
         };
 
         let mut response = plain::respond(&self.s3, keyring.handle(key), request).await?;
@@ -161,20 +165,20 @@ impl HttpServer {
         headers: &HeaderMap,
     ) -> Result<BrowserSession, PageError> {
         match SessionToken::of(headers, client.is_encrypted) {
-            Some(pass) => self.admit(keyring, client, pass).await,
+            Some(token) => self.verify_token(keyring, client, token).await,
             None => Err(not_logged_in(keyring, client).await?),
         }
     }
 
-    async fn admit(
+    async fn verify_token(
         &self,
         keyring: &Keyring,
         client: ClientConnection,
-        pass: SessionToken,
+        token: SessionToken,
     ) -> Result<BrowserSession, PageError> {
         let now_s = authority::time(self.store.node()).await?.0;
-        let key = keyring.find(&pass.key_id).await?;
-        let Some(key) = key.filter(|key| pass.is_good(key, now_s)) else {
+        let key = keyring.find(&token.key_id).await?;
+        let Some(key) = key.filter(|key| token.is_good(key, now_s)) else {
             return Err(PageError::new(
                 ErrorCode::Ended,
                 "you are logged out: the session or the link has ended, or its access key was revoked or rotated",
@@ -184,7 +188,7 @@ impl HttpServer {
             return Err(use_https());
         }
         keyring.record_use(&key);
-        Ok(BrowserSession { key, pass })
+        Ok(BrowserSession { key, token })
     }
 }
 

@@ -109,21 +109,21 @@ async fn serve_connection(
     socket: TcpStream,
     from: IpAddr,
 ) {
-    let hello = timeout(HELLO_TIMEOUT, hello(&server, socket));
-    let Ok(Ok((wire, is_encrypted))) = hello.await else { return };
+    let opening = timeout(HELLO_TIMEOUT, open_transport(&server, socket));
+    let Ok(Ok((transport, is_encrypted))) = opening.await else { return };
     let node = server.store.node().clone();
     let client = ClientConnection { from, is_encrypted };
     let permits = OnceLock::new();
-    let is_kept_alive = || {
+    let try_keep_alive = || {
         permits.get().is_some()
             || keep_alive.at(from).zip(keep_alive.client()).is_some_and(|taken| permits.set(taken).is_ok())
     };
     let server = &server;
-    let is_kept_alive = &is_kept_alive;
+    let try_keep_alive = &try_keep_alive;
     let service = service_fn(move |request| async move {
         // Boxed, because `hyper` allocates this future for every connection, idle or not.
         let mut response = Box::pin(server.respond(client, request)).await;
-        if !response.headers().contains_key(CONNECTION) && !is_kept_alive() {
+        if !response.headers().contains_key(CONNECTION) && !try_keep_alive() {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         Ok::<_, Infallible>(response)
@@ -134,7 +134,7 @@ async fn serve_connection(
         .max_buf_size(HEAD_MAX_BYTES)
         // Some clients say that they will send no more, and then wait for the answer.
         .half_close(true)
-        .serve_connection(TokioIo::new(wire), service);
+        .serve_connection(TokioIo::new(transport), service);
     tokio::pin!(connection);
     // Errors of a connection concern only its client.
     tokio::select! {
@@ -145,17 +145,17 @@ async fn serve_connection(
 }
 
 /// Waits for the client's first byte, and for the end of the handshake if that is how it begins.
-async fn hello(server: &HttpServer, socket: TcpStream) -> io::Result<(Box<dyn Transport>, bool)> {
-    let mut first = [0];
-    if socket.peek(&mut first).await? == 0 {
+async fn open_transport(server: &HttpServer, socket: TcpStream) -> io::Result<(Box<dyn Transport>, bool)> {
+    let mut first_byte = [0];
+    if socket.peek(&mut first_byte).await? == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    let line = TimedSocket::new(socket);
-    if first != [TLS_HANDSHAKE] {
-        return Ok((Box::new(line), false));
+    let socket = TimedSocket::new(socket);
+    if first_byte != [TLS_HANDSHAKE] {
+        return Ok((Box::new(socket), false));
     }
     let node = server.store.node();
-    let handshake = LazyConfigAcceptor::new(Acceptor::default(), line).await?;
+    let handshake = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let custom =
         handshake.client_hello().server_name().and_then(|name| node.custom_certificate().config_for(name));
     let config = match custom {

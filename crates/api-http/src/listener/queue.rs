@@ -53,12 +53,13 @@ impl RequestQueue {
     /// `None` if the queue is full, or the request has waited too long.
     pub async fn enter(&self, from: IpAddr) -> Option<RequestPermit> {
         let mut permit = pin!(async {
-            let own = match from.is_loopback() {
-                true => None,
-                false => Some(self.permits_of(from).acquire_owned().await.ok()?),
+            let address_permit = if from.is_loopback() {
+                None
+            } else {
+                Some(self.permits_of(from).acquire_owned().await.ok()?)
             };
             Some(RequestPermit {
-                _of_address: own,
+                _of_address: address_permit,
                 _of_listener: self.active.clone().acquire_owned().await.ok()?,
             })
         });
@@ -73,11 +74,11 @@ impl RequestQueue {
     }
 
     fn permits_of(&self, address: IpAddr) -> Arc<Semaphore> {
-        let mut all = self.active_by_address.lock().unwrap();
-        all.get(&address).and_then(Weak::upgrade).unwrap_or_else(|| {
-            all.retain(|_, permits| permits.strong_count() > 0);
+        let mut by_address = self.active_by_address.lock().unwrap();
+        by_address.get(&address).and_then(Weak::upgrade).unwrap_or_else(|| {
+            by_address.retain(|_, permits| permits.strong_count() > 0);
             let permits = Arc::new(Semaphore::new(ACTIVE_PER_ADDRESS_MAX));
-            all.insert(address, Arc::downgrade(&permits));
+            by_address.insert(address, Arc::downgrade(&permits));
             permits
         })
     }

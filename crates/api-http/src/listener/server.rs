@@ -70,8 +70,10 @@ enum AuthMethod {
 
 impl AuthMethod {
     fn of<B>(request: &Request<B>) -> AuthMethod {
+        if cors::is_preflight(request) {
+            return AuthMethod::Preflight;
+        }
         match ClaimedAuth::of(request.uri(), request.headers()) {
-            _ if cors::is_preflight(request) => AuthMethod::Preflight,
             ClaimedAuth::Signed => AuthMethod::Signed,
             ClaimedAuth::Nobody if s3::is_form(request) => AuthMethod::Form,
             ClaimedAuth::Nobody => AuthMethod::Unsigned(None),
@@ -125,25 +127,30 @@ impl HttpServer {
         let uploader = Uploader::default();
         request.extensions_mut().insert(uploader.clone());
         let uri = request.uri().clone();
-        let is_read = request.body().is_read();
-        let route = AuthMethod::of(&request);
-        let is_s3 = !matches!(route, AuthMethod::Unsigned(_));
+        let is_body_read = request.body().is_read();
+        let auth_method = AuthMethod::of(&request);
+        let is_s3 = !matches!(auth_method, AuthMethod::Unsigned(_));
         // Only these routes ignore cookies and passwords, which browsers add by themselves.
-        let cors =
-            matches!(route, AuthMethod::Signed | AuthMethod::Form).then(|| cors::CorsRequest::of(&request));
+        let cors = matches!(auth_method, AuthMethod::Signed | AuthMethod::Form)
+            .then(|| cors::CorsRequest::of(&request));
         let permit = self.queue.enter(client.from).await;
-        let result = match route {
-            _ if permit.is_none() => Err(s3_error!(SlowDown, "too many requests are waiting; try again")),
-            AuthMethod::Signed => self.signed(request).await,
-            AuthMethod::Form => self.form(client, &uploader, request).await,
-            AuthMethod::Preflight => self.preflight(request).await,
-            AuthMethod::Unsigned(password) => self.unsigned(client, &uploader, password, request).await,
+        let result = if permit.is_none() {
+            Err(s3_error!(SlowDown, "too many requests are waiting; try again"))
+        } else {
+            match auth_method {
+                AuthMethod::Signed => self.serve_signed(request).await,
+                AuthMethod::Form => self.serve_form(client, &uploader, request).await,
+                AuthMethod::Preflight => self.serve_preflight(request).await,
+                AuthMethod::Unsigned(password) => {
+                    self.serve_unsigned(client, &uploader, password, request).await
+                }
+            }
         };
         let mut response = result.unwrap_or_else(|error| refusal(error, is_s3));
         if is_upload {
             uploader.record_if_refused(&self.store, uri.path(), &response);
         }
-        if permit.is_none() || !is_read.load(Ordering::Relaxed) {
+        if permit.is_none() || !is_body_read.load(Ordering::Relaxed) {
             // Nobody will read the rest of the body, so no other request can follow it.
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
@@ -162,13 +169,13 @@ impl HttpServer {
         self.store.keyring().await.map_err(to_s3)
     }
 
-    async fn signed(&self, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
+    async fn serve_signed(&self, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
         let keyring = self.keyring().await?;
         request.extensions_mut().insert(keyring);
         s3::call(&self.s3, request).await
     }
 
-    async fn form(
+    async fn serve_form(
         &self,
         client: ClientConnection,
         uploader: &Uploader,
@@ -180,16 +187,16 @@ impl HttpServer {
             None if is_foreign => Err(cross_origin_error()),
             None => {
                 self.check_serving().await?;
-                Ok(refusal(unauthenticated(client, &self.keys().await?), false))
+                Ok(refusal(unauthenticated(client, &self.require_access_keys().await?), false))
             }
         }
     }
 
-    async fn preflight(&self, request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
+    async fn serve_preflight(&self, request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
         cors::preflight(&self.keyring().await?, &request.into_parts().0).await
     }
 
-    async fn unsigned(
+    async fn serve_unsigned(
         &self,
         client: ClientConnection,
         uploader: &Uploader,
@@ -197,26 +204,28 @@ impl HttpServer {
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, S3Error> {
         let path = request.uri().path();
-        let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         let is_own = path == "/" || path.starts_with(OWN_PAGES);
-        if let Some(response) = page::serve_asset(&request).filter(|_| is_own || password.is_none()) {
+        if let Some(response) = page::serve_asset(&request)
+            && (is_own || password.is_none())
+        {
             return Ok(response);
         }
-        if reads && path.starts_with(page::SHARED) {
+        if is_read && path.starts_with(page::SHARED) {
             return page::shared(&self.s3, &self.store, &self.keyring().await?, request).await;
         }
-        if reads && path == ROOT_CERTIFICATE {
+        if is_read && path == ROOT_CERTIFICATE {
             return self.root_certificate().await;
         }
         if path.starts_with(OWN_PAGES) {
-            return Ok(self.call(client, password, request).await);
+            return Ok(self.page_call(client, password, request).await);
         }
         self.check_serving().await?;
-        if path == "/" && reads {
-            self.keys().await?;
+        if path == "/" && is_read {
+            self.require_access_keys().await?;
             return Ok(text_response(StatusCode::OK, WELCOME));
         }
-        if !reads && is_from_foreign_page(request.headers()) {
+        if !is_read && is_from_foreign_page(request.headers()) {
             return Err(cross_origin_error());
         }
         let Some((id, secret)) = password else { return self.serve_file_to_browser(client, request).await };
@@ -254,15 +263,15 @@ impl HttpServer {
     }
 
     /// All access keys; an error if there are none.
-    pub(super) async fn keys(&self) -> Result<Vec<AccessKey>, S3Error> {
-        let known = self.store.local_keyring().all().await.map_err(to_s3)?;
-        if !known.is_empty() {
-            return Ok(known);
+    pub(super) async fn require_access_keys(&self) -> Result<Vec<AccessKey>, S3Error> {
+        let keys = self.store.local_keyring().all().await.map_err(to_s3)?;
+        if !keys.is_empty() {
+            return Ok(keys);
         }
         // A node that has just started may have yet to learn of them.
-        let known = self.store.keyring().await.map_err(to_s3)?.all().await.map_err(to_s3)?;
-        if !known.is_empty() {
-            return Ok(known);
+        let keys = self.store.keyring().await.map_err(to_s3)?.all().await.map_err(to_s3)?;
+        if !keys.is_empty() {
+            return Ok(keys);
         }
         Err(s3_error!(
             AccessDenied,
@@ -272,7 +281,7 @@ impl HttpServer {
     }
 
     /// The access key with this id, if the secret is right and may come this way.
-    pub(super) async fn key(
+    pub(super) async fn authenticate(
         &self,
         keyring: &Keyring,
         client: ClientConnection,
@@ -292,7 +301,7 @@ impl HttpServer {
         secret: &str,
     ) -> Result<AccessKey, S3Error> {
         let Some(key) = keyring.verify(id, secret, client.from).await.map_err(to_s3)? else {
-            let mut refusal = unauthenticated(client, &self.keys().await?);
+            let mut refusal = unauthenticated(client, &self.require_access_keys().await?);
             if refusal.status_code() == Some(StatusCode::UNAUTHORIZED) {
                 refusal.set_message(
                     "the user or the password is wrong; they are the id and the secret of an access key",
@@ -331,8 +340,8 @@ pub(super) fn unauthenticated(client: ClientConnection, keys: &[AccessKey]) -> S
             "use https; over http, others in the network could read the password"
         );
     }
-    let line = "an access key is needed: its id as user name, its secret as password";
-    with_status(StatusCode::UNAUTHORIZED, "Unauthorized", line)
+    let message = "an access key is needed: its id as user name, its secret as password";
+    with_status(StatusCode::UNAUTHORIZED, "Unauthorized", message)
 }
 
 #[cfg(test)]

@@ -44,10 +44,10 @@ pub struct TimedSocket {
 
 impl TimedSocket {
     pub fn new(socket: TcpStream) -> TimedSocket {
-        TimedSocket::within(UNREAD_TIMEOUT, socket)
+        TimedSocket::with_timeout(UNREAD_TIMEOUT, socket)
     }
 
-    fn within(timeout: Duration, socket: TcpStream) -> TimedSocket {
+    fn with_timeout(timeout: Duration, socket: TcpStream) -> TimedSocket {
         // Both only make it faster or slower.
         let _ = socket.set_nodelay(true);
         let _ = set_socket_send_buffer_size(&socket, SEND_BUFFER_BYTES);
@@ -55,7 +55,11 @@ impl TimedSocket {
         TimedSocket { socket, timer, timeout: RateTimeout::new(timeout, RATE_MIN_BYTES), drain_until: None }
     }
 
-    fn timed(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+    fn enforce_timeout(
+        &mut self,
+        cx: &mut Context<'_>,
+        written: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
         if let Poll::Ready(written) = written {
             self.timeout.record_bytes(*written.as_ref().unwrap_or(&0), Instant::now());
             return Poll::Ready(written);
@@ -81,7 +85,7 @@ impl AsyncRead for TimedSocket {
 impl AsyncWrite for TimedSocket {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write(cx, buf);
-        self.timed(cx, written)
+        self.enforce_timeout(cx, written)
     }
 
     fn poll_write_vectored(
@@ -90,7 +94,7 @@ impl AsyncWrite for TimedSocket {
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write_vectored(cx, bufs);
-        self.timed(cx, written)
+        self.enforce_timeout(cx, written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -102,25 +106,25 @@ impl AsyncWrite for TimedSocket {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let socket = self.get_mut();
-        let until = match socket.drain_until {
+        let this = self.get_mut();
+        let until = match this.drain_until {
             Some(until) => until,
             None => {
-                ready!(Pin::new(&mut socket.socket).poll_shutdown(cx))?;
-                socket.timer.as_mut().reset(Instant::now() + DRAIN_PAUSE);
-                *socket.drain_until.insert(Instant::now() + DRAIN_TIMEOUT)
+                ready!(Pin::new(&mut this.socket).poll_shutdown(cx))?;
+                this.timer.as_mut().reset(Instant::now() + DRAIN_PAUSE);
+                *this.drain_until.insert(Instant::now() + DRAIN_TIMEOUT)
             }
         };
         let mut ignored = [0; 4 << 10];
         while Instant::now() < until {
             let mut ignored = ReadBuf::new(&mut ignored);
-            match Pin::new(&mut socket.socket).poll_read(cx, &mut ignored) {
+            match Pin::new(&mut this.socket).poll_read(cx, &mut ignored) {
                 Poll::Ready(Ok(())) if !ignored.filled().is_empty() => {
-                    socket.timer.as_mut().reset(Instant::now() + DRAIN_PAUSE);
+                    this.timer.as_mut().reset(Instant::now() + DRAIN_PAUSE);
                 }
                 Poll::Ready(_) => break,
                 Poll::Pending => {
-                    ready!(socket.timer.as_mut().poll(cx));
+                    ready!(this.timer.as_mut().poll(cx));
                     break;
                 }
             }
@@ -141,7 +145,7 @@ mod tests {
     async fn pair(timeout: Duration) -> (TimedSocket, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        (TimedSocket::within(timeout, listener.accept().await.unwrap().0), client)
+        (TimedSocket::with_timeout(timeout, listener.accept().await.unwrap().0), client)
     }
 
     #[tokio::test]

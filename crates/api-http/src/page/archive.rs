@@ -14,7 +14,7 @@ const EXTENSION_MAX_BYTES: usize = 16;
 pub struct ArchivePaths {
     /// Hashes, since a path can have hundreds of folders. A collision only adds a number to a name.
     taken: HashSet<u64>,
-    number: usize,
+    last_suffix: usize,
 }
 
 impl ArchivePaths {
@@ -24,7 +24,7 @@ impl ArchivePaths {
         for path in names.map(safe_path) {
             taken.extend(path.match_indices('/').map(|(slash, _)| hash(&path[..slash])));
         }
-        ArchivePaths { taken, number: 1 }
+        ArchivePaths { taken, last_suffix: 1 }
     }
 
     pub fn assign(&mut self, name: &str) -> String {
@@ -32,8 +32,8 @@ impl ArchivePaths {
         let (stem, extension) = split_extension(&safe);
         let mut path = safe.clone();
         while !self.taken.insert(hash(&path)) {
-            self.number += 1;
-            path = format!("{stem}-{}{extension}", self.number);
+            self.last_suffix += 1;
+            path = format!("{stem}-{}{extension}", self.last_suffix);
         }
         path
     }

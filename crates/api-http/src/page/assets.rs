@@ -16,7 +16,7 @@ use s3s::Body;
 const FOLDER: &str = "/-/page/";
 const HTML: &str = include_str!("files/index.html");
 /// Stands in the page where the number of an answer belongs.
-const NUMBER: &str = "{number}";
+const NONCE_PLACEHOLDER: &str = "{number}";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const FILES: &[(&str, &str, &str)] = &[
     ("page.css", "text/css; charset=utf-8", include_str!("files/page.css")),
@@ -68,7 +68,7 @@ pub fn respond<B>(request: &Request<B>) -> Option<Response<Body>> {
     let path = request.uri().path();
     let headers = request.headers();
     if let Some(name) = path.strip_prefix(FOLDER) {
-        return Some(file(name, headers));
+        return Some(static_file(name, headers));
     }
     if !wants_page(headers) {
         return None;
@@ -93,17 +93,15 @@ fn wants_page(headers: &HeaderMap) -> bool {
 /// The folder or bucket that a URL stands for.
 fn folder(path: &str) -> Option<String> {
     let path = decoded(path.strip_prefix('/')?)?;
-    let is_own = path.starts_with("-/");
-    match path.strip_suffix('/') {
-        _ if is_own => None,
-        Some(_) => Some(path),
-        None => (!path.contains('/')).then(|| path + "/"),
+    if path.starts_with("-/") {
+        return None;
     }
+    if path.ends_with('/') { Some(path) } else { (!path.contains('/')).then(|| path + "/") }
 }
 
 fn page() -> Response<Body> {
-    let number = match getrandom::u64() {
-        Ok(number) => format!("{number:016x}"),
+    let nonce = match getrandom::u64() {
+        Ok(nonce) => format!("{nonce:016x}"),
         // Then no script runs.
         Err(_) => {
             return Response::new(Body::from(
@@ -111,9 +109,9 @@ fn page() -> Response<Body> {
             ));
         }
     };
-    let mut response = Response::new(Body::from(HTML.replace(NUMBER, &number)));
+    let mut response = Response::new(Body::from(HTML.replace(NONCE_PLACEHOLDER, &nonce)));
     let policy = format!(
-        "default-src 'none'; script-src 'nonce-{number}'; style-src 'nonce-{number}'; img-src 'self'; \
+        "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; img-src 'self'; \
          media-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
          require-trusted-types-for 'script'"
     );
@@ -125,16 +123,16 @@ fn page() -> Response<Body> {
     response
 }
 
-fn file(name: &str, headers: &HeaderMap) -> Response<Body> {
+fn static_file(name: &str, headers: &HeaderMap) -> Response<Body> {
     let Some((_, content_type, text)) = FILES.iter().find(|(known, ..)| *known == name) else {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NOT_FOUND;
         return response;
     };
     let etag = format!("\"{}\"", &blake3::hash(text.as_bytes()).to_hex()[..16]);
-    let is_known = headers.get(IF_NONE_MATCH).is_some_and(|known| *known == *etag);
-    let mut response = Response::new(if is_known { Body::empty() } else { Body::from((*text).to_owned()) });
-    if is_known {
+    let is_cached = headers.get(IF_NONE_MATCH).is_some_and(|known| *known == *etag);
+    let mut response = Response::new(if is_cached { Body::empty() } else { Body::from((*text).to_owned()) });
+    if is_cached {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
     }
     let headers = response.headers_mut();
@@ -195,7 +193,9 @@ mod tests {
         let page = text(first);
         let tags = page.matches("<script").count() + page.matches("<link rel=\"stylesheet\"").count();
         assert_eq!(page.matches(&format!("nonce=\"{number}\"")).count(), tags);
-        assert!(!page.contains(NUMBER) && !page.contains(" style=") && !page.contains(" onclick="));
+        assert!(
+            !page.contains(NONCE_PLACEHOLDER) && !page.contains(" style=") && !page.contains(" onclick=")
+        );
     }
 
     #[test]

@@ -20,16 +20,16 @@ use super::{
 };
 
 /// Entries of one answer.
-const ENTRIES: usize = 60;
+const PAGE_ENTRIES: usize = 60;
 /// The most that a call for a day may ask for instead. A time lapse needs all files of its day.
 const DAY_ENTRIES_MAX: usize = 500;
-const CAMERAS: usize = 50;
-const DAYS: usize = 30;
+const PAGE_CAMERAS: usize = 50;
+const PAGE_DAYS: usize = 30;
 /// A folder with no more pictures than this is shown in full, without a page for each day.
-const FEW: usize = 30;
-const SUBFOLDERS: usize = 100;
+const SMALL_ALBUM_FILES_MAX: usize = 30;
+const SUBFOLDERS_MAX: usize = 100;
 /// Files that are no pictures between a picture and its neighbour.
-const BETWEEN_MAX: usize = 50;
+const NEIGHBOUR_SCAN_MAX: usize = 50;
 
 #[derive(Serialize)]
 struct CameraPage {
@@ -62,7 +62,7 @@ struct RegisteredCamera {
 pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let mut from = params.position("from")?.unwrap_or_default();
     let folder = params.text("in")?;
-    let found = store.view(move |view| {
+    let page = store.view(move |view| {
         let mut cameras = Vec::new();
         let buckets = buckets(view)?;
         let mut folders = match &folder[..] {
@@ -76,19 +76,20 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
             if from >= prefix_end(readable) {
                 continue;
             }
-            let page = gallery::albums(view, readable, &from, CAMERAS.saturating_sub(cameras.len()).max(1))?;
+            let page =
+                gallery::albums(view, readable, &from, PAGE_CAMERAS.saturating_sub(cameras.len()).max(1))?;
             cameras.extend(page.albums);
             if let Some(next) = page.next {
                 return Ok(CameraPage { cameras, has_buckets: true, next: Some(position(&next)) });
             }
             from = prefix_end(readable);
-            if cameras.len() >= CAMERAS {
+            if cameras.len() >= PAGE_CAMERAS {
                 return Ok(CameraPage { cameras, has_buckets: true, next: Some(position(&from)) });
             }
         }
         Ok(CameraPage { cameras, has_buckets: !buckets.is_empty(), next: None })
     });
-    let found = found.await?;
+    let page = page.await?;
     let may_upload = store.principal().check_any(Access::Add).is_ok();
     let start = store.view(move |view| {
         let registered =
@@ -96,7 +97,7 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
         let deleting = view.buckets()?.into_iter().filter(|bucket| may_upload && bucket.rules.deletes());
         let deleting = deleting.map(|bucket| bucket.name + "/").collect();
         Ok(StartPage {
-            found,
+            found: page,
             registered: registered.collect(),
             deleting,
             is_indexing: gallery::is_indexing(view)?,
@@ -127,27 +128,27 @@ pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     let name = folder_name(params)?;
     let before = params.position("before")?;
     let offset_s = utc_offset_s(params)?;
-    let found = store.view(move |view| {
-        let mut found = DayPage { is_indexing: gallery::is_indexing(view)?, ..DayPage::default() };
+    let page = store.view(move |view| {
+        let mut page = DayPage { is_indexing: gallery::is_indexing(view)?, ..DayPage::default() };
         if before.is_none() {
             let folder = Folder::open(view, name.as_bytes())?;
-            (found.folders, found.has_more_folders) = gallery::subalbums(view, &folder, SUBFOLDERS)?;
-            found.wrong_clock = gallery::wrong_clock(view, &name)?;
+            (page.folders, page.has_more_folders) = gallery::subalbums(view, &folder, SUBFOLDERS_MAX)?;
+            page.wrong_clock = gallery::wrong_clock(view, &name)?;
         }
-        let Some(timeline) = Timeline::open(view, &name, offset_s)? else { return Ok(found) };
+        let Some(timeline) = Timeline::open(view, &name, offset_s)? else { return Ok(page) };
         if before.is_none()
-            && let ListingPage { entries, next: None } = timeline.page(None, None, FEW)?
+            && let ListingPage { entries, next: None } = timeline.page(None, None, SMALL_ALBUM_FILES_MAX)?
         {
             let files = entries.into_iter().filter_map(|entry| match entry {
                 ListingEntry::File(file) => Some(file),
                 ListingEntry::Folder { .. } => None,
             });
-            return Ok(DayPage { files: files.collect(), ..found });
+            return Ok(DayPage { files: files.collect(), ..page });
         }
-        let (days, next) = timeline.days(before.as_deref(), DAYS)?;
-        Ok(DayPage { days, next: next.as_deref().map(position), ..found })
+        let (days, next) = timeline.days(before.as_deref(), PAGE_DAYS)?;
+        Ok(DayPage { days, next: next.as_deref().map(position), ..page })
     });
-    Ok(json(&found.await?))
+    Ok(json(&page.await?))
 }
 
 /// Some of the entries of a folder.
@@ -177,19 +178,20 @@ pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, 
     let since = datetime("since")?;
     let until = datetime("until")?;
     let before = params.position("from")?;
-    let most = params.text("most")?.parse().map_or(ENTRIES, |most: usize| most.clamp(1, DAY_ENTRIES_MAX));
-    let found = store.view(move |view| {
+    let limit =
+        params.text("most")?.parse().map_or(PAGE_ENTRIES, |limit: usize| limit.clamp(1, DAY_ENTRIES_MAX));
+    let page = store.view(move |view| {
         let Some(timeline) = Timeline::open(view, &name, since.utc_offset_s())? else {
             return Ok(EntryPage::default());
         };
-        let mut found = EntryPage::from(timeline.page(Some([&since, &until]), before.as_deref(), most)?);
-        [found.before, found.after] = timeline.around([&since, &until])?;
+        let mut page = EntryPage::from(timeline.page(Some([&since, &until]), before.as_deref(), limit)?);
+        [page.before, page.after] = timeline.around([&since, &until])?;
         if before.is_none() {
-            found.wrong_clock = gallery::wrong_clock(view, &name)?;
+            page.wrong_clock = gallery::wrong_clock(view, &name)?;
         }
-        Ok(found)
+        Ok(page)
     });
-    Ok(json(&found.await?))
+    Ok(json(&page.await?))
 }
 
 /// The files and folders in a folder by name; of no folder, the buckets.
@@ -200,17 +202,17 @@ pub async fn folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body
         return Ok(json(&EntryPage { entries, ..EntryPage::default() }));
     }
     let name = folder_name(params)?;
-    let is_up = params.text("order")? == "up";
+    let is_ascending = params.text("order")? == "up";
     let from = params.position("from")?;
     let page = store.view(move |view| {
         let folder = Folder::open(view, name.as_bytes())?;
         let begin = folder.readable;
         let end = prefix_end(folder.readable);
         let from = from.as_deref();
-        if is_up {
-            gallery::forwards(view, &folder, from.map_or(begin, |from| from.max(begin)), &end, ENTRIES)
+        if is_ascending {
+            gallery::forwards(view, &folder, from.map_or(begin, |from| from.max(begin)), &end, PAGE_ENTRIES)
         } else {
-            gallery::backwards(view, &folder, begin, from.map_or(&end, |from| from.min(&end)), ENTRIES)
+            gallery::backwards(view, &folder, begin, from.map_or(&end, |from| from.min(&end)), PAGE_ENTRIES)
         }
     });
     Ok(json(&EntryPage::from(page.await?)))
@@ -238,12 +240,14 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     let key = params.text("key")?;
     let head = store.head(&params.key()?).await?;
     let offset_s = utc_offset_s(params)?;
-    let found = store.view(move |view| {
+    let response = store.view(move |view| {
         let file = GalleryFile::of(view, key.as_bytes(), &head)?.ok_or(Error::NotFound)?;
         let album = file.album().to_owned();
         let (has_day, [earlier, later]) = match Timeline::open(view, &album, offset_s)? {
             Some(timeline) => (
-                timeline.size()? > FEW as u64 && file.kind != FileType::Other && file.size > 0,
+                timeline.size()? > SMALL_ALBUM_FILES_MAX as u64
+                    && file.kind != FileType::Other
+                    && file.size > 0,
                 timeline.beside(&file)?,
             ),
             None => {
@@ -256,33 +260,34 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         let trash_s = bucket.trash.map_or(0, |trash| trash.keep_s);
         Ok(FileResponse { day: file.time, file, folder: album, has_day, form: None, earlier, later, trash_s })
     });
-    Ok(json(&found.await?))
+    Ok(json(&response.await?))
 }
 
 /// The next picture or video from a limit on, in one direction.
 fn neighbour(
     view: View<'_>,
     folder: &Folder<'_>,
-    limit: &[u8],
+    bound: &[u8],
     is_later: bool,
 ) -> store::Result<Option<GalleryFile>> {
     let first = folder.readable;
     let end = prefix_end(folder.readable);
-    let mut limit = limit.to_vec();
-    let mut passed = 0;
-    while passed < BETWEEN_MAX {
-        let page = match is_later {
-            true => gallery::forwards(view, folder, &limit, &end, 2)?,
-            false => gallery::backwards(view, folder, first, &limit, 1)?,
+    let mut bound = bound.to_vec();
+    let mut entries_read = 0;
+    while entries_read < NEIGHBOUR_SCAN_MAX {
+        let page = if is_later {
+            gallery::forwards(view, folder, &bound, &end, 2)?
+        } else {
+            gallery::backwards(view, folder, first, &bound, 1)?
         };
-        passed += page.entries.len().max(1);
-        let found = page.entries.into_iter().find_map(|entry| match entry {
+        entries_read += page.entries.len().max(1);
+        let nearest = page.entries.into_iter().find_map(|entry| match entry {
             ListingEntry::File(file) if file.kind != FileType::Other => Some(file),
             _ => None,
         });
-        match (found, page.next) {
-            (None, Some(next)) => limit = next,
-            (found, _) => return Ok(found),
+        match (nearest, page.next) {
+            (None, Some(next)) => bound = next,
+            (nearest, _) => return Ok(nearest),
         }
     }
     Ok(None)

@@ -38,7 +38,7 @@ struct BucketSize {
 pub async fn list(store: &Handle) -> Result<Response<Body>, PageError> {
     store.principal().check(Access::Read, b"")?;
     let show = |bucket: Bucket| {
-        let usage = bucket.usage.filter(|_| !bucket.is_being_indexed);
+        let usage = if bucket.is_being_indexed { None } else { bucket.usage };
         ShownBucket {
             name: bucket.name,
             size: usage.map(|usage| BucketSize { files: usage.values, bytes: usage.bytes, next: None }),

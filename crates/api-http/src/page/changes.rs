@@ -46,7 +46,7 @@ pub async fn move_to_album(store: &Handle, params: &Params<'_>) -> Result<Respon
     if source.record.modified != params.number("revision")? {
         return Err(changed());
     }
-    store.prepare_bucket(&target).await.map_err(uploads::refused)?;
+    store.prepare_bucket(&target).await.map_err(uploads::error_with_advice)?;
     match store.move_to_free_name(&source, &name, metadata_of_copy(&source.record)).await {
         Ok(key) => Ok(json(&NewKey { key: String::from_utf8_lossy(key.as_bytes()).into_owned() })),
         Err(Error::ConditionFalse(_) | Error::SourceChanged) => Err(changed()),
@@ -64,7 +64,7 @@ pub struct NewKey {
 pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageError> {
     let key = &params.text("key")?;
     // A page that has been open since before an upgrade names no revision.
-    let shown = params.numbers("revision")?.pop();
+    let shown_revision = params.numbers("revision")?.pop();
     store.principal().check(Access::Read, key.as_bytes())?;
     if key.starts_with(KEPT) {
         return Ok(NewKey { key: key.to_owned() });
@@ -72,7 +72,7 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
     if key.len() > OBJECT_KEY_MAX_BYTES {
         return Err(PageError::new(ErrorCode::Wrong, "the name of this file is too long to keep it"));
     }
-    let names = names(key);
+    let names = kept_names(key);
     if !store.principal().may(Access::Add, names[0].as_bytes()) {
         return Err(PageError::new(
             ErrorCode::Forbidden,
@@ -81,13 +81,13 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
     }
     for _ in 0..TRIES_MAX {
         let source = store.find(&parse_key(key)?).await?;
-        if shown.is_some_and(|revision| revision != source.record.modified) {
+        if shown_revision.is_some_and(|revision| revision != source.record.modified) {
             return Err(changed());
         }
-        let Some((name, is_there)) = find_free_name(store, &names, &source.record).await? else {
+        let Some((name, is_already_kept)) = find_free_name(store, &names, &source.record).await? else {
             return Err(PageError::new(ErrorCode::Full, "too many files of this name are kept already"));
         };
-        if is_there {
+        if is_already_kept {
             return Ok(NewKey { key: name });
         }
         match store
@@ -95,7 +95,7 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
             .await
         {
             Ok(_) => return Ok(NewKey { key: name }),
-            Err(Error::NoBucket(_)) => make_bucket(store).await?,
+            Err(Error::NoBucket(_)) => create_kept_bucket(store).await?,
             Err(Error::ConditionFalse(_) | Error::SourceChanged) => {}
             Err(error) => return Err(error.into()),
         }
@@ -116,7 +116,7 @@ async fn find_free_name(
             let Ok(key) = Key::new(name.as_str()) else { break };
             match visible(view.get(&key))? {
                 None => return Ok(Some((name, false))),
-                Some(known) if is_same(&known.value, &value) => return Ok(Some((name, true))),
+                Some(known) if has_same_bytes(&known.value, &value) => return Ok(Some((name, true))),
                 Some(_) => {}
             }
         }
@@ -126,7 +126,7 @@ async fn find_free_name(
 }
 
 /// Whether two values have the same bytes.
-fn is_same(a: &Value, b: &Value) -> bool {
+fn has_same_bytes(a: &Value, b: &Value) -> bool {
     let hash = |value: &Value| match value {
         Value::Inline(_) => None,
         Value::Blob { hash, .. } | Value::Parts { hash, .. } => Some(*hash),
@@ -135,7 +135,7 @@ fn is_same(a: &Value, b: &Value) -> bool {
 }
 
 /// The names under which a file can be kept, the best first: `kept/cams/1.jpg`, `kept/cams/1-2.jpg`.
-fn names(key: &str) -> Vec<String> {
+fn kept_names(key: &str) -> Vec<String> {
     let (stem, extension) = split_extension(key);
     let numbered = (2..=SAME_NAME_MAX).map(|number| format!("{KEPT}{stem}-{number}{extension}"));
     std::iter::once(format!("{KEPT}{key}")).chain(numbered).collect()
@@ -145,12 +145,12 @@ fn names(key: &str) -> Vec<String> {
 fn metadata_of_copy(source: &Record) -> Metadata {
     let old = source.metadata.clone().unwrap_or_default();
     let written_ns = i64::try_from(old.written.ms).ok().and_then(|ms| ms.checked_mul(1_000_000));
-    let mtime_ns = written_ns
-        .filter(|_| media_probe::is_plausible(old.written) && media_probe::mtime_ns(&old).is_none());
+    let needs_mtime = media_probe::is_plausible(old.written) && media_probe::mtime_ns(&old).is_none();
+    let mtime_ns = if needs_mtime { written_ns } else { None };
     media_probe::with_mtime(Metadata { written: now(), ..old }, mtime_ns)
 }
 
-async fn make_bucket(store: &Handle) -> Result<(), PageError> {
+async fn create_kept_bucket(store: &Handle) -> Result<(), PageError> {
     match store.create_bucket_with_trash(KEPT_BUCKET).await {
         Err(Error::TooMany) => {
             Err(PageError::new(ErrorCode::Full, "there are too many buckets to make the bucket kept"))
@@ -177,8 +177,8 @@ mod tests {
 
     #[test]
     fn another_file_of_the_same_name_is_kept_beside_the_first() {
-        let second = |key| names(key).swap_remove(1);
-        assert_eq!(names("cams/front/1.jpg")[0], "kept/cams/front/1.jpg");
+        let second = |key| kept_names(key).swap_remove(1);
+        assert_eq!(kept_names("cams/front/1.jpg")[0], "kept/cams/front/1.jpg");
         assert_eq!(second("cams/front/1.jpg"), "kept/cams/front/1-2.jpg");
         assert_eq!(second("cams/v1.5/picture"), "kept/cams/v1.5/picture-2");
         assert_eq!(second("cams/.hidden"), "kept/cams/.hidden-2");

@@ -61,13 +61,19 @@ struct ShownAlert {
 impl ClusterSummary {
     /// `None` if the node belongs to no cluster. `uptime_s`: of the page.
     pub fn of(node: &Node, report: &Report, viewer: &Principal, uptime_s: u64) -> Option<ClusterSummary> {
-        let status = node.member().filter(|_| !report.boards.is_empty())?.engine.status();
-        let name_of = |id| match id == node.id() {
-            true => node.config().node_name.to_string(),
-            false => node.book().name_of(id).unwrap_or_else(|| id.to_string()),
+        if report.boards.is_empty() {
+            return None;
+        }
+        let status = node.member()?.engine.status();
+        let name_of = |id| {
+            if id == node.id() {
+                node.config().node_name.to_string()
+            } else {
+                node.book().name_of(id).unwrap_or_else(|| id.to_string())
+            }
         };
         let now_ms = clock::now().ms;
-        let board = |board: &alerts::Board| BoardSummary {
+        let summarize = |board: &alerts::Board| BoardSummary {
             name: board.name.clone(),
             is_here: board.id == node.id(),
             is_up: board.state != BoardState::Down,
@@ -75,15 +81,15 @@ impl ClusterSummary {
                 BoardState::Down => board.since_ms.map(|ms| now_ms.saturating_sub(ms) / 1_000),
                 _ => Some(0),
             },
-            address: page_address(node, board).filter(|_| board.id != node.id()),
+            address: if board.id == node.id() { None } else { page_address(node, board) },
         };
-        let boards: Vec<BoardSummary> = report.boards.iter().map(board).collect();
+        let boards: Vec<BoardSummary> = report.boards.iter().map(summarize).collect();
         let outages = boards.iter().filter(|board| !board.is_up).filter_map(|board| board.silent_s);
         let spaces = report.boards.iter().filter_map(|board| {
             board.readings.as_ref().map(|readings| (readings.available_bytes, readings.free_bytes, board.id))
         });
-        let own = || (u64::try_from(disk_of(node).spare_bytes).unwrap_or(0), 0, node.id());
-        let (spare_bytes, _, fullest) = spaces.min().unwrap_or_else(own);
+        let own_space = || (u64::try_from(disk_of(node).spare_bytes).unwrap_or(0), 0, node.id());
+        let (spare_bytes, _, fullest) = spaces.min().unwrap_or_else(own_space);
         let is_certain = report.boards.iter().all(|board| board.state != BoardState::Unresponsive);
         Some(ClusterSummary {
             name: node.config().cluster_name.to_string(),
@@ -102,7 +108,7 @@ impl ClusterSummary {
 /// The owner's key may read everything, and gets all alerts. Any other learns only why the page or its cameras do not
 /// work: no node ids, commands, rules or hardware. `fullest`: the one board whose free space it knows.
 fn alerts_for(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<ShownAlert> {
-    let reduced = |alert: Alert| {
+    let redact = |alert: Alert| {
         // The subject has the node id if two boards have the same name.
         let board = report.boards.iter().find(|board| Some(board.id) == alert.node);
         let subject = board.map_or(alert.subject, |board| board.name.clone());
@@ -138,9 +144,10 @@ fn alerts_for(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<Shown
         since_ms: alert.since_ms,
     };
     let alerts = report.visible_to(viewer).alerts.into_iter();
-    match viewer.may(Access::Read, b"") {
-        true => alerts.map(show).collect(),
-        false => alerts.filter_map(reduced).map(show).collect(),
+    if viewer.may(Access::Read, b"") {
+        alerts.map(show).collect()
+    } else {
+        alerts.filter_map(redact).map(show).collect()
     }
 }
 

@@ -91,8 +91,8 @@ pub async fn size(
     store: &Handle,
     params: &Params<'_>,
 ) -> Result<Response<Body>, PageError> {
-    drop(permit(permits)?);
-    let contents = list(store, params).await?;
+    drop(try_acquire_permit(permits)?);
+    let contents = list_contents(store, params).await?;
     Ok(json(&DownloadSize { files: contents.files.len(), bytes: contents.bytes }))
 }
 
@@ -101,8 +101,8 @@ pub async fn respond(
     store: &Handle,
     params: &Params<'_>,
 ) -> Result<Response<Body>, PageError> {
-    let permit = permit(permits)?;
-    let contents = list(store, params).await?;
+    let permit = try_acquire_permit(permits)?;
+    let contents = list_contents(store, params).await?;
     let (chunks, queue) = mpsc::channel(1);
     let mut response = Response::new(Body::from(StreamingBlob::wrap(ReceiverStream::new(queue))));
     let disposition = format!("attachment; filename*=UTF-8''{}.zip", encoded(&safe_name(&contents.title)));
@@ -125,12 +125,12 @@ pub async fn respond(
     Ok(response)
 }
 
-fn permit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, PageError> {
+fn try_acquire_permit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, PageError> {
     let line = format!("this board is sending {ARCHIVES_MAX} archives already; try again when one is done");
     permits.clone().try_acquire_owned().map_err(|_| PageError::new(ErrorCode::Busy, line))
 }
 
-async fn list(store: &Handle, params: &Params<'_>) -> Result<ArchiveContents, PageError> {
+async fn list_contents(store: &Handle, params: &Params<'_>) -> Result<ArchiveContents, PageError> {
     let folder = Some(params.text("in")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
     let since = params.text("since")?;
     let until = params.text("until")?;
@@ -144,27 +144,31 @@ async fn list(store: &Handle, params: &Params<'_>) -> Result<ArchiveContents, Pa
         utc_offset_s = from.utc_offset_s();
         title = format!("{title} {}", since.split('T').next().unwrap_or_default());
     }
-    let named = names.iter().map(|name| Key::new(format!("{folder}{name}")).map_err(|_| PageError::wrong()));
-    let keys = named.collect::<Result<Vec<_>, _>>()?;
+    let keys = names.iter().map(|name| Key::new(format!("{folder}{name}")).map_err(|_| PageError::wrong()));
+    let keys = keys.collect::<Result<Vec<_>, _>>()?;
     let revisions = params.numbers("revisions")?;
     let mut contents = ArchiveContents { folder, title, utc_offset_s, ..ArchiveContents::default() };
-    let listed = store.view(move |view| {
-        let added = match span {
-            _ if !keys.is_empty() => contents.add_keys(view, &keys, &revisions),
-            Some(span) => contents.add_day(view, &span),
-            None => contents.add_album(view),
+    let listing = store.view(move |view| {
+        let result = if !keys.is_empty() {
+            contents.add_keys(view, &keys, &revisions)
+        } else if let Some(span) = span {
+            contents.add_day(view, &span)
+        } else {
+            contents.add_album(view)
         };
-        Ok(added.map(|()| contents))
+        Ok(result.map(|()| contents))
     });
-    Some(listed.await??)
-        .filter(|contents| !contents.files.is_empty() || !contents.bad_names.is_empty())
-        .ok_or_else(|| PageError::new(ErrorCode::Gone, "there is nothing to download here"))
+    let contents = listing.await??;
+    if contents.files.is_empty() && contents.bad_names.is_empty() {
+        return Err(PageError::new(ErrorCode::Gone, "there is nothing to download here"));
+    }
+    Ok(contents)
 }
 
 impl ArchiveContents {
     /// The oldest file first, since retention deletes in that order.
     fn add_album(&mut self, view: View<'_>) -> Result<(), PageError> {
-        album_files::walk(view, &self.folder.clone(), |found| match found {
+        album_files::walk(view, &self.folder.clone(), |entry| match entry {
             ArchiveEntry::File(file) => self.add_file(file),
             ArchiveEntry::BadName(key) => self.add_bad_name(key),
             ArchiveEntry::Skipped => self.skip(),
@@ -249,7 +253,7 @@ impl ArchiveContents {
         if self.skipped > SKIPPED_MAX { Err(too_many(SKIPPED_MAX)) } else { Ok(()) }
     }
 
-    fn name<'a>(&self, item: &'a ArchiveFile) -> &'a str {
+    fn relative_path<'a>(&self, item: &'a ArchiveFile) -> &'a str {
         item.key.strip_prefix(&self.folder).unwrap_or(&item.key)
     }
 }
@@ -269,7 +273,7 @@ async fn send(
     let emit = |bytes: Vec<u8>| async move {
         chunks.send(Ok(bytes.into())).await.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
     };
-    let mut paths = ArchivePaths::new(contents.files.iter().map(|item| contents.name(item)));
+    let mut paths = ArchivePaths::new(contents.files.iter().map(|item| contents.relative_path(item)));
     let mut archive = ZipWriter::default();
     let mut missing = BTreeMap::<MissingCause, Vec<&str>>::new();
     for key in &contents.bad_names {
@@ -284,7 +288,7 @@ async fn send(
             }
         };
         let size = first.len() as u64 + rest.remaining();
-        archive.start_file(paths.assign(contents.name(item)), size, item.modified)?;
+        archive.start_file(paths.assign(contents.relative_path(item)), size, item.modified)?;
         emit(archive.write(&first)?).await?;
         while let Some(bytes) = rest.next().await {
             emit(archive.write(&bytes.map_err(io::Error::other)?)?).await?;
@@ -322,7 +326,7 @@ async fn open(store: &Handle, key: &str) -> store::Result<OpenResult> {
         }
         Err(error) => return Err(error),
     };
-    let begun = async {
+    let start_reading = async {
         // Once a file has begun, it is too late to leave it out for a part that is lost.
         if store.is_lost(&object).await? {
             return Ok(OpenResult::Missing(MissingCause::Damaged));
@@ -331,12 +335,12 @@ async fn open(store: &Handle, key: &str) -> store::Result<OpenResult> {
         let first = rest.next().await.transpose()?.unwrap_or_default();
         Ok(OpenResult::File(first, rest))
     };
-    match begun.await {
+    match start_reading.await {
         // Its bytes may have been freed since the lookup.
         Err(_) | Ok(OpenResult::Missing(_)) if visible(store.find(&key).await)?.is_none() => {
             Ok(OpenResult::Missing(MissingCause::Deleted))
         }
-        begun => begun,
+        result => result,
     }
 }
 

@@ -19,7 +19,7 @@ pub async fn first_files(store: &Handle, params: &Params<'_>) -> Result<Response
     let album = params.text("in")?;
     let times: Option<Vec<_>> = params.texts("at")?.iter().map(|text| ZonedTime::read(text)).collect();
     let times = times.filter(|times| times.len() <= TIMES_MAX).ok_or_else(PageError::wrong)?;
-    let found = store.view(move |view| {
+    let files = store.view(move |view| {
         let mut firsts = Vec::new();
         for time in &times {
             let Some(timeline) = Timeline::open(view, &album, time.utc_offset_s())? else { break };
@@ -28,5 +28,5 @@ pub async fn first_files(store: &Handle, params: &Params<'_>) -> Result<Response
         }
         Ok(firsts)
     });
-    Ok(json(&found.await?))
+    Ok(json(&files.await?))
 }

@@ -40,8 +40,8 @@ struct ShareLink {
 impl ShareLink {
     fn mac(&self, key: &AccessKey) -> blake3::Hash {
         let ShareLink { until_s, revision, file, .. } = self;
-        let by = blake3::derive_key(CONTEXT, key.secret.as_bytes());
-        blake3::keyed_hash(&by, format!("{}.{until_s}.{revision}/{file}", key.id).as_bytes())
+        let mac_key = blake3::derive_key(CONTEXT, key.secret.as_bytes());
+        blake3::keyed_hash(&mac_key, format!("{}.{until_s}.{revision}/{file}", key.id).as_bytes())
     }
 
     fn token(&self, key: &AccessKey) -> String {
@@ -91,15 +91,15 @@ pub async fn open(
     keyring: &Keyring,
     mut request: Request<RequestBody>,
 ) -> Result<Response<Body>, S3Error> {
-    let (link, mac) = ShareLink::parse(request.uri().path()).ok_or_else(invalid)?;
+    let (link, mac) = ShareLink::parse(request.uri().path()).ok_or_else(invalid_link)?;
     let now_s = authority::time(store.node()).await.map_err(|error| to_s3(error.into()))?.0;
     let key = keyring.find(&link.key_id).await.map_err(to_s3)?;
     // Hashes are compared in constant time.
-    let key = key.filter(|key| link.mac(key) == mac && now_s < link.until_s).ok_or_else(invalid)?;
+    let key = key.filter(|key| link.mac(key) == mac && now_s < link.until_s).ok_or_else(invalid_link)?;
     let store = keyring.handle(key);
-    let file = Key::new(link.file.as_str()).map_err(|_| invalid())?;
+    let file = Key::new(link.file.as_str()).map_err(|_| invalid_link())?;
     // Without the query, which could name another S3 call.
-    *request.uri_mut() = Uri::try_from(format!("/{}", encoded(&link.file))).map_err(|_| invalid())?;
+    *request.uri_mut() = Uri::try_from(format!("/{}", encoded(&link.file))).map_err(|_| invalid_link())?;
     request.extensions_mut().insert(store.clone());
     let mut response = s3::call(s3, request).await?;
     // Checked afterwards: a key never returns to a revision, so the response is of this one.
@@ -115,7 +115,7 @@ pub async fn open(
     Ok(response)
 }
 
-fn invalid() -> S3Error {
+fn invalid_link() -> S3Error {
     with_status(
         StatusCode::FORBIDDEN,
         "AccessDenied",

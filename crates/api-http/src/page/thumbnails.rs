@@ -21,9 +21,9 @@ use super::{
 };
 use crate::thumbnails::{ThumbnailError, Thumbnails};
 
-const KEEP: &str = "private, max-age=31536000, immutable";
+const CACHE_THUMBNAIL: &str = "private, max-age=31536000, immutable";
 /// As long as the node itself remembers it.
-const KEEP_ERROR: &str = "private, max-age=600";
+const CACHE_ERROR: &str = "private, max-age=600";
 
 pub async fn respond(
     thumbnails: &Arc<Thumbnails>,
@@ -38,7 +38,7 @@ pub async fn respond(
     if object.record.modified != revision {
         return Err(PageError::new(ErrorCode::Changed, "this picture was replaced meanwhile"));
     }
-    scaled(thumbnails, store, object, size, headers).await
+    thumbnail_response(thumbnails, store, object, size, headers).await
 }
 
 pub async fn of_trashed(
@@ -50,10 +50,10 @@ pub async fn of_trashed(
     let bucket = params.text("bucket")?;
     let id = params.number("id")?;
     let object = store.view(move |view| view.trashed_object(&bucket, id)).await?;
-    scaled(thumbnails, store, object, Size::Tile, headers).await
+    thumbnail_response(thumbnails, store, object, Size::Tile, headers).await
 }
 
-async fn scaled(
+async fn thumbnail_response(
     thumbnails: &Arc<Thumbnails>,
     store: &Handle,
     object: Object,
@@ -75,19 +75,19 @@ async fn scaled(
         Err(ThumbnailError::Busy) => Err(busy().into()),
         Err(error) => Ok(with_cache_control(
             PageError::new(ErrorCode::Picture, error.to_string()).respond(),
-            KEEP_ERROR,
+            CACHE_ERROR,
         )),
     }
 }
 
 fn with_etag(mut response: Response<Body>, etag: &str) -> Response<Body> {
     response.headers_mut().insert(ETAG, HeaderValue::try_from(etag).expect("a number is ASCII"));
-    with_cache_control(response, KEEP)
+    with_cache_control(response, CACHE_THUMBNAIL)
 }
 
-fn with_cache_control(mut response: Response<Body>, how_long: &'static str) -> Response<Body> {
+fn with_cache_control(mut response: Response<Body>, cache_control: &'static str) -> Response<Body> {
     let headers = response.headers_mut();
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static(how_long));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static(cache_control));
     headers.insert(VARY, HeaderValue::from_static("cookie"));
     for_own_page(headers);
     response

@@ -114,8 +114,8 @@ fn rules_warnings(view: View<'_>) -> store::Result<HashMap<String, String>> {
 pub async fn delete(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let key = params.key()?;
     let revision = params.number("revision")?;
-    let own = key.clone();
-    let position = store.view(move |view| view.trash_position(&own)).await?;
+    let lookup_key = key.clone();
+    let position = store.view(move |view| view.trash_position(&lookup_key)).await?;
     let position = position.ok_or_else(|| {
         PageError::new(ErrorCode::Changed, "this bucket's trash is off now; reload the page")
     })?;

@@ -24,8 +24,8 @@ pub struct UploadResponse {
 pub async fn prepare(store: &Handle, params: &Params<'_>) -> Result<(), PageError> {
     let key = parse_album_key(&params.text("key")?)?;
     let size = params.number("size")?;
-    not_empty(size)?;
-    store.prepare_add(&key, size).await.map_err(refused)
+    check_not_empty(size)?;
+    store.prepare_add(&key, size).await.map_err(error_with_advice)
 }
 
 pub async fn upload(
@@ -37,21 +37,22 @@ pub async fn upload(
     let name = params.text("key")?;
     let key = parse_album_key(&name)?;
     let mtime_ns = params.text("mtime_ms")?.parse::<i64>().ok().and_then(|ms| ms.checked_mul(1_000_000));
-    store.existing(&key).await.map_err(refused)?;
+    store.existing(&key).await.map_err(error_with_advice)?;
     let mut upload = store.upload(&key, body.size_hint().exact()).await?;
     while let Some(bytes) = body.next().await {
         upload.write(bytes.map_err(|_| broken_off())?).await?;
     }
-    not_empty(upload.size())?;
+    check_not_empty(upload.size())?;
     let mut uploaded = upload.finish(None).await?;
     let mut metadata = with_mtime(Metadata::written(now()), mtime_ns);
     metadata.set_header("content-type", media_type(headers));
-    let AddedFile { key, is_new, .. } = store.add(&name, &mut uploaded, metadata).await.map_err(refused)?;
+    let AddedFile { key, is_new, .. } =
+        store.add(&name, &mut uploaded, metadata).await.map_err(error_with_advice)?;
     Ok(UploadResponse { key, is_new })
 }
 
 /// Phones hand out empty files for photographs that they have moved to a cloud.
-fn not_empty(size: u64) -> Result<(), PageError> {
+fn check_not_empty(size: u64) -> Result<(), PageError> {
     if size == 0 {
         Err(PageError::new(ErrorCode::Wrong, "the file is empty; nothing was stored"))
     } else {
@@ -65,19 +66,19 @@ pub fn parse_album_key(name: &str) -> Result<Key, PageError> {
     if !is_path || name.contains('\0') {
         return Err(PageError::new(ErrorCode::Wrong, "an album or a file cannot have this name"));
     }
-    let key = Key::new(name).ok().filter(|_| name.len() <= ADDED_NAME_MAX_BYTES);
+    let key = if name.len() <= ADDED_NAME_MAX_BYTES { Key::new(name).ok() } else { None };
     key.ok_or_else(|| PageError::new(ErrorCode::Wrong, "the name of the album or of the file is too long"))
 }
 
 /// The type that the browser gave, if it is that of a picture or a video.
 fn media_type(headers: &HeaderMap) -> Option<String> {
-    let given = headers.get(CONTENT_TYPE)?.to_str().ok()?;
-    let is_media = rules::media::Kind::of_type(given).is_some();
-    (is_media && given.len() <= TYPE_MAX_BYTES).then(|| given.to_owned())
+    let content_type = headers.get(CONTENT_TYPE)?.to_str().ok()?;
+    let is_media = rules::media::Kind::of_type(content_type).is_some();
+    (is_media && content_type.len() <= TYPE_MAX_BYTES).then(|| content_type.to_owned())
 }
 
 /// Keeps the command that creates a missing bucket.
-pub fn refused(error: Error) -> PageError {
+pub fn error_with_advice(error: Error) -> PageError {
     to_s3(error).into()
 }
 

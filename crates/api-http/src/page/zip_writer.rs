@@ -110,7 +110,7 @@ impl ZipWriter {
         let mut out = self.output;
         out.append(&mut self.directory);
         let short_count = u16::try_from(self.files).unwrap_or(u16::MAX);
-        if short(start + size) == SEE_ZIP64 || short_count == u16::MAX {
+        if saturate_u32(start + size) == SEE_ZIP64 || short_count == u16::MAX {
             out.put_slice(ZIP64_END);
             out.put_u64_le(44); // The rest of this record.
             out.put_u16_le(MADE_ON_UNIX);
@@ -130,8 +130,8 @@ impl ZipWriter {
         out.put_bytes(0, 4); // Disk numbers.
         out.put_u16_le(short_count); // On this disk.
         out.put_u16_le(short_count);
-        out.put_u32_le(short(size));
-        out.put_u32_le(short(start));
+        out.put_u32_le(saturate_u32(size));
+        out.put_u32_le(saturate_u32(start));
         out.put_u16_le(0); // The length of the comment.
         Ok(out)
     }
@@ -161,7 +161,7 @@ impl ZipEntry {
 
     /// Whether the central header has the sizes and the offset in its extra field.
     fn needs_zip64(&self) -> bool {
-        short(deflated_size(self.size).max(self.offset)) == SEE_ZIP64
+        saturate_u32(deflated_size(self.size).max(self.offset)) == SEE_ZIP64
     }
 
     fn put_local_header(&self, out: &mut Vec<u8>) {
@@ -194,7 +194,8 @@ impl ZipEntry {
     fn put_central_header(&self, out: &mut Vec<u8>) {
         let numbers = [self.size, deflated_size(self.size), self.offset];
         let extra = self.extra_fields(self.needs_zip64().then_some(&numbers));
-        let [size, deflated, offset] = if self.needs_zip64() { [SEE_ZIP64; 3] } else { numbers.map(short) };
+        let [size, deflated, offset] =
+            if self.needs_zip64() { [SEE_ZIP64; 3] } else { numbers.map(saturate_u32) };
         out.put_slice(CENTRAL_HEADER);
         out.put_u16_le(MADE_ON_UNIX);
         self.put_common_fields(out, self.crc.clone().finalize(), [deflated, size], &extra);
@@ -238,7 +239,7 @@ fn deflated_size(size: u64) -> u64 {
     size + size.div_ceil(BLOCK_BYTES).max(1) * BLOCK_HEADER_BYTES
 }
 
-fn short(number: u64) -> u32 {
+fn saturate_u32(number: u64) -> u32 {
     number.try_into().unwrap_or(SEE_ZIP64)
 }
 

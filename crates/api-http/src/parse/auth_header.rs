@@ -29,20 +29,20 @@ impl ClaimedAuth {
             return ClaimedAuth::Signed;
         }
         let Some((scheme, rest)) =
-            text(headers, AUTHORIZATION.as_str()).and_then(|text| text.split_once(' '))
+            header_text(headers, AUTHORIZATION.as_str()).and_then(|text| text.split_once(' '))
         else {
             return ClaimedAuth::Nobody;
         };
         match scheme.to_ascii_lowercase().as_str() {
             "aws" => ClaimedAuth::Signed,
             version if version.starts_with("aws4-") => ClaimedAuth::Signed,
-            "basic" => password(rest.trim()).unwrap_or(ClaimedAuth::Nobody),
+            "basic" => parse_basic(rest.trim()).unwrap_or(ClaimedAuth::Nobody),
             _ => ClaimedAuth::Nobody,
         }
     }
 }
 
-fn password(encoded: &str) -> Option<ClaimedAuth> {
+fn parse_basic(encoded: &str) -> Option<ClaimedAuth> {
     let decoded = String::from_utf8(STANDARD.decode(encoded).ok()?).ok()?;
     let (id, secret) = decoded.split_once(':')?;
     Some(ClaimedAuth::Password { id: id.to_owned(), secret: secret.to_owned() })
@@ -51,16 +51,18 @@ fn password(encoded: &str) -> Option<ClaimedAuth> {
 /// Whether a browser sends this for a page that is not ours. It adds the password that it knows by itself, so
 /// any page could otherwise change something in the name of whoever looks at it.
 pub fn is_from_foreign_page(headers: &HeaderMap) -> bool {
-    if let Some(site) = text(headers, SEC_FETCH_SITE) {
+    if let Some(site) = header_text(headers, SEC_FETCH_SITE) {
         return !matches!(site, "same-origin" | "none");
     }
     // Browsers leave the header above out where there is no https.
-    let Some(origin) = text(headers, ORIGIN.as_str()) else { return headers.contains_key(ORIGIN) };
+    let Some(origin) = header_text(headers, ORIGIN.as_str()) else { return headers.contains_key(ORIGIN) };
     let page = origin.split_once("://").map(|(_, host)| host);
-    !page.is_some_and(|page| text(headers, HOST.as_str()).is_some_and(|host| host.eq_ignore_ascii_case(page)))
+    !page.is_some_and(|page| {
+        header_text(headers, HOST.as_str()).is_some_and(|host| host.eq_ignore_ascii_case(page))
+    })
 }
 
-fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn header_text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
 }
 

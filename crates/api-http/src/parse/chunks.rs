@@ -17,7 +17,7 @@ pub const LINE_MAX_BYTES: usize = 256;
 /// `s3s` reads no more digits of a length.
 const SIGNED_DIGITS_MAX: usize = 8;
 const DIGITS_MAX: usize = 16;
-const END: &[u8] = b"\r\n";
+const CRLF: &[u8] = b"\r\n";
 const LAST_LINE: &[u8] = b"0\r\n";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,19 +58,19 @@ impl ChunkParser {
         if let ParserState::Broken(error) = self.state {
             return Err(error);
         }
-        let as_it_is = bytes.clone();
+        let original = bytes.clone();
         while !bytes.is_empty() {
             self.state =
-                self.next(&mut bytes, out).inspect_err(|error| self.state = ParserState::Broken(*error))?;
+                self.step(&mut bytes, out).inspect_err(|error| self.state = ParserState::Broken(*error))?;
         }
-        if self.is_signed && !as_it_is.is_empty() {
-            out.push_back(as_it_is);
+        if self.is_signed && !original.is_empty() {
+            out.push_back(original);
         }
         Ok(())
     }
 
     /// Takes at least one byte.
-    fn next(&mut self, bytes: &mut Bytes, out: &mut VecDeque<Bytes>) -> Result<ParserState, ChunkError> {
+    fn step(&mut self, bytes: &mut Bytes, out: &mut VecDeque<Bytes>) -> Result<ParserState, ChunkError> {
         match &mut self.state {
             ParserState::Line(line) => {
                 let end = bytes.iter().position(|byte| *byte == b'\n').map(|at| at + 1);
@@ -80,20 +80,20 @@ impl ChunkParser {
                 }
                 line.extend_from_slice(&part);
                 let line = std::mem::take(line);
-                if end.is_some() { self.begin(&line, out) } else { Ok(ParserState::Line(line)) }
+                if end.is_some() { self.begin_chunk(&line, out) } else { Ok(ParserState::Line(line)) }
             }
             ParserState::Chunk(left) => {
                 let chunk = bytes.split_to((*left).min(bytes.len() as u64) as usize);
                 let left = *left - chunk.len() as u64;
                 if !self.is_signed {
                     out.push_back(format!("{:x}\r\n", chunk.len()).into());
-                    out.extend([chunk, Bytes::from_static(END)]);
+                    out.extend([chunk, Bytes::from_static(CRLF)]);
                 }
                 Ok(if left == 0 { ParserState::End(0) } else { ParserState::Chunk(left) })
             }
-            ParserState::End(seen) if bytes[0] == END[*seen] => {
+            ParserState::End(seen) if bytes[0] == CRLF[*seen] => {
                 bytes.advance(1);
-                Ok(if *seen + 1 == END.len() {
+                Ok(if *seen + 1 == CRLF.len() {
                     ParserState::Line(BytesMut::new())
                 } else {
                     ParserState::End(*seen + 1)
@@ -112,9 +112,9 @@ impl ChunkParser {
     }
 
     /// After the line before a chunk.
-    fn begin(&self, line: &[u8], out: &mut VecDeque<Bytes>) -> Result<ParserState, ChunkError> {
+    fn begin_chunk(&self, line: &[u8], out: &mut VecDeque<Bytes>) -> Result<ParserState, ChunkError> {
         let digits_max = if self.is_signed { SIGNED_DIGITS_MAX } else { DIGITS_MAX };
-        match length(line, digits_max).ok_or(ChunkError::Line)? {
+        match parse_length(line, digits_max).ok_or(ChunkError::Line)? {
             0 => {
                 if !self.is_signed {
                     out.push_back(Bytes::from_static(LAST_LINE));
@@ -128,11 +128,14 @@ impl ChunkParser {
 }
 
 /// The length that a line announces in hexadecimal digits. A semicolon and a signature may follow.
-fn length(line: &[u8], digits_max: usize) -> Option<u64> {
-    let digits = line.strip_suffix(END)?.split(|byte| *byte == b';').next()?;
+fn parse_length(line: &[u8], digits_max: usize) -> Option<u64> {
+    let digits = line.strip_suffix(CRLF)?.split(|byte| *byte == b';').next()?;
     // The conversion alone would also take a sign.
     let is_number = (1..=digits_max).contains(&digits.len()) && digits.iter().all(u8::is_ascii_hexdigit);
-    let digits = std::str::from_utf8(digits).ok().filter(|_| is_number)?;
+    if !is_number {
+        return None;
+    }
+    let digits = std::str::from_utf8(digits).ok()?;
     u64::from_str_radix(digits, 16).ok()
 }
 

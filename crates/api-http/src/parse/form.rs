@@ -17,9 +17,9 @@ const HEAD_END: &[u8] = b"\r\n\r\n";
 pub struct FormParser {
     /// What ends a part.
     delimiter: Vec<u8>,
-    held: BytesMut,
+    buffer: BytesMut,
     /// Of the bytes held, the end of a head is not among so many.
-    searched: usize,
+    searched_bytes: usize,
     state: ParserState,
 }
 
@@ -79,7 +79,10 @@ pub struct MalformedForm;
 pub fn boundary(content_type: &str) -> Option<&str> {
     let is_form =
         content_type.get(..19).is_some_and(|start| start.eq_ignore_ascii_case("multipart/form-data"));
-    let boundary = is_form.then(|| parameter(content_type, "boundary")).flatten()?;
+    if !is_form {
+        return None;
+    }
+    let boundary = parameter(content_type, "boundary")?;
     (1..=BOUNDARY_MAX_BYTES).contains(&boundary.len()).then_some(boundary)
 }
 
@@ -87,23 +90,23 @@ impl FormParser {
     pub fn new(boundary: &str) -> FormParser {
         let delimiter = [LINE_END, b"--", boundary.as_bytes()].concat();
         // The first boundary may be at the very beginning, where no line ends before it.
-        FormParser { delimiter, held: LINE_END.into(), searched: 0, state: ParserState::Preamble }
+        FormParser { delimiter, buffer: LINE_END.into(), searched_bytes: 0, state: ParserState::Preamble }
     }
 
     pub fn take(&mut self, bytes: &[u8]) {
-        self.held.extend_from_slice(bytes);
+        self.buffer.extend_from_slice(bytes);
     }
 
     /// Bytes that were taken and not passed on yet. When more bytes are needed, these are at most
     /// [`HEAD_MAX_BYTES`].
     pub fn held_bytes(&self) -> usize {
-        self.held.len()
+        self.buffer.len()
     }
 
     /// Whether the form may end with the bytes taken so far. Its last boundary may lack the two dashes.
     pub fn may_end(&self) -> bool {
         self.state == ParserState::Epilogue
-            || self.state == ParserState::Head && self.held.trim_ascii().is_empty()
+            || self.state == ParserState::Head && self.buffer.trim_ascii().is_empty()
     }
 
     /// To be called until it needs more bytes.
@@ -111,54 +114,54 @@ impl FormParser {
         loop {
             match self.state {
                 ParserState::Epilogue => return Ok(FormEvent::End),
-                ParserState::Head if self.held.starts_with(b"--") => self.state = ParserState::Epilogue,
+                ParserState::Head if self.buffer.starts_with(b"--") => self.state = ParserState::Epilogue,
                 ParserState::Head => {
-                    let Some(part) = self.head()? else { return Ok(FormEvent::More) };
+                    let Some(part) = self.take_head()? else { return Ok(FormEvent::More) };
                     self.state = ParserState::Content;
                     return Ok(FormEvent::Part(part));
                 }
-                ParserState::Preamble | ParserState::Content => match self.ahead() {
+                ParserState::Preamble | ParserState::Content => match self.look_ahead() {
                     Lookahead::Unknown => return Ok(FormEvent::More),
                     Lookahead::Boundary => {
-                        self.held.advance(self.delimiter.len());
+                        self.buffer.advance(self.delimiter.len());
                         self.state = ParserState::Head;
                     }
-                    Lookahead::Bytes(known) if self.state == ParserState::Preamble => {
-                        self.held.advance(known)
+                    Lookahead::Bytes(length) if self.state == ParserState::Preamble => {
+                        self.buffer.advance(length)
                     }
-                    Lookahead::Bytes(known) => {
-                        return Ok(FormEvent::Bytes(self.held.split_to(known).freeze()));
+                    Lookahead::Bytes(length) => {
+                        return Ok(FormEvent::Bytes(self.buffer.split_to(length).freeze()));
                     }
                 },
             }
         }
     }
 
-    fn ahead(&self) -> Lookahead {
-        let known = match find(&self.held, &self.delimiter) {
+    fn look_ahead(&self) -> Lookahead {
+        let length = match find(&self.buffer, &self.delimiter) {
             Some(0) => return Lookahead::Boundary,
             Some(end) => end,
             // The rest may be the beginning of a boundary.
-            None => self.held.len().saturating_sub(self.delimiter.len() - 1),
+            None => self.buffer.len().saturating_sub(self.delimiter.len() - 1),
         };
-        if known == 0 { Lookahead::Unknown } else { Lookahead::Bytes(known) }
+        if length == 0 { Lookahead::Unknown } else { Lookahead::Bytes(length) }
     }
 
     /// The head of the next part, once it is here.
-    fn head(&mut self) -> Result<Option<PartHead>, MalformedForm> {
-        let found = find(&self.held[self.searched..], HEAD_END);
-        let found = found.map(|end| self.searched + end + HEAD_END.len());
+    fn take_head(&mut self) -> Result<Option<PartHead>, MalformedForm> {
+        let head_end = find(&self.buffer[self.searched_bytes..], HEAD_END);
+        let head_end = head_end.map(|end| self.searched_bytes + end + HEAD_END.len());
         // Decided by the length of the head alone, however many bytes came with it.
-        if found.unwrap_or(self.held.len() + 1) > HEAD_MAX_BYTES {
+        if head_end.unwrap_or(self.buffer.len() + 1) > HEAD_MAX_BYTES {
             return Err(MalformedForm);
         }
-        let Some(end) = found else {
+        let Some(end) = head_end else {
             // A client may send a byte at a time, and what has come is not searched again for each.
-            self.searched = self.held.len().saturating_sub(HEAD_END.len() - 1);
+            self.searched_bytes = self.buffer.len().saturating_sub(HEAD_END.len() - 1);
             return Ok(None);
         };
-        self.searched = 0;
-        let head = self.held.split_to(end);
+        self.searched_bytes = 0;
+        let head = self.buffer.split_to(end);
         let head = std::str::from_utf8(&head).map_err(|_| MalformedForm)?;
         let header = |name: &str| {
             let mut lines = head.lines().filter_map(|line| line.split_once(':'));

@@ -8,7 +8,7 @@ use http::{
 
 use rules::media::CURL_TYPE;
 
-const OF_THE_CLIENT: &str = "x-amz-meta-";
+const USER_METADATA_PREFIX: &str = "x-amz-meta-";
 const ENCODING: &str = "content-encoding";
 /// Those that a client may give a file, and that the URL of a download may replace.
 pub const KEPT: [&str; 6] =
@@ -21,18 +21,18 @@ pub struct NotText(pub String);
 
 /// Whether a file can have a header of this name.
 pub fn is_kept(name: &str) -> bool {
-    KEPT.contains(&name) || name.starts_with(OF_THE_CLIENT)
+    KEPT.contains(&name) || name.starts_with(USER_METADATA_PREFIX)
 }
 
 /// The headers of a request that belong to the file which it stores, as they came.
 pub fn kept(headers: &HeaderMap, is_signed: bool) -> Result<Vec<(String, String)>, NotText> {
     let mut kept = Vec::new();
     let names = headers.keys().map(HeaderName::as_str);
-    for name in KEPT.into_iter().chain(names.filter(|name| name.starts_with(OF_THE_CLIENT))) {
+    for name in KEPT.into_iter().chain(names.filter(|name| name.starts_with(USER_METADATA_PREFIX))) {
         let Some(value) = headers.get(name) else { continue };
         let value = std::str::from_utf8(value.as_bytes()).map_err(|_| NotText(name.to_owned()))?;
-        let value = if name == ENCODING { encoding(value) } else { value.to_owned() };
-        if name.starts_with(OF_THE_CLIENT) || !value.is_empty() && (is_signed || value != CURL_TYPE) {
+        let value = if name == ENCODING { without_aws_chunked(value) } else { value.to_owned() };
+        if name.starts_with(USER_METADATA_PREFIX) || !value.is_empty() && (is_signed || value != CURL_TYPE) {
             kept.push((name.to_owned(), value));
         }
     }
@@ -41,7 +41,7 @@ pub fn kept(headers: &HeaderMap, is_signed: bool) -> Result<Vec<(String, String)
 }
 
 /// The content encoding without the one that only the request has.
-fn encoding(value: &str) -> String {
+fn without_aws_chunked(value: &str) -> String {
     let codings =
         value.split(',').map(str::trim).filter(|coding| !coding.eq_ignore_ascii_case("aws-chunked"));
     codings.collect::<Vec<_>>().join(", ")
@@ -52,9 +52,10 @@ fn encoding(value: &str) -> String {
 pub fn map<'a>(headers: impl IntoIterator<Item = &'a (String, String)>) -> HeaderMap {
     let pair = |(name, value): &(String, String)| {
         let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
-        let value = match value.is_ascii() {
-            true => HeaderValue::from_bytes(value.as_bytes()),
-            false => HeaderValue::try_from(format!("=?UTF-8?B?{}?=", STANDARD.encode(value))),
+        let value = if value.is_ascii() {
+            HeaderValue::from_bytes(value.as_bytes())
+        } else {
+            HeaderValue::try_from(format!("=?UTF-8?B?{}?=", STANDARD.encode(value)))
         };
         Some((name, value.ok()?))
     };

@@ -36,10 +36,10 @@ pub enum LifecycleXmlError {
 }
 
 pub fn check(xml: &str) -> Result<(), LifecycleXmlError> {
-    let mut open = Vec::new();
+    let mut open_elements = Vec::new();
     let mut rest = xml;
     while let Some((text, markup)) = rest.split_once('<') {
-        let parent = open.last().copied().unwrap_or("");
+        let parent = open_elements.last().copied().unwrap_or("");
         let text = text.trim_ascii();
         if parent == "Days" && !text.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(LifecycleXmlError::Days);
@@ -53,13 +53,15 @@ pub fn check(xml: &str) -> Result<(), LifecycleXmlError> {
         match tag.as_bytes() {
             [b'!', b'-', b'-', ..] | [b'?', ..] => {}
             [b'!', ..] => return Err(LifecycleXmlError::Markup),
-            [b'/', ..] => _ = open.pop(),
+            [b'/', ..] => _ = open_elements.pop(),
             _ => {
                 let name = tag.trim_end_matches('/').split_ascii_whitespace().next().unwrap_or_default();
-                if open.len() == 1 && name != "Rule" {
+                if open_elements.len() == 1 && name != "Rule" {
                     return Err(LifecycleXmlError::NoRule);
                 }
-                open.extend((!tag.ends_with('/')).then_some(name));
+                if !tag.ends_with('/') {
+                    open_elements.push(name);
+                }
             }
         }
     }

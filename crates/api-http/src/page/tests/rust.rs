@@ -52,10 +52,10 @@ impl RustTypes {
     fn item(&self, name: &str) -> Shape {
         let struct_head = format!("struct {name} {{");
         let enum_head = format!("enum {name} {{");
-        let found: Vec<_> =
+        let candidates: Vec<_> =
             self.0.iter().filter(|item| item.contains(&struct_head) || item.contains(&enum_head)).collect();
-        assert_eq!(found.len(), 1, "exactly one type named {name} must derive Serialize");
-        match found[0].as_slice() {
+        assert_eq!(candidates.len(), 1, "exactly one type named {name} must derive Serialize");
+        match candidates[0].as_slice() {
             [head, fields @ ..] if *head == struct_head => self.object(fields.iter().map(String::as_str)),
             [attribute, head, variants @ ..] if *head == enum_head => {
                 Shape::Union(variants.iter().map(|variant| self.variant(attribute, variant)).collect())
