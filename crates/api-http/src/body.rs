@@ -1,7 +1,7 @@
-//! A request's body on its way in, which must not come too slowly.
+//! Wraps a request's body to add a timeout and peeking.
 //!
-//! A client that is silent for a minute is given up, and so is one that sends less than 1 KiB/s for long
-//! (`rate_timeout`).
+//! Reading fails if the client is silent for a minute, or keeps sending less than 1 KiB/s (see
+//! `rate_timeout`).
 
 use std::{
     collections::VecDeque,
@@ -21,14 +21,15 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::rate_timeout::RateTimeout;
 
-/// The most that the node waits for one byte.
+/// The longest wait for the next byte.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// In a second.
+/// The lowest sustained rate, in bytes per second.
 const RATE_MIN_BYTES: u64 = 1 << 10;
 
+/// A request body that fails with `TimedOut` if it arrives too slowly.
 pub struct RequestBody<B = Incoming> {
     inner: B,
-    /// What was peeked at and is still to be read.
+    /// Frames that `peek` has taken from `inner`. Reads return these first.
     peeked: VecDeque<io::Result<Frame<Bytes>>>,
     timeout: RateTimeout,
     timer: Pin<Box<Sleep>>,
@@ -48,12 +49,13 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> RequestBody<B> {
         }
     }
 
-    /// A flag that is set once the body has been read to its end, by whoever owns it then.
+    /// Returns a shared flag that is set once the body has been read to its end. The flag stays usable after
+    /// the body has moved to a handler.
     pub fn is_read(&self) -> Arc<AtomicBool> {
         self.is_read.clone()
     }
 
-    /// The next bytes, as many as wanted if the body has them. They can still be read.
+    /// Returns the next `wanted` bytes without consuming them, or fewer if the body ends or fails first.
     pub async fn peek(&mut self, wanted: usize) -> Vec<u8> {
         let mut beginning = Vec::with_capacity(wanted);
         let mut peeked = VecDeque::new();
@@ -68,17 +70,18 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> RequestBody<B> {
                 break;
             }
         }
+
         peeked.append(&mut self.peeked);
         self.peeked = peeked;
         beginning
     }
 
-    /// The next bytes; `None` at the end of a complete body.
+    /// Returns the next bytes, or `None` at the end of a complete body.
     pub async fn next(&mut self) -> Option<io::Result<Bytes>> {
         loop {
             match self.frame().await?.map(Frame::into_data) {
                 Ok(Ok(bytes)) => return Some(Ok(bytes)),
-                // Trailers.
+                // Trailers are ignored.
                 Ok(Err(_)) => {}
                 Err(error) => return Some(Err(error)),
             }
@@ -99,6 +102,7 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for Request
         if let Some(peeked) = this.peeked.pop_front() {
             return Poll::Ready(Some(peeked));
         }
+
         if let Poll::Ready(frame) = Pin::new(&mut this.inner).poll_frame(cx) {
             let frame = frame.map(|frame| frame.map_err(io::Error::other));
             let bytes = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
@@ -108,6 +112,8 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for Request
             }
             return Poll::Ready(frame);
         }
+
+        // Only time spent waiting for the client counts against the timeout.
         if let Some(until) = this.timeout.begin_wait(Instant::now()) {
             this.timer.as_mut().reset(until);
         }
@@ -123,6 +129,7 @@ impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for Request
         let frames = self.peeked.iter().flatten().filter_map(Frame::data_ref);
         let peeked: u64 = frames.map(|bytes| bytes.len() as u64).sum();
         let remaining = self.inner.size_hint();
+
         let mut hint = SizeHint::new();
         hint.set_lower(remaining.lower() + peeked);
         if let Some(upper) = remaining.upper() {

@@ -19,12 +19,15 @@ use crate::{
     parse::percent::decoded,
 };
 
+/// The `Vary` header of the response to a preflight request.
 const PREFLIGHT_VARIES: &str = "origin, access-control-request-method, access-control-request-headers";
 
 pub fn is_preflight<B>(request: &Request<B>) -> bool {
     request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
+/// Answers a preflight request, or fails with 403 if no rule of the bucket allows it.
+///
 /// A missing bucket gets the same error as one without rules, because anybody may ask.
 pub async fn preflight(keyring: &Keyring, request: &Parts) -> S3Result<Response<Body>> {
     let header_text =
@@ -32,6 +35,7 @@ pub async fn preflight(keyring: &Keyring, request: &Parts) -> S3Result<Response<
     let lists = request.headers.get_all(ACCESS_CONTROL_REQUEST_HEADERS).into_iter();
     let names = lists.filter_map(|list| list.to_str().ok()).flat_map(|list| list.split(','));
     let names: Vec<&str> = names.map(str::trim).filter(|name| !name.is_empty()).collect();
+
     let rules = keyring.cors(&bucket(&request.uri)).await.map_err(to_s3)?;
     let Some(headers) =
         response_headers(&rules, header_text(ORIGIN), header_text(ACCESS_CONTROL_REQUEST_METHOD), &names)
@@ -40,13 +44,14 @@ pub async fn preflight(keyring: &Keyring, request: &Parts) -> S3Result<Response<
             "no CORS rule of the bucket allows this origin, method and headers; PutBucketCors sets rules";
         return Err(with_status(StatusCode::FORBIDDEN, "AccessForbidden", message));
     };
+
     let mut response = Response::new(Body::empty());
     *response.headers_mut() = headers;
     response.headers_mut().insert(VARY, HeaderValue::from_static(PREFLIGHT_VARIES));
     Ok(response)
 }
 
-/// What CORS needs to know of a request other than a preflight.
+/// The parts of a request that decide the CORS headers of its response. Not used for preflight requests.
 pub struct CorsRequest {
     uri: Uri,
     method: Method,
@@ -61,20 +66,22 @@ impl CorsRequest {
 
     /// Adds the headers that let the origin read the response, if a rule allows that.
     pub async fn allow(self, keyring: &Keyring, response: &mut HeaderMap) {
-        // Also without an origin: a script must not get the response that was cached for an image.
+        // Needed even without an origin: a script must not get the response that was cached for an image.
         response.append(VARY, HeaderValue::from_static("origin"));
+
         let Some(origin) = self.origin.as_ref().and_then(|origin| origin.to_str().ok()) else { return };
         let rules = keyring.cors(&bucket(&self.uri)).await.unwrap_or_default();
         response.extend(response_headers(&rules, origin, self.method.as_str(), &[]).unwrap_or_default());
     }
 }
 
+/// Returns the bucket's name, which is the first segment of the path.
 fn bucket(uri: &Uri) -> String {
     let path = decoded(uri.path()).unwrap_or_default();
     path.split('/').nth(1).unwrap_or_default().to_owned()
 }
 
-/// The response headers by the first rule that allows the request.
+/// Returns the CORS headers from the first rule that allows the request, or `None` if no rule does.
 fn response_headers(rules: &[CorsRule], origin: &str, method: &str, headers: &[&str]) -> Option<HeaderMap> {
     let is_among = |patterns: &[String], text: &str| patterns.iter().any(|pattern| matches(pattern, text));
     let rule = rules.iter().find(|rule| {
@@ -82,6 +89,7 @@ fn response_headers(rules: &[CorsRule], origin: &str, method: &str, headers: &[&
             && rule.methods.iter().any(|known| known == method)
             && headers.iter().all(|name| is_among(&rule.headers, name))
     })?;
+
     let is_for_all = rule.origins.iter().any(|pattern| pattern == "*");
     let values = [
         (ACCESS_CONTROL_ALLOW_ORIGIN, if is_for_all { "*" } else { origin }.to_owned()),
@@ -94,7 +102,7 @@ fn response_headers(rules: &[CorsRule], origin: &str, method: &str, headers: &[&
     values.into_iter().filter(|(_, value)| !value.is_empty()).map(header).collect()
 }
 
-/// Host names and header names ignore case. `*` stands for any text.
+/// Returns whether an origin or a header name matches `pattern`, ignoring case. The first `*` is a wildcard.
 fn matches(pattern: &str, text: &str) -> bool {
     let pattern = pattern.to_ascii_lowercase();
     let text = text.to_ascii_lowercase();
@@ -132,6 +140,7 @@ mod tests {
         let origin = |origin, method, headers: &[&str]| {
             response_headers(&rules, origin, method, headers)?.remove(ACCESS_CONTROL_ALLOW_ORIGIN)
         };
+
         assert_eq!(origin("http://wiki", "PUT", &["X-Amz-Acl"]).unwrap(), "http://wiki");
         assert_eq!(origin("http://other", "GET", &[]).unwrap(), "*");
         assert_eq!(origin("http://other", "PUT", &[]), None);

@@ -1,7 +1,7 @@
 //! Maps the store's errors to those of S3, which all responses over HTTP are based on.
 //!
-//! S3 clients act on the code and the status: they retry after 500 and 503, and give up after most others. The
-//! messages name no nodes, files or addresses.
+//! S3 clients act on the code and the status: they retry after 500 and 503, and give up after most others.
+//! The messages name no nodes, files or addresses.
 
 use hyper::StatusCode;
 use proto::v1::{self as wire, Reason};
@@ -26,7 +26,7 @@ pub fn to_s3(error: Error) -> S3Error {
         ),
         Error::BucketName(_) => s3_error!(InvalidBucketName, "{error}"),
         Error::KeptBucket | Error::NeedsBucket => s3_error!(InvalidRequest, "{error}"),
-        // Not a code that clients retry, which would keep them busy for ever.
+        // Clients must not retry this, or they would be busy for ever.
         Error::TooMany => s3_error!(InvalidRequest, "{error}; remove some"),
         Error::TooLarge(error) if error.kind() == node::error::Kind::BucketFull => to_s3(Error::BucketFull),
         Error::TooLarge(_) => s3_error!(
@@ -42,6 +42,7 @@ pub fn to_s3(error: Error) -> S3Error {
     }
 }
 
+/// Maps a node's error by its outcome and reason. Its own message is dropped, as it may name other nodes.
 fn node_error(error: &node::Error) -> S3Error {
     match (error.outcome(), error.reason()) {
         (wire::Outcome::Unknown, _) => outcome_unknown(),
@@ -49,7 +50,6 @@ fn node_error(error: &node::Error) -> S3Error {
         (_, Reason::NoRoom) => no_space(
             "this board's disk, the cluster's disks or the bucket have no space for this; see `rusty-kv status` and the bucket's --max",
         ),
-
         (_, Reason::Overloaded | Reason::Busy) => {
             s3_error!(SlowDown, "too many requests are in progress; try again")
         }
@@ -62,13 +62,14 @@ fn node_error(error: &node::Error) -> S3Error {
     }
 }
 
-/// S3 never runs out of space and has no code for it. Most clients do not retry after this status, and the
-/// others do so a few times; after a 503 they would go on.
+/// Builds the 507 error for a full disk or bucket, for which S3 has no code.
+///
+/// Most clients do not retry after a 507, and the others only a few times; after a 503 they would go on.
 fn no_space(message: &'static str) -> S3Error {
     with_status(StatusCode::INSUFFICIENT_STORAGE, "InsufficientStorage", message)
 }
 
-/// The error for a bucket that does not exist.
+/// Builds the error for a missing bucket. If the name is valid, the message says how to create the bucket.
 fn no_bucket(name: &str) -> S3Error {
     match check_bucket_name(name) {
         Ok(()) => {
@@ -82,7 +83,7 @@ fn outcome_unknown() -> S3Error {
     s3_error!(InternalError, "the request may or may not have taken effect, and may still do so")
 }
 
-/// An error with a code that `s3s` does not know.
+/// Builds an error with an explicit status. `s3s` need not know the code.
 pub fn with_status(status: StatusCode, code: &'static str, message: &'static str) -> S3Error {
     let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message);
     error.set_status_code(status);

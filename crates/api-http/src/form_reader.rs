@@ -1,4 +1,5 @@
-//! Reads a posted form part by part, as it arrives (`parse::form`). A part that breaks off ends with an error.
+//! Reads a posted form part by part, as it arrives, by feeding the request's body to `parse::form`. A
+//! truncated part ends with an error.
 
 use bytes::Bytes;
 use hyper::{HeaderMap, header::CONTENT_TYPE};
@@ -12,12 +13,13 @@ use crate::{
 pub struct FormReader {
     body: RequestBody,
     parser: FormParser,
-    /// The head that ended the current part.
+    /// The head of the next part, once the current part has ended.
     next_head: Option<PartHead>,
+    /// How many more bytes may arrive before reading fails; see `limit`.
     budget_bytes: u64,
 }
 
-/// `None` if the request is not a form.
+/// Returns the multipart boundary from `Content-Type`, or `None` if the request is not a form.
 pub fn boundary_of(headers: &HeaderMap) -> Option<&str> {
     boundary(headers.get(CONTENT_TYPE)?.to_str().ok()?)
 }
@@ -27,18 +29,18 @@ impl FormReader {
         FormReader { body, parser: FormParser::new(boundary), next_head: None, budget_bytes: u64::MAX }
     }
 
-    /// From now on, fails instead of waiting for more of the body once this many bytes have arrived.
+    /// Sets a budget: once `bytes` more bytes have arrived, reading fails instead of waiting for more.
     pub fn limit(&mut self, bytes: u64) {
         self.budget_bytes = bytes;
     }
 
-    /// Skips to the next part; `None` at the end of a complete form.
+    /// Skips to the next part and returns its head, or `None` at the end of a complete form.
     pub async fn part(&mut self) -> S3Result<Option<PartHead>> {
         while self.bytes().await?.is_some() {}
         Ok(self.next_head.take())
     }
 
-    /// The next bytes of the current part; `None` when it is complete.
+    /// Returns the next bytes of the current part, or `None` when the part is complete.
     pub async fn bytes(&mut self) -> S3Result<Option<Bytes>> {
         while self.next_head.is_none() {
             match self
@@ -68,6 +70,7 @@ pub fn fields_too_large() -> S3Error {
     s3_error!(MaxPostPreDataLengthExceededError, "the fields of this form are too large; nothing was stored")
 }
 
+/// The error for a body that ended early or timed out.
 pub fn broken_off() -> S3Error {
     s3_error!(IncompleteBody, "the upload is incomplete, or came too slowly; nothing was stored")
 }

@@ -1,14 +1,17 @@
 //! The HTTP listener, for cameras, browsers, backup tools and everything else that does not speak gRPC: plain
-//! requests and the S3 API, over http and https on one port. It parses requests, calls the [`store`], and maps its
-//! errors.
+//! requests and the S3 API, over http and https on one port. It parses requests, calls the [`store`], and
+//! maps its errors.
 //!
-//! - `listener`: connections, their limits, and authentication; `body`, `form_reader`: request bodies;
-//!   [`parse`]: pure parsers;
-//! - `plain`: requests with a user name and a password, and posted pictures;
-//! - `page`: the web page; [`thumbnails`]: its small pictures;
-//! - `s3`: the S3 calls; `cors`: requests from other origins; `errors`: how failures are reported.
+//! - `listener` accepts and limits connections, and authenticates and routes their requests.
+//! - `plain` serves requests with a user name and a password, including posted pictures.
+//! - `s3` serves the S3 calls, and `cors` opens them to other origins.
+//! - `page` serves the web page, and [`thumbnails`] scales its pictures.
+//! - `body` and `form_reader` read request bodies, and [`parse`] has the pure parsers.
+//! - `rate_timeout` decides when a client is too slow.
+//! - `errors` maps the store's errors to those of S3, and `responses` builds and hardens responses.
+//! - `camera_refusals` records refused uploads for an alert.
 //!
-//! Nobody is served without an access key.
+//! All access to stored data needs an access key, or a link that was signed with one.
 
 mod body;
 mod cors;

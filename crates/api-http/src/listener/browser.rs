@@ -1,9 +1,10 @@
-//! Browser sessions: a browser logs in once, and sends a pass from then on.
+//! Browser sessions: a browser logs in once, and sends a session token in a cookie from then on.
 //!
-//! - A pass opens files for reading, and the calls of the page. Only these change anything, and only for the
-//!   page itself: browsers send cookies by themselves, but also say which page asks.
-//! - An open page polls the state, and that call renews its pass.
-//! - Like a password, a pass needs a private connection, or an access key that is made for http.
+//! - A token allows reading files, and the calls of the web page (below `/-/`). Only those calls change
+//!   anything, and only if the page itself makes them: browsers send cookies automatically, but also name the
+//!   request's origin.
+//! - An open page polls `/-/state`, and that call renews its token.
+//! - Like a password, a token needs a private connection, or an access key that allows http.
 
 use hyper::{
     HeaderMap, Method, Request, Response,
@@ -34,7 +35,9 @@ struct BrowserSession {
 }
 
 impl HttpServer {
-    /// Answers a call of the page.
+    /// Authenticates and answers a call of the web page. Errors become JSON responses.
+    ///
+    /// `password` is the id and the secret of an access key. If it is `None`, the session token is used.
     pub async fn page_call(
         &self,
         client: ClientConnection,
@@ -54,6 +57,7 @@ impl HttpServer {
         let (request, body) = request.into_parts();
         let headers = &request.headers;
         let is_read = request.method == Method::GET;
+
         if !is_read && is_from_foreign_page(headers) {
             return Err(cross_origin_error());
         }
@@ -62,11 +66,14 @@ impl HttpServer {
             response.headers_mut().insert(SET_COOKIE, no_cookie(client.is_encrypted));
             return Ok(response);
         }
+
         self.check_serving().await?;
         let is_state = is_read && request.uri.path() == "/-/state";
         let is_login = !is_read && request.uri.path() == "/-/login";
-        // Whoever is logged in may see why nothing else works now, also after following a link to another board.
-        // The cookie for that link opens nothing without its access key, which every other call checks again.
+
+        // Two calls fall back to this node's possibly stale access keys: the state, and the login by a link
+        // from another board. So a viewer can see why nothing else works without a quorum. The cookie from
+        // that link opens nothing else without its access key, which every other call checks again.
         let may_be_stale = is_state || is_login && password.is_none();
         let keyring = if !may_be_stale {
             self.store.keyring().await?
@@ -78,6 +85,7 @@ impl HttpServer {
         if is_login {
             return self.log_in(&keyring, client, password, headers).await;
         }
+
         let (key, token) = match password {
             Some((id, secret)) => (self.authenticate(&keyring, client, &id, &secret).await?, None),
             None => self
@@ -85,10 +93,13 @@ impl HttpServer {
                 .await
                 .map(|session| (session.key, Some(session.token)))?,
         };
+
+        // A change that relies on the cookie must name its origin, or the check above proves nothing.
         let names_origin = headers.contains_key(ORIGIN) || headers.contains_key(SEC_FETCH_SITE);
         if !is_read && token.is_some() && !names_origin {
             return Err(cross_origin_error());
         }
+
         if is_state {
             keyring.record_use(&key);
             let now_s = authority::time(self.store.node()).await?.0;
@@ -100,10 +111,12 @@ impl HttpServer {
             }
             return Ok(response);
         }
+
         self.page.call(&keyring.handle(key), &request, body).await
     }
 
-    /// Begins a session for whoever sends the id and the secret of an access key, or the pass of a link.
+    /// Starts a session and sets its cookie. The client sends either the id and the secret of an access key,
+    /// or a login link's token as `Authorization: Bearer`.
     async fn log_in(
         &self,
         keyring: &Keyring,
@@ -129,12 +142,13 @@ impl HttpServer {
             }
         };
         Principal::Key(key).check_any(Access::Read)?;
+
         let mut response = json(&());
         response.headers_mut().insert(SET_COOKIE, token.cookie(client.is_encrypted, now_s));
         Ok(response)
     }
 
-    /// Gives a file to a browser that is logged in. Everybody else is asked for a password.
+    /// Serves a GET or HEAD to a browser that is logged in. Any other request fails as unauthenticated.
     pub async fn serve_file_to_browser(
         &self,
         client: ClientConnection,
@@ -144,6 +158,7 @@ impl HttpServer {
         if !is_read || SessionToken::of(request.headers(), client.is_encrypted).is_none() {
             return Err(unauthenticated(client, &self.require_access_keys().await?));
         }
+
         let keyring = self.store.keyring().await.map_err(to_s3)?;
         let Ok(BrowserSession { key, .. }) = self.session(&keyring, client, request.headers()).await else {
             return Err(unauthenticated(client, &self.require_access_keys().await?));
@@ -152,12 +167,13 @@ impl HttpServer {
         let mut response = plain::respond(&self.s3, keyring.handle(key), request).await?;
         let headers = response.headers_mut();
         for_own_page(headers);
-        // The browser asks again each time, so nobody sees a file from its memory after logging out.
+        // By default the browser must revalidate, so that its cache shows no file after a logout.
         headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("private, no-cache"));
         headers.insert(VARY, HeaderValue::from_static("cookie"));
         Ok(response)
     }
 
+    /// Returns the verified session from the request's cookie.
     async fn session(
         &self,
         keyring: &Keyring,
@@ -170,6 +186,8 @@ impl HttpServer {
         }
     }
 
+    /// Checks the token's MAC and expiry, and that its access key may be used on this connection. Records the
+    /// use of the key.
     async fn verify_token(
         &self,
         keyring: &Keyring,
@@ -184,15 +202,18 @@ impl HttpServer {
                 "you are logged out: the session or the link has ended, or its access key was revoked or rotated",
             ));
         };
+
         if !client.is_private() && !key.allow_http {
             return Err(use_https());
         }
+
         keyring.record_use(&key);
         Ok(BrowserSession { key, token })
     }
 }
 
-/// The error for a client that has sent no credentials.
+/// Returns, as `Ok`, the error for a client without credentials. `Err` means that the access keys could not
+/// be read.
 async fn not_logged_in(keyring: &Keyring, client: ClientConnection) -> Result<PageError, PageError> {
     let keys = keyring.all().await?;
     if keys.is_empty() {

@@ -1,16 +1,17 @@
-//! The HTTP listener: connections, their limits, and who may ask.
+//! The HTTP listener: accepts connections, limits them, and passes their requests to `server`.
 //!
 //! http and https share one port, because a TLS client begins with a byte that no HTTP client begins with.
 //! Everything is limited:
-//! - requests beyond a limit wait (`queue`), and get `SlowDown` when the queue is full. The limit on connections is
-//!   well above that, so that clients get this response; a connection beyond it is closed at once;
-//! - only some connections are kept alive, so idle ones cannot use up the limit. The others end with a response that
-//!   says so, because closing an idle connection would race with its client's next request;
+//! - requests beyond a limit wait (`queue`), and get `SlowDown` when the queue is full. The limit on
+//!   connections is well above that, so that clients get this response; a connection beyond it is closed at
+//!   once;
+//! - only some connections are kept alive, so idle ones cannot use up the limit. The others end with a
+//!   response that says so, because closing an idle connection would race with its client's next request;
 //! - a client must send its first byte and finish its TLS handshake in [`HELLO_TIMEOUT`], and the head of
 //!   each request within [`HEAD_TIMEOUT`] after the previous answer;
 //! - it must neither send a body too slowly (`body`) nor stop reading (`socket`).
 //!
-//! Memory does not depend on the size of what is sent: bytes are read from a socket only when somebody takes
+//! Memory use does not depend on the size of a body: bytes are read from a socket only as a handler consumes
 //! them.
 
 mod browser;
@@ -49,16 +50,17 @@ use self::{
     socket::TimedSocket,
 };
 
-/// An idle connection over https takes up to 64 KiB of memory.
+/// The limit on open connections. An idle connection over https takes up to 64 KiB of memory.
 pub const CONNECTIONS_MAX: usize = 640;
-/// From one address. This board itself is not counted by address.
+/// The limit on connections from one address. Loopback addresses are exempt.
 const CONNECTIONS_PER_ADDRESS_MAX: usize = 384;
+/// How many connections may stay open between requests.
 const KEEP_ALIVE_MAX: usize = 128;
-/// The AWS SDK for JavaScript has a pool of 50.
+/// How many of those may come from one address. The AWS SDK for JavaScript has a pool of 50.
 const KEEP_ALIVE_PER_ADDRESS_MAX: usize = 64;
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// The request line and all headers; longer ones are answered with 431.
+/// The size limit of the request line and all headers. A longer head is answered with 431.
 const HEAD_MAX_BYTES: usize = 32 << 10;
 /// The first byte of every TLS connection: a record of the handshake (RFC 8446, section 5.1).
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -73,10 +75,12 @@ pub async fn serve(store: store::Store, monitor: Arc<alerts::Monitor>) {
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over http and https");
+
     let server = Arc::new(HttpServer::new(store, monitor));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
     let keep_alive = Arc::new(ConnectionLimits::new(KEEP_ALIVE_MAX, KEEP_ALIVE_PER_ADDRESS_MAX));
     let handle = |socket, from| serve_connection(server.clone(), keep_alive.clone(), socket, from);
+
     let thumbnails = server.page.thumbnails.clone();
     let store = server.store.clone();
     let background = tokio::spawn(async move { thumbnails.make_in_background(&store).await });
@@ -87,10 +91,11 @@ pub async fn serve(store: store::Store, monitor: Arc<alerts::Monitor>) {
         }
         background.abort();
     };
+
     net::serve(listener, limits, stopped, handle).await;
 }
 
-/// Never returns.
+/// Reloads the custom https certificate, if one is configured, whenever its files change. Never returns.
 async fn follow_certificate(node: &Node) {
     match &node.config().network.https_files {
         Some(files) => node.custom_certificate().follow(files).await,
@@ -103,6 +108,7 @@ trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
+/// Serves the requests of one connection, until it closes or the node stops.
 async fn serve_connection(
     server: Arc<HttpServer>,
     keep_alive: Arc<ConnectionLimits>,
@@ -113,11 +119,14 @@ async fn serve_connection(
     let Ok(Ok((transport, is_encrypted))) = opening.await else { return };
     let node = server.store.node().clone();
     let client = ClientConnection { from, is_encrypted };
+
+    // Once a connection has its keep-alive permits, it holds them until it closes.
     let permits = OnceLock::new();
     let try_keep_alive = || {
         permits.get().is_some()
             || keep_alive.at(from).zip(keep_alive.client()).is_some_and(|taken| permits.set(taken).is_ok())
     };
+
     let server = &server;
     let try_keep_alive = &try_keep_alive;
     let service = service_fn(move |request| async move {
@@ -128,6 +137,7 @@ async fn serve_connection(
         }
         Ok::<_, Infallible>(response)
     });
+
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
@@ -136,6 +146,7 @@ async fn serve_connection(
         .half_close(true)
         .serve_connection(TokioIo::new(transport), service);
     tokio::pin!(connection);
+
     // Errors of a connection concern only its client.
     tokio::select! {
         _ = connection.as_mut() => return,
@@ -144,16 +155,20 @@ async fn serve_connection(
     let _ = connection.await;
 }
 
-/// Waits for the client's first byte, and for the end of the handshake if that is how it begins.
+/// Waits for the client's first byte, and completes the TLS handshake if that byte begins one. Returns the
+/// transport, and whether it is encrypted.
 async fn open_transport(server: &HttpServer, socket: TcpStream) -> io::Result<(Box<dyn Transport>, bool)> {
     let mut first_byte = [0];
     if socket.peek(&mut first_byte).await? == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
+
     let socket = TimedSocket::new(socket);
     if first_byte != [TLS_HANDSHAKE] {
         return Ok((Box::new(socket), false));
     }
+
+    // Use the custom certificate if it covers the requested name, and otherwise the node's own.
     let node = server.store.node();
     let handshake = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let custom =
@@ -182,9 +197,11 @@ mod tests {
             .unwrap()
             .with_root_certificates(RootCertStore::empty())
             .with_no_client_auth();
+
         let mut client = ClientConnection::new(Arc::new(config), "pi1.local".try_into().unwrap()).unwrap();
         let mut hello = Vec::new();
         client.write_tls(&mut hello).unwrap();
+
         assert_eq!(hello[0], TLS_HANDSHAKE);
         // Methods are words, and empty lines may come before them.
         assert!(!TLS_HANDSHAKE.is_ascii_alphabetic() && !b"\r\n".contains(&TLS_HANDSHAKE));

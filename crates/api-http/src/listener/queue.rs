@@ -1,8 +1,8 @@
 //! Limits the requests that are handled at a time. Further ones wait in a bounded queue.
 //!
 //! - Permits belong to requests, so an idle connection holds none.
-//! - A request first waits for a permit of its address, and then for one of the listener. So the backlog of one
-//!   address does not delay others. This board itself is not counted by address.
+//! - A request first waits for a permit of its address, and then for one of the listener. So the backlog of
+//!   one address does not delay others. Loopback addresses have no limit of their own.
 //! - A request keeps its permit until the last bytes of its response are written.
 
 use std::{
@@ -26,17 +26,20 @@ const ACTIVE_MAX: usize = 128;
 const ACTIVE_PER_ADDRESS_MAX: usize = 32;
 const WAITING_MAX: usize = 256;
 const WAITING_PER_ADDRESS_MAX: usize = 128;
-/// Shorter than the read timeouts of S3 clients, so that they get the error.
+/// The longest wait in the queue. It is shorter than the read timeouts of S3 clients, so they see the error.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct RequestQueue {
+    /// Bounds the waiting requests, in total and per address.
     waiting: ConnectionLimits,
     active: Arc<Semaphore>,
-    /// An address is forgotten when it has no more requests.
+    /// The permits of each address. Entries without requests are removed when another one is added.
     active_by_address: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
 }
 
+/// The right to handle one request, until this is dropped.
 pub struct RequestPermit {
+    /// `None` for a loopback address.
     _of_address: Option<OwnedSemaphorePermit>,
     _of_listener: OwnedSemaphorePermit,
 }
@@ -50,7 +53,7 @@ impl RequestQueue {
         }
     }
 
-    /// `None` if the queue is full, or the request has waited too long.
+    /// Waits for a permit. Returns `None` if the queue is full, or after `WAIT_TIMEOUT`.
     pub async fn enter(&self, from: IpAddr) -> Option<RequestPermit> {
         let mut permit = pin!(async {
             let address_permit = if from.is_loopback() {
@@ -63,16 +66,19 @@ impl RequestQueue {
                 _of_listener: self.active.clone().acquire_owned().await.ok()?,
             })
         });
+
         // A request that need not wait is served even if others have filled the queue.
         tokio::select! {
             biased;
             permit = &mut permit => return permit,
             () = std::future::ready(()) => {}
         }
+
         let _waiting = self.waiting.at(from).zip(self.waiting.client())?;
         timeout(WAIT_TIMEOUT, permit).await.ok()?
     }
 
+    /// Returns the semaphore of an address, creating it if necessary.
     fn permits_of(&self, address: IpAddr) -> Arc<Semaphore> {
         let mut by_address = self.active_by_address.lock().unwrap();
         by_address.get(&address).and_then(Weak::upgrade).unwrap_or_else(|| {
@@ -84,8 +90,8 @@ impl RequestQueue {
     }
 }
 
-/// A response body, or bytes of it, with the permit of its request. `hyper` drops a body as soon as it has taken
-/// the last bytes, which may be a whole listing, so the bytes hold the permit too.
+/// A response body, or bytes of it, with the permit of its request. `hyper` drops a body as soon as it has
+/// taken the last bytes, which may be a whole listing, so the bytes hold the permit too.
 pub struct BodyWithPermit<T> {
     inner: T,
     permit: Option<Arc<RequestPermit>>,
@@ -138,7 +144,7 @@ mod tests {
         request.as_mut().poll(&mut Context::from_waker(Waker::noop()))
     }
 
-    /// The requests of one address that become active, and those that wait, until one is refused.
+    /// Enters requests from one address until one is refused. Returns the active and the waiting ones.
     fn fill(queue: &RequestQueue, host: u8) -> (Vec<RequestPermit>, Vec<Entering<'_>>) {
         let mut active = Vec::new();
         let mut waiting = Vec::new();
@@ -159,6 +165,7 @@ mod tests {
         let (mut active, mut waiting) = fill(&queue, 1);
         assert_eq!((active.len(), waiting.len()), (ACTIVE_PER_ADDRESS_MAX, WAITING_PER_ADDRESS_MAX));
         assert_eq!(fill(&queue, 2).0.len(), ACTIVE_PER_ADDRESS_MAX);
+
         active.pop();
         assert!(poll(&mut waiting[1]).is_pending(), "the oldest request is first");
         assert!(matches!(poll(&mut waiting[0]), Poll::Ready(Some(_))));
@@ -171,6 +178,7 @@ mod tests {
         let count = |(active, waiting): &(Vec<_>, Vec<_>)| active.len() + waiting.len();
         assert_eq!(all.iter().map(|(active, _)| active.len()).sum::<usize>(), ACTIVE_MAX);
         assert_eq!(all.iter().map(count).sum::<usize>(), ACTIVE_MAX + WAITING_MAX);
+
         drop(all);
         assert_eq!(fill(&queue, 10).0.len(), ACTIVE_PER_ADDRESS_MAX);
         assert_eq!(queue.active_by_address.lock().unwrap().len(), 1);
@@ -182,6 +190,7 @@ mod tests {
         let permit = queue.enter([192, 168, 1, 1].into()).await;
         let mut body = BodyWithPermit::new(s3s::Body::from("listing".to_owned()), permit);
         let frame = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
+
         drop(body);
         assert_eq!(queue.active.available_permits(), ACTIVE_MAX - 1);
         drop(frame);

@@ -1,12 +1,12 @@
 //! Authenticates requests, and routes them to their handlers.
 //!
 //! Invariants:
-//! - a request is checked against the access keys as they are when it comes: a revoked one opens no node that can
-//!   answer at all;
-//! - beyond this board, a secret that crosses the network in clear opens nothing, unless its access key is
-//!   made for that;
+//! - a request is checked against the access keys as of its arrival, so no node serves data for a revoked key
+//!   (`browser` makes an exception for the cluster's status);
+//! - a secret that has crossed the network unencrypted is refused, unless its access key allows http;
 //! - signed requests are passed on as they are, because the signature covers them;
-//! - CORS rules apply only to signed requests, so they never open a browser's session or password to another origin.
+//! - CORS rules apply only to signed requests, so they never open a browser's session or password to another
+//!   origin.
 
 use std::{
     net::IpAddr,
@@ -43,11 +43,11 @@ This is rusty-kv, which keeps files on several boards.
 
 A file is at /BUCKET/PATH. The user name is the id of an access key, and the password is its secret.
 S3 clients use this address too, with the same id and secret.";
-/// Where the node has pages of its own. No bucket has this name.
+/// The path prefix of the node's own pages and calls. No bucket can be named `-`.
 const OWN_PAGES: &str = "/-/";
 const ROOT_CERTIFICATE: &str = "/-/ca.crt";
 
-/// What all connections share.
+/// The state that all connections share.
 pub struct HttpServer {
     pub store: Store,
     pub https: HttpsCertificate,
@@ -73,6 +73,7 @@ impl AuthMethod {
         if cors::is_preflight(request) {
             return AuthMethod::Preflight;
         }
+
         match ClaimedAuth::of(request.uri(), request.headers()) {
             ClaimedAuth::Signed => AuthMethod::Signed,
             ClaimedAuth::Nobody if s3::is_form(request) => AuthMethod::Form,
@@ -88,7 +89,7 @@ impl AuthMethod {
     }
 }
 
-/// What matters of a connection for its requests.
+/// The properties of a connection that its requests depend on.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientConnection {
     pub from: IpAddr,
@@ -96,7 +97,7 @@ pub struct ClientConnection {
 }
 
 impl ClientConnection {
-    /// Whether nobody else can read what is sent.
+    /// Whether the traffic is safe from eavesdroppers: it is encrypted, or stays on this board.
     pub fn is_private(self) -> bool {
         self.is_encrypted || self.from.is_loopback()
     }
@@ -114,6 +115,7 @@ impl HttpServer {
         }
     }
 
+    /// Handles one request: queues it, routes it by its authentication, and adds the common response headers.
     pub async fn respond(
         &self,
         client: ClientConnection,
@@ -121,11 +123,14 @@ impl HttpServer {
     ) -> Response<BodyWithPermit<Body>> {
         let is_upload = matches!(*request.method(), Method::PUT | Method::POST);
         let _in_flight = is_upload.then(|| self.store.node().uploads().begin());
+
         let mut request = request.map(RequestBody::new);
         let endpoint = s3::Endpoint::of(client.is_encrypted, request.headers());
         request.extensions_mut().insert(endpoint);
         let uploader = Uploader::default();
         request.extensions_mut().insert(uploader.clone());
+
+        // The handler consumes the request, so save the parts that are needed afterwards.
         let uri = request.uri().clone();
         let is_body_read = request.body().is_read();
         let auth_method = AuthMethod::of(&request);
@@ -133,6 +138,7 @@ impl HttpServer {
         // Only these routes ignore cookies and passwords, which browsers add by themselves.
         let cors = matches!(auth_method, AuthMethod::Signed | AuthMethod::Form)
             .then(|| cors::CorsRequest::of(&request));
+
         let permit = self.queue.enter(client.from).await;
         let result = if permit.is_none() {
             Err(s3_error!(SlowDown, "too many requests are waiting; try again"))
@@ -150,6 +156,7 @@ impl HttpServer {
         if is_upload {
             uploader.record_if_refused(&self.store, uri.path(), &response);
         }
+
         if permit.is_none() || !is_body_read.load(Ordering::Relaxed) {
             // Nobody will read the rest of the body, so no other request can follow it.
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -164,17 +171,20 @@ impl HttpServer {
         response.map(|body| BodyWithPermit::new(body, permit))
     }
 
+    /// Checks that this node can serve, and returns the access keys after a read barrier.
     async fn keyring(&self) -> Result<Keyring, S3Error> {
         self.check_serving().await?;
         self.store.keyring().await.map_err(to_s3)
     }
 
+    /// Passes a signed request to the S3 service, which verifies the signature with the keyring.
     async fn serve_signed(&self, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
         let keyring = self.keyring().await?;
         request.extensions_mut().insert(keyring);
         s3::call(&self.s3, request).await
     }
 
+    /// Stores the file of a presigned form. A form without a signature is refused.
     async fn serve_form(
         &self,
         client: ClientConnection,
@@ -196,6 +206,8 @@ impl HttpServer {
         cors::preflight(&self.keyring().await?, &request.into_parts().0).await
     }
 
+    /// Routes a request without an S3 signature: to the page's files, a shared link, the root certificate, a
+    /// call of the page, or a stored file. `password` is the id and the secret of an access key.
     async fn serve_unsigned(
         &self,
         client: ClientConnection,
@@ -206,6 +218,7 @@ impl HttpServer {
         let path = request.uri().path();
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         let is_own = path == "/" || path.starts_with(OWN_PAGES);
+
         if let Some(response) = page::serve_asset(&request)
             && (is_own || password.is_none())
         {
@@ -220,6 +233,7 @@ impl HttpServer {
         if path.starts_with(OWN_PAGES) {
             return Ok(self.page_call(client, password, request).await);
         }
+
         self.check_serving().await?;
         if path == "/" && is_read {
             self.require_access_keys().await?;
@@ -228,6 +242,7 @@ impl HttpServer {
         if !is_read && is_from_foreign_page(request.headers()) {
             return Err(cross_origin_error());
         }
+
         let Some((id, secret)) = password else { return self.serve_file_to_browser(client, request).await };
         let keyring = match *request.method() {
             Method::PUT | Method::POST => self.store.keyring_for_upload(&id, &secret).await,
@@ -235,15 +250,19 @@ impl HttpServer {
         };
         let keyring = keyring.map_err(to_s3)?;
         let key = self.verify(&keyring, client, &id, &secret).await?;
+
+        // The sender is identified first, so that a camera that is refused for using http is recorded too.
         uploader.identify(&key);
         check_encryption(client, &key)?;
         plain::respond(&self.s3, keyring.handle(key), request).await
     }
 
-    /// Everybody gets it, because a device needs it before it can log in safely.
+    /// Serves the root certificate for https. It needs no login, because a device must have it before it can
+    /// log in safely.
     async fn root_certificate(&self) -> Result<Response<Body>, S3Error> {
         self.check_serving().await?;
         let root = authority(self.store.node()).await.map_err(|error| to_s3(error.into()))?.root_pem();
+
         let mut response = Response::new(Body::from(root));
         let headers = response.headers_mut();
         // Safari offers to install a response of this type, unless it is an attachment.
@@ -255,6 +274,7 @@ impl HttpServer {
         Ok(response)
     }
 
+    /// Fails unless this node is a member of a cluster whose feature level supports objects.
     pub(super) async fn check_serving(&self) -> Result<(), S3Error> {
         if self.store.node().member().is_none() {
             return Err(s3_error!(ServiceUnavailable, "this node is starting, or belongs to no cluster yet"));
@@ -262,17 +282,19 @@ impl HttpServer {
         self.store.require_level(store::levels::OBJECTS).await.map_err(to_s3)
     }
 
-    /// All access keys; an error if there are none.
+    /// Returns all access keys, possibly stale. Fails if the cluster has none.
     pub(super) async fn require_access_keys(&self) -> Result<Vec<AccessKey>, S3Error> {
         let keys = self.store.local_keyring().all().await.map_err(to_s3)?;
         if !keys.is_empty() {
             return Ok(keys);
         }
+
         // A node that has just started may have yet to learn of them.
         let keys = self.store.keyring().await.map_err(to_s3)?.all().await.map_err(to_s3)?;
         if !keys.is_empty() {
             return Ok(keys);
         }
+
         Err(s3_error!(
             AccessDenied,
             "requests are refused until an access key exists; `sudo rusty-kv key new NAME` on a board makes \
@@ -280,7 +302,7 @@ impl HttpServer {
         ))
     }
 
-    /// The access key with this id, if the secret is right and may come this way.
+    /// Returns the access key `id`, if the secret is right and the key may be used on this connection.
     pub(super) async fn authenticate(
         &self,
         keyring: &Keyring,
@@ -293,6 +315,7 @@ impl HttpServer {
         Ok(key)
     }
 
+    /// Returns the access key `id` if the secret is right. The caller must still call `check_encryption`.
     async fn verify(
         &self,
         keyring: &Keyring,
@@ -313,6 +336,7 @@ impl HttpServer {
     }
 }
 
+/// Fails if the connection is not private, unless the access key allows http.
 fn check_encryption(client: ClientConnection, key: &AccessKey) -> Result<(), S3Error> {
     if client.is_private() || key.allow_http {
         return Ok(());
@@ -328,11 +352,11 @@ fn cross_origin_error() -> S3Error {
     s3_error!(AccessDenied, "cross-origin requests may not change anything")
 }
 
-/// The error for an unauthenticated client.
+/// Builds the error for an unauthenticated client.
 ///
-/// After status 401, a browser asks for the password and sends it. So where others could read that, it is
-/// directed to https. Cameras that know only http wait for the 401, too, so it is sent once there is an access
-/// key for them.
+/// After a 401, a browser asks for the password and sends it. So if others could read the password, the
+/// client gets a 403 that points to https. But cameras that know only http also wait for the 401, so it is
+/// sent once any access key allows http.
 pub(super) fn unauthenticated(client: ClientConnection, keys: &[AccessKey]) -> S3Error {
     if !client.is_private() && !keys.iter().any(|key| key.allow_http) {
         return s3_error!(
@@ -340,6 +364,7 @@ pub(super) fn unauthenticated(client: ClientConnection, keys: &[AccessKey]) -> S
             "use https; over http, others in the network could read the password"
         );
     }
+
     let message = "an access key is needed: its id as user name, its secret as password";
     with_status(StatusCode::UNAUTHORIZED, "Unauthorized", message)
 }
@@ -357,6 +382,7 @@ mod tests {
             let client = ClientConnection { from: from.parse().unwrap(), is_encrypted };
             unauthenticated(client, keys).status_code().unwrap()
         };
+
         let laptop = "192.168.1.9";
         assert_eq!(status(laptop, false, &[key(false)]), StatusCode::FORBIDDEN);
         assert_eq!(status(laptop, false, &[key(false), key(true)]), StatusCode::UNAUTHORIZED);

@@ -1,9 +1,9 @@
-//! A client's socket, which is given up when the client takes bytes too slowly.
+//! A client's socket, with a timeout for writes and a lingering close.
 //!
 //! Disconnects clients that stop reading for [`UNREAD_TIMEOUT`], or that keep reading less than
 //! [`RATE_MIN_BYTES`] a second (`rate_timeout`): the response may hold one of the few permits for
-//! downloads, for which others wait. What the client sends is timed elsewhere, where it is known whether
-//! anything is expected.
+//! downloads, for which others wait. Reads are timed by `hyper` and `body`, which know whether any bytes are
+//! expected.
 
 use std::{
     io::{self, IoSlice},
@@ -22,23 +22,23 @@ use tokio::{
 use crate::rate_timeout::RateTimeout;
 
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// In a second, while there is something to send.
+/// The lowest sustained rate, in bytes per second, while there is something to send.
 const RATE_MIN_BYTES: u64 = 16 << 10;
-/// The system takes more bytes only once a third of its buffer is free. Left to itself, it makes the buffer
-/// so large that a slow reader would seem to read nothing for minutes.
+/// The size of the kernel's send buffer, which accepts more bytes only once a third of it is free. By
+/// default, the buffer grows so large that a slow reader would seem to read nothing for minutes.
 const SEND_BUFFER_BYTES: usize = 256 << 10;
-/// How long a client may go on sending after the end of the conversation, and how long it may pause
-/// meanwhile. If the socket were closed at once, with bytes of the client unread, the system would discard
-/// what the client has not read yet: for example that it has to prove who it is.
+/// How long a client may go on sending after the shutdown. Closing a socket with unread input resets the
+/// connection, and the client could lose the response, such as a 401.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Draining ends early if the client is silent for this long.
 const DRAIN_PAUSE: Duration = Duration::from_millis(300);
 
 pub struct TimedSocket {
     socket: TcpStream,
-    /// Runs while the client takes nothing, and after the end while it sends nothing.
+    /// Times a blocked write or, after the shutdown, the client's silence.
     timer: Pin<Box<Sleep>>,
     timeout: RateTimeout,
-    /// When to close the socket, once everything is said.
+    /// The deadline for draining the client's input; `None` before the shutdown.
     drain_until: Option<Instant>,
 }
 
@@ -48,13 +48,15 @@ impl TimedSocket {
     }
 
     fn with_timeout(timeout: Duration, socket: TcpStream) -> TimedSocket {
-        // Both only make it faster or slower.
+        // Errors are ignored, because both options affect only timing.
         let _ = socket.set_nodelay(true);
         let _ = set_socket_send_buffer_size(&socket, SEND_BUFFER_BYTES);
+
         let timer = Box::pin(sleep(timeout));
         TimedSocket { socket, timer, timeout: RateTimeout::new(timeout, RATE_MIN_BYTES), drain_until: None }
     }
 
+    /// Passes on the result of a write, but turns `Pending` into `TimedOut` if the client is too slow.
     fn enforce_timeout(
         &mut self,
         cx: &mut Context<'_>,
@@ -64,6 +66,7 @@ impl TimedSocket {
             self.timeout.record_bytes(*written.as_ref().unwrap_or(&0), Instant::now());
             return Poll::Ready(written);
         }
+
         if let Some(until) = self.timeout.begin_wait(Instant::now()) {
             self.timer.as_mut().reset(until);
         }
@@ -105,6 +108,8 @@ impl AsyncWrite for TimedSocket {
         Pin::new(&mut self.socket).poll_flush(cx)
     }
 
+    /// Closes the sending side. Then discards the client's input until it ends or pauses, for at most
+    /// `DRAIN_TIMEOUT`.
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let until = match this.drain_until {
@@ -115,6 +120,7 @@ impl AsyncWrite for TimedSocket {
                 *this.drain_until.insert(Instant::now() + DRAIN_TIMEOUT)
             }
         };
+
         let mut ignored = [0; 4 << 10];
         while Instant::now() < until {
             let mut ignored = ReadBuf::new(&mut ignored);
@@ -176,8 +182,10 @@ mod tests {
             socket.write_all(b"no").await.unwrap();
             socket.shutdown().await.unwrap();
         });
+
         client.write_all(&vec![7; 8 << 20]).await.unwrap();
         client.shutdown().await.unwrap();
+
         let mut response = String::new();
         client.read_to_string(&mut response).await.unwrap();
         assert_eq!(response, "no");

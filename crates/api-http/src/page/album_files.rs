@@ -1,7 +1,8 @@
-//! The files of an album's archive. They are found by their keys, because the index has only pictures and videos.
+//! Finds the files for an album's zip archive. It scans the keys, because the index has only pictures and
+//! videos.
 //!
-//! A file is in the archive of the nearest album above it. So a subfolder that is no album, such as one with videos of
-//! an unknown type, is not left out.
+//! A file belongs to the archive of the nearest album above it. So a subfolder that is not an album, such as
+//! one with videos of an unknown type, is included.
 
 use rules::media::is_sidecar;
 use store::{
@@ -12,9 +13,10 @@ use store::{
 
 use super::error::PageError;
 
-/// File managers leave these in the folders that they show.
+/// Files that file managers leave in the folders that they show.
 const CLUTTER: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
 
+/// The classification of one key below the album's folder.
 pub enum ArchiveEntry {
     File(GalleryFile),
     /// A key that HTTP cannot name, as text: it is not UTF-8, or too long.
@@ -23,7 +25,7 @@ pub enum ArchiveEntry {
     Skipped,
 }
 
-/// Calls `visit` for each key that it reads, in their order.
+/// Calls `visit` for the keys below `folder`, in key order. Most keys of nested albums are not read.
 pub fn walk(
     view: View<'_>,
     folder: &str,
@@ -38,18 +40,22 @@ pub fn walk(
             visit(if is_wanted { ArchiveEntry::BadName(key) } else { ArchiveEntry::Skipped })?;
             continue;
         };
+
         let inner = inner_album(view, folder, &file, is_indexed)?;
-        // The album `2026/` cannot be skipped, because `2026/12/20/` belongs to the folder above it.
+        // Seek past a nested album, unless its name could be part of a date: even if `2026/` is an album,
+        // `2026/12/20/` belongs to the folder above it.
         if let Some(inner) = inner.filter(|inner| inner[folder.len()..].contains(char::is_alphabetic)) {
             keys = keys.starting_at(&prefix_end(inner.as_bytes()));
         }
+
         let is_wanted = inner.is_none() && !is_clutter(&file.key[folder.len()..], file.size);
         visit(if is_wanted { ArchiveEntry::File(file) } else { ArchiveEntry::Skipped })?;
     }
     Ok(())
 }
 
-/// The outermost album inside `folder` that contains the file. Without the index, any folder that could be one counts.
+/// Returns the outermost album inside `folder` that contains the file, if any. While the index is incomplete,
+/// any folder that could be an album counts as one.
 fn inner_album<'a>(
     view: View<'_>,
     folder: &str,
@@ -65,6 +71,7 @@ fn inner_album<'a>(
     Ok(None)
 }
 
+/// Whether a file is an empty folder marker, or was made by another program for its own use.
 fn is_clutter(path: &str, size: u64) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default();
     let is_folder_marker = name.is_empty() && size == 0;

@@ -5,20 +5,22 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
 };
 
-/// Of one part of a path. File systems allow 255, and a number may be added.
+/// The length limit of one path component. File systems allow 255 bytes, and a number may be added.
 const NAME_MAX_BYTES: usize = 240;
 const EXTENSION_MAX_BYTES: usize = 16;
 
-/// Gives each file a path that stays inside the target directory and replaces no other file, also on file systems
-/// that ignore case.
+/// Gives each file a path that stays inside the target directory and replaces no other file, also on file
+/// systems that ignore case.
 pub struct ArchivePaths {
-    /// Hashes, since a path can have hundreds of folders. A collision only adds a number to a name.
+    /// Hashes of the paths in use. They save memory, since a path can have hundreds of folders. A collision
+    /// only adds a number to a name.
     taken: HashSet<u64>,
+    /// The number that was last appended to make a path unique. All names share this counter.
     last_suffix: usize,
 }
 
 impl ArchivePaths {
-    /// Reserves the folders of these names.
+    /// Reserves the paths of all folders in `names`, so that no file gets the path of a folder.
     pub fn new<'a>(names: impl Iterator<Item = &'a str>) -> ArchivePaths {
         let mut taken = HashSet::new();
         for path in names.map(safe_path) {
@@ -27,6 +29,7 @@ impl ArchivePaths {
         ArchivePaths { taken, last_suffix: 1 }
     }
 
+    /// Returns a safe, unused path for the file `name`, and reserves it.
     pub fn assign(&mut self, name: &str) -> String {
         let safe = safe_path(name);
         let (stem, extension) = split_extension(&safe);
@@ -39,6 +42,7 @@ impl ArchivePaths {
     }
 }
 
+/// Hashes a path, ignoring case.
 fn hash(path: &str) -> u64 {
     let mut hasher = DefaultHasher::new();
     path.to_lowercase().hash(&mut hasher);
@@ -49,16 +53,19 @@ fn safe_path(name: &str) -> String {
     name.split('/').map(safe_name).collect::<Vec<_>>().join("/")
 }
 
-/// A file name that Linux, macOS and Windows accept.
+/// Turns `name` into a file name that Linux, macOS and Windows accept.
 pub fn safe_name(name: &str) -> String {
     let name = name.replace(|letter: char| letter.is_control() || r#"/\:*?"<>|"#.contains(letter), "_");
     let (stem, extension) = split_extension(&name);
     let mut name =
         format!("{}{extension}", &stem[..stem.floor_char_boundary(NAME_MAX_BYTES - extension.len())]);
+
     // Windows drops dots and spaces at the end. This also covers `.` and `..`.
     if name.is_empty() || name.ends_with(['.', ' ']) {
         name.push('_');
     }
+
+    // Windows reserves the names of devices, with any extension.
     let base = name.split('.').next().unwrap_or_default().trim_end().to_ascii_lowercase();
     if matches!(
         base.as_bytes(),
@@ -69,6 +76,7 @@ pub fn safe_name(name: &str) -> String {
     name
 }
 
+/// Splits a path before the dot of its extension. An overlong extension counts as part of the stem.
 fn split_extension(path: &str) -> (&str, &str) {
     let is_extension = |dot: &usize| path.len() - dot <= EXTENSION_MAX_BYTES && !path[*dot..].contains('/');
     path.split_at(path.rfind('.').filter(is_extension).unwrap_or(path.len()))
@@ -99,8 +107,10 @@ mod tests {
                 picks.iter().map(|pick| pieces[usize::from(*pick) % pieces.len()]).collect()
             };
             let names: Vec<String> = (0..200).map(name).collect();
+
             let mut paths = ArchivePaths::new(names.iter().map(String::as_str));
             let all: HashSet<String> = names.iter().map(|name| paths.assign(name).to_lowercase()).collect();
+
             assert_eq!(all.len(), names.len(), "seed {seed}");
             for path in &all {
                 assert!(!path.contains(['\\', ':', '\0']), "{path:?}");

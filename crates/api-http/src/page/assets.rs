@@ -1,7 +1,7 @@
-//! The files of the page. They say nothing about the cluster, so everybody gets them.
+//! Serves the page's static files. They reveal nothing about the cluster, so they need no login.
 //!
-//! The page runs no scripts but these: each answer has a new number, by which the browser knows them. A
-//! stored file could not run in the page even if it got into it.
+//! The page runs only these scripts: its content security policy demands a nonce, which is new in each
+//! response. A stored file could not run even if it were injected into the page.
 
 use crate::parse::percent::{decoded, encoded};
 use hyper::{
@@ -15,9 +15,10 @@ use s3s::Body;
 
 const FOLDER: &str = "/-/page/";
 const HTML: &str = include_str!("files/index.html");
-/// Stands in the page where the number of an answer belongs.
+/// The text in `index.html` that is replaced with the nonce.
 const NONCE_PLACEHOLDER: &str = "{number}";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
+/// The name, content type and contents of each file below `FOLDER`.
 const FILES: &[(&str, &str, &str)] = &[
     ("page.css", "text/css; charset=utf-8", include_str!("files/page.css")),
     ("icon.svg", "image/svg+xml", include_str!("files/icon.svg")),
@@ -59,23 +60,26 @@ const FILES: &[(&str, &str, &str)] = &[
     ("viewer.js", SCRIPT, include_str!("files/viewer.js")),
 ];
 
-/// The page itself for a browser that asks for `/`, its files, and the redirect to the page from the URL of a
-/// folder. `None` for all other requests.
+/// Serves a static file, gives a browser the page for `/`, or redirects a browser from a folder's URL to the
+/// page. Returns `None` for all other requests.
 pub fn respond<B>(request: &Request<B>) -> Option<Response<Body>> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return None;
     }
+
     let path = request.uri().path();
     let headers = request.headers();
     if let Some(name) = path.strip_prefix(FOLDER) {
         return Some(static_file(name, headers));
     }
+
     if !wants_page(headers) {
         return None;
     }
     if path == "/" {
         return Some(page());
     }
+
     let folder = folder(path)?;
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SEE_OTHER;
@@ -84,13 +88,13 @@ pub fn respond<B>(request: &Request<B>) -> Option<Response<Body>> {
     Some(response)
 }
 
-/// Browsers say so when somebody opens a URL in them. Programs take whatever comes.
+/// Whether the client asks for HTML, as a browser does when it opens a URL. Other programs accept any type.
 fn wants_page(headers: &HeaderMap) -> bool {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     accepted.is_some_and(|accepted| accepted.contains("text/html"))
 }
 
-/// The folder or bucket that a URL stands for.
+/// Returns the folder or bucket that a URL path names, with a trailing slash; `None` for a file or a call.
 fn folder(path: &str) -> Option<String> {
     let path = decoded(path.strip_prefix('/')?)?;
     if path.starts_with("-/") {
@@ -99,22 +103,25 @@ fn folder(path: &str) -> Option<String> {
     if path.ends_with('/') { Some(path) } else { (!path.contains('/')).then(|| path + "/") }
 }
 
+/// Serves `index.html` with a new nonce, and the content security policy that demands it.
 fn page() -> Response<Body> {
     let nonce = match getrandom::u64() {
         Ok(nonce) => format!("{nonce:016x}"),
-        // Then no script runs.
+        // Without a nonce, no script could run.
         Err(_) => {
             return Response::new(Body::from(
                 "this board has no random numbers yet; reload the page".to_owned(),
             ));
         }
     };
+
     let mut response = Response::new(Body::from(HTML.replace(NONCE_PLACEHOLDER, &nonce)));
     let policy = format!(
         "default-src 'none'; script-src 'nonce-{nonce}'; style-src 'nonce-{nonce}'; img-src 'self'; \
          media-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
          require-trusted-types-for 'script'"
     );
+
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::try_from(policy).expect("it is ASCII"));
@@ -123,18 +130,21 @@ fn page() -> Response<Body> {
     response
 }
 
+/// Serves one of `FILES`, or responds with 304 if the browser has the current version.
 fn static_file(name: &str, headers: &HeaderMap) -> Response<Body> {
     let Some((_, content_type, text)) = FILES.iter().find(|(known, ..)| *known == name) else {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::NOT_FOUND;
         return response;
     };
+
     let etag = format!("\"{}\"", &blake3::hash(text.as_bytes()).to_hex()[..16]);
     let is_cached = headers.get(IF_NONE_MATCH).is_some_and(|known| *known == *etag);
     let mut response = Response::new(if is_cached { Body::empty() } else { Body::from((*text).to_owned()) });
     if is_cached {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
     }
+
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(ETAG, HeaderValue::try_from(etag).expect("it is ASCII"));
@@ -186,10 +196,12 @@ mod tests {
             response.headers()[CONTENT_SECURITY_POLICY].to_str().unwrap().to_owned()
         };
         assert_ne!(policy(&first), policy(&second));
+
         let policy = policy(&first);
         assert!(!policy.contains("unsafe") && policy.starts_with("default-src 'none'"));
         let (_, number) = policy.split_once("script-src 'nonce-").unwrap();
         let (number, _) = number.split_once('\'').unwrap();
+
         let page = text(first);
         let tags = page.matches("<script").count() + page.matches("<link rel=\"stylesheet\"").count();
         assert_eq!(page.matches(&format!("nonce=\"{number}\"")).count(), tags);
@@ -224,6 +236,7 @@ mod tests {
                 assert!(FILES.iter().any(|(known, ..)| *known == name), "{part}");
             }
         }
+
         let first = get(Method::GET, "/-/page/main.js", "*/*").unwrap();
         let etag = first.headers()[ETAG].clone();
         let again = Request::builder().uri("/-/page/main.js").header(IF_NONE_MATCH, etag).body(()).unwrap();

@@ -1,4 +1,7 @@
-//! Calls of the page that show folders and files.
+//! The page's calls that list albums, days, folders and files.
+//!
+//! An *album* is a folder of pictures or videos, such as a camera's, and its *timeline* orders them by time.
+//! Listings come in pages: `next` is the position to continue from, or `None` on the last page.
 
 use hyper::Response;
 use s3s::Body;
@@ -19,16 +22,16 @@ use super::{
     params::{Params, position},
 };
 
-/// Entries of one answer.
+/// The default number of entries in one response.
 const PAGE_ENTRIES: usize = 60;
-/// The most that a call for a day may ask for instead. A time lapse needs all files of its day.
+/// The most entries that `/-/day` may be asked for. A time lapse needs all files of its day.
 const DAY_ENTRIES_MAX: usize = 500;
 const PAGE_CAMERAS: usize = 50;
 const PAGE_DAYS: usize = 30;
 /// A folder with no more pictures than this is shown in full, without a page for each day.
 const SMALL_ALBUM_FILES_MAX: usize = 30;
 const SUBFOLDERS_MAX: usize = 100;
-/// Files that are no pictures between a picture and its neighbour.
+/// How many entries are searched for the picture next to a file, in a folder without a timeline.
 const NEIGHBOUR_SCAN_MAX: usize = 50;
 
 #[derive(Serialize)]
@@ -39,7 +42,7 @@ struct CameraPage {
     next: Option<String>,
 }
 
-/// What the start page needs besides the folders.
+/// The response of `/-/cameras`: one page of albums, and the other data of the start page.
 #[derive(Serialize)]
 struct StartPage {
     #[serde(flatten)]
@@ -48,7 +51,7 @@ struct StartPage {
     registered: Vec<RegisteredCamera>,
     /// The folders of the buckets whose rules delete files, for viewers who may upload.
     deleting: Vec<String>,
-    /// Files from before an upgrade may be missing.
+    /// Whether the index is still being built, so that files from before an upgrade may be missing.
     is_indexing: bool,
 }
 
@@ -58,10 +61,11 @@ struct RegisteredCamera {
     folder: String,
 }
 
-/// The folders with pictures in a folder, or in all buckets but that of kept pictures.
+/// Answers `/-/cameras` with the albums in the folder `in`, or else in all buckets except `kept`.
 pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let mut from = params.position("from")?.unwrap_or_default();
     let folder = params.text("in")?;
+
     let page = store.view(move |view| {
         let mut cameras = Vec::new();
         let buckets = buckets(view)?;
@@ -69,19 +73,22 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
             "" => buckets.iter().filter(|bucket| *bucket != KEPT).collect(),
             _ => Vec::from_iter(buckets.iter().any(|bucket| folder.starts_with(bucket)).then_some(&folder)),
         };
-        // `a-b/` comes before `a/`, unlike their buckets.
+        // Positions follow key order, in which `a-b/` precedes `a/`, although the bucket `a` precedes `a-b`.
         folders.sort();
+
         for folder in folders {
             let Some(readable) = visible(view.readable(folder.as_bytes()))? else { continue };
             if from >= prefix_end(readable) {
                 continue;
             }
+
             let page =
                 gallery::albums(view, readable, &from, PAGE_CAMERAS.saturating_sub(cameras.len()).max(1))?;
             cameras.extend(page.albums);
             if let Some(next) = page.next {
                 return Ok(CameraPage { cameras, has_buckets: true, next: Some(position(&next)) });
             }
+
             from = prefix_end(readable);
             if cameras.len() >= PAGE_CAMERAS {
                 return Ok(CameraPage { cameras, has_buckets: true, next: Some(position(&from)) });
@@ -90,6 +97,7 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
         Ok(CameraPage { cameras, has_buckets: !buckets.is_empty(), next: None })
     });
     let page = page.await?;
+
     let may_upload = store.principal().check_any(Access::Add).is_ok();
     let start = store.view(move |view| {
         let registered =
@@ -106,13 +114,15 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
     Ok(json(&start.await?))
 }
 
+/// The response of `/-/days`.
 #[derive(Default, Serialize)]
 struct DayPage {
     days: Vec<DaySummary>,
-    /// Instead of days, all pictures and videos, if they are few. The last one comes first.
+    /// All pictures and videos of a small album, newest first. `days` is empty then.
     files: Vec<GalleryFile>,
+    /// The subfolders that are albums or contain some; only on the first page.
     folders: Vec<String>,
-    /// The rest are in the listing by name.
+    /// Whether `folders` was cut short. `/-/folder` lists them all.
     has_more_folders: bool,
     is_indexing: bool,
     /// Always false; pages of older versions read these two.
@@ -123,11 +133,13 @@ struct DayPage {
     next: Option<String>,
 }
 
-/// The days of an album, the last one first. Where the index has none, the page lists the folder by name.
+/// Answers `/-/days` with the days of an album, newest first. If the index has none, the page lists the
+/// folder by name instead.
 pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let name = folder_name(params)?;
     let before = params.position("before")?;
     let offset_s = utc_offset_s(params)?;
+
     let page = store.view(move |view| {
         let mut page = DayPage { is_indexing: gallery::is_indexing(view)?, ..DayPage::default() };
         if before.is_none() {
@@ -135,7 +147,9 @@ pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
             (page.folders, page.has_more_folders) = gallery::subalbums(view, &folder, SUBFOLDERS_MAX)?;
             page.wrong_clock = gallery::wrong_clock(view, &name)?;
         }
+
         let Some(timeline) = Timeline::open(view, &name, offset_s)? else { return Ok(page) };
+        // A small album is returned in full, without days.
         if before.is_none()
             && let ListingPage { entries, next: None } = timeline.page(None, None, SMALL_ALBUM_FILES_MAX)?
         {
@@ -145,20 +159,22 @@ pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
             });
             return Ok(DayPage { files: files.collect(), ..page });
         }
+
         let (days, next) = timeline.days(before.as_deref(), PAGE_DAYS)?;
         Ok(DayPage { days, next: next.as_deref().map(position), ..page })
     });
     Ok(json(&page.await?))
 }
 
-/// Some of the entries of a folder.
+/// One page of a folder or of a day.
 #[derive(Default, Serialize)]
 struct EntryPage {
     entries: Vec<ListingEntry>,
     next: Option<String>,
-    /// The last file before and the first one after the time asked for.
+    /// The last file before the requested span of time.
     #[serde(skip_serializing_if = "Option::is_none")]
     before: Option<GalleryFile>,
+    /// The first file after that span.
     #[serde(skip_serializing_if = "Option::is_none")]
     after: Option<GalleryFile>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -171,7 +187,7 @@ impl From<ListingPage> for EntryPage {
     }
 }
 
-/// The files of a camera in a span of time, the last one first.
+/// Answers `/-/day` with an album's files between `since` and `until`, newest first.
 pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let name = folder_name(params)?;
     let datetime = |name| ZonedTime::read(&params.text(name)?).ok_or_else(PageError::wrong);
@@ -180,10 +196,12 @@ pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, 
     let before = params.position("from")?;
     let limit =
         params.text("most")?.parse().map_or(PAGE_ENTRIES, |limit: usize| limit.clamp(1, DAY_ENTRIES_MAX));
+
     let page = store.view(move |view| {
         let Some(timeline) = Timeline::open(view, &name, since.utc_offset_s())? else {
             return Ok(EntryPage::default());
         };
+
         let mut page = EntryPage::from(timeline.page(Some([&since, &until]), before.as_deref(), limit)?);
         [page.before, page.after] = timeline.around([&since, &until])?;
         if before.is_none() {
@@ -194,16 +212,18 @@ pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, 
     Ok(json(&page.await?))
 }
 
-/// The files and folders in a folder by name; of no folder, the buckets.
+/// Answers `/-/folder` with the files and subfolders of `in`, by name. Lists the buckets if `in` is empty.
 pub async fn folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     if params.text("in")?.is_empty() {
         let buckets = store.view(buckets).await?;
         let entries = buckets.into_iter().map(|folder| ListingEntry::Folder { folder }).collect();
         return Ok(json(&EntryPage { entries, ..EntryPage::default() }));
     }
+
     let name = folder_name(params)?;
     let is_ascending = params.text("order")? == "up";
     let from = params.position("from")?;
+
     let page = store.view(move |view| {
         let folder = Folder::open(view, name.as_bytes())?;
         let begin = folder.readable;
@@ -221,28 +241,30 @@ pub async fn folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body
 #[derive(Serialize)]
 struct FileResponse {
     file: GalleryFile,
-    /// The folder of the camera that has taken it.
+    /// The folder of the file's camera or album.
     folder: String,
-    /// It is on the page of its day.
+    /// Whether the file appears on the page of a day.
     has_day: bool,
-    /// A time on that day.
+    /// The file's time, which identifies that day.
     day: Option<DisplayTime>,
     /// Always `None`; pages of older versions read it.
     form: Option<String>,
     earlier: Option<GalleryFile>,
     later: Option<GalleryFile>,
-    /// How long the trash of its bucket would keep it, at most. 0 if there is none.
+    /// The longest time that the bucket's trash would keep the file; 0 if there is no trash.
     trash_s: u64,
 }
 
-/// One file, and the pictures and videos beside it.
+/// Answers `/-/file` with one file, and the picture or video before and after it.
 pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let key = params.text("key")?;
     let head = store.head(&params.key()?).await?;
     let offset_s = utc_offset_s(params)?;
+
     let response = store.view(move |view| {
         let file = GalleryFile::of(view, key.as_bytes(), &head)?.ok_or(Error::NotFound)?;
         let album = file.album().to_owned();
+
         let (has_day, [earlier, later]) = match Timeline::open(view, &album, offset_s)? {
             Some(timeline) => (
                 timeline.size()? > SMALL_ALBUM_FILES_MAX as u64
@@ -256,6 +278,7 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
                 (false, [earlier, neighbour(view, &folder, &successor(key.as_bytes()), true)?])
             }
         };
+
         let bucket = view.bucket(key.split('/').next().unwrap_or_default())?;
         let trash_s = bucket.trash.map_or(0, |trash| trash.keep_s);
         Ok(FileResponse { day: file.time, file, folder: album, has_day, form: None, earlier, later, trash_s })
@@ -263,7 +286,8 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     Ok(json(&response.await?))
 }
 
-/// The next picture or video from a limit on, in one direction.
+/// Returns the nearest picture or video in key order: at or after `bound` if `is_later`, else before it.
+/// Gives up with `None` after `NEIGHBOUR_SCAN_MAX` entries.
 fn neighbour(
     view: View<'_>,
     folder: &Folder<'_>,
@@ -272,6 +296,7 @@ fn neighbour(
 ) -> store::Result<Option<GalleryFile>> {
     let first = folder.readable;
     let end = prefix_end(folder.readable);
+
     let mut bound = bound.to_vec();
     let mut entries_read = 0;
     while entries_read < NEIGHBOUR_SCAN_MAX {
@@ -281,6 +306,7 @@ fn neighbour(
             gallery::backwards(view, folder, first, &bound, 1)?
         };
         entries_read += page.entries.len().max(1);
+
         let nearest = page.entries.into_iter().find_map(|entry| match entry {
             ListingEntry::File(file) if file.kind != FileType::Other => Some(file),
             _ => None,
@@ -293,16 +319,17 @@ fn neighbour(
     Ok(None)
 }
 
-/// The folders of all buckets that the viewer may know of.
+/// Returns the buckets that the viewer may see, each with a trailing slash.
 fn buckets(view: View<'_>) -> store::Result<Vec<String>> {
     Ok(view.buckets()?.into_iter().map(|bucket| bucket.name + "/").collect())
 }
 
+/// Returns the parameter `in`, which must end with a slash.
 fn folder_name(params: &Params<'_>) -> Result<String, PageError> {
     Some(params.text("in")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)
 }
 
-/// By how much the viewer's clock is ahead of UTC. The page sends it in minutes.
+/// Returns how far the viewer's clock is ahead of UTC. The page sends that in minutes, as `ahead`.
 fn utc_offset_s(params: &Params<'_>) -> Result<i64, PageError> {
     match &params.text("ahead")?[..] {
         // A page that has been open since before an upgrade of this node.

@@ -1,5 +1,5 @@
-//! The buckets for the cluster view, for an access key that may read everything. Like all stored data, they are read
-//! after a barrier.
+//! Lists and measures the buckets for the cluster view. These calls need an access key that may read
+//! everything and, like all reads of stored data, a read barrier.
 
 use hyper::Response;
 use s3s::Body;
@@ -12,15 +12,16 @@ use super::{
     params::{Params, position},
 };
 
-/// Keys that one call counts.
+/// How many keys one call counts before it returns a position to continue from.
 const COUNT_KEYS_MAX: usize = 5_000;
+/// The limit on keys in one batch of that count; `SCAN_BYTES` limits the batch's bytes.
 const SCAN_KEYS: usize = 250;
 const SCAN_BYTES: usize = 1 << 20;
 
 #[derive(Serialize)]
 struct ShownBucket {
     name: String,
-    /// The state has it only for buckets with rules. The page counts the others.
+    /// `None` unless the bucket has rules and is fully indexed. The page then calls `/-/bucket-size`.
     size: Option<BucketSize>,
     keep_s: Option<u64>,
     max_bytes: Option<u64>,
@@ -31,12 +32,14 @@ struct ShownBucket {
 struct BucketSize {
     files: u64,
     bytes: u64,
-    /// Where the next call continues counting.
+    /// The position at which the next call continues; `None` if the count is complete.
     next: Option<String>,
 }
 
+/// Answers `/-/buckets` with each bucket's rules and, if known, its size.
 pub async fn list(store: &Handle) -> Result<Response<Body>, PageError> {
     store.principal().check(Access::Read, b"")?;
+
     let show = |bucket: Bucket| {
         let usage = if bucket.is_being_indexed { None } else { bucket.usage };
         ShownBucket {
@@ -50,7 +53,7 @@ pub async fn list(store: &Handle) -> Result<Response<Body>, PageError> {
     Ok(json(&store.buckets().await?.into_iter().map(show).collect::<Vec<_>>()))
 }
 
-/// Counts the next part of a bucket.
+/// Answers `/-/bucket-size`: counts one part of a bucket, from the position `from`.
 pub async fn size(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     store.principal().check(Access::Read, b"")?;
     let prefix = format!("{}/", params.text("bucket")?);
@@ -58,6 +61,8 @@ pub async fn size(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     Ok(json(&store.view(move |view| count(view, prefix.as_bytes(), from, COUNT_KEYS_MAX)).await?))
 }
 
+/// Counts the files and bytes under `prefix`, starting at `from`. Stops after the batch that reaches
+/// `keys_max`.
 fn count(view: View<'_>, prefix: &[u8], mut from: Vec<u8>, keys_max: usize) -> store::Result<BucketSize> {
     let mut size = BucketSize::default();
     while size.files < keys_max as u64 {

@@ -1,7 +1,8 @@
-//! What people change on the page: they delete a file, keep it, or move it to an album.
+//! The page's calls that delete a file, keep it, or move it to an album. Each names the revision that the
+//! viewer has seen, and fails if the file has been replaced since.
 //!
-//! To keep a file copies it into the bucket `kept`, which no rule empties, under its own key. No byte is
-//! moved. What was kept before is never replaced. Both can be repeated.
+//! To *keep* a file is to copy it to `kept/KEY`, in a bucket that no rule empties. The copy shares the
+//! original's blobs, and never replaces a file that was kept before. Deleting and keeping are safe to repeat.
 
 use hyper::Response;
 use s3s::Body;
@@ -19,9 +20,9 @@ use super::{
     uploads,
 };
 
-/// Different files of one name that are kept.
+/// How many different files can be kept from the same key.
 const SAME_NAME_MAX: usize = 100;
-/// A copy is tried again if its source or the bucket changed meanwhile.
+/// The limit on attempts to copy. A copy is retried if its source or the bucket changed meanwhile.
 const TRIES_MAX: usize = 5;
 
 /// Deletes a file, if it is still the one that the viewer has seen.
@@ -35,17 +36,20 @@ pub async fn delete(store: &Handle, key: Key, revision: u64) -> Result<(), PageE
     }
 }
 
-/// Moves a file into the folder `to`, if it is still the one that the viewer has seen, and returns its new key.
+/// Moves a file into the folder `to`, if it is still the one that the viewer has seen, and returns its new
+/// key.
 pub async fn move_to_album(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let album = Some(params.text("to")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
     let name = album + params.text("key")?.rsplit('/').next().unwrap_or_default();
     let key = params.key()?;
     let target = uploads::parse_album_key(&name)?;
+
     store.principal().check(Access::Change, key.as_bytes())?;
     let source = store.find(&key).await?;
     if source.record.modified != params.number("revision")? {
         return Err(changed());
     }
+
     store.prepare_bucket(&target).await.map_err(uploads::error_with_advice)?;
     match store.move_to_free_name(&source, &name, metadata_of_copy(&source.record)).await {
         Ok(key) => Ok(json(&NewKey { key: String::from_utf8_lossy(key.as_bytes()).into_owned() })),
@@ -54,17 +58,19 @@ pub async fn move_to_album(store: &Handle, params: &Params<'_>) -> Result<Respon
     }
 }
 
-/// Where a file is after it was kept, moved or restored.
+/// The key of a file after it was kept, moved or restored.
 #[derive(Debug, Serialize)]
 pub struct NewKey {
     pub key: String,
 }
 
-/// Copies a file to where no rule deletes it, if it is still the one that the viewer has seen.
+/// Copies a file into the bucket `kept`, which is created if necessary, and returns the key of the copy. If
+/// the file is kept already, returns the existing copy's key.
 pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageError> {
     let key = &params.text("key")?;
     // A page that has been open since before an upgrade names no revision.
     let shown_revision = params.numbers("revision")?.pop();
+
     store.principal().check(Access::Read, key.as_bytes())?;
     if key.starts_with(KEPT) {
         return Ok(NewKey { key: key.to_owned() });
@@ -72,6 +78,7 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
     if key.len() > OBJECT_KEY_MAX_BYTES {
         return Err(PageError::new(ErrorCode::Wrong, "the name of this file is too long to keep it"));
     }
+
     let names = kept_names(key);
     if !store.principal().may(Access::Add, names[0].as_bytes()) {
         return Err(PageError::new(
@@ -79,17 +86,20 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
             "this access key does not open the bucket kept, where pictures are kept",
         ));
     }
+
     for _ in 0..TRIES_MAX {
         let source = store.find(&parse_key(key)?).await?;
         if shown_revision.is_some_and(|revision| revision != source.record.modified) {
             return Err(changed());
         }
+
         let Some((name, is_already_kept)) = find_free_name(store, &names, &source.record).await? else {
             return Err(PageError::new(ErrorCode::Full, "too many files of this name are kept already"));
         };
         if is_already_kept {
             return Ok(NewKey { key: name });
         }
+
         match store
             .copy(&source, parse_key(&name)?, Condition::Absent, metadata_of_copy(&source.record))
             .await
@@ -103,7 +113,8 @@ pub async fn keep(store: &Handle, params: &Params<'_>) -> Result<NewKey, PageErr
     Err(changed())
 }
 
-/// The name under which to keep a file, and whether it is there already.
+/// Returns the first of `names` that is free (with false) or already has the bytes of `source` (with true).
+/// Returns `None` if there is no such name.
 async fn find_free_name(
     store: &Handle,
     names: &[String],
@@ -134,14 +145,15 @@ fn has_same_bytes(a: &Value, b: &Value) -> bool {
     a == b || hash(a).is_some_and(|known| hash(b) == Some(known))
 }
 
-/// The names under which a file can be kept, the best first: `kept/cams/1.jpg`, `kept/cams/1-2.jpg`.
+/// Returns the keys under which a file can be kept, the best first: `kept/cams/1.jpg`, `kept/cams/1-2.jpg`.
 fn kept_names(key: &str) -> Vec<String> {
     let (stem, extension) = split_extension(key);
     let numbered = (2..=SAME_NAME_MAX).map(|number| format!("{KEPT}{stem}-{number}{extension}"));
     std::iter::once(format!("{KEPT}{key}")).chain(numbered).collect()
 }
 
-/// The copy is written now, and keeps the time of the original in a header.
+/// Returns the metadata for a copy that is written now. The original's write time becomes the copy's `mtime`
+/// header, unless it is implausible or the original has a modification time.
 fn metadata_of_copy(source: &Record) -> Metadata {
     let old = source.metadata.clone().unwrap_or_default();
     let written_ns = i64::try_from(old.written.ms).ok().and_then(|ms| ms.checked_mul(1_000_000));
@@ -163,6 +175,7 @@ fn parse_key(key: &str) -> Result<Key, PageError> {
     Key::new(key).map_err(|_| PageError::wrong())
 }
 
+/// The error for a file that was replaced after the viewer saw it.
 pub fn changed() -> PageError {
     PageError::new(ErrorCode::Changed, "this file was replaced meanwhile; look at it again")
 }
@@ -198,6 +211,7 @@ mod tests {
             }),
             ordinal: 0,
         };
+
         let copy = metadata_of_copy(&record(&[("content-type", "image/jpeg")]));
         assert_eq!(copy.header(MODIFIED), Some("1797759492.345"));
         assert_eq!(copy.header("content-type"), Some("image/jpeg"));

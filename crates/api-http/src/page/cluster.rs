@@ -1,5 +1,5 @@
-//! The state of the cluster for the page: its boards, its free space and its alerts. All of it comes from the
-//! monitor's report, which needs no quorum.
+//! Summarizes the cluster for the page: its boards, its free space and its alerts. The data comes from the
+//! monitor's report and this node's own status, so it needs no quorum.
 
 use alerts::{Alert, BoardState, Condition, Report};
 use node::{Node, clock, retention::disk_of};
@@ -9,6 +9,7 @@ use store::{Access, Principal};
 
 use super::cluster_details::page_address;
 
+/// The part of `/-/state` that every viewer gets about the cluster.
 #[derive(Debug, Serialize)]
 pub struct ClusterSummary {
     name: String,
@@ -27,21 +28,22 @@ pub struct ClusterSummary {
 #[derive(Debug, Serialize)]
 struct BoardSummary {
     name: String,
-    /// This board has sent the response.
+    /// Whether this is the board that sends the response.
     is_here: bool,
     is_up: bool,
-    /// For how long it is down; 0 if it is up, and `None` if that is unknown.
+    /// How long the board has been down; 0 if it is up, and `None` if that is unknown.
     silent_s: Option<u64>,
-    /// Where it probably serves this page, `host:port`.
+    /// The `host:port` at which the board probably serves the page; `None` if unknown, or if `is_here`.
     address: Option<String>,
 }
 
-/// A picture is stored on each board, so the one with the least free space decides how many more fit.
+/// The board with the least free space. Each board stores every picture, so this one decides how many fit.
 #[derive(Debug, Serialize)]
 struct LeastSpace {
     board: String,
+    /// The free space above the low mark.
     spare_bytes: u64,
-    /// All boards that are up have reported.
+    /// Whether all boards that are up have reported.
     is_certain: bool,
 }
 
@@ -50,21 +52,23 @@ struct ShownAlert {
     alert: &'static str,
     subject: String,
     severity: &'static str,
-    /// Cameras store nothing, although the cluster has a quorum.
+    /// Whether cameras can store nothing, although the cluster has a quorum.
     stops_uploads: bool,
     message: String,
     advice: String,
-    /// In milliseconds since 1970, so that every board shows the same time.
+    /// When the alert began, in milliseconds since 1970, so that every board shows the same time.
     since_ms: Option<u64>,
 }
 
 impl ClusterSummary {
-    /// `None` if the node belongs to no cluster. `uptime_s`: of the page.
+    /// Summarizes `report` for a viewer. Returns `None` if the node belongs to no cluster, or the report has
+    /// no boards. `uptime_s` is how long this node has been serving the page.
     pub fn of(node: &Node, report: &Report, viewer: &Principal, uptime_s: u64) -> Option<ClusterSummary> {
         if report.boards.is_empty() {
             return None;
         }
         let status = node.member()?.engine.status();
+
         let name_of = |id| {
             if id == node.id() {
                 node.config().node_name.to_string()
@@ -72,6 +76,7 @@ impl ClusterSummary {
                 node.book().name_of(id).unwrap_or_else(|| id.to_string())
             }
         };
+
         let now_ms = clock::now().ms;
         let summarize = |board: &alerts::Board| BoardSummary {
             name: board.name.clone(),
@@ -85,12 +90,15 @@ impl ClusterSummary {
         };
         let boards: Vec<BoardSummary> = report.boards.iter().map(summarize).collect();
         let outages = boards.iter().filter(|board| !board.is_up).filter_map(|board| board.silent_s);
+
+        // Find the fullest board. If none has reported, use this node's own disk.
         let spaces = report.boards.iter().filter_map(|board| {
             board.readings.as_ref().map(|readings| (readings.available_bytes, readings.free_bytes, board.id))
         });
         let own_space = || (u64::try_from(disk_of(node).spare_bytes).unwrap_or(0), 0, node.id());
         let (spare_bytes, _, fullest) = spaces.min().unwrap_or_else(own_space);
         let is_certain = report.boards.iter().all(|board| board.state != BoardState::Unresponsive);
+
         Some(ClusterSummary {
             name: node.config().cluster_name.to_string(),
             unchanged_s: outages.min().unwrap_or(uptime_s),
@@ -105,13 +113,17 @@ impl ClusterSummary {
     }
 }
 
-/// The owner's key may read everything, and gets all alerts. Any other learns only why the page or its cameras do not
-/// work: no node ids, commands, rules or hardware. `fullest`: the one board whose free space it knows.
+/// Returns the alerts that `viewer` may see.
+///
+/// An access key that may read everything gets them all. Any other learns only why the page or its cameras do
+/// not work: no node ids, commands, rules or hardware. It is told of a full disk only on `fullest`, the one
+/// board whose free space it sees.
 fn alerts_for(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<ShownAlert> {
     let redact = |alert: Alert| {
         // The subject has the node id if two boards have the same name.
         let board = report.boards.iter().find(|board| Some(board.id) == alert.node);
         let subject = board.map_or(alert.subject, |board| board.name.clone());
+
         let (message, advice) = match alert.condition {
             Condition::NoQuorum => (alert.message, "Switch on the other boards, and check their network."),
             Condition::BoardDown => (alert.message, "Check its power and its network."),
@@ -134,6 +146,7 @@ fn alerts_for(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<Shown
         };
         Some(Alert { subject, message, advice: advice.into(), ..alert })
     };
+
     let show = |alert: Alert| ShownAlert {
         alert: alert.name(),
         severity: alert.severity().name(),
@@ -143,6 +156,7 @@ fn alerts_for(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<Shown
         advice: alert.advice,
         since_ms: alert.since_ms,
     };
+
     let alerts = report.visible_to(viewer).alerts.into_iter();
     if viewer.may(Access::Read, b"") {
         alerts.map(show).collect()
@@ -159,6 +173,7 @@ mod tests {
 
     const ADVICE: &str = "`rusty-kv member replace 0000000000000001 NEW`";
 
+    /// Returns the alerts that an access key sees if every condition fires on node 1.
     fn shown(role: AccessRole, prefix: &str, fullest: u64) -> Vec<ShownAlert> {
         let mut report = Report::default();
         report.alerts.extend(Condition::ALL.map(|condition| Alert {
@@ -207,10 +222,12 @@ mod tests {
             is_led: true,
             alarm: String::new(),
         };
+
         let state = serde_json::to_value(&cluster).unwrap();
         assert_eq!(state["boards"][0]["name"], "pi1");
         assert_eq!(state["boards"][0]["is_up"], true);
         assert_eq!(state["room"]["spare_bytes"], 7);
+
         let alerts = state["alerts"].as_array().unwrap();
         for (name, severity) in [("no-quorum", "critical"), ("board-down", "warning")] {
             let alert = alerts.iter().find(|alert| alert["alert"] == name).unwrap();

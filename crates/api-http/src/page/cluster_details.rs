@@ -1,5 +1,6 @@
-//! What the cluster view adds to the state of the cluster: roles, versions and disks. It comes from the monitor's
-//! report, so it needs no quorum. Only an access key that may read everything gets it.
+//! The details in the page's cluster view: roles, versions, disks and mirrors. They come from the monitor's
+//! report and this node's own state, so they need no quorum. Only an access key that may read everything gets
+//! them.
 
 use alerts::{Board, BoardRole, BoardState, Report};
 use node::{Node, peers::http_address_of};
@@ -9,11 +10,11 @@ use serde::Serialize;
 pub struct ClusterDetails {
     boards: Vec<BoardDetails>,
     shared_address: Option<String>,
-    /// With its domain.
+    /// The cluster's shared host name, including `.local`.
     shared_name: Option<String>,
     backup_age_s: Option<u64>,
     mirrors: Vec<MirrorDetails>,
-    /// What the alerts do not cover now.
+    /// The checks that the monitor could not make, each with its reason.
     unchecked: Vec<String>,
 }
 
@@ -22,18 +23,23 @@ struct MirrorDetails {
     name: String,
     is_running: bool,
     behind_s: u64,
+    /// How many files the bucket's rules deleted before the mirror had covered them.
     missed: u64,
 }
 
 #[derive(Debug, Serialize)]
 struct BoardDetails {
     name: String,
+    /// Whether this is the board that sends the response.
     is_here: bool,
     address: Option<String>,
     role: ShownRole,
     state: ShownState,
+    /// When the board went down or came up, in milliseconds since 1970.
     since_ms: Option<u64>,
+    /// Whether the board holds the cluster's shared address.
     holds_address: bool,
+    /// Whether the board announces the cluster's shared name.
     announces_name: bool,
     /// `None` if the board did not respond.
     readings: Option<ShownReadings>,
@@ -70,7 +76,7 @@ struct ShownReadings {
     refill: Option<Refill>,
 }
 
-/// How far a board is with fetching the files that it lacks.
+/// A board's progress in fetching the files that it lacks.
 #[derive(Debug, Serialize)]
 struct Refill {
     fetched: u64,
@@ -87,6 +93,7 @@ impl ClusterDetails {
             missed: status.mirror.missed,
             name: status.mirror.settings.name,
         });
+
         ClusterDetails {
             mirrors: mirrors.collect(),
             boards: report.boards.iter().map(|board| BoardDetails::of(node, board)).collect(),
@@ -136,7 +143,7 @@ impl BoardDetails {
     }
 }
 
-/// Where a board serves this page, `host:port`.
+/// Returns the `host:port` at which a board serves the page, or `None` if that is unknown or HTTP is off.
 pub fn page_address(node: &Node, board: &Board) -> Option<String> {
     let shared = board.readings.as_ref().and_then(|readings| readings.shared.as_ref());
     http_address_of(node, board.id, shared.and_then(|shared| u16::try_from(shared.http_port).ok()))

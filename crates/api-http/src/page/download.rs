@@ -1,13 +1,14 @@
 //! Downloads of several files as one zip archive.
 //!
-//! `in=FOLDER/` alone asks for an album, with `since` and `until` for a day of it, and with `name=PATH&name=PATH` for
-//! these files in it. With `revisions=7.9`, the request fails if one of them has been replaced.
-//! `/-/download-size` fails as `/-/download` would, so that the page can show the reason.
+//! `in=FOLDER/` alone asks for an album, with `since` and `until` for a day of it, and with
+//! `name=PATH&name=PATH` for these files in it. With `revisions=7.9`, the request fails if one of them has
+//! been replaced. `/-/download-size` fails as `/-/download` would, so that the page can show the reason.
 //!
 //! - The files are listed first, so a request beyond a limit fails before any byte is sent.
-//! - A file that is deleted meanwhile, is known to have no intact copy, or has a key that HTTP cannot name, is skipped
-//!   and listed in [`MISSING`]. Any other error aborts the response.
-//! - Archives have their own permits, and read one file at a time. The listener disconnects clients that stall.
+//! - A file that is deleted meanwhile, is known to have no intact copy, or has a key that HTTP cannot name,
+//!   is skipped and listed in [`MISSING`]. Any other error aborts the response.
+//! - Archives have their own permits, and read one file at a time. The listener disconnects clients that
+//!   stall.
 
 use std::{collections::BTreeMap, io, sync::Arc};
 
@@ -37,26 +38,30 @@ use super::{
 };
 use crate::parse::percent::encoded;
 
-/// Archives that are sent at a time.
+/// How many archives a node sends at a time.
 pub const ARCHIVES_MAX: usize = 3;
-/// Of one archive. Its directory stays in memory until the end.
+/// The limit on files in one archive, whose central directory stays in memory until the end.
 const FILES_MAX: usize = 20_000;
+/// The limit on the total length of one archive's keys.
 const KEYS_MAX_BYTES: usize = 2 << 20;
-/// Keys that the listing of an album reads and leaves out.
+/// How many keys the listing of an album may read and leave out before it fails.
 const SKIPPED_MAX: usize = 200_000;
-/// Entries of one listing.
+/// How many entries are read from a timeline at a time.
 const PAGE_ENTRIES: usize = 500;
 const MISSING: &str = "MISSING.txt";
 
-/// What an archive is to contain.
+/// The list of an archive's files, which is made before any of them is sent.
 #[derive(Default)]
 struct ArchiveContents {
     folder: String,
     /// The archive's name, without `.zip`.
     title: String,
+    /// How far the viewer's clock is ahead of UTC.
     utc_offset_s: i64,
     files: Vec<ArchiveFile>,
+    /// Keys that HTTP cannot name. They are only listed in `MISSING`.
     bad_names: Vec<String>,
+    /// The total size of `files`.
     bytes: u64,
     key_bytes: usize,
     skipped: usize,
@@ -73,6 +78,7 @@ enum OpenResult {
     Missing(MissingCause),
 }
 
+/// Why a file is left out. The sections of `MISSING` are in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum MissingCause {
     Damaged,
@@ -86,16 +92,19 @@ struct DownloadSize {
     bytes: u64,
 }
 
+/// Answers `/-/download-size` with the number and the total size of the files.
 pub async fn size(
     permits: &Arc<Semaphore>,
     store: &Handle,
     params: &Params<'_>,
 ) -> Result<Response<Body>, PageError> {
+    // Fail now if the download would get no permit.
     drop(try_acquire_permit(permits)?);
     let contents = list_contents(store, params).await?;
     Ok(json(&DownloadSize { files: contents.files.len(), bytes: contents.bytes }))
 }
 
+/// Answers `/-/download`. A spawned task streams the archive, and holds the permit meanwhile.
 pub async fn respond(
     permits: &Arc<Semaphore>,
     store: &Handle,
@@ -103,6 +112,7 @@ pub async fn respond(
 ) -> Result<Response<Body>, PageError> {
     let permit = try_acquire_permit(permits)?;
     let contents = list_contents(store, params).await?;
+
     let (chunks, queue) = mpsc::channel(1);
     let mut response = Response::new(Body::from(StreamingBlob::wrap(ReceiverStream::new(queue))));
     let disposition = format!("attachment; filename*=UTF-8''{}.zip", encoded(&safe_name(&contents.title)));
@@ -112,6 +122,7 @@ pub async fn respond(
         .insert(CONTENT_DISPOSITION, HeaderValue::try_from(disposition).expect("an encoded name is ASCII"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     for_own_page(headers);
+
     let store = store.clone();
     tokio::spawn(async move {
         let _permit = permit;
@@ -130,11 +141,13 @@ fn try_acquire_permit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, 
     permits.clone().try_acquire_owned().map_err(|_| PageError::new(ErrorCode::Busy, line))
 }
 
+/// Lists the files that the parameters select. Fails if there are none, or too many.
 async fn list_contents(store: &Handle, params: &Params<'_>) -> Result<ArchiveContents, PageError> {
     let folder = Some(params.text("in")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
     let since = params.text("since")?;
     let until = params.text("until")?;
     let names = params.texts("name")?;
+
     let mut title = folder.trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned();
     let mut utc_offset_s = params.text("ahead")?.parse::<i16>().map_or(0, |minutes| i64::from(minutes) * 60);
     let mut span = None;
@@ -144,9 +157,11 @@ async fn list_contents(store: &Handle, params: &Params<'_>) -> Result<ArchiveCon
         utc_offset_s = from.utc_offset_s();
         title = format!("{title} {}", since.split('T').next().unwrap_or_default());
     }
+
     let keys = names.iter().map(|name| Key::new(format!("{folder}{name}")).map_err(|_| PageError::wrong()));
     let keys = keys.collect::<Result<Vec<_>, _>>()?;
     let revisions = params.numbers("revisions")?;
+
     let mut contents = ArchiveContents { folder, title, utc_offset_s, ..ArchiveContents::default() };
     let listing = store.view(move |view| {
         let result = if !keys.is_empty() {
@@ -158,6 +173,7 @@ async fn list_contents(store: &Handle, params: &Params<'_>) -> Result<ArchiveCon
         };
         Ok(result.map(|()| contents))
     });
+
     let contents = listing.await??;
     if contents.files.is_empty() && contents.bad_names.is_empty() {
         return Err(PageError::new(ErrorCode::Gone, "there is nothing to download here"));
@@ -166,7 +182,7 @@ async fn list_contents(store: &Handle, params: &Params<'_>) -> Result<ArchiveCon
 }
 
 impl ArchiveContents {
-    /// The oldest file first, since retention deletes in that order.
+    /// Adds the whole album, oldest file first, since retention deletes in that order.
     fn add_album(&mut self, view: View<'_>) -> Result<(), PageError> {
         album_files::walk(view, &self.folder.clone(), |entry| match entry {
             ArchiveEntry::File(file) => self.add_file(file),
@@ -177,7 +193,7 @@ impl ArchiveContents {
         Ok(())
     }
 
-    /// What the page shows of that day, the oldest file first.
+    /// Adds the files that the page shows for the day `span`, oldest first.
     fn add_day(&mut self, view: View<'_>, span: &[ZonedTime; 2]) -> Result<(), PageError> {
         let name = self.folder.clone();
         let Some(timeline) = Timeline::open(view, &name, self.utc_offset_s)? else {
@@ -186,6 +202,7 @@ impl ArchiveContents {
                 "this folder is not sorted by day; reload the page",
             ));
         };
+
         let mut before: Option<Vec<u8>> = None;
         loop {
             let page = timeline.page(Some(span.each_ref()), before.as_deref(), PAGE_ENTRIES)?;
@@ -194,6 +211,7 @@ impl ArchiveContents {
                     self.add_file(file)?;
                 }
             }
+
             before = page.next;
             if before.is_none() {
                 self.files.reverse();
@@ -202,6 +220,7 @@ impl ArchiveContents {
         }
     }
 
+    /// Adds the selected files. Fails if one no longer has the revision at the same index of `revisions`.
     fn add_keys(&mut self, view: View<'_>, keys: &[Key], revisions: &[u64]) -> Result<(), PageError> {
         for (index, key) in keys.iter().enumerate() {
             match optional(view.head(key))? {
@@ -211,7 +230,7 @@ impl ArchiveContents {
                 }
                 Some(head) => self
                     .add_file(GalleryFile::of(view, key.as_bytes(), &head)?.ok_or_else(PageError::wrong)?)?,
-                // To be listed as missing.
+                // Keep the key, so that `send` lists it as missing.
                 None => self.add(ArchiveFile {
                     key: String::from_utf8_lossy(key.as_bytes()).into_owned(),
                     modified: None,
@@ -242,12 +261,14 @@ impl ArchiveContents {
         Ok(())
     }
 
+    /// Counts one more key against the archive's limits, and fails if it does not fit.
     fn reserve(&mut self, key: &str) -> Result<(), PageError> {
         self.key_bytes += key.len();
         let count = self.files.len() + self.bad_names.len();
         if count == FILES_MAX || self.key_bytes > KEYS_MAX_BYTES { Err(too_many(count)) } else { Ok(()) }
     }
 
+    /// Counts a key that is left out, and fails beyond `SKIPPED_MAX`.
     fn skip(&mut self) -> Result<(), PageError> {
         self.skipped += 1;
         if self.skipped > SKIPPED_MAX { Err(too_many(SKIPPED_MAX)) } else { Ok(()) }
@@ -265,6 +286,7 @@ fn too_many(files: usize) -> PageError {
     PageError::new(ErrorCode::Wrong, line)
 }
 
+/// Streams the archive into `chunks`: the files, then `MISSING` if any were left out.
 async fn send(
     store: &Handle,
     contents: &ArchiveContents,
@@ -275,10 +297,12 @@ async fn send(
     };
     let mut paths = ArchivePaths::new(contents.files.iter().map(|item| contents.relative_path(item)));
     let mut archive = ZipWriter::default();
+
     let mut missing = BTreeMap::<MissingCause, Vec<&str>>::new();
     for key in &contents.bad_names {
         missing.entry(MissingCause::BadName).or_default().push(key);
     }
+
     for item in &contents.files {
         let (first, mut rest) = match open(store, &item.key).await.map_err(io::Error::other)? {
             OpenResult::File(first, rest) => (first, rest),
@@ -287,6 +311,7 @@ async fn send(
                 continue;
             }
         };
+
         let size = first.len() as u64 + rest.remaining();
         archive.start_file(paths.assign(contents.relative_path(item)), size, item.modified)?;
         emit(archive.write(&first)?).await?;
@@ -294,6 +319,7 @@ async fn send(
             emit(archive.write(&bytes.map_err(io::Error::other)?)?).await?;
         }
     }
+
     if !missing.is_empty() {
         let sections: Vec<_> = missing.iter().map(|(cause, keys)| missing_section(*cause, keys)).collect();
         let text = sections.join("\n");
@@ -302,9 +328,11 @@ async fn send(
         archive.start_file(paths.assign(MISSING), text.len() as u64, Some(modified))?;
         emit(archive.write(text.as_bytes())?).await?;
     }
+
     emit(archive.finish()?).await
 }
 
+/// Formats the section of `MISSING` for one cause.
 fn missing_section(cause: MissingCause, keys: &[&str]) -> String {
     let heading = match cause {
         MissingCause::Damaged => "These files are damaged, and no board that responds has an intact copy:",
@@ -315,6 +343,7 @@ fn missing_section(cause: MissingCause, keys: &[&str]) -> String {
     format!("{heading}\n\n{lines}")
 }
 
+/// Starts to read a file, or finds out why it must be left out.
 async fn open(store: &Handle, key: &str) -> store::Result<OpenResult> {
     let key = Key::new(key).expect("it was listed as a key");
     let object = match visible(store.find(&key).await) {
@@ -326,8 +355,9 @@ async fn open(store: &Handle, key: &str) -> store::Result<OpenResult> {
         }
         Err(error) => return Err(error),
     };
+
     let start_reading = async {
-        // Once a file has begun, it is too late to leave it out for a part that is lost.
+        // Check for lost parts first: once a file has begun in the archive, it cannot be left out.
         if store.is_lost(&object).await? {
             return Ok(OpenResult::Missing(MissingCause::Damaged));
         }
@@ -335,8 +365,9 @@ async fn open(store: &Handle, key: &str) -> store::Result<OpenResult> {
         let first = rest.next().await.transpose()?.unwrap_or_default();
         Ok(OpenResult::File(first, rest))
     };
+
     match start_reading.await {
-        // Its bytes may have been freed since the lookup.
+        // If the file was deleted since the lookup, its bytes may have been freed. That is not damage.
         Err(_) | Ok(OpenResult::Missing(_)) if visible(store.find(&key).await)?.is_none() => {
             Ok(OpenResult::Missing(MissingCause::Deleted))
         }

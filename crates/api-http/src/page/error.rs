@@ -1,5 +1,4 @@
-//! The error of a failed call. The page decides by `why` what to show, and shows `line`
-//! to people.
+//! The errors of the page's calls, and their mapping from the errors of the store and of S3.
 
 use hyper::{Response, StatusCode};
 use s3s::{Body, S3Error, S3ErrorCode, s3_error};
@@ -14,14 +13,15 @@ use crate::errors::to_s3;
 pub enum ErrorCode {
     /// Nobody is logged in.
     Login,
-    /// The session has ended, because it was long or because the access key was revoked.
+    /// The session or the link has expired, or its access key was revoked or rotated.
     Ended,
-    /// Others could read what is sent.
+    /// The connection is not private, so the viewer must use https.
     Https,
-    /// The access key does not allow it.
+    /// The access key does not allow the call, or another origin has made it.
     Forbidden,
-    /// The request itself is wrong.
+    /// The request is invalid, or exceeds a limit.
     Wrong,
+    /// The file, folder or bucket does not exist.
     Gone,
     /// No thumbnail can be made of this file.
     Picture,
@@ -29,15 +29,20 @@ pub enum ErrorCode {
     Changed,
     /// This board cannot answer now: it reaches too few others, or belongs to no cluster yet.
     Away,
+    /// The board is overloaded, or an upload broke off. A retry may succeed.
     Busy,
+    /// A disk or a bucket is full, or there are too many buckets or kept copies.
     Full,
     /// Nobody knows whether the change took effect.
     Unknown,
 }
 
+/// The JSON body of a failed call.
 #[derive(Debug, Serialize)]
 pub struct PageError {
+    /// The code by which the page decides what to show.
     pub why: ErrorCode,
+    /// The message for the viewer.
     pub line: String,
 }
 
@@ -46,6 +51,7 @@ impl PageError {
         PageError { why, line: line.into() }
     }
 
+    /// The error for an unknown call, or for a missing or malformed parameter.
     pub fn wrong() -> PageError {
         PageError::new(ErrorCode::Wrong, "this request is incomplete or unknown; reload the page")
     }
@@ -68,7 +74,8 @@ impl PageError {
         }
     }
 
-    /// Without the header that makes a browser ask for a password by itself.
+    /// Builds the JSON response. A 401 has no `WWW-Authenticate`, which would open the browser's own password
+    /// dialog.
     pub fn respond(&self) -> Response<Body> {
         let mut response = json(self);
         *response.status_mut() = self.status();

@@ -7,6 +7,7 @@ use hyper::{
 use s3s::Body;
 use serde::Serialize;
 
+/// Builds a JSON response that is never cached, and that only the page's own origin may load.
 pub fn json(response: &impl Serialize) -> Response<Body> {
     let text = serde_json::to_string(response).expect("our own answers have a form");
     let mut response = Response::new(Body::from(text));
@@ -16,7 +17,8 @@ pub fn json(response: &impl Serialize) -> Response<Body> {
     response
 }
 
-/// Other pages on the same host can send the cookies of this one along. They must not show what they get.
+/// Forbids other origins to embed the response. Pages on other ports of this host could otherwise show it,
+/// because browsers send the session cookie with their requests too.
 pub fn for_own_page(headers: &mut HeaderMap) {
     let name = HeaderName::from_static("cross-origin-resource-policy");
     headers.insert(name, HeaderValue::from_static("same-origin"));

@@ -1,15 +1,17 @@
 //! The web page: what browsers show for `http://pi1.local:50080/`.
 //!
-//! - `assets`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
+//! - `assets`: its static files, which need no login; the head of `files/index.html` lists what tests can
+//!   rely on;
 //! - `browse`, `hours`: folders and files; `changes`: delete, keep and move; `uploads`: new files;
 //! - `download`, `album_files`, `archive`, `zip_writer`: several files as a zip archive;
 //! - `share`: links to single files;
-//! - `trash`: what was deleted, and how it comes back;
+//! - `trash`: listing and restoring deleted files;
 //! - `thumbnails`: small pictures; `cluster`: the state of the cluster, and its alerts;
-//! - `cluster_details`, `buckets`: what the cluster view adds to that;
+//! - `cluster_details`, `buckets`: roles, disks and buckets for the cluster view;
 //! - `params`, `json`, `error`: the form of calls and responses.
 //!
-//! The page makes calls below `/-/`, and gets JSON. A call reads a bounded part of the state, however large that is.
+//! A *call* is a request of the page below `/-/`; most return JSON. A call reads a bounded part of the state,
+//! however large the state is. The *viewer* is the person who is logged in, with the rights of an access key.
 
 mod album_files;
 mod archive;
@@ -53,39 +55,44 @@ pub use error::{ErrorCode, PageError};
 pub use json::{for_own_page, json};
 pub use share::{SHARED, open as shared};
 
-/// Calls that read the state at a time. Each can take a few megabytes, if pictures are small and many.
+/// How many calls may read the state at a time. Each can take a few megabytes, if pictures are small and
+/// many.
 const READS_MAX: usize = 4;
 /// How long a call waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the page's calls share.
+/// The state that the page's calls share.
 pub struct WebPage {
+    /// Permits for calls that read the state.
     reads: Semaphore,
+    /// Permits for downloads of zip archives.
     archives: Arc<Semaphore>,
     monitor: Arc<Monitor>,
     started: Instant,
     pub thumbnails: Arc<Thumbnails>,
 }
 
-/// What the page knows of the cluster and of its viewer.
+/// The response of `/-/state`.
 #[derive(Serialize)]
 struct StateResponse {
     #[serde(flatten)]
     cluster: ClusterSummary,
     viewer: Viewer,
+    /// Present only if the viewer may read everything.
     #[serde(skip_serializing_if = "Option::is_none")]
     details: Option<ClusterDetails>,
-    /// Logs the browser in at another board; `None` if the browser has no session of ours.
+    /// A token that logs the browser in at another board; `None` if the call came with a password.
     pass: Option<String>,
 }
 
 #[derive(Serialize)]
 struct Viewer {
-    /// Of the access key.
+    /// The name of the viewer's access key.
     name: String,
-    /// Beginning of the keys that it opens.
+    /// The key prefix that the access key is limited to.
     prefix: String,
     may_delete: bool,
+    /// Whether the viewer may copy files into the bucket `kept`.
     may_keep: bool,
     may_upload: bool,
 }
@@ -101,12 +108,12 @@ impl WebPage {
         }
     }
 
-    /// Whether a read barrier would only time out.
+    /// Whether this node has lost its quorum, so that a read barrier would only time out.
     pub fn is_cut_off(&self) -> bool {
         self.monitor.is_cut_off()
     }
 
-    /// `pass`: for another board.
+    /// Answers `/-/state`, which needs no quorum. `pass` continues the viewer's session at another board.
     pub async fn state(
         &self,
         node: &Node,
@@ -119,6 +126,7 @@ impl WebPage {
         let cluster =
             cluster.ok_or_else(|| PageError::new(ErrorCode::Away, "this board belongs to no cluster"))?;
         let details = principal.may(Access::Read, b"").then(|| ClusterDetails::of(node, &report));
+
         let viewer = Viewer {
             name: key.name,
             prefix: String::from_utf8_lossy(&key.prefix).into_owned(),
@@ -129,7 +137,7 @@ impl WebPage {
         Ok(json(&StateResponse { cluster, viewer, details, pass: pass.map(SessionToken::text) }))
     }
 
-    /// Answers everything that needs a quorum and an access key.
+    /// Routes an authenticated call that needs a quorum: any but the state, login and logout.
     pub async fn call(
         &self,
         store: &Handle,

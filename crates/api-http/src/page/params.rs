@@ -6,7 +6,7 @@ use store::Key;
 use super::error::PageError;
 use crate::parse::percent::decoded;
 
-/// The parameters of a call.
+/// The query string of a call. Its accessors fail with `PageError::wrong` if a value is malformed.
 pub struct Params<'a>(&'a str);
 
 impl<'a> Params<'a> {
@@ -14,42 +14,44 @@ impl<'a> Params<'a> {
         Params(uri.query().unwrap_or_default())
     }
 
-    /// Empty if it is not given.
+    /// Returns a parameter's percent-decoded value, or an empty string if it is absent.
     pub fn text(&self, name: &str) -> Result<String, PageError> {
         let mut pairs = self.0.split('&').filter_map(|pair| pair.split_once('='));
         let value = pairs.find(|(known, _)| *known == name).map_or("", |(_, value)| value);
         decoded(value).ok_or_else(PageError::wrong)
     }
 
-    /// The values of a parameter that may be repeated.
+    /// Returns all values of a parameter that may be repeated.
     pub fn texts(&self, name: &str) -> Result<Vec<String>, PageError> {
         let pairs = self.0.split('&').filter_map(|pair| pair.split_once('='));
         let values = pairs.filter(|(known, _)| *known == name).map(|(_, value)| decoded(value));
         values.collect::<Option<_>>().ok_or_else(PageError::wrong)
     }
 
+    /// Returns the parameter `key` as a key of the store.
     pub fn key(&self) -> Result<Key, PageError> {
         Key::new(self.text("key")?).map_err(|_| PageError::wrong())
     }
 
+    /// Parses a required number.
     pub fn number(&self, name: &str) -> Result<u64, PageError> {
         self.text(name)?.parse().map_err(|_| PageError::wrong())
     }
 
-    /// Numbers that are separated by dots; none if it is not given.
+    /// Parses numbers that are separated by dots. An absent parameter is an empty list.
     pub fn numbers(&self, name: &str) -> Result<Vec<u64>, PageError> {
         let text = self.text(name)?;
         text.split_terminator('.').map(|number| number.parse().map_err(|_| PageError::wrong())).collect()
     }
 
-    /// A position in a listing, as [`position`] has written it.
+    /// Decodes a position in a listing, as [`position`] has encoded it; `None` if it is absent or empty.
     pub fn position(&self, name: &str) -> Result<Option<Vec<u8>>, PageError> {
         let bytes = hex::decode(self.text(name)?).map_err(|_| PageError::wrong())?;
         Ok((!bytes.is_empty()).then_some(bytes))
     }
 }
 
-/// Positions lie between keys, so they need not be text.
+/// Encodes a position in a listing as hex. Positions lie between keys, so they need not be UTF-8.
 pub fn position(key: &[u8]) -> String {
     hex::encode(key)
 }

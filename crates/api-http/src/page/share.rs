@@ -1,8 +1,8 @@
 //! Links that give one file to anybody, for a limited time: `/-/shared/TOKEN/KEY`.
 //!
-//! The token is `ID.UNTIL.REVISION.MAC`. The MAC also covers the key, and is keyed with the secret of the access key
-//! `ID`. So any node can verify a link without storing it, and the link ends when that access key is revoked or
-//! rotated, or when the file is replaced.
+//! The token is `ID.UNTIL.REVISION.MAC`. The MAC also covers the key, and is keyed with the secret of the
+//! access key `ID`. So any node can verify a link without storing it, and the link ends when that access key
+//! is revoked or rotated, or when the file is replaced.
 
 use hyper::{
     Request, Response, StatusCode, Uri,
@@ -25,15 +25,20 @@ use crate::{
     s3,
 };
 
+/// The path prefix of all shared links.
 pub const SHARED: &str = "/-/shared/";
 const VALID_MAX_S: u64 = 7 * 86_400;
-/// Domain separation from anything else derived from a secret.
+/// The context for deriving the MAC's key, which separates it from anything else derived from the secret.
 const CONTEXT: &str = "rusty-kv 2026-12-28 01:30:00 link to one file";
 
+/// The contents of a link, without its MAC.
 struct ShareLink {
+    /// The id of the access key that signs the link.
     key_id: String,
+    /// When the link expires, in seconds since 1970.
     until_s: u64,
     revision: u64,
+    /// The key of the shared file.
     file: String,
 }
 
@@ -48,7 +53,7 @@ impl ShareLink {
         format!("{}.{}.{}.{}", self.key_id, self.until_s, self.revision, self.mac(key))
     }
 
-    /// Parses a path without verifying it.
+    /// Parses a URL path into a link and its MAC, without verifying either.
     fn parse(path: &str) -> Option<(ShareLink, blake3::Hash)> {
         let (token, file) = path.strip_prefix(SHARED)?.split_once('/')?;
         let mut parts = token.rsplitn(4, '.');
@@ -65,7 +70,7 @@ struct NewLink {
     until_s: u64,
 }
 
-/// Returns the token for the file that the viewer has seen.
+/// Answers `/-/share` with a token that is valid for `seconds`. Fails if the file no longer has `revision`.
 pub async fn create(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let Principal::Key(key) = store.principal() else { return Err(PageError::wrong()) };
     let revision = params.number("revision")?;
@@ -76,15 +81,17 @@ pub async fn create(store: &Handle, params: &Params<'_>) -> Result<Response<Body
             "this duration is out of range: a link must be valid for 1 second to 7 days",
         ));
     }
+
     if store.head(&params.key()?).await?.meta.modified != revision {
         return Err(super::changes::changed());
     }
+
     let until_s = authority::time(store.node()).await?.0 + seconds;
     let link = ShareLink { key_id: key.id.clone(), until_s, revision, file: params.text("key")? };
     Ok(json(&NewLink { token: link.token(key), until_s }))
 }
 
-/// Answers a GET or HEAD of a link.
+/// Verifies a link, and answers its GET or HEAD with the rights of the access key that signed it.
 pub async fn open(
     s3: &S3Service,
     store: &Store,
@@ -98,11 +105,14 @@ pub async fn open(
     let key = key.filter(|key| link.mac(key) == mac && now_s < link.until_s).ok_or_else(invalid_link)?;
     let store = keyring.handle(key);
     let file = Key::new(link.file.as_str()).map_err(|_| invalid_link())?;
-    // Without the query, which could name another S3 call.
+
+    // Rewrite the request as an S3 read of the file. The query is dropped, as it could name another S3 call.
     *request.uri_mut() = Uri::try_from(format!("/{}", encoded(&link.file))).map_err(|_| invalid_link())?;
     request.extensions_mut().insert(store.clone());
     let mut response = s3::call(s3, request).await?;
-    // Checked afterwards: a key never returns to a revision, so the response is of this one.
+
+    // The revision is checked after the read. A key never returns to an earlier revision, so a match proves
+    // that the response has the shared one.
     let head = store.view(move |view| visible(view.head(&file))).await.map_err(to_s3)?;
     if head.is_none_or(|head| head.meta.modified != link.revision) {
         return Err(with_status(
@@ -111,6 +121,7 @@ pub async fn open(
             "this file was deleted, moved or replaced",
         ));
     }
+
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
     Ok(response)
 }

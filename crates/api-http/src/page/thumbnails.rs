@@ -1,8 +1,11 @@
-//! `/-/thumbnail?key=KEY&revision=N[&size=PIXELS]`: a smaller JPEG of a picture, by default a tile.
-//! `/-/trash-thumbnail?bucket=NAME&id=N`: the tile of an entry of the trash, and never a larger size.
+//! The page's calls for thumbnails:
+//! - `/-/thumbnail?key=KEY&revision=N[&size=PIXELS]` returns a scaled JPEG, by default a tile (the smallest
+//!   size);
+//! - `/-/trash-thumbnail?bucket=NAME&id=N` returns the tile of an entry in the trash, and never a larger
+//!   size.
 //!
-//! A revision never changes, so browsers keep a thumbnail. They ask again once somebody else is logged in. That
-//! there is none may have to do with the board that was asked, so browsers forget it soon.
+//! A revision never changes, so browsers cache a thumbnail until their session cookie changes. A failure may
+//! be specific to the board that was asked, so they cache it only briefly.
 
 use std::sync::Arc;
 
@@ -22,9 +25,10 @@ use super::{
 use crate::thumbnails::{ThumbnailError, Thumbnails};
 
 const CACHE_THUMBNAIL: &str = "private, max-age=31536000, immutable";
-/// As long as the node itself remembers it.
+/// Browsers cache a failure for as long as the node itself does.
 const CACHE_ERROR: &str = "private, max-age=600";
 
+/// Answers `/-/thumbnail`. Fails if the picture no longer has the requested revision.
 pub async fn respond(
     thumbnails: &Arc<Thumbnails>,
     store: &Handle,
@@ -34,6 +38,7 @@ pub async fn respond(
     let key = params.key()?;
     let revision = params.number("revision")?;
     let size = Size::fitting(if params.text("size")?.is_empty() { 0 } else { params.number("size")? });
+
     let object = store.get(&key).await?;
     if object.record.modified != revision {
         return Err(PageError::new(ErrorCode::Changed, "this picture was replaced meanwhile"));
@@ -41,6 +46,7 @@ pub async fn respond(
     thumbnail_response(thumbnails, store, object, size, headers).await
 }
 
+/// Answers `/-/trash-thumbnail`.
 pub async fn of_trashed(
     thumbnails: &Arc<Thumbnails>,
     store: &Handle,
@@ -53,6 +59,8 @@ pub async fn of_trashed(
     thumbnail_response(thumbnails, store, object, Size::Tile, headers).await
 }
 
+/// Responds with the thumbnail of `object`, or with 304 if the browser has it. If none can be made, the error
+/// is returned as `Ok`, so that it can carry cache headers.
 async fn thumbnail_response(
     thumbnails: &Arc<Thumbnails>,
     store: &Handle,
@@ -66,6 +74,7 @@ async fn thumbnail_response(
         *response.status_mut() = StatusCode::NOT_MODIFIED;
         return Ok(with_etag(response, &etag));
     }
+
     match thumbnails.get(store, object, size).await {
         Ok(jpeg) => {
             let mut response = Response::new(Body::from(jpeg));
@@ -80,6 +89,7 @@ async fn thumbnail_response(
     }
 }
 
+/// Adds the ETag, and lets the browser cache the response for a year.
 fn with_etag(mut response: Response<Body>, etag: &str) -> Response<Body> {
     response.headers_mut().insert(ETAG, HeaderValue::try_from(etag).expect("a number is ASCII"));
     with_cache_control(response, CACHE_THUMBNAIL)

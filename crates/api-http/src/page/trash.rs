@@ -1,4 +1,6 @@
-//! The page's calls for the trashes. Ids are sent as text, because JavaScript's numbers have only 53 bits.
+//! The page's calls that move files to a bucket's trash, list them, and restore them.
+//!
+//! The ids of entries are sent as text, because JavaScript's numbers have only 53 bits.
 
 use std::collections::HashMap;
 
@@ -36,11 +38,12 @@ struct ShownEntry {
     key: String,
     size: u64,
     kind: FileType,
-    /// `None` if the board's clock was not set.
+    /// When the file was deleted, in milliseconds since 1970; `None` if the board's clock was not set.
     deleted_ms: Option<u64>,
+    /// Who deleted the file.
     by: String,
     may_restore: bool,
-    /// If its bucket is deleted.
+    /// If the bucket is deleted, a warning that a restore creates it again without rules.
     rules_warning: Option<String>,
 }
 
@@ -52,30 +55,34 @@ struct TrashPage {
 
 #[derive(Serialize)]
 struct DeleteResponse {
-    /// The entry in the trash, if it was found.
+    /// The id of the file's entry in the trash; `None` if it was not found.
     id: Option<String>,
 }
 
+/// The result of one step of restoring a folder.
 #[derive(Serialize)]
 struct FolderStep {
     restored: usize,
+    /// How many of the restored files got another name, because their key has other contents.
     renamed: usize,
     failures: Vec<&'static str>,
     next: Option<String>,
 }
 
-/// Includes the trashes of deleted buckets.
+/// Answers `/-/trashes` with the size of each trash, including those of deleted buckets.
 pub async fn sizes(store: &Handle) -> Result<Response<Body>, PageError> {
     let show = |Trash { name, keep_s, files, bytes, .. }| ShownTrash { name, keep_s, files, bytes };
     Ok(json(&store.view(|view| view.trashes()).await?.into_iter().map(show).collect::<Vec<_>>()))
 }
 
-/// One page of a bucket's trash, or of all trashes.
+/// Answers `/-/trash` with one page of the trash of `bucket`, or else of all trashes, newest first.
 pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let bucket = Some(params.text("bucket")?).filter(|name| !name.is_empty());
     let before = if params.text("before")?.is_empty() { u64::MAX } else { params.number("before")? };
+
     let page = store.view(move |view| view.recently_trashed(bucket.as_deref(), before, ENTRIES_MAX)).await?;
     let warnings = store.view(rules_warnings).await?;
+
     let show = |(bucket, entry): (String, TrashedFile)| ShownEntry {
         rules_warning: warnings.get(&bucket).cloned(),
         bucket,
@@ -91,13 +98,16 @@ pub async fn list(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
     Ok(json(&TrashPage { entries, next: page.next.map(|id| id.to_string()) }))
 }
 
-/// For each deleted bucket. The page shows it from the start, because even a restore that fails may create the bucket.
+/// Maps each deleted bucket that has a trash to a warning that a restore does not bring back its rules.
+///
+/// The page shows the warning in advance, because even a restore that fails may create the bucket.
 fn rules_warnings(view: View<'_>) -> store::Result<HashMap<String, String>> {
     let mut warnings = HashMap::new();
     for Trash { name, last_rules, .. } in view.trashes()? {
         if store::visible(view.bucket(&name))?.is_some() {
             continue;
         }
+
         let last_rules = last_rules.map(|rules| Retention {
             keep_s: rules.keep_s.unwrap_or(0),
             max_bytes: rules.max_bytes.unwrap_or(0),
@@ -110,23 +120,29 @@ fn rules_warnings(view: View<'_>) -> store::Result<HashMap<String, String>> {
     Ok(warnings)
 }
 
-/// Deletes a file for a viewer who was promised a trash, and returns the id of its entry.
+/// Answers `/-/move-to-trash`: deletes a file, and returns the id of its entry. Fails if the bucket's trash
+/// is off, because the viewer expects to be able to undo this.
 pub async fn delete(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let key = params.key()?;
     let revision = params.number("revision")?;
+
+    // Note where the trash ends now, to find the new entry afterwards.
     let lookup_key = key.clone();
     let position = store.view(move |view| view.trash_position(&lookup_key)).await?;
     let position = position.ok_or_else(|| {
         PageError::new(ErrorCode::Changed, "this bucket's trash is off now; reload the page")
     })?;
+
     changes::delete(store, key.clone(), revision).await?;
+
     // The file is deleted, even if this lookup fails.
     let entry = store.view(move |view| view.trashed_since(&key, position)).await.ok().flatten();
     let id = entry.filter(|entry| entry.revision == revision).map(|entry| entry.id.to_string());
     Ok(json(&DeleteResponse { id }))
 }
 
-/// Replaces nothing, so it can be repeated.
+/// Answers `/-/restore`: restores one entry, and returns its key. No file is replaced, so it is safe to
+/// repeat.
 pub async fn restore(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let bucket = params.text("bucket")?;
     let id = params.number("id")?;
@@ -138,13 +154,14 @@ pub async fn restore(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
     }
 }
 
-/// One step of restoring a folder. The page repeats it with `next` as `from`.
+/// Answers `/-/restore-folder` by doing one step of the restore. The page repeats it with `next` as `from`.
 pub async fn restore_folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let folder = Some(params.text("in")?).filter(|name| name.ends_with('/')).ok_or_else(PageError::wrong)?;
     let from = match params.position("from")? {
         Some(bytes) => RestorePosition::decode(&bytes).ok_or_else(PageError::wrong)?,
         None => RestorePosition::default(),
     };
+
     let step = store.restore_folder(folder, from).await?;
     Ok(json(&FolderStep {
         restored: step.restored,

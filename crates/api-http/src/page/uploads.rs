@@ -1,7 +1,8 @@
 //! Uploads from the page. Each file takes two calls, and both can be repeated:
-//! - `/-/prepare-upload?key=KEY&size=BYTES` reports why it would be refused. A browser that is still sending a large
-//!   body does not read the response;
-//! - `/-/upload?key=KEY&mtime_ms=N` has the file as its body, and returns the key that it got. It replaces nothing.
+//! - `/-/prepare-upload?key=KEY&size=BYTES` reports in advance why the upload would be refused, because a
+//!   browser that is still sending a large body does not read the response;
+//! - `/-/upload?key=KEY&mtime_ms=N` has the file as its body, and returns the key that it got. It replaces
+//!   nothing.
 
 use hyper::{HeaderMap, body::Body as _, header::CONTENT_TYPE};
 use serde::Serialize;
@@ -13,14 +14,17 @@ use super::{
 };
 use crate::{body::RequestBody, errors::to_s3};
 
+/// The length limit of a content type. A longer one is not stored.
 const TYPE_MAX_BYTES: usize = 100;
 
 #[derive(Serialize)]
 pub struct UploadResponse {
     key: String,
+    /// False if the key had these bytes already.
     is_new: bool,
 }
 
+/// Checks that the upload could begin. Creates a missing bucket if the viewer may do so.
 pub async fn prepare(store: &Handle, params: &Params<'_>) -> Result<(), PageError> {
     let key = parse_album_key(&params.text("key")?)?;
     let size = params.number("size")?;
@@ -28,6 +32,7 @@ pub async fn prepare(store: &Handle, params: &Params<'_>) -> Result<(), PageErro
     store.prepare_add(&key, size).await.map_err(error_with_advice)
 }
 
+/// Stores the body under `key`, or under a free name if that key has other contents.
 pub async fn upload(
     store: &Handle,
     params: &Params<'_>,
@@ -37,13 +42,17 @@ pub async fn upload(
     let name = params.text("key")?;
     let key = parse_album_key(&name)?;
     let mtime_ns = params.text("mtime_ms")?.parse::<i64>().ok().and_then(|ms| ms.checked_mul(1_000_000));
+
+    // Check the rights and the bucket before reading the body.
     store.existing(&key).await.map_err(error_with_advice)?;
+
     let mut upload = store.upload(&key, body.size_hint().exact()).await?;
     while let Some(bytes) = body.next().await {
         upload.write(bytes.map_err(|_| broken_off())?).await?;
     }
     check_not_empty(upload.size())?;
     let mut uploaded = upload.finish(None).await?;
+
     let mut metadata = with_mtime(Metadata::written(now()), mtime_ns);
     metadata.set_header("content-type", media_type(headers));
     let AddedFile { key, is_new, .. } =
@@ -51,7 +60,7 @@ pub async fn upload(
     Ok(UploadResponse { key, is_new })
 }
 
-/// Phones hand out empty files for photographs that they have moved to a cloud.
+/// Refuses an empty file. Phones hand those out for photographs that they have moved to a cloud.
 fn check_not_empty(size: u64) -> Result<(), PageError> {
     if size == 0 {
         Err(PageError::new(ErrorCode::Wrong, "the file is empty; nothing was stored"))
@@ -60,24 +69,25 @@ fn check_not_empty(size: u64) -> Result<(), PageError> {
     }
 }
 
-/// The key of a file in a bucket, if a URL can name it.
+/// Parses the key for a new file. It must be a path inside a bucket that a URL can name.
 pub fn parse_album_key(name: &str) -> Result<Key, PageError> {
     let is_path = name.contains('/') && name.split('/').all(|part| !matches!(part, "" | "." | ".."));
     if !is_path || name.contains('\0') {
         return Err(PageError::new(ErrorCode::Wrong, "an album or a file cannot have this name"));
     }
+
     let key = if name.len() <= ADDED_NAME_MAX_BYTES { Key::new(name).ok() } else { None };
     key.ok_or_else(|| PageError::new(ErrorCode::Wrong, "the name of the album or of the file is too long"))
 }
 
-/// The type that the browser gave, if it is that of a picture or a video.
+/// Returns the request's content type, if it is that of a picture or a video.
 fn media_type(headers: &HeaderMap) -> Option<String> {
     let content_type = headers.get(CONTENT_TYPE)?.to_str().ok()?;
     let is_media = rules::media::Kind::of_type(content_type).is_some();
     (is_media && content_type.len() <= TYPE_MAX_BYTES).then(|| content_type.to_owned())
 }
 
-/// Keeps the command that creates a missing bucket.
+/// Converts a store error. Unlike `PageError::from`, it keeps the advice on how to create a missing bucket.
 pub fn error_with_advice(error: Error) -> PageError {
     to_s3(error).into()
 }

@@ -1,4 +1,4 @@
-//! What a request says about who sends it. Nothing of it is proven yet.
+//! Reads the credentials and the origin that a request claims. Nothing is verified here.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::{
@@ -10,6 +10,7 @@ use crate::parse::signature::is_in_url;
 
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
 
+/// The unverified credentials of a request.
 #[derive(Clone, PartialEq, Eq)]
 pub enum ClaimedAuth {
     /// A signature, in a header or in the URL. The S3 calls check it.
@@ -23,16 +24,19 @@ pub enum ClaimedAuth {
 }
 
 impl ClaimedAuth {
-    /// Browsers send the password that they know along with a signed URL. The signature counts.
+    /// Reads the credentials. A signature in the URL takes precedence, because browsers also send a
+    /// remembered password with a signed URL.
     pub fn of(uri: &Uri, headers: &HeaderMap) -> ClaimedAuth {
         if is_in_url(uri) {
             return ClaimedAuth::Signed;
         }
+
         let Some((scheme, rest)) =
             header_text(headers, AUTHORIZATION.as_str()).and_then(|text| text.split_once(' '))
         else {
             return ClaimedAuth::Nobody;
         };
+
         match scheme.to_ascii_lowercase().as_str() {
             "aws" => ClaimedAuth::Signed,
             version if version.starts_with("aws4-") => ClaimedAuth::Signed,
@@ -42,19 +46,23 @@ impl ClaimedAuth {
     }
 }
 
+/// Decodes the credentials of Basic authentication: `id:secret` in Base64.
 fn parse_basic(encoded: &str) -> Option<ClaimedAuth> {
     let decoded = String::from_utf8(STANDARD.decode(encoded).ok()?).ok()?;
     let (id, secret) = decoded.split_once(':')?;
     Some(ClaimedAuth::Password { id: id.to_owned(), secret: secret.to_owned() })
 }
 
-/// Whether a browser sends this for a page that is not ours. It adds the password that it knows by itself, so
-/// any page could otherwise change something in the name of whoever looks at it.
+/// Whether a browser sends the request for a page of another origin; false if no origin is named.
+///
+/// Browsers add a remembered password automatically, so without this check any page could make changes in its
+/// visitor's name.
 pub fn is_from_foreign_page(headers: &HeaderMap) -> bool {
     if let Some(site) = header_text(headers, SEC_FETCH_SITE) {
         return !matches!(site, "same-origin" | "none");
     }
-    // Browsers leave the header above out where there is no https.
+
+    // Browsers omit `Sec-Fetch-Site` over plain http, so compare `Origin` with `Host`.
     let Some(origin) = header_text(headers, ORIGIN.as_str()) else { return headers.contains_key(ORIGIN) };
     let page = origin.split_once("://").map(|(_, host)| host);
     !page.is_some_and(|page| {
@@ -98,6 +106,7 @@ mod tests {
                 == ClaimedAuth::Signed
         );
         assert!(claim("/", "AWS id:signature") == ClaimedAuth::Signed);
+
         let password = format!("Basic {}", STANDARD.encode("id:secret"));
         assert!(claim("/cams/1.jpg?X-Amz-Date=1&X-Amz-Signature=00", &password) == ClaimedAuth::Signed);
         assert!(

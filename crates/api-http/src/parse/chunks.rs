@@ -1,20 +1,21 @@
-//! Bodies that S3 clients send in chunks, each with its length (`aws-chunked`).
+//! Bounds the size of the chunks in an `aws-chunked` body, where a line with its length precedes each chunk.
 //!
-//! `s3s` reads them, and holds each chunk in memory until it is complete. Some clients send a whole file as
-//! one chunk, which a board has no memory for. So what comes unsigned is cut into smaller chunks on the way.
-//! A signed chunk must stay as it is, and has a limit.
+//! `s3s` holds each chunk in memory until it is complete. Some clients send a whole file as one chunk, which
+//! a board has no memory for. So unsigned chunks are split before `s3s` sees them. A signed chunk must stay
+//! as it is, so its size is limited.
 //!
-//! Whatever is not understood here is refused. `s3s` may read another length in it, and hold as much.
+//! Any line that this parser does not understand is refused, because `s3s` might read a different length from
+//! it and buffer that many bytes.
 
 use std::collections::VecDeque;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 
-/// Longest chunk that is signed by itself. Clients send 64 to 128 KiB.
+/// The size limit of a signed chunk. Clients send 64 to 128 KiB.
 pub const SIGNED_CHUNK_MAX_BYTES: u64 = 1 << 20;
-/// Longest line before a chunk: its length, and often a signature.
+/// The size limit of the line before a chunk, which has its length and often a signature.
 pub const LINE_MAX_BYTES: usize = 256;
-/// `s3s` reads no more digits of a length.
+/// The most hex digits in a signed chunk's length, because `s3s` reads no more.
 const SIGNED_DIGITS_MAX: usize = 8;
 const DIGITS_MAX: usize = 16;
 const CRLF: &[u8] = b"\r\n";
@@ -28,7 +29,7 @@ pub enum ChunkError {
     Line,
 }
 
-/// Follows the chunks of a body, and makes the unsigned ones small.
+/// Validates the framing of a body, and splits its unsigned chunks into the pieces in which they arrive.
 #[derive(Debug)]
 pub struct ChunkParser {
     is_signed: bool,
@@ -37,13 +38,13 @@ pub struct ChunkParser {
 
 #[derive(Debug)]
 enum ParserState {
-    /// In the line before a chunk, of which this much has come.
+    /// In the line before a chunk; holds the line so far.
     Line(BytesMut),
-    /// This many bytes before the end of a chunk.
+    /// In a chunk, with this many bytes left.
     Chunk(u64),
-    /// This many bytes into what separates a chunk from the next line.
+    /// In the CRLF after a chunk, with this many bytes seen.
     End(usize),
-    /// After the line of the last chunk, which is empty. Headers may follow; `s3s` has a limit for them.
+    /// After the line of the last chunk, which is empty. Trailers may follow; `s3s` has a limit for them.
     Rest,
     Broken(ChunkError),
 }
@@ -53,23 +54,27 @@ impl ChunkParser {
         ChunkParser { is_signed, state: ParserState::Line(BytesMut::new()) }
     }
 
-    /// Takes bytes of a body, and adds what is to be passed on to `out`. After an error, nothing more is.
+    /// Parses the next bytes of the body, and appends the bytes for `s3s` to `out`. After an error, every
+    /// further call fails and appends nothing.
     pub fn take(&mut self, mut bytes: Bytes, out: &mut VecDeque<Bytes>) -> Result<(), ChunkError> {
         if let ParserState::Broken(error) = self.state {
             return Err(error);
         }
+
         let original = bytes.clone();
         while !bytes.is_empty() {
             self.state =
                 self.step(&mut bytes, out).inspect_err(|error| self.state = ParserState::Broken(*error))?;
         }
+
+        // Signed bytes are passed on unchanged, and only once their framing is checked.
         if self.is_signed && !original.is_empty() {
             out.push_back(original);
         }
         Ok(())
     }
 
-    /// Takes at least one byte.
+    /// Consumes at least one of `bytes`, which must not be empty, and returns the next state.
     fn step(&mut self, bytes: &mut Bytes, out: &mut VecDeque<Bytes>) -> Result<ParserState, ChunkError> {
         match &mut self.state {
             ParserState::Line(line) => {
@@ -78,6 +83,7 @@ impl ChunkParser {
                 if line.len() + part.len() > LINE_MAX_BYTES {
                     return Err(ChunkError::Line);
                 }
+
                 line.extend_from_slice(&part);
                 let line = std::mem::take(line);
                 if end.is_some() { self.begin_chunk(&line, out) } else { Ok(ParserState::Line(line)) }
@@ -111,7 +117,7 @@ impl ChunkParser {
         }
     }
 
-    /// After the line before a chunk.
+    /// Parses the complete line before a chunk, and returns the next state.
     fn begin_chunk(&self, line: &[u8], out: &mut VecDeque<Bytes>) -> Result<ParserState, ChunkError> {
         let digits_max = if self.is_signed { SIGNED_DIGITS_MAX } else { DIGITS_MAX };
         match parse_length(line, digits_max).ok_or(ChunkError::Line)? {
@@ -127,10 +133,10 @@ impl ChunkParser {
     }
 }
 
-/// The length that a line announces in hexadecimal digits. A semicolon and a signature may follow.
+/// Parses the hexadecimal length at the start of a line. A semicolon and a signature may follow it.
 fn parse_length(line: &[u8], digits_max: usize) -> Option<u64> {
     let digits = line.strip_suffix(CRLF)?.split(|byte| *byte == b';').next()?;
-    // The conversion alone would also take a sign.
+    // `from_str_radix` alone would also accept a sign.
     let is_number = (1..=digits_max).contains(&digits.len()) && digits.iter().all(u8::is_ascii_hexdigit);
     if !is_number {
         return None;
@@ -143,7 +149,7 @@ fn parse_length(line: &[u8], digits_max: usize) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// What comes out of a body that arrives in blocks of this length.
+    /// Returns the parser's output for a body that arrives in blocks of `block` bytes.
     fn cut(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, ChunkError> {
         let mut chunks = ChunkParser::new(is_signed);
         let mut out = VecDeque::new();
@@ -194,6 +200,7 @@ mod tests {
                 assert_eq!(cut(true, line.as_bytes(), block), Err(ChunkError::Line), "{line:?}");
             }
         }
+
         for body in ["hello\r\n", "3\r\nabcdef\r\n", "3\r\nabc\r\r\n"] {
             for block in [1, 7, 1_000] {
                 assert_eq!(cut(false, body.as_bytes(), block), Err(ChunkError::Line), "{body:?}");

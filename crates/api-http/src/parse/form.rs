@@ -1,24 +1,26 @@
-//! The parts of a form, as browsers and cameras send it (`multipart/form-data`, RFC 7578).
+//! A streaming parser for the forms that browsers and cameras post (`multipart/form-data`, RFC 7578).
 //!
-//! What arrives is passed on at once, and only the head of a part and as much as could be a boundary stay in
+//! Boundaries divide a form into *parts*. Each has a *head*, which is its headers, and then its content.
+//! Content is passed on at once: only an incomplete head, or bytes that could begin a boundary, stay in
 //! memory.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 
 use rules::media::Kind;
 
-/// Longest head of a part, with the empty line at its end. A form with a longer one is malformed.
+/// The size limit of a part's head, including its empty last line. A form with a longer one is malformed.
 pub const HEAD_MAX_BYTES: usize = 8 << 10;
-/// A form with a longer boundary counts as no form.
+/// The length limit of a boundary. A request with a longer one is not treated as a form.
 pub const BOUNDARY_MAX_BYTES: usize = 256;
 const LINE_END: &[u8] = b"\r\n";
 const HEAD_END: &[u8] = b"\r\n\r\n";
 
+/// Parses a form without doing I/O: `take` feeds it bytes, and `step` returns events.
 pub struct FormParser {
-    /// What ends a part.
+    /// The bytes that end a part: CRLF, two dashes and the boundary.
     delimiter: Vec<u8>,
     buffer: BytesMut,
-    /// Of the bytes held, the end of a head is not among so many.
+    /// The offset in `buffer` at which the search for the end of a head resumes.
     searched_bytes: usize,
     state: ParserState,
 }
@@ -33,8 +35,9 @@ enum ParserState {
     Epilogue,
 }
 
-/// What comes next in a part.
+/// Classifies the start of the buffer, in the preamble or in a part's content.
 enum Lookahead {
+    /// This many bytes are certainly not part of a boundary.
     Bytes(usize),
     Boundary,
     /// Deciding takes more bytes.
@@ -43,28 +46,28 @@ enum Lookahead {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FormEvent {
-    /// Nothing can be said before more bytes arrive.
+    /// The parser needs more bytes.
     More,
     /// A part begins, so the one before it is complete.
     Part(PartHead),
-    /// Never empty.
+    /// Content of the current part; never empty.
     Bytes(Bytes),
     /// The form is complete.
     End,
 }
 
-/// What the head of a part says about it.
+/// The values from a part's `Content-Disposition` and `Content-Type`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PartHead {
     /// The name of the form's field.
     pub field: String,
     pub file_name: Option<String>,
-    /// Without control characters, so that it can be sent as a header.
+    /// `None` if the type is absent, or has control characters and so could not be sent as a header.
     pub content_type: Option<String>,
 }
 
 impl PartHead {
-    /// Some devices give their pictures no file name.
+    /// Whether the part has a file name or a picture's type. Some devices give their pictures no file name.
     pub fn is_file(&self) -> bool {
         self.file_name.is_some()
             || self.content_type.as_deref().and_then(Kind::of_type) == Some(Kind::Picture)
@@ -75,10 +78,11 @@ impl PartHead {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MalformedForm;
 
-/// The boundary that a request's content type names; `None` if it is no form.
+/// Returns the boundary that a content type names, or `None` if the type is not that of a form.
 pub fn boundary(content_type: &str) -> Option<&str> {
     let is_form =
         content_type.get(..19).is_some_and(|start| start.eq_ignore_ascii_case("multipart/form-data"));
+
     if !is_form {
         return None;
     }
@@ -93,11 +97,12 @@ impl FormParser {
         FormParser { delimiter, buffer: LINE_END.into(), searched_bytes: 0, state: ParserState::Preamble }
     }
 
+    /// Buffers the next bytes of the form for `step`.
     pub fn take(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Bytes that were taken and not passed on yet. When more bytes are needed, these are at most
+    /// Returns the number of buffered bytes. After `step` has returned `More`, it is at most
     /// [`HEAD_MAX_BYTES`].
     pub fn held_bytes(&self) -> usize {
         self.buffer.len()
@@ -109,7 +114,7 @@ impl FormParser {
             || self.state == ParserState::Head && self.buffer.trim_ascii().is_empty()
     }
 
-    /// To be called until it needs more bytes.
+    /// Returns the next event. Call it until it returns `More` or `End`, before feeding more bytes.
     pub fn step(&mut self) -> Result<FormEvent, MalformedForm> {
         loop {
             match self.state {
@@ -147,26 +152,29 @@ impl FormParser {
         if length == 0 { Lookahead::Unknown } else { Lookahead::Bytes(length) }
     }
 
-    /// The head of the next part, once it is here.
+    /// Consumes and parses the head of the next part. Returns `None` while the head is incomplete.
     fn take_head(&mut self) -> Result<Option<PartHead>, MalformedForm> {
         let head_end = find(&self.buffer[self.searched_bytes..], HEAD_END);
         let head_end = head_end.map(|end| self.searched_bytes + end + HEAD_END.len());
-        // Decided by the length of the head alone, however many bytes came with it.
+        // Only the head's own length counts. An incomplete head has at least one more byte to come.
         if head_end.unwrap_or(self.buffer.len() + 1) > HEAD_MAX_BYTES {
             return Err(MalformedForm);
         }
         let Some(end) = head_end else {
-            // A client may send a byte at a time, and what has come is not searched again for each.
+            // A client may send one byte at a time, so avoid searching the same bytes again.
             self.searched_bytes = self.buffer.len().saturating_sub(HEAD_END.len() - 1);
             return Ok(None);
         };
+
         self.searched_bytes = 0;
         let head = self.buffer.split_to(end);
         let head = std::str::from_utf8(&head).map_err(|_| MalformedForm)?;
+
         let header = |name: &str| {
             let mut lines = head.lines().filter_map(|line| line.split_once(':'));
             lines.find(|(known, _)| known.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
         };
+
         let disposition = header("content-disposition").unwrap_or_default();
         let name = parameter(disposition, "filename").or_else(|| parameter(disposition, "filename*"));
         let content_type = header("content-type").filter(|given| !given.contains(char::is_control));
@@ -178,7 +186,7 @@ impl FormParser {
     }
 }
 
-/// The value of a parameter after a header's value: `form-data; name="file"; filename="a.jpg"`.
+/// Returns the parameter `name` from a header value such as `form-data; name="file"; filename="a.jpg"`.
 fn parameter<'a>(header: &'a str, name: &str) -> Option<&'a str> {
     let (_, mut rest) = header.split_once(';')?;
     loop {
@@ -191,6 +199,7 @@ fn parameter<'a>(header: &'a str, name: &str) -> Option<&'a str> {
             }
             None => after.split_at(after.find(';').unwrap_or(after.len())),
         };
+
         if key.trim().eq_ignore_ascii_case(name) {
             return Some(value.trim());
         }
@@ -198,7 +207,7 @@ fn parameter<'a>(header: &'a str, name: &str) -> Option<&'a str> {
     }
 }
 
-/// Where a quoted text ends. Some clients write a quote in it as `\"`.
+/// Returns the offset of the first unescaped quote. Some clients write a quote inside a value as `\"`.
 fn closing_quote(quoted: &str) -> Option<usize> {
     let mut is_escaped = false;
     quoted.bytes().position(|byte| {
@@ -208,7 +217,8 @@ fn closing_quote(quoted: &str) -> Option<usize> {
     })
 }
 
-/// Both things looked for begin with the end of a line, so most bytes are passed at once.
+/// Returns the offset of the first occurrence of `pattern`. A naive search suffices: both patterns begin with
+/// a carriage return, so most bytes take one comparison.
 fn find(bytes: &[u8], pattern: &[u8]) -> Option<usize> {
     let mut from = 0;
     loop {
@@ -226,7 +236,7 @@ mod tests {
 
     type Parts = Vec<(PartHead, Vec<u8>)>;
 
-    /// The parts of a form that arrives in blocks of this length; `None` if it breaks off.
+    /// Parses a form that arrives in blocks of `block` bytes. Returns `None` if it is truncated.
     fn read(form: &[u8], block: usize) -> Result<Option<Parts>, MalformedForm> {
         let mut parser = FormParser::new("xyz");
         let mut blocks = form.chunks(block);
@@ -257,6 +267,7 @@ mod tests {
             content_type: Some("image/jpeg".into()),
         };
         assert!(file.is_file() && !field.is_file());
+
         let parts = vec![(field, b"front".to_vec()), (file, b"\r\n--xy\r\n\r\n--x".to_vec())];
         for block in 1..=FORM.len() {
             assert_eq!(read(FORM, block), Ok(Some(parts.clone())), "{block}");

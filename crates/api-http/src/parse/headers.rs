@@ -1,4 +1,4 @@
-//! The headers that a client gives a file, which are kept with it and sent with it later.
+//! Selects the request headers that are stored with a file, and encodes them for its downloads.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::{
@@ -10,7 +10,7 @@ use rules::media::CURL_TYPE;
 
 const USER_METADATA_PREFIX: &str = "x-amz-meta-";
 const ENCODING: &str = "content-encoding";
-/// Those that a client may give a file, and that the URL of a download may replace.
+/// The standard headers that are stored with a file. The URL of a download may override them.
 pub const KEPT: [&str; 6] =
     ["cache-control", "content-disposition", ENCODING, "content-language", "content-type", "expires"];
 
@@ -19,12 +19,12 @@ pub const KEPT: [&str; 6] =
 #[error("the header {0} is not UTF-8")]
 pub struct NotText(pub String);
 
-/// Whether a file can have a header of this name.
+/// Whether a header of this name, in lower case, is stored with a file.
 pub fn is_kept(name: &str) -> bool {
     KEPT.contains(&name) || name.starts_with(USER_METADATA_PREFIX)
 }
 
-/// The headers of a request that belong to the file which it stores, as they came.
+/// Returns the request's headers that are to be stored with its file, sorted by name.
 pub fn kept(headers: &HeaderMap, is_signed: bool) -> Result<Vec<(String, String)>, NotText> {
     let mut kept = Vec::new();
     let names = headers.keys().map(HeaderName::as_str);
@@ -32,23 +32,27 @@ pub fn kept(headers: &HeaderMap, is_signed: bool) -> Result<Vec<(String, String)
         let Some(value) = headers.get(name) else { continue };
         let value = std::str::from_utf8(value.as_bytes()).map_err(|_| NotText(name.to_owned()))?;
         let value = if name == ENCODING { without_aws_chunked(value) } else { value.to_owned() };
+
+        // Only user metadata may be empty. In an unsigned request, curl's default type says nothing about the
+        // file.
         if name.starts_with(USER_METADATA_PREFIX) || !value.is_empty() && (is_signed || value != CURL_TYPE) {
             kept.push((name.to_owned(), value));
         }
     }
+
     kept.sort();
     Ok(kept)
 }
 
-/// The content encoding without the one that only the request has.
+/// Removes `aws-chunked` from a content encoding, because it describes the request and not the file.
 fn without_aws_chunked(value: &str) -> String {
     let codings =
         value.split(',').map(str::trim).filter(|coding| !coding.eq_ignore_ascii_case("aws-chunked"));
     codings.collect::<Vec<_>>().join(", ")
 }
 
-/// Kept headers in the form in which they are sent. Text that is not ASCII is encoded as S3 does it
-/// (RFC 2047), because most clients read nothing else in headers.
+/// Converts stored headers to response headers, and drops invalid ones. Text that is not ASCII is encoded as
+/// S3 does it (RFC 2047), because most clients read only ASCII in headers.
 pub fn map<'a>(headers: impl IntoIterator<Item = &'a (String, String)>) -> HeaderMap {
     let pair = |(name, value): &(String, String)| {
         let name = HeaderName::from_bytes(name.as_bytes()).ok()?;

@@ -1,30 +1,34 @@
-//! Where an S3 client may have put a bucket into the host name: `cams.pi1.lan/1.jpg` for `pi1.lan/cams/1.jpg`.
-//! Nothing else in a request says so, and a board does not know all of its names.
+//! Finds the buckets that a host name may contain. An S3 client may write `cams.pi1.lan/1.jpg` for
+//! `pi1.lan/cams/1.jpg` (virtual-hosted style). The results are only candidates: nothing else in a request
+//! shows the style, and a board does not know all of its names.
 
 use std::net::Ipv4Addr;
 
 use node::web_access::authority::DOMAINS;
 
-/// A longer host is no name in DNS.
+/// The length limit of a name in DNS.
 const HOST_MAX_BYTES: usize = 253;
 
-/// The beginning of a host name, up to a dot.
+/// One way to split a host name, at a dot, into a bucket and an endpoint.
 #[derive(Debug, PartialEq, Eq)]
 pub struct HostSplit {
     pub bucket: String,
-    /// The rest is an address, or one of the cluster's own names.
+    /// Whether the endpoint is an address, or one of the cluster's own names.
     pub is_before_own_name: bool,
 }
 
-/// Each way to read the header `Host` as a bucket and an endpoint; none for an address or an own name.
+/// Returns each way to read the header `Host` as a bucket and an endpoint. An address, or one of the
+/// cluster's own names by itself, has none.
 ///
-/// `board`: the names of this board, which are its own in any domain. `shared`: the cluster's name. It is often that of
-/// a bucket too, so it is an own name only in the domains of the certificate.
+/// `board` has the names of this board, which count as its own in any domain. `shared` is the cluster's name.
+/// A bucket often has that name too, so at the start of the host it counts as an own name only in the domains
+/// of the certificate.
 pub fn splits(host: &str, board: &[&str], shared: Option<&str>) -> Vec<HostSplit> {
     let name = host.split(':').next().unwrap_or_default().trim_end_matches('.').to_ascii_lowercase();
     if name.len() > HOST_MAX_BYTES {
         return Vec::new();
     }
+
     let is_own = |name: &str| {
         let (first, domain) = name.split_once('.').unwrap_or((name, DOMAINS[0]));
         first == "localhost"
@@ -38,6 +42,7 @@ pub fn splits(host: &str, board: &[&str], shared: Option<&str>) -> Vec<HostSplit
         let is_before_own_name = (is_own(rest) || is_shared) && !DOMAINS.contains(&rest);
         HostSplit { bucket: name[..dot].into(), is_before_own_name }
     };
+
     let splits = name.match_indices('.').map(split);
     splits.filter(|split| split.is_before_own_name || !is_own(&name)).collect()
 }

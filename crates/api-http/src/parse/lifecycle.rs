@@ -1,7 +1,7 @@
-//! The parts of a lifecycle configuration that `s3s` would drop silently.
+//! Rejects lifecycle configurations of which `s3s` would silently drop a part.
 //!
-//! It reads `<Days>3O</Days>` as 3, and skips CDATA, stray text and unknown elements beside the rules. A rule
-//! for `<Filter>tmp/</Filter>` would then expire the whole bucket. All other faults are left to `s3s`.
+//! `s3s` reads `<Days>3O</Days>` as 3, and skips CDATA, stray text and unknown elements beside the rules. A
+//! rule for `<Filter>tmp/</Filter>` would then expire the whole bucket. All other faults are left to `s3s`.
 
 /// The elements that have text. All others contain only elements.
 const WITH_TEXT: [&str; 15] = [
@@ -19,7 +19,7 @@ const WITH_TEXT: [&str; 15] = [
     "Status",
     "StorageClass",
     "Value",
-    // Outside of the root, where a body in chunks has their lengths.
+    // Stands for the text outside of the root element, where a chunked body has its chunk lengths.
     "",
 ];
 
@@ -35,6 +35,7 @@ pub enum LifecycleXmlError {
     Markup,
 }
 
+/// Checks `xml` for the faults that `s3s` overlooks. `Ok` does not mean that it is well-formed.
 pub fn check(xml: &str) -> Result<(), LifecycleXmlError> {
     let mut open_elements = Vec::new();
     let mut rest = xml;
@@ -47,9 +48,11 @@ pub fn check(xml: &str) -> Result<(), LifecycleXmlError> {
         if !text.is_empty() && !WITH_TEXT.contains(&parent) {
             return Err(LifecycleXmlError::StrayText);
         }
+
         let end = if markup.starts_with("!--") { "-->" } else { ">" };
         let Some((tag, after)) = markup.split_once(end) else { break };
         rest = after;
+
         match tag.as_bytes() {
             [b'!', b'-', b'-', ..] | [b'?', ..] => {}
             [b'!', ..] => return Err(LifecycleXmlError::Markup),

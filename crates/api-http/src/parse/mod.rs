@@ -1,12 +1,12 @@
-//! What HTTP clients send, as far as the node reads it itself. `hyper` reads the heads of requests, and `s3s`
-//! the calls of S3.
+//! Pure parsers for the parts of a request that the node reads itself. `hyper` parses the heads of requests,
+//! and `s3s` the S3 calls.
 //!
-//! - [`form`]: the parts of posted forms; [`chunks`]: bodies that come in chunks with a length each;
-//! - [`auth_header`]: who a request says that it is from; [`signature`]: what its signature covers;
+//! - [`form`]: posted forms; [`chunks`]: `aws-chunked` bodies;
+//! - [`auth_header`]: the claimed credentials and origin; [`signature`]: the parts that a signature covers;
 //! - [`policy`]: the signature and the conditions of a presigned form;
-//! - [`percent`]: text in URLs; [`media_type`]: the extension of a file;
-//! - [`headers`]: the headers that are kept with a file;
-//! - [`host`], [`query`], [`lifecycle`]: what `s3s` would misread in an S3 request.
+//! - [`percent`]: percent-encoding in URLs; [`media_type`]: the extension of a file;
+//! - [`headers`]: the headers that are stored with a file;
+//! - [`host`], [`query`], [`lifecycle`]: checks for S3 requests that `s3s` would misread.
 //!
 //! Everybody in the network can send these bytes, so the following holds for all modules:
 //! - no input causes a panic;

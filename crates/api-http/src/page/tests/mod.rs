@@ -1,5 +1,5 @@
-//! Checks that every response fits the type that `page.d.ts` declares for it. `tsc` checks the page's scripts against
-//! those types, so a field cannot change on one side only.
+//! Checks that every response fits the type that `page.d.ts` declares for it. `tsc` checks the page's scripts
+//! against those types, so a field cannot change on one side only.
 
 mod rust;
 mod shape;
@@ -34,6 +34,7 @@ const RESPONSES: &[(&str, &str)] = &[
     ("/-/delete", "()"),
 ];
 
+/// Checks the error type and all responses against TypeScript `declarations`, and reports the first mismatch.
 fn compare(declarations: &str) -> Result<(), String> {
     let rust = RustTypes::read(&["src/page", "../store/src/gallery"]);
     let declared = Declarations::new(declarations);

@@ -1,4 +1,5 @@
-//! Reads from the source what serde makes of our types. Unlike sample values, that covers every `None` and every variant.
+//! Derives the JSON shapes of our types from their Rust source. Unlike sample values, that covers every
+//! `None` and every variant.
 //!
 //! It relies on rustfmt's layout, and panics at a type or an attribute that it does not know.
 
@@ -10,11 +11,12 @@ use super::shape::{Fields, Shape};
 pub struct RustTypes(Vec<Vec<String>>);
 
 impl RustTypes {
-    /// The folders are relative to this crate.
+    /// Collects the items from the Rust files directly in `folders`, which are relative to this crate.
     pub fn read(folders: &[&str]) -> RustTypes {
         let root = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests"));
         let entries = folders.iter().flat_map(|folder| fs::read_dir(root.join(folder)).unwrap());
         let paths = entries.map(|entry| entry.unwrap().path());
+
         let mut items = Vec::new();
         for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "rs")) {
             let source = fs::read_to_string(path).unwrap();
@@ -32,6 +34,7 @@ impl RustTypes {
         RustTypes(items)
     }
 
+    /// Returns the shape of a type as it is written in Rust, such as `Vec<Option<u64>>`.
     pub fn shape(&self, name: &str) -> Shape {
         if let Some(inner) = between(name, "Option<", ">") {
             return self.shape(inner).or(Shape::Null);
@@ -39,6 +42,7 @@ impl RustTypes {
         if let Some(inner) = between(name, "Vec<", ">") {
             return Shape::Array(Box::new(self.shape(inner)));
         }
+
         match name {
             "()" => Shape::Null,
             "bool" => Shape::Boolean,
@@ -49,12 +53,14 @@ impl RustTypes {
         }
     }
 
+    /// Returns the shape of the struct or enum `name`.
     fn item(&self, name: &str) -> Shape {
         let struct_head = format!("struct {name} {{");
         let enum_head = format!("enum {name} {{");
         let candidates: Vec<_> =
             self.0.iter().filter(|item| item.contains(&struct_head) || item.contains(&enum_head)).collect();
         assert_eq!(candidates.len(), 1, "exactly one type named {name} must derive Serialize");
+
         match candidates[0].as_slice() {
             [head, fields @ ..] if *head == struct_head => self.object(fields.iter().map(String::as_str)),
             [attribute, head, variants @ ..] if *head == enum_head => {
@@ -64,12 +70,14 @@ impl RustTypes {
         }
     }
 
+    /// Returns the shape of the fields in `lines`. Each field may follow one serde attribute.
     fn object<'a>(&self, mut lines: impl Iterator<Item = &'a str>) -> Shape {
         let mut fields = Fields::new();
         while let Some(line) = lines.next() {
             let attribute = between(line, "#[serde(", ")]");
             let field = if attribute.is_some() { lines.next().unwrap() } else { line };
             let (name, type_name) = field.split_once(": ").expect(field);
+
             let (name, shape) = match attribute {
                 None => (name, self.shape(type_name)),
                 Some("skip") => continue,
@@ -90,6 +98,7 @@ impl RustTypes {
         Shape::Object(fields)
     }
 
+    /// Returns the shape of one variant. `attribute` is the serde attribute of its enum.
     fn variant(&self, attribute: &str, variant: &str) -> Shape {
         let is_one_word = variant.chars().skip(1).all(char::is_lowercase);
         match between(attribute, "#[serde(", ")]") {

@@ -1,4 +1,4 @@
-//! The JSON values that a type allows, in a form that both languages are translated to.
+//! Describes the JSON values that a type allows. Rust and TypeScript types are both translated to this form.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +14,7 @@ pub enum Shape {
     Boolean,
     Number,
     String,
+    /// Exactly this string.
     Literal(String),
     Array(Box<Shape>),
     Object(Fields),
@@ -30,8 +31,8 @@ impl Shape {
         fields
     }
 
-    /// Checks that `declared` allows every value of this shape, and names no field that is never sent. It may leave
-    /// fields out, because some are sent only for pages of older versions.
+    /// Checks that `declared` allows every value of this shape, and names no field that is never sent. It may
+    /// leave fields out, because some are sent only for pages of older versions.
     pub fn fits(&self, declared: &Shape) -> Result<(), String> {
         match (self, declared) {
             (Shape::Union(cases), _) => cases.iter().try_for_each(|case| case.fits(declared)),

@@ -1,5 +1,5 @@
-//! Parses the part of TypeScript that describes JSON: aliases, interfaces, unions, intersections and arrays. It panics
-//! at anything else in a type that it is asked for.
+//! Parses the part of TypeScript that describes JSON: aliases, interfaces, unions, intersections and arrays.
+//! It panics at anything else in a type that it is asked for.
 
 use super::shape::{Fields, Shape};
 
@@ -21,37 +21,44 @@ impl<'a> Declarations<'a> {
         Declarations(tokens)
     }
 
+    /// Parses the alias or interface `name`.
     pub fn shape(&self, name: &str) -> Shape {
         let start = self.0.windows(2).position(|pair| pair == ["type", name] || pair == ["interface", name]);
         let start = start.unwrap_or_else(|| panic!("{name} is not declared"));
+
         let mut parser = Parser { declarations: self, position: start + 2 };
         if parser.accept("=") {
             let alias = parser.union();
             parser.require(";");
             return alias;
         }
+
         let inherited = if parser.accept("extends") { parser.operand().into_fields() } else { Fields::new() };
         parser.require("{");
         parser.object(inherited)
     }
 }
 
+/// Returns the length of the first token: a comment, a string, a word or a symbol. `None` if it has no end.
 fn token_length(text: &str) -> Option<usize> {
     for (open, close) in [("//", "\n"), ("/*", "*/"), ("'", "'")] {
         if let Some(inner) = text.strip_prefix(open) {
             return Some(open.len() + inner.find(close)? + close.len());
         }
     }
+
     let word_length = text.find(|letter: char| !letter.is_alphanumeric() && letter != '_')?;
     Some(word_length.max(1))
 }
 
+/// A recursive-descent parser for one declaration.
 struct Parser<'a> {
     declarations: &'a Declarations<'a>,
     position: usize,
 }
 
 impl<'a> Parser<'a> {
+    /// Parses operands that are joined by `|` or by `&`, which binds tighter.
     fn union(&mut self) -> Shape {
         self.accept("|");
         let mut shape = self.operand();
@@ -63,6 +70,7 @@ impl<'a> Parser<'a> {
         if self.accept("|") { shape.or(self.union()) } else { shape }
     }
 
+    /// Parses one type, with any `[]` after it.
     fn operand(&mut self) -> Shape {
         let mut shape = match self.take() {
             "unknown" => Shape::Unknown,
@@ -79,6 +87,7 @@ impl<'a> Parser<'a> {
             literal if literal.starts_with('\'') => Shape::Literal(literal.trim_matches('\'').into()),
             name => self.declarations.shape(name),
         };
+
         while self.accept("[") {
             self.require("]");
             shape = Shape::Array(Box::new(shape));
@@ -86,7 +95,7 @@ impl<'a> Parser<'a> {
         shape
     }
 
-    /// Adds the fields up to the closing brace.
+    /// Parses an object up to its closing brace, and adds its fields to the inherited `fields`.
     fn object(&mut self, mut fields: Fields) -> Shape {
         while !self.accept("}") {
             let name = self.take().trim_matches('\'');
@@ -104,7 +113,7 @@ impl<'a> Parser<'a> {
         self.declarations.0[self.position - 1]
     }
 
-    /// Skips the next token if it is this one.
+    /// Consumes the next token if it is `token`, and returns whether it did.
     fn accept(&mut self, token: &str) -> bool {
         let is_next = self.declarations.0[self.position] == token;
         self.position += usize::from(is_next);
