@@ -146,9 +146,10 @@ impl Request {
         let (verb, argument) = text.split_once(' ').unwrap_or((text, ""));
         let is_verb = verb.len() <= 4 && verb.bytes().all(|byte| byte.is_ascii_alphabetic());
         let verb = if is_verb { verb.to_ascii_uppercase() } else { String::new() };
-        let command = match line.len() > LINE_MAX_BYTES {
-            true => invalid(&verb, 500, "The line is too long"),
-            false => Command::parse(&verb, argument),
+        let command = if line.len() > LINE_MAX_BYTES {
+            invalid(&verb, 500, "The line is too long")
+        } else {
+            Command::parse(&verb, argument)
         };
         Request { verb, command }
     }
@@ -187,8 +188,10 @@ impl Command {
             ("EPSV", "") => Epsv(None),
             ("EPSV", "ALL") => EpsvAll,
             ("EPSV", number) => number.parse().map_or(reject(501, "Malformed protocol"), |n| Epsv(Some(n))),
-            ("PORT", address) => port(address).map_or(reject(501, "Malformed address"), Port),
-            ("EPRT", address) => extended_port(address).map_or_else(|(code, why)| reject(code, why), Port),
+            ("PORT", address) => parse_port(address).map_or(reject(501, "Malformed address"), Port),
+            ("EPRT", address) => {
+                parse_extended_port(address).map_or_else(|(code, why)| reject(code, why), Port)
+            }
             ("REST", offset) => offset.parse().map_or(reject(501, "REST needs a number of bytes"), Rest),
             ("ABOR", _) => Abor,
             ("RETR", _) => with_path(|path| Command::Transfer(Retr(path))),
@@ -244,7 +247,7 @@ fn invalid(verb: &str, code: u16, why: &'static str) -> Command {
 }
 
 /// `192,168,1,7,200,1`.
-fn port(argument: &str) -> Option<SocketAddr> {
+fn parse_port(argument: &str) -> Option<SocketAddr> {
     let numbers: Vec<u8> =
         argument.split(',').map(|number| number.trim().parse().ok()).collect::<Option<_>>()?;
     let [a, b, c, d, high, low] = numbers[..] else { return None };
@@ -252,7 +255,7 @@ fn port(argument: &str) -> Option<SocketAddr> {
 }
 
 /// `|1|192.168.1.7|51201|`, with any delimiter (RFC 2428, section 2).
-fn extended_port(argument: &str) -> Result<SocketAddr, (u16, &'static str)> {
+fn parse_extended_port(argument: &str) -> Result<SocketAddr, (u16, &'static str)> {
     let malformed = (501, "Malformed address");
     let fields: Vec<&str> = argument.split(argument.chars().next().ok_or(malformed)?).collect();
     let ["", protocol, address, port, ""] = fields[..] else { return Err(malformed) };
@@ -373,8 +376,11 @@ mod tests {
             }
             assert_eq!(decoder.queue, decoded(&input).queue, "seed {seed}");
             assert_eq!(decoder.queue.len(), expected.len(), "seed {seed}");
-            for (found, expected) in decoder.queued().zip(expected) {
-                assert!(expected.map_or(*found != Command::Abor, |command| found == command), "seed {seed}");
+            for (actual, expected) in decoder.queued().zip(expected) {
+                assert!(
+                    expected.map_or(*actual != Command::Abor, |command| actual == command),
+                    "seed {seed}"
+                );
             }
         }
     }

@@ -7,9 +7,9 @@
 
 use crate::error::FtpError;
 
-const BEGINNING: u8 = 0xd8;
-const SCAN: u8 = 0xda;
-const END: u8 = 0xd9;
+const START_OF_IMAGE: u8 = 0xd8;
+const START_OF_SCAN: u8 = 0xda;
+const END_OF_IMAGE: u8 = 0xd9;
 /// Enough to distinguish the beginning of a JPEG from that of the thumbnail in it.
 const FIRST_BYTES: usize = 4;
 /// What [`begins_media`] needs.
@@ -27,15 +27,15 @@ pub fn begins_media(bytes: &[u8]) -> bool {
 /// scan. In the bytes after that, the marker of the end stands for nothing else. Anything may follow it.
 #[derive(Debug, Default)]
 pub struct CompletenessCheck {
-    part: JpegSection,
+    section: JpegSection,
     /// Up to [`FIRST_BYTES`].
     pub first_bytes: Vec<u8>,
     /// Up to [`SIGNATURE_BYTES`].
     signature: Vec<u8>,
     /// The beginning of a segment, up to its length.
-    segment: Vec<u8>,
+    segment_header: Vec<u8>,
     /// Bytes of the segment that are still to come.
-    skipped: usize,
+    bytes_to_skip: usize,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,47 +54,47 @@ impl CompletenessCheck {
         self.first_bytes.extend(bytes.iter().take(FIRST_BYTES - self.first_bytes.len()));
         self.signature.extend(bytes.iter().take(SIGNATURE_BYTES - self.signature.len()));
         while let Some((first, rest)) = bytes.split_first() {
-            match self.part {
+            match self.section {
                 JpegSection::CompletePicture | JpegSection::Other => return,
                 JpegSection::Scans(begins_marker) => {
-                    let has_end = begins_marker && *first == END
-                        || bytes.windows(2).any(|marker| marker == [0xff, END]);
-                    let goes_on = JpegSection::Scans(bytes.ends_with(&[0xff]));
-                    self.part = if has_end { JpegSection::CompletePicture } else { goes_on };
+                    let has_end = begins_marker && *first == END_OF_IMAGE
+                        || bytes.windows(2).any(|marker| marker == [0xff, END_OF_IMAGE]);
+                    let still_in_scans = JpegSection::Scans(bytes.ends_with(&[0xff]));
+                    self.section = if has_end { JpegSection::CompletePicture } else { still_in_scans };
                     return;
                 }
-                _ if self.skipped > 0 => {
-                    let skipped = self.skipped.min(bytes.len());
-                    self.skipped -= skipped;
+                _ if self.bytes_to_skip > 0 => {
+                    let skipped = self.bytes_to_skip.min(bytes.len());
+                    self.bytes_to_skip -= skipped;
                     bytes = &bytes[skipped..];
                 }
                 _ => {
-                    self.segment.push(*first);
-                    self.read_segment();
+                    self.segment_header.push(*first);
+                    self.parse_segment_header();
                     bytes = rest;
                 }
             }
         }
     }
 
-    fn read_segment(&mut self) {
-        self.part = match (self.part, &self.segment[..]) {
+    fn parse_segment_header(&mut self) {
+        self.section = match (self.section, &self.segment_header[..]) {
             (_, [0xff]) => return,
-            (JpegSection::Beginning, [0xff, BEGINNING]) => JpegSection::Segments,
+            (JpegSection::Beginning, [0xff, START_OF_IMAGE]) => JpegSection::Segments,
             (JpegSection::Beginning, _) => JpegSection::Other,
-            (_, [0xff, SCAN]) => JpegSection::Scans(false),
-            (_, [0xff, END]) => JpegSection::CompletePicture,
+            (_, [0xff, START_OF_SCAN]) => JpegSection::Scans(false),
+            (_, [0xff, END_OF_IMAGE]) => JpegSection::CompletePicture,
             // A marker may have more than one such byte before it.
-            (_, [0xff, 0xff]) => return self.segment.truncate(1),
+            (_, [0xff, 0xff]) => return self.segment_header.truncate(1),
             (_, [0xff, _] | [0xff, _, _]) => return,
-            (part, [0xff, _, high, low]) => {
+            (section, [0xff, _, high, low]) => {
                 // The length includes its own two bytes.
-                self.skipped = usize::from(u16::from_be_bytes([*high, *low])).saturating_sub(2);
-                part
+                self.bytes_to_skip = usize::from(u16::from_be_bytes([*high, *low])).saturating_sub(2);
+                section
             }
             _ => JpegSection::Other,
         };
-        self.segment.clear();
+        self.segment_header.clear();
     }
 
     pub fn is_media(&self) -> bool {
@@ -102,25 +102,24 @@ impl CompletenessCheck {
     }
 
     pub fn is_complete_picture(&self) -> bool {
-        self.part == JpegSection::CompletePicture
+        self.section == JpegSection::CompletePicture
     }
 
     pub fn is_truncated_picture(&self) -> bool {
-        matches!(self.part, JpegSection::Segments | JpegSection::Scans(_))
+        matches!(self.section, JpegSection::Segments | JpegSection::Scans(_))
     }
 
     /// An error if the file may be incomplete. `is_client_here`: the client waits for the reply, or has said
     /// goodbye.
     pub fn check(&self, is_client_here: bool) -> Result<(), FtpError> {
-        let why = match self.part {
-            _ if self.is_truncated_picture() => {
-                "the picture is truncated (no end marker); nothing was stored"
-            }
-            JpegSection::Beginning | JpegSection::Other if !is_client_here => {
-                "the client disconnected before the end of the transfer; the file may be incomplete, and was \
-                 not stored"
-            }
-            _ => return Ok(()),
+        let has_unknown_format = matches!(self.section, JpegSection::Beginning | JpegSection::Other);
+        let why = if self.is_truncated_picture() {
+            "the picture is truncated (no end marker); nothing was stored"
+        } else if has_unknown_format && !is_client_here {
+            "the client disconnected before the end of the transfer; the file may be incomplete, and was \
+             not stored"
+        } else {
+            return Ok(());
         };
         Err(FtpError::new(426, why))
     }

@@ -88,31 +88,31 @@ pub async fn run(session: Session, socket: TcpStream) -> io::Result<()> {
         if matches!(reply.code, 221 | 421) {
             return Ok(());
         }
-        let timed_out = match connection.state.user {
+        let on_timeout = match connection.state.user {
             Some(_) => {
                 deadline = Instant::now() + IDLE_TIMEOUT;
                 Command::Fixed(421, "Timeout")
             }
             None => Command::Invalid(421, "No login in time", Cancels::Nothing),
         };
-        let unasked = |command| Some(Request { verb: String::new(), command });
+        let synthetic_request = |command| Some(Request { verb: String::new(), command });
         let request = tokio::select! {
             biased;
-            () = node.stopped() => unasked(Command::Fixed(421, "The node is shutting down")),
-            () = sleep_until(deadline) => unasked(timed_out),
+            () = node.stopped() => synthetic_request(Command::Fixed(421, "The node is shutting down")),
+            () = sleep_until(deadline) => synthetic_request(on_timeout),
             request = connection.control.next() => request,
         };
         let Some(Request { verb, command }) = request else { return Ok(()) };
         let path = command.path().to_owned();
         let result = connection.execute(command).await;
-        reply = result.unwrap_or_else(|error| connection.rejection(&verb, &path, error));
+        reply = result.unwrap_or_else(|error| connection.reject(&verb, &path, error));
     }
 }
 
 /// Rejects a client beyond the limit on connections, with a reply that lets it retry.
 pub async fn turn_away(session: Session, socket: TcpStream) -> io::Result<()> {
     let mut connection = Connection::new(session, socket)?;
-    let reply = connection.rejection("", "", FtpError::new(421, "too many connections; try again later"));
+    let reply = connection.reject("", "", FtpError::new(421, "too many connections; try again later"));
     connection.control.reply(&reply).await
 }
 
@@ -194,9 +194,11 @@ impl Connection {
                 let from = self.state.rename_from.take();
                 let (from, is_folder) = from.ok_or_else(|| FtpError::new(503, "send RNFR first"))?;
                 let to = self.resolve(&path)?;
-                let new_name = match is_folder {
-                    true => modify::rename_folder(session, user, from, to).await.map(|()| None)?,
-                    false => modify::rename(session, user, from, to).await?,
+                let new_name = if is_folder {
+                    modify::rename_folder(session, user, from, to).await?;
+                    None
+                } else {
+                    modify::rename(session, user, from, to).await?
                 };
                 Reply::new(250, with_name("Renamed", new_name))
             }
@@ -227,7 +229,7 @@ impl Connection {
                 )
             }
             Command::Pasv => {
-                let local = self.replace_data_port(false)?;
+                let local = self.reset_data_port(false)?;
                 let IpAddr::V4(address) = local.ip().to_canonical() else {
                     return Err(FtpError::new(425, "IPv6 needs EPSV"));
                 };
@@ -236,7 +238,7 @@ impl Connection {
                 Reply::new(227, format!("Entering Passive Mode ({a},{b},{c},{d},{high},{low})"))
             }
             Command::Epsv(wanted) => {
-                let local = self.replace_data_port(true)?;
+                let local = self.reset_data_port(true)?;
                 let protocol = if local.ip().to_canonical().is_ipv4() { 1 } else { 2 };
                 if wanted.is_some_and(|wanted| wanted != protocol) {
                     return Err(FtpError::new(
@@ -251,7 +253,7 @@ impl Connection {
                 Reply::new(200, "OK")
             }
             Command::Port(wanted) => {
-                let local = self.replace_data_port(false)?;
+                let local = self.reset_data_port(false)?;
                 let client = self.control.peer_addr().map_err(|_| FtpError::broken())?;
                 self.state.data_port = Some(DataPort::active(local, client, wanted)?);
                 Reply::new(200, "OK")
@@ -282,13 +284,15 @@ impl Connection {
     }
 
     /// Logs a failure, and returns its reply.
-    fn rejection(&self, verb: &str, path: &str, error: FtpError) -> Reply {
+    fn reject(&self, verb: &str, path: &str, error: FtpError) -> Reply {
         let access_key = self.state.user.as_ref().map_or("", |user| &user.key.id);
         self.session
             .server
             .rejections
             .log(&RejectedCommand { from: self.session.from, access_key, verb, path }, &error);
-        if let Some(user) = self.state.user.as_ref().filter(|user| is_step_of_upload(verb, user)) {
+        if let Some(user) = &self.state.user
+            && is_step_of_upload(verb, user)
+        {
             let target = self.resolve(path).ok().and_then(|target| target.file());
             self.session.record_refusal(&user.key, target.as_ref(), &error);
         }
@@ -313,7 +317,7 @@ impl Connection {
     }
 
     /// Closes the data port for a command that sets a new one. Returns this end of the control connection.
-    fn replace_data_port(&mut self, is_epsv: bool) -> Result<SocketAddr, FtpError> {
+    fn reset_data_port(&mut self, is_epsv: bool) -> Result<SocketAddr, FtpError> {
         self.user()?;
         self.state.data_port = None;
         if self.state.is_epsv_only && !is_epsv {
@@ -340,7 +344,7 @@ impl Connection {
     }
 
     /// Opens the data connection, and sends the preliminary reply.
-    async fn open(&mut self, port: Option<DataPort>, text: &str) -> Result<TcpStream, FtpError> {
+    async fn open_data(&mut self, port: Option<DataPort>, text: &str) -> Result<TcpStream, FtpError> {
         let port = port.ok_or_else(no_data_port)?;
         let reply = Reply::new(150, text);
         // After this reply, an active client waits for the connection, and would not notice a failure.
@@ -358,7 +362,7 @@ impl Connection {
         let listing = lookup::list(self.session.clone(), self.user()?, self.resolve(path)?, format).await?;
         let text = list_format::listing(format, &self.state.facts, &listing, now());
         let port = self.state.data_port.take();
-        let mut data = self.open(port, "Sending the listing").await?;
+        let mut data = self.open_data(port, "Sending the listing").await?;
         let sending = async { send(&mut data, text.as_bytes()).await.map_err(|_| FtpError::broken()) };
         self.control.abortable(sending).await
     }
@@ -372,7 +376,7 @@ impl Connection {
         let opening = lookup::open(self.session.clone(), user, self.resolve(path)?, offset);
         let mut chunks = self.control.abortable(opening).await?;
         let port = self.state.data_port.take();
-        let mut data = self.open(port, "Sending the file").await?;
+        let mut data = self.open_data(port, "Sending the file").await?;
         let sending = async {
             while let Some(chunk) = chunks.next().await {
                 send(&mut data, &chunk?).await.map_err(|_| FtpError::broken())?;
@@ -395,8 +399,9 @@ impl Connection {
         let target = self.resolve(path)?;
         let upload =
             PreparedUpload::prepare(&session, &user, &target, mode, &mut self.state.unfinished).await?;
-        let data =
-            self.open(port, if mode == UploadMode::Unique { path } else { "Ready for the file" }).await?;
+        let data = self
+            .open_data(port, if mode == UploadMode::Unique { path } else { "Ready for the file" })
+            .await?;
         upload.run(&session, data, &mut self.control, &mut self.state.unfinished).await
     }
 }

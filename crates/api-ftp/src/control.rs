@@ -115,7 +115,7 @@ impl ControlConnection {
         tokio::select! {
             biased;
             () = aborted => Err(FtpError::aborted()),
-            done = work => done,
+            result = work => result,
         }
     }
 
@@ -130,7 +130,7 @@ impl ControlConnection {
             }
             match read(&self.socket, &mut buffer) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                read => self.take(&buffer[..read.unwrap_or(0)]),
+                read => self.feed_decoder(&buffer[..read.unwrap_or(0)]),
             }
         }
         // The beginning of ABOR is also that of ALLO and APPE.
@@ -161,11 +161,11 @@ impl ControlConnection {
         let mut buffer = [0; READ_BYTES];
         // A read stops short at urgent data. `AsyncRead` would conclude that no more is there, and wait.
         let read = self.socket.async_io(Interest::READABLE, || read(&self.socket, &mut buffer)).await;
-        self.take(&buffer[..read.unwrap_or(0)]);
+        self.feed_decoder(&buffer[..read.unwrap_or(0)]);
     }
 
     /// `bytes`: empty if the connection has ended or failed.
-    fn take(&mut self, bytes: &[u8]) {
+    fn feed_decoder(&mut self, bytes: &[u8]) {
         self.is_closed = bytes.is_empty();
         self.decoder.push(bytes);
         let cost = Duration::from_micros(bytes.len() as u64 * 1_000_000 / RATE_MAX_BYTES_PER_S);
@@ -211,8 +211,8 @@ mod tests {
             let (mut client, mut control) = connected().await;
             rustix::net::send(&client, urgent, SendFlags::OOB).unwrap();
             client.write_all(rest).unwrap();
-            let ended = timeout(Duration::from_secs(60), control.abortable::<()>(pending())).await;
-            assert_eq!(ended.expect("ABOR was not seen").unwrap_err().code, 426);
+            let result = timeout(Duration::from_secs(60), control.abortable::<()>(pending())).await;
+            assert_eq!(result.expect("ABOR was not seen").unwrap_err().code, 426);
         }
     }
 
@@ -232,8 +232,8 @@ mod tests {
         client.write_all(b"A").unwrap();
         control.socket.peek(&mut [0]).await.unwrap();
         let rest = async { client.write_all(b"LLO 7\r\n").unwrap() };
-        let (checked, ()) = tokio::join!(biased; control.check_not_aborted(), rest);
-        checked.unwrap();
+        let (result, ()) = tokio::join!(biased; control.check_not_aborted(), rest);
+        result.unwrap();
     }
 
     #[test]

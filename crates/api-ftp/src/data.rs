@@ -33,7 +33,7 @@ impl DataPort {
     pub async fn passive(session: &Session, mut address: SocketAddr) -> Result<(DataPort, u16), FtpError> {
         let ports = &session.server.store.node().config().network.ftp_passive_ports;
         address.set_ip(address.ip().to_canonical());
-        let first = session.server.ports.fetch_add(1, Ordering::Relaxed) % ports.len();
+        let first = session.server.port_counter.fetch_add(1, Ordering::Relaxed) % ports.len();
         for port in ports.clone().cycle().skip(first).take(ports.len()) {
             address.set_port(port);
             if let Ok(listener) = TcpListener::bind(address).await {
@@ -71,18 +71,19 @@ impl DataPort {
     }
 
     pub async fn open(self) -> Result<TcpStream, FtpError> {
-        let why = match self.is_active() {
-            true => "cannot connect to the client's data port; a firewall may block it, so try passive mode",
-            false => "no data connection came; a firewall may block the passive ports",
+        let why = if self.is_active() {
+            "cannot connect to the client's data port; a firewall may block it, so try passive mode"
+        } else {
+            "no data connection came; a firewall may block the passive ports"
         };
-        match timeout(CONNECT_TIMEOUT, self.connection()).await {
+        match timeout(CONNECT_TIMEOUT, self.accept_or_connect()).await {
             Ok(Ok(socket)) => Ok(socket),
             Ok(Err(error)) => Err(FtpError::new(425, format!("{why} ({error})"))),
             Err(_) => Err(FtpError::new(425, why)),
         }
     }
 
-    async fn connection(self) -> io::Result<TcpStream> {
+    async fn accept_or_connect(self) -> io::Result<TcpStream> {
         match self {
             DataPort::Passive { listener, client } => loop {
                 let (socket, from) = listener.accept().await?;

@@ -15,7 +15,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// How long the node waits for the next bytes.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// In a second, on average of the time in which the node waits.
-const RATE_MIN_BYTES: u64 = 1 << 10;
+const RATE_MIN_BYTES_PER_S: u64 = 1 << 10;
 /// How long a client whose file is refused may go on sending. If its connection were closed at once, it might
 /// never read the answer.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,29 +23,29 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct UploadReader {
     socket: TcpStream,
     buffer: BytesMut,
-    waited: Duration,
-    received: u64,
+    wait_time: Duration,
+    received_bytes: u64,
 }
 
 impl UploadReader {
     pub fn new(socket: TcpStream) -> UploadReader {
-        UploadReader { socket, buffer: BytesMut::new(), waited: Duration::ZERO, received: 0 }
+        UploadReader { socket, buffer: BytesMut::new(), wait_time: Duration::ZERO, received_bytes: 0 }
     }
 
     /// `None` at the end. The first chunk has at least [`SIGNATURE_BYTES`], unless the file is shorter.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, FtpError> {
         loop {
             self.buffer.reserve(CHUNK_BYTES);
-            let started = Instant::now();
+            let started_at = Instant::now();
             let reading = self.socket.read_buf(&mut self.buffer);
             let read = timeout(SILENCE_MAX, reading).await;
             let Ok(Ok(read)) = read else { return Err(FtpError::broken()) };
-            self.waited += started.elapsed();
-            self.received += read as u64;
-            if read > 0 && is_too_slow(self.received, self.waited) {
+            self.wait_time += started_at.elapsed();
+            self.received_bytes += read as u64;
+            if read > 0 && is_too_slow(self.received_bytes, self.wait_time) {
                 return Err(FtpError::broken());
             }
-            if read == 0 || self.received >= SIGNATURE_BYTES as u64 {
+            if read == 0 || self.received_bytes >= SIGNATURE_BYTES as u64 {
                 return Ok(Some(self.buffer.split().freeze()).filter(|chunk| !chunk.is_empty()));
             }
         }
@@ -58,8 +58,8 @@ impl UploadReader {
     }
 }
 
-fn is_too_slow(received: u64, waited: Duration) -> bool {
-    waited > SILENCE_MAX && received < waited.as_secs() * RATE_MIN_BYTES
+fn is_too_slow(received_bytes: u64, wait_time: Duration) -> bool {
+    wait_time > SILENCE_MAX && received_bytes < wait_time.as_secs() * RATE_MIN_BYTES_PER_S
 }
 
 #[cfg(test)]
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn a_client_that_trickles_is_given_up_and_a_slow_one_is_not() {
-        let slow = |received, seconds| is_too_slow(received, Duration::from_secs(seconds));
+        let slow = |received_bytes, seconds| is_too_slow(received_bytes, Duration::from_secs(seconds));
         assert!(!slow(0, 59) && !slow(100 << 10, 99));
         assert!(slow(60, 3_600) && slow(61 << 10, 62));
     }

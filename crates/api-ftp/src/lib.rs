@@ -65,13 +65,13 @@ pub async fn serve(store: store::Store) {
         let address = node.ftp_address();
         let listener = tokio::select! {
             listener = bind(&node, address) => Some(listener),
-            () = outdated(&node, address) => None,
+            () = until_outdated(&node, address) => None,
         };
         node.settings().set_ftp_problem(None);
         let Some(listener) = listener else { continue };
         let (stop, stopped) = oneshot::channel();
         listeners.spawn(accept(listener, server.clone(), limits.clone(), stopped));
-        outdated(&node, address).await;
+        until_outdated(&node, address).await;
         drop(stop);
         while listeners.try_join_next().is_some() {}
     }
@@ -79,7 +79,7 @@ pub async fn serve(store: store::Store) {
 }
 
 /// Resolves once the node should no longer listen at this address.
-async fn outdated(node: &Node, address: Option<SocketAddr>) {
+async fn until_outdated(node: &Node, address: Option<SocketAddr>) {
     tokio::select! {
         () = node.settings().until(|| node.ftp_address() != address) => {}
         () = node.stopped() => {}
@@ -92,12 +92,12 @@ async fn bind(node: &Node, address: Option<SocketAddr>) -> TcpListener {
     let report = |why: String| {
         node.settings().set_ftp_problem(Some(format!("FTP cannot listen on port {}: {why}", address.port())));
     };
-    let is_own = node.config().network.ftp.is_some();
-    if !is_own && let Some(why) = own_use_of(node.config(), address.port()) {
+    let is_set_locally = node.config().network.ftp.is_some();
+    if !is_set_locally && let Some(why) = own_use_of(node.config(), address.port()) {
         report(why);
         return pending().await;
     }
-    let source = if is_own { "network.ftp" } else { "`rusty-kv cluster set --ftp`" };
+    let source = if is_set_locally { "network.ftp" } else { "`rusty-kv cluster set --ftp`" };
     let listener =
         net::bind_reporting(address, source, "FTP clients", |error| report(error.to_string())).await;
     log::info!(address:%; "answering over FTP");
@@ -110,11 +110,11 @@ async fn accept(
     limits: Arc<ConnectionLimits>,
     stopped: oneshot::Receiver<()>,
 ) {
-    let accepted = ConnectionLimits::new(
+    let accept_limits = ConnectionLimits::new(
         CONNECTIONS_MAX + TURNED_AWAY_MAX,
         CONNECTIONS_PER_ADDRESS_MAX + TURNED_AWAY_MAX,
     );
-    net::serve(listener, accepted, async { stopped.await.unwrap_or(()) }, |socket, from| {
+    net::serve(listener, accept_limits, async { stopped.await.unwrap_or(()) }, |socket, from| {
         let session = Session::new(server.clone(), from);
         let permits = limits.at(from).zip(limits.client());
         async move {

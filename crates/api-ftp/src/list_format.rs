@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The last second that a year of four digits can show.
-const LAST_S: u64 = 253_402_300_799;
+const UNIX_TIME_MAX_S: u64 = 253_402_300_799;
 
 /// `selected`: the facts of [`ListFormat::Facts`].
 pub fn listing(format: ListFormat, selected: &[&str], listing: &Listing, now: WallTime) -> String {
@@ -29,9 +29,10 @@ pub fn line(format: ListFormat, selected: &[&str], name: &str, facts: &EntryFact
         ListFormat::Long => {
             let mode = if facts.is_folder { "drwxr-xr-x" } else { "-rw-r--r--" };
             let written = utc(facts.written);
-            let date = match written.year() == utc(now).year() {
-                true => written.format(format_description!("[month repr:short] [day] [hour]:[minute]")),
-                false => written.format(format_description!("[month repr:short] [day] [year]")),
+            let date = if written.year() == utc(now).year() {
+                written.format(format_description!("[month repr:short] [day] [hour]:[minute]"))
+            } else {
+                written.format(format_description!("[month repr:short] [day] [year]"))
             };
             let date = date.expect("the date is complete");
             format!("{mode} {:>12} {:>12} {:>12} {size:>14} {date:>12} {name}", 1, 0, 0)
@@ -47,7 +48,7 @@ pub fn timestamp(time: WallTime) -> String {
 }
 
 fn utc(time: WallTime) -> OffsetDateTime {
-    OffsetDateTime::from_unix_timestamp((time.ms / 1_000).min(LAST_S) as i64)
+    OffsetDateTime::from_unix_timestamp((time.ms / 1_000).min(UNIX_TIME_MAX_S) as i64)
         .expect("the year has four digits")
 }
 

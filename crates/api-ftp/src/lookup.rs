@@ -29,11 +29,11 @@ pub async fn facts(session: Arc<Session>, user: User, target: FtpPath) -> Result
         Some(key) => visible(store.head(&key).await)?,
         None => None,
     };
-    let found = match head {
+    let stored_facts = match head {
         Some(head) => Some(EntryFacts::from(&head)),
-        None => folder(&store, &target).await?,
+        None => stored_folder(&store, &target).await?,
     };
-    found
+    stored_facts
         .or_else(|| session_folder(&session.session_files.lock().unwrap(), &target))
         .ok_or_else(FtpError::no_such_file)
 }
@@ -46,8 +46,8 @@ pub async fn file_facts(session: Arc<Session>, user: User, target: FtpPath) -> R
 
 /// The client's `/`, or a folder that it has made in this connection.
 fn session_folder(session_files: &SessionFiles, target: &FtpPath) -> Option<EntryFacts> {
-    let is_there = target.name().is_none() || session_files.has_folder(&target.folder());
-    is_there.then(|| EntryFacts::folder(WallTime::default()))
+    let exists = target.name().is_none() || session_files.has_folder(&target.folder());
+    exists.then(|| EntryFacts::folder(WallTime::default()))
 }
 
 /// An error unless there is such a folder, or the user could store a file in it. Cameras expect their folder to
@@ -58,10 +58,10 @@ pub async fn enter(session: Arc<Session>, user: User, target: FtpPath) -> Result
         return Ok(());
     }
     if user.only_adds() {
-        let is_reached = user.reaches(&target.folder());
-        return if is_reached { Ok(()) } else { Err(FtpError::no_such_folder()) };
+        let is_reachable = user.reaches(&target.folder());
+        return if is_reachable { Ok(()) } else { Err(FtpError::no_such_folder()) };
     }
-    if folder(&store, &target).await?.is_some() {
+    if stored_folder(&store, &target).await?.is_some() {
         return Ok(());
     }
     let key = target.file().ok_or_else(FtpError::no_such_folder)?;
@@ -87,7 +87,9 @@ pub async fn list(
         listing = store.view(move |view| read(view, &folder)).await?;
     }
     add_session_entries(&mut listing, &session.session_files.lock().unwrap(), &folder, user.only_adds());
-    if let Some(name) = target.name().map(str::to_owned).filter(|_| listing.is_empty()) {
+    if listing.is_empty()
+        && let Some(name) = target.name().map(str::to_owned)
+    {
         match facts(session.clone(), user.clone(), target.clone()).await {
             Ok(facts) if facts.is_folder => {}
             Ok(_) if format == ListFormat::Facts => return Err(FtpError::new(501, "MLSD needs a folder")),
@@ -104,11 +106,13 @@ pub async fn list(
 }
 
 fn add_session_entries(listing: &mut Listing, session_files: &SessionFiles, folder: &[u8], with_files: bool) {
-    for made in session_files.folders() {
-        add_entry(listing, folder, made, EntryFacts::folder(WallTime::default()));
+    for new_folder in session_files.folders() {
+        add_entry(listing, folder, new_folder, EntryFacts::folder(WallTime::default()));
     }
-    for file in session_files.files(Instant::now()).filter(|_| with_files) {
-        add_entry(listing, folder, file.name.as_bytes(), EntryFacts::from(file));
+    if with_files {
+        for file in session_files.files(Instant::now()) {
+            add_entry(listing, folder, file.name.as_bytes(), EntryFacts::from(file));
+        }
     }
 }
 
@@ -128,7 +132,7 @@ pub async fn open(
     Ok(store.download(&object, start, length).await?)
 }
 
-async fn folder(store: &Handle, target: &FtpPath) -> Result<Option<EntryFacts>, FtpError> {
+async fn stored_folder(store: &Handle, target: &FtpPath) -> Result<Option<EntryFacts>, FtpError> {
     if let Some(name) = target.bucket() {
         return Ok(visible(store.bucket(name).await)?.map(|bucket| EntryFacts::folder(bucket.made)));
     }

@@ -29,7 +29,7 @@ pub async fn rename(
 ) -> Result<Option<String>, FtpError> {
     let store = session.admit(&user).await?;
     let (Some(from), Some(to)) = (from.file(), to.file()) else { return Err(FtpError::bad_name()) };
-    let sent = required_file(&session, &store, &from)?;
+    let sent = sent_file_if_restricted(&session, &store, &from)?;
     if from == to {
         return Ok(None);
     }
@@ -52,7 +52,11 @@ pub async fn rename(
 
 /// The file that this name stands for, if the user reaches only what the session has sent. `None` if the user may
 /// change any file.
-fn required_file(session: &Session, store: &Handle, name: &Key) -> Result<Option<SentFile>, FtpError> {
+fn sent_file_if_restricted(
+    session: &Session,
+    store: &Handle,
+    name: &Key,
+) -> Result<Option<SentFile>, FtpError> {
     if store.principal().may(Access::Change, name.as_bytes()) {
         return Ok(None);
     }
@@ -63,12 +67,12 @@ fn required_file(session: &Session, store: &Handle, name: &Key) -> Result<Option
 async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFile, FtpError> {
     let store = store.owning(&sent.key, Some(sent.revision));
     let source = store.copy_source(&sent.key, &name).await.map_err(no_bucket_as_no_file)?;
-    let found = store.name_for(&String::from_utf8_lossy(name.as_bytes()), &source.record.value).await;
-    let (key, equal) = found.map_err(FtpError::of_free_name)?;
+    let free_name = store.name_for(&String::from_utf8_lossy(name.as_bytes()), &source.record.value).await;
+    let (key, duplicate) = free_name.map_err(FtpError::of_free_name)?;
     if key == sent.key {
         return Ok(SentFile { name, ..sent });
     }
-    let meta = match equal {
+    let meta = match duplicate {
         Some(meta) if sent.is_own => remove_source(&store, &source).await.map(|()| meta)?,
         Some(meta) => meta,
         None if sent.is_own => move_file(&store, &source, key.clone(), Condition::Absent).await?,
@@ -78,17 +82,17 @@ async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFil
             store.copy(&source, key.clone(), Condition::Absent, metadata).await?
         }
     };
-    Ok(SentFile { name, is_own: equal.is_none(), ..SentFile::new(key, meta, sent.written) })
+    Ok(SentFile { name, is_own: duplicate.is_none(), ..SentFile::new(key, meta, sent.written) })
 }
 
 /// The file keeps its time.
 async fn move_file(store: &Handle, source: &Object, to: Key, condition: Condition) -> store::Result<Meta> {
     let metadata = source.record.metadata.clone().unwrap_or_default();
     // The delete needs no second read barrier. One that timed out would leave both names.
-    let deleting = store.clone();
+    let delete_handle = store.clone();
     let (meta, is_moved) = store.copy_to_move(source, to, condition, metadata).await?;
     if !is_moved {
-        remove_source(&deleting, source).await?;
+        remove_source(&delete_handle, source).await?;
     }
     Ok(meta)
 }
@@ -107,7 +111,7 @@ pub async fn delete(session: Arc<Session>, user: User, target: FtpPath) -> Resul
     // This comes before anything that can fail, because a camera sends its picture whatever the reply is.
     session.session_files.lock().unwrap().record_cleared_name(&name);
     let store = session.admit(&user).await?;
-    let deleted = match required_file(&session, &store, &name)? {
+    let result = match sent_file_if_restricted(&session, &store, &name)? {
         Some(sent) if is_previous_picture(&session, &sent) => Ok(false),
         Some(sent) => {
             // A delete that times out may be executed nevertheless.
@@ -118,10 +122,10 @@ pub async fn delete(session: Arc<Session>, user: User, target: FtpPath) -> Resul
         }
         None => store.delete(name.clone(), Condition::Always).await.map(|_| true),
     };
-    if !matches!(deleted, Err(Error::Node(_))) {
+    if !matches!(result, Err(Error::Node(_))) {
         session.forget(&name);
     }
-    deleted.map_err(no_bucket_as_no_file)
+    result.map_err(no_bucket_as_no_file)
 }
 
 /// Whether a DELE of this file only clears its name for the next picture or video.

@@ -67,7 +67,7 @@ impl FtpPath {
     pub fn file(&self) -> Option<Key> {
         let slash = self.key.iter().position(|byte| *byte == b'/')?;
         let is_short = self.key.len() - slash - 1 <= NAME_MAX_BYTES;
-        Key::new(self.key.clone()).ok().filter(|_| self.name().is_some() && is_short)
+        if self.name().is_some() && is_short { Key::new(self.key.clone()).ok() } else { None }
     }
 
     /// What the keys in the folder begin with.
@@ -80,7 +80,7 @@ impl FtpPath {
 
     /// The bucket's name, if the path names a bucket.
     pub fn bucket(&self) -> Option<&str> {
-        self.name().filter(|_| !self.key.contains(&b'/'))
+        if self.key.contains(&b'/') { None } else { self.name() }
     }
 }
 
@@ -91,7 +91,10 @@ pub fn is_name(name: &str) -> bool {
 
 /// The last part of the key that a file has got, if it is not the one that was asked for.
 pub fn other_name(requested: &Key, stored: &[u8]) -> Option<String> {
-    let name = stored.rsplit(|byte| *byte == b'/').next().filter(|_| stored != requested.as_bytes())?;
+    if stored == requested.as_bytes() {
+        return None;
+    }
+    let name = stored.rsplit(|byte| *byte == b'/').next()?;
     Some(String::from_utf8_lossy(name).into_owned())
 }
 

@@ -52,9 +52,9 @@ impl RecentRejections {
     /// If this rejection gets a line: how many before it got none.
     fn admit(&mut self, from: IpAddr, kind: String, now: Instant) -> Option<u64> {
         self.lines.retain(|(.., at)| now - *at < PERIOD);
-        let own = || self.lines.iter().filter(|(address, ..)| *address == from);
-        let is_full = self.lines.len() >= LINES_MAX || own().count() >= LINES_PER_ADDRESS_MAX;
-        if is_full || own().any(|(_, logged, _)| *logged == kind) {
+        let lines_of_address = || self.lines.iter().filter(|(address, ..)| *address == from);
+        let is_full = self.lines.len() >= LINES_MAX || lines_of_address().count() >= LINES_PER_ADDRESS_MAX;
+        if is_full || lines_of_address().any(|(_, logged, _)| *logged == kind) {
             self.omitted += 1;
             return None;
         }

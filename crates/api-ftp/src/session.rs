@@ -19,7 +19,7 @@ use crate::{
 pub struct FtpServer {
     pub store: Store,
     /// How many ports were opened for files.
-    pub ports: AtomicUsize,
+    pub port_counter: AtomicUsize,
     pub rejections: RejectionLog,
 }
 
@@ -56,7 +56,7 @@ pub struct Session {
 
 impl FtpServer {
     pub fn new(store: Store) -> FtpServer {
-        FtpServer { store, ports: AtomicUsize::default(), rejections: RejectionLog::default() }
+        FtpServer { store, port_counter: AtomicUsize::default(), rejections: RejectionLog::default() }
     }
 }
 

@@ -46,7 +46,7 @@ impl SentFile {
 #[derive(Debug)]
 struct TrackedFile {
     file: SentFile,
-    until: Instant,
+    expires_at: Instant,
     follows_delete: bool,
 }
 
@@ -64,18 +64,18 @@ pub struct SessionFiles {
 impl SessionFiles {
     pub fn insert(&mut self, file: SentFile, now: Instant) {
         self.forget(&file.name);
-        let until = now + OWNERSHIP_PERIOD;
+        let expires_at = now + OWNERSHIP_PERIOD;
         let follows_delete = self.cleared_names.contains(&file.name);
-        push(&mut self.files, TrackedFile { file, until, follows_delete }, FILES_MAX);
+        push_bounded(&mut self.files, TrackedFile { file, expires_at, follows_delete }, FILES_MAX);
     }
 
     pub fn record_cleared_name(&mut self, name: &Key) {
         self.cleared_names.retain(|known| known != name);
-        push(&mut self.cleared_names, name.clone(), CLEARED_NAMES_MAX);
+        push_bounded(&mut self.cleared_names, name.clone(), CLEARED_NAMES_MAX);
     }
 
     pub fn record_deleted_file(&mut self, file: SentFile) {
-        push(&mut self.deleted, file, CLEARED_NAMES_MAX);
+        push_bounded(&mut self.deleted, file, CLEARED_NAMES_MAX);
     }
 
     pub fn take_deleted(&mut self, name: &Key) -> Option<SentFile> {
@@ -97,24 +97,24 @@ impl SessionFiles {
     }
 
     pub fn files(&self, now: Instant) -> impl Iterator<Item = &SentFile> {
-        self.files.iter().filter(move |known| now < known.until).map(|known| &known.file)
+        self.files.iter().filter(move |known| now < known.expires_at).map(|known| &known.file)
     }
 
     pub fn make_folder(&mut self, folder: Vec<u8>) {
         if !self.has_folder(&folder) {
-            push(&mut self.folders, folder, FOLDERS_MAX);
+            push_bounded(&mut self.folders, folder, FOLDERS_MAX);
         }
     }
 
     pub fn has_folder(&self, folder: &[u8]) -> bool {
-        self.folders.iter().any(|made| made.starts_with(folder))
+        self.folders.iter().any(|known| known.starts_with(folder))
     }
 
     /// Returns whether it was there.
     pub fn remove_folder(&mut self, folder: &[u8]) -> bool {
-        let before = self.folders.len();
-        self.folders.retain(|made| made != folder);
-        self.folders.len() < before
+        let len_before = self.folders.len();
+        self.folders.retain(|known| known != folder);
+        self.folders.len() < len_before
     }
 
     pub fn folders(&self) -> impl Iterator<Item = &[u8]> {
@@ -122,11 +122,11 @@ impl SessionFiles {
     }
 }
 
-fn push<T>(kept: &mut Vec<T>, new: T, most: usize) {
-    if kept.len() == most {
-        kept.remove(0);
+fn push_bounded<T>(items: &mut Vec<T>, item: T, len_max: usize) {
+    if items.len() == len_max {
+        items.remove(0);
     }
-    kept.push(new);
+    items.push(item);
 }
 
 #[cfg(test)]

@@ -57,13 +57,13 @@ pub struct UnfinishedJpeg {
     first_bytes: Vec<u8>,
     /// `None` once a piece is lost, or the time is up.
     bytes: Option<UploadedValue>,
-    until: Instant,
+    expires_at: Instant,
 }
 
 impl UnfinishedJpeg {
     /// Lets the disks reclaim the bytes when they are too old.
     pub fn expire(&mut self, now: Instant) {
-        if now >= self.until {
+        if now >= self.expires_at {
             self.bytes = None;
         }
     }
@@ -73,7 +73,7 @@ impl UnfinishedJpeg {
 enum UploadBase {
     Nothing,
     /// APPE to an older file. The bytes may be its rest, so they are stored only if they visibly begin a new one.
-    NothingIfBeginning,
+    NothingIfNewMedia,
     /// So many bytes of a stored file.
     Stored(SentFile, u64),
     Unfinished(Box<UnfinishedJpeg>),
@@ -110,7 +110,7 @@ impl PreparedUpload {
             key: key.clone(),
             first_bytes: last.first_bytes.clone(),
             bytes: last.bytes.take(),
-            until: last.until,
+            expires_at: last.expires_at,
         });
         let mut previous = session.sent(&key);
         if mode == UploadMode::Replace {
@@ -119,13 +119,14 @@ impl PreparedUpload {
 
         let store = session.admit(user).await?;
         let existing = store.existing(&key).await?;
-        let stored = match &previous {
+        let previous_head = match &previous {
             Some(sent) if sent.key != key => store.existing(&sent.key).await?,
             Some(_) => existing.clone(),
             None => None,
         };
-        previous.take_if(|sent| stored.as_ref().is_none_or(|head| head.meta.modified != sent.revision));
-        let previous_hash = stored.filter(|_| previous.is_some()).map(|head| head.hash());
+        previous
+            .take_if(|sent| previous_head.as_ref().is_none_or(|head| head.meta.modified != sent.revision));
+        let previous_hash = if previous.is_some() { previous_head.map(|head| head.hash()) } else { None };
         let may_change = store.principal().may(Access::Change, key.as_bytes());
         let mut upload = PreparedUpload {
             store,
@@ -149,7 +150,7 @@ impl PreparedUpload {
             }
             (_, _, Some(sent)) => UploadBase::Stored(sent.clone(), kept_bytes(self.mode, sent.size)?),
             (UploadMode::Append, ..) if self.existing_bytes() == 0 => UploadBase::Nothing,
-            (UploadMode::Append, ..) if !self.may_change => UploadBase::NothingIfBeginning,
+            (UploadMode::Append, ..) if !self.may_change => UploadBase::NothingIfNewMedia,
             _ => return Err(not_continuable(self.mode)),
         })
     }
@@ -222,7 +223,7 @@ impl PreparedUpload {
             key: self.key.clone(),
             first_bytes: completeness.first_bytes.clone(),
             bytes: None,
-            until: Instant::now() + OWNERSHIP_PERIOD,
+            expires_at: Instant::now() + OWNERSHIP_PERIOD,
         });
         let may_continue =
             self.visible_bytes() == 0 && upload.size() <= CONTINUED_MAX_BYTES && is_client_here;
@@ -253,17 +254,17 @@ impl PreparedUpload {
                 Err(Error::ConditionFalse(_)) if condition == Condition::Absent => {
                     return Err(FtpError::new(550, "there is another file of this name by now"));
                 }
-                stored => return Ok(SentFile::new(self.key.clone(), stored?, written)),
+                result => return Ok(SentFile::new(self.key.clone(), result?, written)),
             }
         }
         if let Some(SentFile { key, revision, .. }) = self.continued_in_place(uploaded.size()) {
             let store = self.store.clone().owning(key, Some(*revision));
             match store.put(key.clone(), uploaded, Condition::Revision(*revision), metadata.clone()).await {
                 Err(Error::ConditionFalse(_)) => {}
-                stored => {
+                result => {
                     return Ok(SentFile {
                         name: self.key.clone(),
-                        ..SentFile::new(key.clone(), stored?, written)
+                        ..SentFile::new(key.clone(), result?, written)
                     });
                 }
             }
@@ -284,7 +285,7 @@ impl PreparedUpload {
         let mut metadata = Metadata::written(now());
         let keeps_all =
             matches!(&self.base, UploadBase::Stored(sent, kept_bytes) if *kept_bytes == sent.size);
-        if let Some(hash) = self.previous_hash.filter(|_| keeps_all) {
+        if keeps_all && let Some(hash) = self.previous_hash {
             metadata.set_continues(hash);
         }
         metadata
@@ -329,7 +330,10 @@ impl PreparedUpload {
         if self.may_change {
             return self.existing_bytes();
         }
-        self.previous.as_ref().filter(|_| self.mode != UploadMode::Replace).map_or(0, |sent| sent.size)
+        if self.mode == UploadMode::Replace {
+            return 0;
+        }
+        self.previous.as_ref().map_or(0, |sent| sent.size)
     }
 
     fn check_size(&self, size: u64) -> Result<(), FtpError> {
@@ -374,11 +378,11 @@ impl PreparedUpload {
     }
 
     /// `first`: how the new bytes begin.
-    async fn open_base(&self, first: &[u8]) -> Result<Option<Download>, FtpError> {
+    async fn open_base(&self, first_chunk: &[u8]) -> Result<Option<Download>, FtpError> {
         Ok(Some(match &self.base {
             UploadBase::Nothing => return Ok(None),
-            UploadBase::NothingIfBeginning if begins_media(first) => return Ok(None),
-            UploadBase::NothingIfBeginning => return Err(not_continuable(self.mode)),
+            UploadBase::NothingIfNewMedia if begins_media(first_chunk) => return Ok(None),
+            UploadBase::NothingIfNewMedia => return Err(not_continuable(self.mode)),
             // If the file has changed since, either this read or the condition of the write fails.
             UploadBase::Stored(SentFile { key, revision, .. }, length) => {
                 let store = self.store.clone().owning(key, Some(*revision));
@@ -387,7 +391,7 @@ impl PreparedUpload {
             }
             // A client that always uses APPE is starting over.
             UploadBase::Unfinished(last)
-                if self.mode == UploadMode::Append && first.starts_with(&last.first_bytes) =>
+                if self.mode == UploadMode::Append && first_chunk.starts_with(&last.first_bytes) =>
             {
                 return Ok(None);
             }

@@ -26,14 +26,15 @@ pub fn has_all_blocks(file: &[u8]) -> bool {
 fn skip_picture(file: &[u8]) -> Option<()> {
     let mut frame = None;
     let mut tables = HashMap::new();
-    let mut interval = 0;
+    let mut restart_interval = 0;
     for segment in segments::of(file) {
         match segment.marker {
             BASELINE_FRAME | EXTENDED_FRAME => frame = Some(segment.body),
             HUFFMAN_TABLES => read_tables(segment.body, &mut tables)?,
-            RESTART_INTERVAL => interval = u16::from_be_bytes(*segment.body.first_chunk()?).into(),
+            RESTART_INTERVAL => restart_interval = u16::from_be_bytes(*segment.body.first_chunk()?).into(),
             SCAN => {
-                return ScanLayout::new(frame?, segment.body, &tables)?.skip_scan(segment.coded, interval);
+                return ScanLayout::new(frame?, segment.body, &tables)?
+                    .skip_scan(segment.coded, restart_interval);
             }
             _ => {}
         }
@@ -94,10 +95,10 @@ impl<'a> ScanLayout<'a> {
     }
 
     /// `interval`: the units between two restart markers, or 0 if there are none.
-    fn skip_scan(&self, coded: &[u8], interval: usize) -> Option<()> {
-        let mut bits = BitReader { rest: coded, byte: 0, unread: 0 };
+    fn skip_scan(&self, coded: &[u8], restart_interval: usize) -> Option<()> {
+        let mut bits = BitReader { rest: coded, byte: 0, unread_bits: 0 };
         for unit in 0..self.units {
-            if unit > 0 && unit.is_multiple_of(interval) {
+            if unit > 0 && unit.is_multiple_of(restart_interval) {
                 bits.skip_restart_marker()?;
             }
             for (dc, ac) in &self.blocks {
@@ -107,7 +108,7 @@ impl<'a> ScanLayout<'a> {
         let zeros = coded.iter().rev().take_while(|byte| **byte == 0).count();
         // More data than padding means that the count went wrong, as with the rest of another picture in the camera's buffer.
         let zeros_read = zeros.checked_sub(bits.rest.len())?;
-        let ends_exactly = bits.rest.is_empty() && bits.unread == 0;
+        let ends_exactly = bits.rest.is_empty() && bits.unread_bits == 0;
         (ends_exactly || zeros_read <= FINAL_ZEROS_MAX_BYTES).then_some(())
     }
 }
@@ -117,21 +118,21 @@ struct BitReader<'a> {
     rest: &'a [u8],
     byte: u8,
     /// The bits that are left in `byte`.
-    unread: u8,
+    unread_bits: u8,
 }
 
 impl BitReader<'_> {
     fn bit(&mut self) -> Option<usize> {
-        if self.unread == 0 {
+        if self.unread_bits == 0 {
             (self.byte, self.rest) = match self.rest {
                 [0xFF, 0, rest @ ..] => (0xFF, rest),
                 [] | [0xFF, ..] => return None,
                 [byte, rest @ ..] => (*byte, rest),
             };
-            self.unread = 8;
+            self.unread_bits = 8;
         }
-        self.unread -= 1;
-        Some(usize::from((self.byte >> self.unread) & 1))
+        self.unread_bits -= 1;
+        Some(usize::from((self.byte >> self.unread_bits) & 1))
     }
 
     fn skip(&mut self, bits: u8) -> Option<()> {
@@ -176,7 +177,7 @@ impl BitReader<'_> {
         let fill = self.rest.iter().take_while(|byte| **byte == 0xFF).count();
         let (marker, rest) = self.rest[fill..].split_first()?;
         self.rest = rest;
-        self.unread = 0;
+        self.unread_bits = 0;
         (fill > 0 && *marker != 0).then_some(())
     }
 }

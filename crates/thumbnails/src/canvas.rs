@@ -18,14 +18,14 @@ pub type Pixel = [u8; 4];
 struct Share {
     first: usize,
     weight: f32,
-    rest: f32,
+    next_weight: f32,
 }
 
 pub struct Canvas {
     width: usize,
     height: usize,
     columns: Vec<Share>,
-    rows_per_row: f64,
+    vertical_scale: f64,
     /// Sums of colours, each times its opacity, and of opacities. One row and one column more than needed,
     /// for rests that are zero.
     sums: Vec<[f32; 4]>,
@@ -45,18 +45,21 @@ impl Canvas {
     pub fn new(width: u32, height: u32, size: Size) -> Canvas {
         assert!(width > 0 && height > 0, "an empty picture has no thumbnail");
         let longer = width.max(height);
-        let fit = |side: u32| match longer <= size.side() {
-            true => side,
-            false => ((u64::from(side) * u64::from(size.side()) + u64::from(longer) / 2) / u64::from(longer))
-                .max(1) as u32,
+        let fit = |side: u32| {
+            if longer <= size.side() {
+                return side;
+            }
+            let scaled =
+                (u64::from(side) * u64::from(size.side()) + u64::from(longer) / 2) / u64::from(longer);
+            scaled.max(1) as u32
         };
         let (small_width, small_height) = (fit(width) as usize, fit(height) as usize);
-        let columns_per_column = small_width as f64 / f64::from(width);
+        let horizontal_scale = small_width as f64 / f64::from(width);
         Canvas {
             width: small_width,
             height: small_height,
-            columns: (0..width).map(|x| share(x, columns_per_column)).collect(),
-            rows_per_row: small_height as f64 / f64::from(height),
+            columns: (0..width).map(|x| share(x, horizontal_scale)).collect(),
+            vertical_scale: small_height as f64 / f64::from(height),
             sums: vec![[0.0; 4]; (small_width + 1) * (small_height + 1)],
             line: vec![[0.0; 4]; small_width + 1],
         }
@@ -75,15 +78,15 @@ impl Canvas {
             let opacity = f32::from(opacity) / 255.0;
             let pixel =
                 [f32::from(red) * opacity, f32::from(green) * opacity, f32::from(blue) * opacity, opacity];
-            add(&mut self.line[column.first], pixel, column.weight);
-            add(&mut self.line[column.first + 1], pixel, column.rest);
+            add_weighted(&mut self.line[column.first], pixel, column.weight);
+            add_weighted(&mut self.line[column.first + 1], pixel, column.next_weight);
         }
-        let row = share(y, self.rows_per_row);
+        let row = share(y, self.vertical_scale);
         let (_, sums) = self.sums.split_at_mut(row.first * (self.width + 1));
         let (sums, next) = sums.split_at_mut(self.width + 1);
         for ((sum, next), pixel) in sums.iter_mut().zip(next).zip(&self.line) {
-            add(sum, *pixel, row.weight);
-            add(next, *pixel, row.rest);
+            add_weighted(sum, *pixel, row.weight);
+            add_weighted(next, *pixel, row.next_weight);
         }
     }
 
@@ -98,7 +101,7 @@ impl Canvas {
     }
 }
 
-fn add(sum: &mut [f32; 4], pixel: [f32; 4], weight: f32) {
+fn add_weighted(sum: &mut [f32; 4], pixel: [f32; 4], weight: f32) {
     for (sum, part) in sum.iter_mut().zip(pixel) {
         *sum += part * weight;
     }
@@ -111,6 +114,6 @@ fn share(position: u32, scale: f64) -> Share {
     Share {
         first: begin as usize,
         weight: (end.min(border) - begin) as f32,
-        rest: (end - border).max(0.0) as f32,
+        next_weight: (end - border).max(0.0) as f32,
     }
 }

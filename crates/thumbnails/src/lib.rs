@@ -65,11 +65,12 @@ pub fn thumbnail(picture: &[u8], size: Size) -> Result<Vec<u8>, Error> {
 }
 
 /// Refuses a picture before memory is taken for it.
-fn admit(width: u32, height: u32, pixels_max: u64) -> Result<(), Error> {
-    match (width, height) {
-        (0, _) | (_, 0) => Err(Error::Damaged),
-        _ if width.max(height) > PICTURE_SIDE_MAX => Err(Error::TooLarge),
-        _ if u64::from(width) * u64::from(height) > pixels_max => Err(Error::TooLarge),
-        _ => Ok(()),
+fn check_dimensions(width: u32, height: u32, pixels_max: u64) -> Result<(), Error> {
+    if width == 0 || height == 0 {
+        return Err(Error::Damaged);
     }
+    if width.max(height) > PICTURE_SIDE_MAX || u64::from(width) * u64::from(height) > pixels_max {
+        return Err(Error::TooLarge);
+    }
+    Ok(())
 }

@@ -13,7 +13,7 @@ pub struct Orientation {
 }
 
 impl Orientation {
-    fn numbered(number: u16) -> Orientation {
+    fn from_exif_value(number: u16) -> Orientation {
         Orientation {
             mirror_columns: matches!(number, 2 | 3 | 7 | 8),
             mirror_rows: matches!(number, 3 | 4 | 6 | 7),
@@ -25,7 +25,7 @@ impl Orientation {
 /// The orientation in EXIF data, which begins with a TIFF header. Whatever cannot be read changes
 /// nothing.
 pub fn of(exif: &[u8]) -> Orientation {
-    Orientation::numbered(crate::exif::orientation(exif).unwrap_or(1))
+    Orientation::from_exif_value(crate::exif::orientation(exif).unwrap_or(1))
 }
 
 /// Turns a thumbnail as its camera was held.
@@ -35,12 +35,13 @@ pub(crate) fn upright(small: Bitmap, orientation: Orientation) -> Bitmap {
     }
     let Orientation { mirror_columns, mirror_rows, swap } = orientation;
     let (width, height) = if swap { (small.height, small.width) } else { (small.width, small.height) };
-    let from = |x: usize, y: usize| {
+    let source_pixel = |x: usize, y: usize| {
         let (x, y) = if swap { (y, x) } else { (x, y) };
         let x = if mirror_columns { small.width - 1 - x } else { x };
         let y = if mirror_rows { small.height - 1 - y } else { y };
         small.pixels[y * small.width + x]
     };
-    let pixels = (0..height).flat_map(|y| (0..width).map(move |x| (x, y))).map(|(x, y)| from(x, y)).collect();
+    let pixels =
+        (0..height).flat_map(|y| (0..width).map(move |x| (x, y))).map(|(x, y)| source_pixel(x, y)).collect();
     Bitmap { width, height, pixels }
 }

@@ -35,7 +35,8 @@ pub fn of(file: &[u8]) -> impl Iterator<Item = Segment<'_>> {
 
 /// The length of the entropy-coded data at the start of `rest`. It includes restart markers while they count up.
 fn coded_bytes(rest: &[u8]) -> usize {
-    let (mut at, mut restarts) = (0, 0);
+    let mut at = 0;
+    let mut restarts = 0;
     while let Some(before) = memchr::memchr(0xFF, &rest[at..]) {
         at += before;
         let fill = rest[at..].iter().take_while(|byte| **byte == 0xFF).count();

@@ -13,12 +13,12 @@ use crate::segments::{self, APP1, SCAN};
 pub const BEGINNING_BYTES: usize = 64 << 10;
 
 /// Precedes the TIFF header in JPEG and HEIF, and sometimes in WebP.
-const NAME: &[u8] = b"Exif\0\0";
+const EXIF_LABEL: &[u8] = b"Exif\0\0";
 const ENTRY_BYTES: usize = 12;
 const ORIENTATION: u16 = 0x0112;
 const EXIF_DIRECTORY: u16 = 0x8769;
 /// `DateTimeOriginal` and `DateTimeDigitized`. The plain `DateTime` is that of the last edit.
-const TIMES: [u16; 2] = [0x9003, 0x9004];
+const TIME_TAGS: [u16; 2] = [0x9003, 0x9004];
 const TYPE_ASCII: u16 = 2;
 const TYPE_SHORT: u16 = 3;
 
@@ -33,21 +33,23 @@ pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
     let start = read(0, BEGINNING_BYTES);
     let time_at = |range| {
         let exif = beginning(read, range, BEGINNING_BYTES);
-        time_in(Tiff::new(exif.strip_prefix(NAME).unwrap_or(&exif))?)
+        time_in(Tiff::new(exif.strip_prefix(EXIF_LABEL).unwrap_or(&exif))?)
     };
     match Format::of(&start)? {
         Format::Jpeg => time_in(Tiff::new(of_jpeg(&start)?)?),
-        Format::Png => time_in(after(&start, b"eXIf")?),
+        Format::Png => time_in(tiff_after(&start, b"eXIf")?),
         Format::Tiff => time_in(Tiff::new(&start)?),
         Format::Webp => time_at(location::in_webp(read)?),
         // The tables may be damaged, or in a later part of an upload.
-        Format::Heif => location::in_heif(read).and_then(time_at).or_else(|| time_in(after(&start, NAME)?)),
+        Format::Heif => {
+            location::in_heif(read).and_then(time_at).or_else(|| time_in(tiff_after(&start, EXIF_LABEL)?))
+        }
     }
 }
 
 fn time_in(tiff: Tiff<'_>) -> Option<PrimitiveDateTime> {
     let directory = tiff.long(tiff.entry(tiff.long(4)?, EXIF_DIRECTORY)?.1)?;
-    TIMES.into_iter().find_map(|tag| {
+    TIME_TAGS.into_iter().find_map(|tag| {
         let (_, value) = tiff.entry(directory, tag).filter(|(kind, _)| *kind == TYPE_ASCII)?;
         parse_time(tiff.data.get(tiff.long(value)?..)?)
     })
@@ -64,7 +66,7 @@ pub fn may_be_anywhere(beginning: &[u8]) -> bool {
 }
 
 pub(crate) fn orientation(exif: &[u8]) -> Option<u16> {
-    let tiff = Tiff::new(exif.strip_prefix(NAME).unwrap_or(exif))?;
+    let tiff = Tiff::new(exif.strip_prefix(EXIF_LABEL).unwrap_or(exif))?;
     let (_, value) = tiff.entry(tiff.long(4)?, ORIENTATION).filter(|(kind, _)| *kind == TYPE_SHORT)?;
     tiff.short(value)
 }
@@ -97,45 +99,47 @@ impl Format {
 pub(crate) fn of_jpeg(file: &[u8]) -> Option<&[u8]> {
     let headers = segments::of(file).take_while(|segment| segment.marker != SCAN);
     let mut candidates = headers.filter(|segment| segment.marker == APP1);
-    candidates.find_map(|segment| segment.body.strip_prefix(NAME).filter(|data| Tiff::new(data).is_some()))
+    candidates
+        .find_map(|segment| segment.body.strip_prefix(EXIF_LABEL).filter(|data| Tiff::new(data).is_some()))
 }
 
 /// The first TIFF header that follows this label.
-fn after<'a>(file: &'a [u8], label: &[u8]) -> Option<Tiff<'a>> {
+fn tiff_after<'a>(file: &'a [u8], label: &[u8]) -> Option<Tiff<'a>> {
     (0..file.len()).find_map(|at| Tiff::new(file[at..].strip_prefix(label)?))
 }
 
 /// `2026:12:20 09:38:12`. Some cameras use other separators.
 fn parse_time(text: &[u8]) -> Option<PrimitiveDateTime> {
-    let two = |at: usize| str::from_utf8(text.get(at..at + 2)?).ok()?.parse::<u8>().ok();
-    let year = i32::from(two(0)?) * 100 + i32::from(two(2)?);
-    let date = Date::from_calendar_date(year, two(5)?.try_into().ok()?, two(8)?).ok()?;
-    Some(date.with_time(Time::from_hms(two(11)?, two(14)?, two(17)?).ok()?))
+    let two_digits = |at: usize| str::from_utf8(text.get(at..at + 2)?).ok()?.parse::<u8>().ok();
+    let year = i32::from(two_digits(0)?) * 100 + i32::from(two_digits(2)?);
+    let date = Date::from_calendar_date(year, two_digits(5)?.try_into().ok()?, two_digits(8)?).ok()?;
+    Some(date.with_time(Time::from_hms(two_digits(11)?, two_digits(14)?, two_digits(17)?).ok()?))
 }
 
 struct Tiff<'a> {
     data: &'a [u8],
-    is_little: bool,
+    is_little_endian: bool,
 }
 
 impl Tiff<'_> {
     fn new(data: &[u8]) -> Option<Tiff<'_>> {
-        let is_little = match data.get(..4)? {
+        let is_little_endian = match data.get(..4)? {
             b"II*\0" => true,
             b"MM\0*" => false,
             _ => return None,
         };
-        Some(Tiff { data, is_little })
+        Some(Tiff { data, is_little_endian })
     }
 
     fn short(&self, at: usize) -> Option<u16> {
         let bytes = *self.data.get(at..)?.first_chunk()?;
-        Some(if self.is_little { u16::from_le_bytes(bytes) } else { u16::from_be_bytes(bytes) })
+        Some(if self.is_little_endian { u16::from_le_bytes(bytes) } else { u16::from_be_bytes(bytes) })
     }
 
     fn long(&self, at: usize) -> Option<usize> {
         let bytes = *self.data.get(at..)?.first_chunk()?;
-        Some(if self.is_little { u32::from_le_bytes(bytes) } else { u32::from_be_bytes(bytes) } as usize)
+        Some(if self.is_little_endian { u32::from_le_bytes(bytes) } else { u32::from_be_bytes(bytes) }
+            as usize)
     }
 
     /// The type of a tag in the directory at this offset, and the offset of its value field.

@@ -3,7 +3,7 @@
 use gif::{ColorOutput, DecodeOptions};
 
 use super::{DecodedPicture, DrawResult};
-use crate::{Error, admit, canvas::Canvas, size::Size};
+use crate::{Error, canvas::Canvas, check_dimensions, size::Size};
 
 /// This is a matter of time: only one row is in memory.
 const PIXELS_MAX: u64 = 50_000_000;
@@ -25,15 +25,15 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     // Some programs write a frame that is larger than the picture, or a picture without a size.
     let width = u32::from(decoder.width()).max(left as u32 + frame_width);
     let height = u32::from(decoder.height()).max(top + frame_height);
-    admit(frame_width, frame_height, PIXELS_MAX)?;
-    admit(width, height, PIXELS_MAX)?;
+    check_dimensions(frame_width, frame_height, PIXELS_MAX)?;
+    check_dimensions(width, height, PIXELS_MAX)?;
     let mut canvas = Canvas::new(width, height, size);
     let mut row = vec![0; decoder.line_length()];
     let rows = passes.iter().flat_map(|&(first, step)| (first..frame_height).step_by(step));
-    for (drawn, y) in rows.enumerate() {
+    for (rows_drawn, y) in rows.enumerate() {
         match decoder.fill_buffer(&mut row) {
             Ok(true) => canvas.add_part(top + y, left, 1, row.as_chunks().0.iter().copied()),
-            _ if drawn == 0 => return Err(Error::Damaged),
+            _ if rows_drawn == 0 => return Err(Error::Damaged),
             _ => break,
         }
     }

@@ -9,9 +9,9 @@ use mozjpeg::{ColorSpace, Decompress};
 
 use super::{DecodedPicture, DrawResult};
 use crate::{
-    Error, admit,
+    Error,
     canvas::{Bitmap, Canvas},
-    exif, profile,
+    check_dimensions, exif, profile,
     segments::{self, SCAN},
     size::Size,
 };
@@ -23,10 +23,10 @@ const PIXELS_MAX: u64 = 250_000_000;
 const PROGRESSIVE_SAMPLES_MAX: u64 = 48_000_000;
 
 /// Some cameras leave out the marker at the end.
-const END: [u8; 2] = [0xFF, 0xD9];
+const END_OF_IMAGE: [u8; 2] = [0xFF, 0xD9];
 
 pub fn draw(picture: &[u8], size: Size) -> DrawResult {
-    let eighths = eighths_for(admitted_side(picture)?, size);
+    let eighths = eighths_for(check_headers(picture)?, size);
     // The library reports errors by unwinding.
     let decoded = catch_unwind(|| decode(without_trailer(picture), eighths, size));
     let (small, is_cmyk) = decoded.ok().and_then(Result::ok).ok_or(Error::Damaged)?;
@@ -36,7 +36,7 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
 }
 
 /// Checks the headers, and returns the longer side.
-fn admitted_side(picture: &[u8]) -> Result<u32, Error> {
+fn check_headers(picture: &[u8]) -> Result<u32, Error> {
     let is_frame = |marker| matches!(marker, 0xC0..=0xCF) && !matches!(marker, 0xC4 | 0xC8 | 0xCC);
     let mut segments = segments::of(picture);
     let frame = segments.find(|segment| is_frame(segment.marker)).ok_or(Error::Damaged)?;
@@ -44,8 +44,8 @@ fn admitted_side(picture: &[u8]) -> Result<u32, Error> {
     else {
         return Err(Error::Damaged);
     };
-    let scanned = segments.find(|segment| segment.marker == SCAN).and_then(|scan| scan.body.first());
-    let has_one_scan = *scanned.ok_or(Error::Damaged)? == components;
+    let scan_components = segments.find(|segment| segment.marker == SCAN).and_then(|scan| scan.body.first());
+    let has_one_scan = *scan_components.ok_or(Error::Damaged)? == components;
     let pixels_max = match (frame.marker, bits) {
         (0xC0 | 0xC1, 8) if has_one_scan => PIXELS_MAX,
         (0xC0..=0xC2, 8) => progressive_pixels_max(details).ok_or(Error::Damaged)?,
@@ -54,7 +54,7 @@ fn admitted_side(picture: &[u8]) -> Result<u32, Error> {
     };
     let width = u16::from_be_bytes([width_high, width_low]).into();
     let height = u16::from_be_bytes([height_high, height_low]).into();
-    admit(width, height, pixels_max)?;
+    check_dimensions(width, height, pixels_max)?;
     Ok(width.max(height))
 }
 
@@ -67,15 +67,15 @@ fn progressive_pixels_max(components: &[u8]) -> Option<u64> {
 
 /// The scale at which to decode. A large thumbnail may be a fifth smaller than its size, which saves resampling it.
 fn eighths_for(side: u32, size: Size) -> u8 {
-    let enough = if size == Size::Tile { size.side() } else { size.side() * 4 / 5 };
+    let side_min = if size == Size::Tile { size.side() } else { size.side() * 4 / 5 };
     let scaled = |eighths: &u8| (side * u32::from(*eighths)).div_ceil(8);
-    let direct = (1..=8).rfind(|eighths| (enough..=size.side()).contains(&scaled(eighths)));
-    direct.or_else(|| (1..8).find(|eighths| scaled(eighths) >= enough)).unwrap_or(8)
+    let direct = (1..=8).rfind(|eighths| (side_min..=size.side()).contains(&scaled(eighths)));
+    direct.or_else(|| (1..8).find(|eighths| scaled(eighths) >= side_min)).unwrap_or(8)
 }
 
 /// Also returns whether the pixels were converted from CMYK.
 fn decode(picture: &[u8], eighths: u8, size: Size) -> io::Result<(Bitmap, bool)> {
-    let mut decoder = Decompress::new_reader(picture.chain(&END[..]))?;
+    let mut decoder = Decompress::new_reader(picture.chain(&END_OF_IMAGE[..]))?;
     decoder.scale(eighths);
     let is_cmyk = matches!(decoder.color_space(), ColorSpace::JCS_CMYK | ColorSpace::JCS_YCCK);
     let mut rows = decoder.to_colorspace(if is_cmyk { ColorSpace::JCS_CMYK } else { ColorSpace::JCS_RGB })?;
@@ -88,7 +88,7 @@ fn decode(picture: &[u8], eighths: u8, size: Size) -> io::Result<(Bitmap, bool)>
     for y in 0..height as u32 {
         rows.read_scanlines_into(&mut row)?;
         if is_cmyk {
-            canvas.add(y, row.as_chunks().0.iter().map(from_inks));
+            canvas.add(y, row.as_chunks().0.iter().map(cmyk_to_rgba));
         } else {
             canvas.add(y, row.as_chunks().0.iter().map(|&[red, green, blue]| [red, green, blue, 255]));
         }
@@ -97,7 +97,7 @@ fn decode(picture: &[u8], eighths: u8, size: Size) -> io::Result<(Bitmap, bool)>
 }
 
 /// Files store the inks inverted. Black darkens the other channels.
-fn from_inks(&[cyan, magenta, yellow, black]: &[u8; 4]) -> [u8; 4] {
+fn cmyk_to_rgba(&[cyan, magenta, yellow, black]: &[u8; 4]) -> [u8; 4] {
     let light = |ink: u8| (u16::from(ink) * u16::from(black) / 255) as u8;
     [light(cyan), light(magenta), light(yellow), 255]
 }

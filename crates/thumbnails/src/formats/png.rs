@@ -6,8 +6,9 @@ use png::{ColorType, Decoder, DecodingError, Limits, Transformations};
 
 use super::{DecodedPicture, DrawResult};
 use crate::{
-    Error, admit,
+    Error,
     canvas::{Canvas, Pixel},
+    check_dimensions,
     size::Size,
 };
 
@@ -25,9 +26,9 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     decoder.set_transformations(Transformations::normalize_to_color8());
     decoder.set_ignore_text_chunk(true);
     let (width, height) = decoder.read_header_info().map_err(classify)?.size();
-    admit(width, height, PIXELS_MAX)?;
+    check_dimensions(width, height, PIXELS_MAX)?;
     let mut reader = decoder.read_info().map_err(classify)?;
-    let pixel = match reader.output_color_type().0 {
+    let to_rgba = match reader.output_color_type().0 {
         ColorType::Grayscale => |bytes: &[u8]| [bytes[0], bytes[0], bytes[0], 255],
         ColorType::GrayscaleAlpha => |bytes: &[u8]| [bytes[0], bytes[0], bytes[0], bytes[1]],
         ColorType::Rgb => |bytes: &[u8]| [bytes[0], bytes[1], bytes[2], 255],
@@ -40,11 +41,11 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     let rows = passes.iter().filter(|(column, ..)| *column < width as usize).flat_map(
         |&(column, row, step, rows)| (row..height).step_by(rows as usize).map(move |y| (y, column, step)),
     );
-    for (drawn, (y, column, step)) in rows.enumerate() {
+    for (rows_drawn, (y, column, step)) in rows.enumerate() {
         match reader.next_row() {
-            Ok(Some(row)) => canvas.add_part(y, column, step, row.data().chunks_exact(samples).map(pixel)),
+            Ok(Some(row)) => canvas.add_part(y, column, step, row.data().chunks_exact(samples).map(to_rgba)),
             Ok(None) => break,
-            Err(error) if drawn == 0 => return Err(classify(error)),
+            Err(error) if rows_drawn == 0 => return Err(classify(error)),
             Err(_) => break,
         }
     }

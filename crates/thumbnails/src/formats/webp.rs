@@ -5,7 +5,7 @@ use std::io::Cursor;
 use image_webp::{DecodingError, WebPDecoder};
 
 use super::{DecodedPicture, DrawResult};
-use crate::{Error, admit, canvas::Canvas, size::Size};
+use crate::{Error, canvas::Canvas, check_dimensions, size::Size};
 
 /// Seven bytes each: four while the picture is decoded, three when it is done.
 const PIXELS_MAX: u64 = 13_000_000;
@@ -16,15 +16,16 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     let mut decoder = WebPDecoder::new(Cursor::new(picture)).map_err(classify)?;
     decoder.set_memory_limit(picture.len());
     let (width, height) = decoder.dimensions();
-    admit(width, height, if decoder.is_animated() { ANIMATED_PIXELS_MAX } else { PIXELS_MAX })?;
+    check_dimensions(width, height, if decoder.is_animated() { ANIMATED_PIXELS_MAX } else { PIXELS_MAX })?;
     let mut pixels = vec![0; decoder.output_buffer_size().ok_or(Error::TooLarge)?];
     decoder.read_image(&mut pixels).map_err(classify)?;
     let exif = decoder.exif_metadata().ok().flatten().unwrap_or_default();
     let mut canvas = Canvas::new(width, height, size);
     let samples = if decoder.has_alpha() { 4 } else { 3 };
-    let pixel = |dots: &[u8]| [dots[0], dots[1], dots[2], dots.get(3).copied().unwrap_or(255)];
+    let to_rgba =
+        |channels: &[u8]| [channels[0], channels[1], channels[2], channels.get(3).copied().unwrap_or(255)];
     for (y, row) in (0..).zip(pixels.chunks_exact(width as usize * samples)) {
-        canvas.add(y, row.chunks_exact(samples).map(pixel));
+        canvas.add(y, row.chunks_exact(samples).map(to_rgba));
     }
     // The profile may be as large as the file.
     drop(pixels);

@@ -1,6 +1,6 @@
 //! Broken and malicious pictures.
 
-use crate::painter::{Picture, are_alike, look_at, thumbnail};
+use crate::painter::{Picture, are_alike, decode, thumbnail};
 use thumbnails::{Error, FILE_MAX_BYTES, orientation};
 
 /// A picture that says that it has 20,000x20,000 pixels, and only has a beginning.
@@ -61,7 +61,7 @@ fn a_picture_cut_short_anywhere_is_shown_or_damaged() {
     for (name, file) in Picture::of_size(64, 48).files() {
         for length in 12..file.len() {
             match thumbnail(&file[..length]) {
-                Ok(jpeg) => assert_eq!(look_at(&jpeg).width, 64),
+                Ok(jpeg) => assert_eq!(decode(&jpeg).width, 64),
                 Err(error) => assert_eq!(error, Error::Damaged, "{name} cut after {length} bytes"),
             }
         }
@@ -72,9 +72,8 @@ fn a_picture_cut_short_anywhere_is_shown_or_damaged() {
 fn what_is_there_of_a_picture_is_shown() {
     let picture = Picture::of_size(1600, 1200);
     for (name, file) in [("JPEG", picture.jpeg()), ("PNG", picture.png()), ("GIF", picture.gif(1))] {
-        let seen = look_at(
-            &thumbnail(&file[..file.len() * 3 / 4]).unwrap_or_else(|error| panic!("{name}: {error}")),
-        );
+        let seen =
+            decode(&thumbnail(&file[..file.len() * 3 / 4]).unwrap_or_else(|error| panic!("{name}: {error}")));
         assert!(are_alike(&seen.corners()[..2], &picture.corners[..2]), "{name}: {:?}", seen.corners());
     }
 }

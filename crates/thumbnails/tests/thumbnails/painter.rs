@@ -26,7 +26,7 @@ impl Picture {
     }
 
     /// The number of the corner that each pixel belongs to.
-    fn corner_of_each(&self) -> impl Iterator<Item = usize> {
+    fn corner_indices(&self) -> impl Iterator<Item = usize> {
         let (width, height) = (usize::from(self.width), usize::from(self.height));
         (0..height).flat_map(move |y| {
             (0..width).map(move |x| usize::from(2 * y >= height) * 2 + usize::from(2 * x >= width))
@@ -34,7 +34,7 @@ impl Picture {
     }
 
     fn rgb(&self) -> Vec<u8> {
-        self.corner_of_each().flat_map(|corner| self.corners[corner]).collect()
+        self.corner_indices().flat_map(|corner| self.corners[corner]).collect()
     }
 
     pub fn jpeg(&self) -> Vec<u8> {
@@ -68,29 +68,32 @@ impl Picture {
         for (x, y, across, down) in
             [(0, 0, 8, 8), (4, 0, 8, 8), (0, 4, 4, 8), (2, 0, 4, 4), (0, 2, 2, 4), (1, 0, 2, 2), (0, 1, 1, 2)]
         {
-            for y in (y..height).step_by(down).filter(|_| x < width) {
+            if x >= width {
+                continue;
+            }
+            for y in (y..height).step_by(down) {
                 data.push(0);
                 data.extend((x..width).step_by(across).flat_map(|x| &pixels[(y * width + x) * 3..][..3]));
             }
         }
         // Not compressed, in blocks of up to 65,535 bytes.
-        let mut packed = vec![0x78, 0x01];
+        let mut zlib = vec![0x78, 0x01];
         let mut blocks = data.chunks(65_535).peekable();
         while let Some(block) = blocks.next() {
-            packed.push(u8::from(blocks.peek().is_none()));
-            packed.extend((block.len() as u16).to_le_bytes());
-            packed.extend((!(block.len() as u16)).to_le_bytes());
-            packed.extend(block);
+            zlib.push(u8::from(blocks.peek().is_none()));
+            zlib.extend((block.len() as u16).to_le_bytes());
+            zlib.extend((!(block.len() as u16)).to_le_bytes());
+            zlib.extend(block);
         }
         let (a, b) = data.iter().fold((1_u32, 0_u32), |(a, b), byte| {
             let a = (a + u32::from(*byte)) % 65_521;
             (a, (a + b) % 65_521)
         });
-        packed.extend((b << 16 | a).to_be_bytes());
+        zlib.extend((b << 16 | a).to_be_bytes());
         let size = [u32::from(self.width).to_be_bytes(), u32::from(self.height).to_be_bytes()].concat();
         let header = [&size[..], &[8, 2, 0, 0, 1]].concat();
         let mut file = b"\x89PNG\r\n\x1A\n".to_vec();
-        for (name, body) in [(b"IHDR", header), (b"IDAT", packed), (b"IEND", Vec::new())] {
+        for (name, body) in [(b"IHDR", header), (b"IDAT", zlib), (b"IEND", Vec::new())] {
             file.extend((body.len() as u32).to_be_bytes());
             let chunk = [name, &body[..]].concat();
             file.extend(&chunk);
@@ -118,7 +121,7 @@ impl Picture {
         let mut file = Vec::new();
         let palette = self.corners.as_flattened();
         let mut encoder = gif::Encoder::new(&mut file, self.width, self.height, palette).unwrap();
-        let pixels: Vec<u8> = self.corner_of_each().map(|corner| corner as u8).collect();
+        let pixels: Vec<u8> = self.corner_indices().map(|corner| corner as u8).collect();
         let white = vec![3; pixels.len()];
         for pixels in [pixels, white].into_iter().take(frames) {
             encoder
@@ -130,7 +133,7 @@ impl Picture {
     }
 
     pub fn interlaced_gif(&self) -> Vec<u8> {
-        let pixels: Vec<u8> = self.corner_of_each().map(|corner| corner as u8).collect();
+        let pixels: Vec<u8> = self.corner_indices().map(|corner| corner as u8).collect();
         let rows: Vec<&[u8]> = pixels.chunks(self.width.into()).collect();
         let passes = [(0, 8), (4, 8), (2, 4), (1, 2)];
         let in_order = passes.iter().flat_map(|(first, step)| rows.iter().skip(*first).step_by(*step));
@@ -150,20 +153,24 @@ impl Picture {
 }
 
 /// A thumbnail, decoded.
-pub struct Seen {
+pub struct DecodedThumbnail {
     pub width: usize,
     pub height: usize,
     pixels: Vec<Rgb>,
 }
 
-pub fn look_at(jpeg: &[u8]) -> Seen {
+pub fn decode(jpeg: &[u8]) -> DecodedThumbnail {
     let mut decoder = Decoder::new(jpeg);
     let pixels = decoder.decode().unwrap();
     let info = decoder.info().unwrap();
-    Seen { width: info.width.into(), height: info.height.into(), pixels: pixels.as_chunks().0.to_vec() }
+    DecodedThumbnail {
+        width: info.width.into(),
+        height: info.height.into(),
+        pixels: pixels.as_chunks().0.to_vec(),
+    }
 }
 
-impl Seen {
+impl DecodedThumbnail {
     /// The colour at a position, given in hundredths of the width and the height.
     pub fn at(&self, across: usize, down: usize) -> Rgb {
         self.pixels[self.height * down / 100 * self.width + self.width * across / 100]
@@ -176,9 +183,10 @@ impl Seen {
 }
 
 /// Whether colours are the same but for the losses of compression.
-pub fn are_alike(seen: &[Rgb], wanted: &[Rgb]) -> bool {
-    let pairs = seen.as_flattened().iter().zip(wanted.as_flattened());
-    seen.len() == wanted.len() && pairs.into_iter().all(|(seen, wanted)| seen.abs_diff(*wanted) <= 12)
+pub fn are_alike(actual: &[Rgb], expected: &[Rgb]) -> bool {
+    let pairs = actual.as_flattened().iter().zip(expected.as_flattened());
+    actual.len() == expected.len()
+        && pairs.into_iter().all(|(actual, expected)| actual.abs_diff(*expected) <= 12)
 }
 
 pub fn thumbnail(file: &[u8]) -> Result<Vec<u8>, Error> {

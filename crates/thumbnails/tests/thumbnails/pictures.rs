@@ -1,6 +1,6 @@
 //! Pictures as cameras and programs write them.
 
-use crate::painter::{BLUE, GREEN, Picture, RED, Rgb, WHITE, are_alike, look_at, thumbnail};
+use crate::painter::{BLUE, GREEN, Picture, RED, Rgb, WHITE, are_alike, decode, thumbnail};
 use image_webp::EncoderParams;
 use thumbnails::{Error, Size, encode, is_picture};
 
@@ -9,7 +9,7 @@ const BACKGROUND: Rgb = [144, 144, 144];
 
 fn assert_shows(name: &str, file: &[u8], (width, height): (usize, usize), corners: [Rgb; 4]) {
     assert!(is_picture(&file[..12]), "{name} is known by its beginning");
-    let seen = look_at(&thumbnail(file).unwrap_or_else(|error| panic!("{name}: {error}")));
+    let seen = decode(&thumbnail(file).unwrap_or_else(|error| panic!("{name}: {error}")));
     assert_eq!((seen.width, seen.height), (width, height), "{name}");
     assert!(are_alike(&seen.corners(), &corners), "{name}: {:?}", seen.corners());
 }
@@ -98,7 +98,7 @@ fn jpegs_of_all_sizes_are_decoded_at_the_scale_that_fits() {
     {
         let picture = Picture::of_size(width, height);
         let longer = usize::from(width.max(height));
-        let seen = look_at(&thumbnail(&picture.jpeg()).unwrap());
+        let seen = decode(&thumbnail(&picture.jpeg()).unwrap());
         assert_eq!(seen.width, longer.min(Size::Tile.side() as usize), "{width}x{height}");
         assert!(
             (seen.height * longer).abs_diff(seen.width * usize::from(height)) <= longer,
@@ -194,7 +194,7 @@ fn transparent_parts_are_grey() {
 fn the_smallest_and_the_thinnest_pictures_have_thumbnails() {
     for (width, height, small) in [(1, 1, (1, 1)), (5000, 1, (320, 1)), (1, 5000, (1, 320)), (7, 3, (7, 3))] {
         for (name, file) in Picture::of_size(width, height).files() {
-            let seen = look_at(&thumbnail(&file).unwrap());
+            let seen = decode(&thumbnail(&file).unwrap());
             assert_eq!((seen.width, seen.height), small, "{name} of {width}x{height}");
         }
     }
@@ -216,7 +216,7 @@ fn larger_sizes_nearly_fill_their_side() {
         let picture = Picture::of_size(width, height);
         for file in [picture.jpeg()].into_iter().chain((width < 2000).then(|| picture.png())) {
             for size in Size::ALL {
-                let seen = look_at(&thumbnails::thumbnail(&file, size).unwrap());
+                let seen = decode(&thumbnails::thumbnail(&file, size).unwrap());
                 let most = usize::from(width).min(size.side() as usize);
                 let least = if most == usize::from(width) { most } else { most * 4 / 5 };
                 assert!((least..=most).contains(&seen.width), "{width} as {size:?}: {}", seen.width);
@@ -234,7 +234,7 @@ fn detailed_pictures_get_a_lower_quality() {
     assert!(file.len() > Size::Medium.max_bytes() * 3 / 2, "{}", file.len());
     let small = thumbnails::thumbnail(&file, Size::Medium).unwrap();
     assert!(small.len() <= Size::Medium.max_bytes(), "{}", small.len());
-    assert_eq!(look_at(&small).width, 1280);
+    assert_eq!(decode(&small).width, 1280);
 }
 
 #[test]

@@ -17,7 +17,7 @@ fn profile(colour_space: &[u8; 4], length: usize) -> Vec<u8> {
 }
 
 /// The last segment comes first.
-fn tagged(jpeg: &[u8], profile: &[u8]) -> Vec<u8> {
+fn with_profile(jpeg: &[u8], profile: &[u8]) -> Vec<u8> {
     let mut file = jpeg.to_vec();
     let pieces = profile.chunks(60_000);
     let count = pieces.len() as u8;
@@ -28,7 +28,7 @@ fn tagged(jpeg: &[u8], profile: &[u8]) -> Vec<u8> {
     file
 }
 
-fn scaled(file: &[u8], size: Size) -> (PixelFormat, Option<Vec<u8>>) {
+fn format_and_profile(file: &[u8], size: Size) -> (PixelFormat, Option<Vec<u8>>) {
     let small = thumbnail(file, size).unwrap();
     let mut decoder = Decoder::new(&small[..]);
     decoder.decode().unwrap();
@@ -49,9 +49,9 @@ fn every_format_and_size_keeps_an_rgb_profile() {
     let mut encoder = WebPEncoder::new(&mut webp);
     encoder.set_icc_profile(profile.clone());
     encoder.encode(&[200, 0, 0], 1, 1, image_webp::ColorType::Rgb8).unwrap();
-    for file in [tagged(&Picture::of_size(800, 600).jpeg(), &profile), png, webp] {
+    for file in [with_profile(&Picture::of_size(800, 600).jpeg(), &profile), png, webp] {
         for size in Size::ALL {
-            assert_eq!(scaled(&file, size), (PixelFormat::RGB24, Some(profile.clone())));
+            assert_eq!(format_and_profile(&file, size), (PixelFormat::RGB24, Some(profile.clone())));
         }
     }
 }
@@ -59,7 +59,10 @@ fn every_format_and_size_keeps_an_rgb_profile() {
 #[test]
 fn a_grey_profile_comes_with_one_channel() {
     let profile = profile(b"GRAY", 400);
-    assert_eq!(scaled(&tagged(GREY, &profile), Size::Tile), (PixelFormat::L8, Some(profile)));
+    assert_eq!(
+        format_and_profile(&with_profile(GREY, &profile), Size::Tile),
+        (PixelFormat::L8, Some(profile))
+    );
 }
 
 #[test]
@@ -73,7 +76,10 @@ fn a_profile_that_does_not_fit_the_pixels_changes_nothing() {
         ("cut short", &colours[..], profile(b"RGB ", 400)[..399].to_vec()),
         ("no header", &colours[..], vec![0, 0, 0, 4]),
     ] {
-        assert!(thumbnail(&tagged(file, &profile), Size::Tile) == thumbnail(file, Size::Tile), "{name}");
+        assert!(
+            thumbnail(&with_profile(file, &profile), Size::Tile) == thumbnail(file, Size::Tile),
+            "{name}"
+        );
     }
 }
 
@@ -83,7 +89,7 @@ fn a_profile_may_take_half_of_the_file() {
     for size in Size::ALL {
         let largest = profile(b"RGB ", size.max_bytes() / 2);
         let too_large = profile(b"RGB ", largest.len() + 1);
-        assert!(scaled(&tagged(&jpeg, &largest), size).1 == Some(largest));
-        assert!(scaled(&tagged(&jpeg, &too_large), size).1.is_none());
+        assert!(format_and_profile(&with_profile(&jpeg, &largest), size).1 == Some(largest));
+        assert!(format_and_profile(&with_profile(&jpeg, &too_large), size).1.is_none());
     }
 }
