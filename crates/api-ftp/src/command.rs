@@ -1,8 +1,8 @@
-//! Turns the bytes of a control connection into commands (RFC 959, 2428 and 3659). Pure.
+//! Parses the bytes of a control connection into commands (RFC 959, 2428 and 3659), without any I/O.
 //!
-//! - Every line that is not blank becomes exactly one request, wherever the network has cut the input. A line
-//!   that cannot be parsed is a request too, so it gets its reply and the session goes on.
-//! - No input causes a panic, and at most [`LINE_MAX_BYTES`] of a line are kept.
+//! - Every line that is not blank becomes exactly one request, however the network has split the input. A
+//!   line that cannot be parsed is a request too, so it gets its reply and the session continues.
+//! - No input causes a panic, and [`LINE_MAX_BYTES`] bounds the memory for a line.
 
 use std::{
     collections::VecDeque,
@@ -10,22 +10,27 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
-/// The longest command has the path of a file.
+/// The longest line that is accepted. It must have room for the path of a file.
 pub const LINE_MAX_BYTES: usize = 4 << 10;
-/// What MLST and MLSD can show.
+/// The attributes of a file that MLST and MLSD can show. RFC 3659 calls them facts.
 pub const FACTS: [&str; 3] = ["type", "size", "modify"];
-/// Telnet's "interpret as command", and the commands that are followed by an option: WILL to DONT.
+/// Telnet's escape byte, "interpret as command".
 const IAC: u8 = 0xff;
+/// The Telnet commands from `WILL` to `DONT` are followed by an option byte.
 const WILL: u8 = 0xfb;
 const DONT: u8 = 0xfe;
 
+/// One parsed line of the control connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// For the log: up to four capital letters. Empty for any other word, which might be a secret.
+    /// The line's first word in upper case, for the log. Empty unless that word consists of at most four
+    /// letters, because any other word might be a secret.
     pub verb: String,
     pub command: Command,
 }
 
+/// An FTP command with its argument.
+///
 /// Paths are as the client sent them; an empty one is the working directory. Bytes that are not UTF-8 have
 /// become U+FFFD, which no name may contain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,9 +42,9 @@ pub enum Command {
     Feat,
     /// OPTS MLST, with those of its facts that are among [`FACTS`].
     SelectFacts(Vec<&'static str>),
-    /// Unknown, unsupported or malformed; with its reply.
+    /// An unknown, unsupported or malformed command, with the code and text of its reply.
     Invalid(u16, &'static str, Cancels),
-    /// Changes nothing, and always has this reply, also before the login.
+    /// A command that changes nothing and always gets this reply, even before the login.
     Fixed(u16, &'static str),
     Pwd,
     Cwd(String),
@@ -54,7 +59,7 @@ pub enum Command {
     Mlst(String),
     Stat(String),
     Pasv,
-    /// With the number of the network protocol, if the client names one.
+    /// EPSV, with the network protocol if the client names one: 1 for IPv4, 2 for IPv6.
     Epsv(Option<u8>),
     EpsvAll,
     /// PORT or EPRT.
@@ -64,8 +69,8 @@ pub enum Command {
     Transfer(Transfer),
 }
 
-/// What an invalid command cancels, as it would by failing later. Otherwise the next command would act on what
-/// was prepared for an earlier one.
+/// The pending state that an invalid command discards, as it would if it failed during execution. Otherwise
+/// the next command would use a rename source, offset or data port that was meant for an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cancels {
     Nothing,
@@ -85,18 +90,18 @@ pub enum Transfer {
     List(ListFormat, String),
 }
 
-/// The lines of a listing.
+/// The format of a listing's lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListFormat {
-    /// LIST: as `ls -l` prints them.
+    /// LIST: like the output of `ls -l`.
     Long,
-    /// NLST.
+    /// NLST: only the names.
     Names,
-    /// MLSD.
+    /// MLSD: machine-readable facts before each name.
     Facts,
 }
 
-/// The commands that have arrived and are not executed yet.
+/// Splits incoming bytes into lines, and queues the parsed requests until they are executed.
 #[derive(Debug, Default)]
 pub struct Decoder {
     /// The incomplete last line. One byte more than the limit marks it as too long.
@@ -105,6 +110,7 @@ pub struct Decoder {
 }
 
 impl Decoder {
+    /// Consumes received bytes, and queues a request for each line that they complete.
     pub fn push(&mut self, bytes: &[u8]) {
         for byte in bytes {
             match byte {
@@ -125,7 +131,7 @@ impl Decoder {
         self.queue.iter().map(|request| &request.command)
     }
 
-    /// The length of the incomplete last line, as far as it is kept.
+    /// Returns how many bytes of the incomplete last line are buffered.
     pub fn held_bytes(&self) -> usize {
         self.line.len()
     }
@@ -138,14 +144,16 @@ impl Decoder {
 }
 
 impl Request {
-    /// `line`: without its line feed.
+    /// Parses a line, given without its line feed.
     fn parse(line: &[u8]) -> Request {
         let text = String::from_utf8_lossy(without_telnet(line));
         let text = text.trim_end_matches(['\r', '\0']);
+
         // Further spaces are part of a name (RFC 3659, section 2.2).
         let (verb, argument) = text.split_once(' ').unwrap_or((text, ""));
         let is_verb = verb.len() <= 4 && verb.bytes().all(|byte| byte.is_ascii_alphabetic());
         let verb = if is_verb { verb.to_ascii_uppercase() } else { String::new() };
+
         let command = if line.len() > LINE_MAX_BYTES {
             invalid(&verb, 500, "The line is too long")
         } else {
@@ -156,8 +164,10 @@ impl Request {
 }
 
 impl Command {
+    /// Parses the argument of `verb`, which must be in upper case.
     fn parse(verb: &str, argument: &str) -> Command {
         use self::{Command::*, Transfer::*};
+
         let text = argument.to_owned();
         let keyword = argument.trim().to_ascii_uppercase();
         let reject = |code, why| invalid(verb, code, why);
@@ -166,6 +176,7 @@ impl Command {
             path => command(path.to_owned()),
         };
         let list = |format| Command::Transfer(List(format, without_options(argument).to_owned()));
+
         match (verb, keyword.as_str()) {
             ("USER", _) => User(argument.trim().to_owned()),
             ("PASS", _) => Pass(text),
@@ -223,7 +234,7 @@ impl Command {
         }
     }
 
-    /// The path that the client has sent, if any.
+    /// Returns the command's path as the client sent it; empty if the command has none.
     pub fn path(&self) -> &str {
         use self::{Command::*, Transfer::*};
         match self {
@@ -235,6 +246,7 @@ impl Command {
     }
 }
 
+/// Builds the `Command::Invalid` for `verb`, with the pending state that it cancels.
 fn invalid(verb: &str, code: u16, why: &'static str) -> Command {
     let cancels = match verb {
         "RNFR" | "RNTO" => Cancels::Rename,
@@ -246,7 +258,7 @@ fn invalid(verb: &str, code: u16, why: &'static str) -> Command {
     Command::Invalid(code, why, cancels)
 }
 
-/// `192,168,1,7,200,1`.
+/// Parses the argument of PORT, such as `192,168,1,7,200,1`.
 fn parse_port(argument: &str) -> Option<SocketAddr> {
     let numbers: Vec<u8> =
         argument.split(',').map(|number| number.trim().parse().ok()).collect::<Option<_>>()?;
@@ -254,11 +266,13 @@ fn parse_port(argument: &str) -> Option<SocketAddr> {
     Some(SocketAddr::from(([a, b, c, d], u16::from_be_bytes([high, low]))))
 }
 
-/// `|1|192.168.1.7|51201|`, with any delimiter (RFC 2428, section 2).
+/// Parses the argument of EPRT, such as `|1|192.168.1.7|51201|`, with any delimiter (RFC 2428, section 2).
+/// The error is the code and text of the reply.
 fn parse_extended_port(argument: &str) -> Result<SocketAddr, (u16, &'static str)> {
     let malformed = (501, "Malformed address");
     let fields: Vec<&str> = argument.split(argument.chars().next().ok_or(malformed)?).collect();
     let ["", protocol, address, port, ""] = fields[..] else { return Err(malformed) };
+
     match (protocol, address.parse(), port.parse()) {
         ("1", Ok(address @ IpAddr::V4(_)), Ok(port)) | ("2", Ok(address @ IpAddr::V6(_)), Ok(port)) => {
             Ok(SocketAddr::new(address, port))
@@ -268,8 +282,10 @@ fn parse_extended_port(argument: &str) -> Result<SocketAddr, (u16, &'static str)
     }
 }
 
-/// Skips Telnet signals before a command, such as IP and Synch before ABOR. Clients leave out parts of them,
-/// so every byte beyond ASCII counts. Later ones stay: they belong to a name in another encoding.
+/// Strips the Telnet signals before a command, such as IP and Synch before ABOR.
+///
+/// Clients omit parts of these signals, so every leading non-ASCII byte is stripped. Later ones are kept,
+/// because they belong to a name in another encoding.
 fn without_telnet(mut line: &[u8]) -> &[u8] {
     loop {
         line = match line {
@@ -279,7 +295,7 @@ fn without_telnet(mut line: &[u8]) -> &[u8] {
     }
 }
 
-/// Clients pass options of `ls`, such as `-la`, before the path.
+/// Strips the options of `ls`, such as `-la`, that clients put before a path.
 fn without_options(mut argument: &str) -> &str {
     while argument.starts_with('-') {
         let (option, rest) = argument.split_once(' ').unwrap_or((argument, ""));
@@ -322,6 +338,7 @@ mod tests {
         ] {
             assert_eq!(commands(line), [command]);
         }
+
         for line in
             ["CWD \n", "STOR\n", "REST -1\n", "PORT 127,0,0,1,256,1\n", "EPRT |1|::1|1025|\n", "EPRT\n"]
         {
@@ -335,6 +352,7 @@ mod tests {
             assert_eq!(commands(line), [Command::Abor]);
             assert!((1..line.len()).all(|end| decoded(&line[..end]).has_partial_abort()), "{line:?}");
         }
+
         for other in [&b""[..], b"NOOP\r\n", b"QU", b"\0", b"\xff\xf4\xff\xf2ST"] {
             assert!(!decoded(other).has_partial_abort(), "{other:?}");
         }
@@ -350,6 +368,7 @@ mod tests {
         ];
         let noise: [&[u8]; 12] =
             [b"STOR", b"LIST ", b"REST ", b" ", b"-", b"--", b"\r", b"\0", b"\xff", b"\xfb", b"\xc3", b"9"];
+
         for seed in 1..=500_u64 {
             let mut random = fastrand::Rng::with_seed(seed);
             let mut input = Vec::new();
@@ -366,6 +385,7 @@ mod tests {
                 input.push(b'\n');
                 expected.push(None);
             }
+
             let mut decoder = Decoder::default();
             let mut rest = &input[..];
             while !rest.is_empty() {
@@ -374,6 +394,7 @@ mod tests {
                 assert!(decoder.line.len() <= LINE_MAX_BYTES + 1, "seed {seed}");
                 rest = after;
             }
+
             assert_eq!(decoder.queue, decoded(&input).queue, "seed {seed}");
             assert_eq!(decoder.queue.len(), expected.len(), "seed {seed}");
             for (actual, expected) in decoder.queued().zip(expected) {

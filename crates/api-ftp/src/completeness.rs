@@ -1,21 +1,24 @@
-//! Whether a file is complete.
+//! Decides whether an uploaded file is complete.
 //!
-//! In FTP, the end of a file is the end of its connection, and a camera that gives up closes that in the
-//! same way. There are two more signs: whether the client is still there to hear that its file was stored, and
-//! whether a JPEG has its end. Half of one is not stored, so that it neither replaces a complete one nor is in
-//! its way when the camera tries again.
+//! FTP marks the end of a file by closing the data connection, and a camera that gives up closes it in the
+//! same way. Two other signs help: whether the client still waits for the reply, and whether a JPEG has its
+//! end marker. A truncated JPEG is not stored, so that it neither replaces a complete one nor occupies the
+//! name when the camera retries.
 
 use crate::error::FtpError;
 
+// JPEG markers. In a file, each follows a byte 0xff.
 const START_OF_IMAGE: u8 = 0xd8;
 const START_OF_SCAN: u8 = 0xda;
 const END_OF_IMAGE: u8 = 0xd9;
-/// Enough to distinguish the beginning of a JPEG from that of the thumbnail in it.
+
+/// How many leading bytes distinguish the start of a JPEG from the start of its embedded thumbnail.
 const FIRST_BYTES: usize = 4;
-/// What [`begins_media`] needs.
+/// How many leading bytes [`begins_media`] needs.
 pub const SIGNATURE_BYTES: usize = 8;
 
-/// Whether a picture or a video begins with these bytes: JPEG, PNG, AVI, Matroska, FLV, Dahua's DAV, or MP4.
+/// Returns whether these bytes begin a picture or a video: JPEG, PNG, AVI, Matroska, FLV, Dahua's DAV, or
+/// MP4.
 pub fn begins_media(bytes: &[u8]) -> bool {
     let signatures: [&[u8]; 6] =
         [b"\xff\xd8\xff", b"\x89PNG", b"RIFF", b"\x1a\x45\xdf\xa3", b"FLV\x01", b"DHAV"];
@@ -23,36 +26,46 @@ pub fn begins_media(bytes: &[u8]) -> bool {
         || bytes.get(4..SIGNATURE_BYTES) == Some(b"ftyp")
 }
 
-/// Follows a file as it arrives. A JPEG is a row of segments, each with a marker and its length, up to the first
-/// scan. In the bytes after that, the marker of the end stands for nothing else. Anything may follow it.
+/// A streaming parser that looks for the end marker of a JPEG while the file arrives.
+///
+/// Up to its first scan, a JPEG is a sequence of segments, each with a marker and a length. Their bodies are
+/// skipped, because they may contain a thumbnail with its own end marker. From the first scan on, the bytes
+/// of the end marker are unambiguous. Anything may follow that marker.
 #[derive(Debug, Default)]
 pub struct CompletenessCheck {
     section: JpegSection,
-    /// Up to [`FIRST_BYTES`].
+    /// The start of the file, up to [`FIRST_BYTES`]. It serves to recognize a client that starts over.
     pub first_bytes: Vec<u8>,
-    /// Up to [`SIGNATURE_BYTES`].
+    /// The start of the file, up to [`SIGNATURE_BYTES`].
     signature: Vec<u8>,
-    /// The beginning of a segment, up to its length.
+    /// The marker and length of the next segment, as far as they have arrived.
     segment_header: Vec<u8>,
-    /// Bytes of the segment that are still to come.
+    /// How much of the current segment's body is still to come.
     bytes_to_skip: usize,
 }
 
+/// The parser's position in the file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum JpegSection {
+    /// Before the end of the start marker.
     #[default]
     Beginning,
+    /// Between the start marker and the first scan.
     Segments,
-    /// Whether the last byte may begin a marker.
+    /// In or after the first scan. True if the last byte was 0xff, and so may begin a marker.
     Scans(bool),
+    /// After the end marker.
     CompletePicture,
+    /// The file is not a JPEG, or its segments are malformed.
     Other,
 }
 
 impl CompletenessCheck {
+    /// Consumes the next chunk of the file.
     pub fn update(&mut self, mut bytes: &[u8]) {
         self.first_bytes.extend(bytes.iter().take(FIRST_BYTES - self.first_bytes.len()));
         self.signature.extend(bytes.iter().take(SIGNATURE_BYTES - self.signature.len()));
+
         while let Some((first, rest)) = bytes.split_first() {
             match self.section {
                 JpegSection::CompletePicture | JpegSection::Other => return,
@@ -77,6 +90,7 @@ impl CompletenessCheck {
         }
     }
 
+    /// Advances the parser if `segment_header` is complete or invalid. Otherwise keeps it for the next byte.
     fn parse_segment_header(&mut self) {
         self.section = match (self.section, &self.segment_header[..]) {
             (_, [0xff]) => return,
@@ -84,7 +98,7 @@ impl CompletenessCheck {
             (JpegSection::Beginning, _) => JpegSection::Other,
             (_, [0xff, START_OF_SCAN]) => JpegSection::Scans(false),
             (_, [0xff, END_OF_IMAGE]) => JpegSection::CompletePicture,
-            // A marker may have more than one such byte before it.
+            // Any number of 0xff fill bytes may precede a marker.
             (_, [0xff, 0xff]) => return self.segment_header.truncate(1),
             (_, [0xff, _] | [0xff, _, _]) => return,
             (section, [0xff, _, high, low]) => {
@@ -109,8 +123,8 @@ impl CompletenessCheck {
         matches!(self.section, JpegSection::Segments | JpegSection::Scans(_))
     }
 
-    /// An error if the file may be incomplete. `is_client_here`: the client waits for the reply, or has said
-    /// goodbye.
+    /// Fails if the file may be incomplete. A JPEG needs its end marker. Any other file needs
+    /// `is_client_here`, which means that the client waits for the reply or has sent QUIT.
     pub fn check(&self, is_client_here: bool) -> Result<(), FtpError> {
         let has_unknown_format = matches!(self.section, JpegSection::Beginning | JpegSection::Other);
         let why = if self.is_truncated_picture() {
@@ -129,11 +143,11 @@ impl CompletenessCheck {
 mod tests {
     use super::*;
 
-    /// With a thumbnail, which is a JPEG in a segment.
+    /// A JPEG with an embedded thumbnail, which has an end marker of its own.
     const PICTURE: &[u8] =
         b"\xff\xd8\xff\xe1\0\x08\xff\xd8\xff\xd9..\xff\xff\xdb\0\x03.\xff\xda\0\x02.\xff\0..\xff\xd9";
 
-    /// Whether a file that comes in chunks of this length passes.
+    /// Returns whether a file passes the check when it arrives in pieces of `chunks` bytes.
     fn passes(file: &[u8], chunks: usize, is_client_here: bool) -> bool {
         let mut completeness = CompletenessCheck::default();
         file.chunks(chunks).for_each(|chunk| completeness.update(chunk));

@@ -1,8 +1,9 @@
-//! The commands of one connection, executed one after the other. Each gets exactly one final reply, and a
-//! failed one is logged and leaves the session usable.
+//! Executes the commands of one connection, in order. Each gets exactly one final reply. A failed command is
+//! logged, and leaves the session usable unless its reply is 421.
 //!
-//! What REST, RNFR and a data port prepare is for the next command of the matching kind, even if that fails. Other
-//! commands may come in between.
+//! Some commands prepare a later one: REST sets an offset, RNFR the source of a rename, and PASV, EPSV, PORT
+//! and EPRT a data port. The next command of the matching kind consumes that state even if it fails, except
+//! that a rejected listing or download leaves the data port. Other commands may come in between.
 
 use std::{
     io, mem,
@@ -34,7 +35,7 @@ use crate::{
 };
 
 const GREETING: &str = "rusty-kv: log in with the id of an access key and its secret";
-/// From the greeting until the login, whatever the client sends.
+/// The time from the greeting within which a client must log in. Other commands do not extend it.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -45,20 +46,22 @@ struct Connection {
     state: LoginState,
 }
 
-/// What a new login resets.
+/// The part of a connection's state that is reset when the user logs out.
 struct LoginState {
+    /// `None` until PASS has succeeded.
     user: Option<User>,
     /// The working directory, as an absolute path.
     cwd: String,
     data_port: Option<DataPort>,
-    /// After EPSV ALL.
+    /// Set by EPSV ALL, after which PASV, PORT and EPRT are refused.
     is_epsv_only: bool,
-    /// From REST, for the next file.
+    /// The offset from REST, at which the next upload or download starts.
     offset: u64,
-    /// From RNFR, with whether it is a folder.
+    /// The path from RNFR, and whether it is a folder.
     rename_from: Option<(FtpPath, bool)>,
-    /// For MLST and MLSD.
+    /// The facts that MLST and MLSD show, as selected by OPTS MLST.
     facts: Vec<&'static str>,
+    /// The last truncated JPEG, which a later upload may continue.
     unfinished: Option<UnfinishedJpeg>,
 }
 
@@ -83,11 +86,14 @@ pub async fn run(session: Session, socket: TcpStream) -> io::Result<()> {
     let mut connection = Connection::new(session, socket)?;
     let mut deadline = Instant::now() + LOGIN_TIMEOUT;
     let mut reply = Reply::new(220, GREETING);
+
     loop {
         connection.control.reply(&reply).await?;
         if matches!(reply.code, 221 | 421) {
             return Ok(());
         }
+
+        // A timeout or a shutdown becomes a command with the reply 421, which ends this loop.
         let on_timeout = match connection.state.user {
             Some(_) => {
                 deadline = Instant::now() + IDLE_TIMEOUT;
@@ -103,6 +109,7 @@ pub async fn run(session: Session, socket: TcpStream) -> io::Result<()> {
             request = connection.control.next() => request,
         };
         let Some(Request { verb, command }) = request else { return Ok(()) };
+
         let path = command.path().to_owned();
         let result = connection.execute(command).await;
         reply = result.unwrap_or_else(|error| connection.reject(&verb, &path, error));
@@ -123,11 +130,13 @@ impl Connection {
         Ok(Connection { session, control, login: Login::default(), state: LoginState::new() })
     }
 
+    /// Executes one command, including its transfer if it has one, and returns its final reply.
     async fn execute(&mut self, command: Command) -> Result<Reply, FtpError> {
         let session = self.session.clone();
         if let Some(unfinished) = &mut self.state.unfinished {
             unfinished.expire(Instant::now());
         }
+
         Ok(match command {
             Command::Fixed(code, text) => Reply::new(code, text),
             Command::Invalid(code, why, cancels) => {
@@ -157,6 +166,7 @@ impl Connection {
                 self.state.user = Some(self.login.pass(&session, secret).await?);
                 Reply::new(230, "Logged in")
             }
+
             Command::Pwd => Reply::new(257, quoted(&self.resolve("")?)),
             Command::Cwd(path) => {
                 let target = self.resolve(&path)?;
@@ -202,6 +212,7 @@ impl Connection {
                 };
                 Reply::new(250, with_name("Renamed", new_name))
             }
+
             Command::Size(path) => {
                 let facts = lookup::file_facts(session, self.user()?, self.resolve(&path)?).await?;
                 Reply::new(213, facts.size.to_string())
@@ -228,6 +239,7 @@ impl Connection {
                     format!("Status\n{}End", list_format::listing(ListFormat::Long, &[], &listing, now())),
                 )
             }
+
             Command::Pasv => {
                 let local = self.reset_data_port(false)?;
                 let IpAddr::V4(address) = local.ip().to_canonical() else {
@@ -258,12 +270,13 @@ impl Connection {
                 self.state.data_port = Some(DataPort::active(local, client, wanted)?);
                 Reply::new(200, "OK")
             }
+
             Command::Rest(offset) => {
                 self.user()?;
                 self.state.offset = offset;
                 Reply::new(350, format!("Restarting at {offset}"))
             }
-            // The transfer that it was for has had its own reply.
+            // An aborted transfer has already ended, with a reply of its own.
             Command::Abor => {
                 self.cancel(Cancels::OffsetAndDataPort);
                 Reply::new(226, "No transfer is in progress")
@@ -275,21 +288,25 @@ impl Connection {
         })
     }
 
+    /// Returns the current user, or fails with 530 before the login.
     fn user(&self) -> Result<User, FtpError> {
         self.state.user.clone().ok_or_else(|| FtpError::new(530, "log in first"))
     }
 
+    /// Resolves a client's path against the working directory. Fails before the login.
     fn resolve(&self, path: &str) -> Result<FtpPath, FtpError> {
         self.user()?.root.resolve(&self.state.cwd, path).ok_or_else(FtpError::bad_name)
     }
 
-    /// Logs a failure, and returns its reply.
+    /// Logs a failed command, and returns its reply. A failed step of an upload also counts towards the alert
+    /// about refused cameras.
     fn reject(&self, verb: &str, path: &str, error: FtpError) -> Reply {
         let access_key = self.state.user.as_ref().map_or("", |user| &user.key.id);
         self.session
             .server
             .rejections
             .log(&RejectedCommand { from: self.session.from, access_key, verb, path }, &error);
+
         if let Some(user) = &self.state.user
             && is_step_of_upload(verb, user)
         {
@@ -299,7 +316,7 @@ impl Connection {
         error.into()
     }
 
-    /// The next access key inherits nothing, least of all the rights to the files of this one.
+    /// Resets the session, so that the next user inherits nothing, especially no rights to this user's files.
     fn log_out(&mut self) {
         self.state = LoginState::new();
         *self.session.session_files.lock().unwrap() = SessionFiles::default();
@@ -316,7 +333,8 @@ impl Connection {
         }
     }
 
-    /// Closes the data port for a command that sets a new one. Returns this end of the control connection.
+    /// Closes the data port, and checks that the client may set a new one. Returns the local address of the
+    /// control connection.
     fn reset_data_port(&mut self, is_epsv: bool) -> Result<SocketAddr, FtpError> {
         self.user()?;
         self.state.data_port = None;
@@ -326,13 +344,14 @@ impl Connection {
         self.control.local_addr().map_err(|_| FtpError::broken())
     }
 
+    /// Opens a passive data port for the next transfer, and returns its number.
     async fn listen(&mut self, local: SocketAddr) -> Result<u16, FtpError> {
         let (data_port, port) = DataPort::passive(&self.session, local).await?;
         self.state.data_port = Some(data_port);
         Ok(port)
     }
 
-    /// Returns the name of an uploaded file, if that is not the one that was asked for.
+    /// Runs a transfer. Returns the name of an uploaded file if it differs from the requested one.
     async fn transfer(&mut self, transfer: Transfer) -> Result<Option<String>, FtpError> {
         match transfer {
             Transfer::List(format, path) => self.list(format, &path).await.map(|()| None),
@@ -347,34 +366,42 @@ impl Connection {
     async fn open_data(&mut self, port: Option<DataPort>, text: &str) -> Result<TcpStream, FtpError> {
         let port = port.ok_or_else(no_data_port)?;
         let reply = Reply::new(150, text);
-        // After this reply, an active client waits for the connection, and would not notice a failure.
+
+        // In active mode, connect first: after the reply, the client waits for the connection and would not
+        // notice a failure.
         if port.is_active() {
             let data = self.control.abortable(port.open()).await?;
             self.control.reply(&reply).await.map_err(|_| FtpError::broken())?;
             return Ok(data);
         }
+
         self.control.reply(&reply).await.map_err(|_| FtpError::broken())?;
         self.control.abortable(port.open()).await
     }
 
-    /// A listing or a download that is rejected leaves the data port to the next command.
+    /// Sends a listing. If the lookup fails, the data port remains for the next command.
     async fn list(&mut self, format: ListFormat, path: &str) -> Result<(), FtpError> {
         let listing = lookup::list(self.session.clone(), self.user()?, self.resolve(path)?, format).await?;
         let text = list_format::listing(format, &self.state.facts, &listing, now());
+
         let port = self.state.data_port.take();
         let mut data = self.open_data(port, "Sending the listing").await?;
         let sending = async { send(&mut data, text.as_bytes()).await.map_err(|_| FtpError::broken()) };
         self.control.abortable(sending).await
     }
 
+    /// Sends a file, from the offset of REST on. If the lookup fails, the data port remains for the next
+    /// command.
     async fn download(&mut self, path: &str) -> Result<(), FtpError> {
         let offset = mem::take(&mut self.state.offset);
         let user = self.user()?;
         if self.state.data_port.is_none() {
             return Err(no_data_port());
         }
+
         let opening = lookup::open(self.session.clone(), user, self.resolve(path)?, offset);
         let mut chunks = self.control.abortable(opening).await?;
+
         let port = self.state.data_port.take();
         let mut data = self.open_data(port, "Sending the file").await?;
         let sending = async {
@@ -386,7 +413,9 @@ impl Connection {
         self.control.abortable(sending).await
     }
 
-    /// An upload uses up the data port even if it is rejected: the client may have sent bytes for it.
+    /// Receives and stores a file. Returns its name if that differs from the requested one.
+    ///
+    /// Even a rejected upload consumes the data port, because the client may already have sent bytes to it.
     async fn upload(&mut self, path: &str, mode: UploadMode) -> Result<Option<String>, FtpError> {
         let session = self.session.clone();
         let port = self.state.data_port.take();
@@ -395,10 +424,12 @@ impl Connection {
             0 => mode,
             offset => UploadMode::Resume(offset),
         };
+
         let user = self.user()?;
         let target = self.resolve(path)?;
         let upload =
             PreparedUpload::prepare(&session, &user, &target, mode, &mut self.state.unfinished).await?;
+
         let data = self
             .open_data(port, if mode == UploadMode::Unique { path } else { "Ready for the file" })
             .await?;
@@ -406,7 +437,8 @@ impl Connection {
     }
 }
 
-/// Whether a camera stores no picture when this command fails. Many others, such as SIZE, fail in ordinary use.
+/// Returns whether a failure of this command keeps a camera from storing its picture. Many other commands,
+/// such as SIZE, fail in ordinary use.
 fn is_step_of_upload(verb: &str, user: &User) -> bool {
     match verb {
         "STOR" | "STOU" | "APPE" | "RNFR" | "RNTO" => true,
@@ -424,18 +456,19 @@ fn no_data_port() -> FtpError {
     FtpError::new(425, "send PASV, EPSV, PORT or EPRT first")
 }
 
-/// An asterisk marks the selected facts (RFC 3659, section 7.8).
+/// Returns the text of the reply to FEAT. An asterisk marks the selected facts (RFC 3659, section 7.8).
 fn features(selected: &[&str]) -> String {
     let facts =
         FACTS.map(|fact| format!("{fact}{};", if selected.contains(&fact) { "*" } else { "" })).concat();
     format!("Extensions supported:\nEPRT\nEPSV\nMDTM\nMLSD\nMLST {facts}\nREST STREAM\nSIZE\nUTF8\nEND")
 }
 
-/// A path in a reply 257 (RFC 959, appendix II).
+/// Quotes a path for a 257 reply (RFC 959, appendix II).
 fn quoted(target: &FtpPath) -> String {
     format!("\"{}\"", target.path().replace('"', "\"\""))
 }
 
+/// Returns a random file name, for STOU.
 fn unique_name() -> Result<String, FtpError> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| FtpError::new(451, error.to_string()))?;

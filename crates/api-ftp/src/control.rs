@@ -20,16 +20,17 @@ use crate::{
 const READ_BYTES: usize = 4 << 10;
 /// A client that sends commands faster than this is read more slowly.
 const RATE_MAX_BYTES_PER_S: u64 = 128 << 10;
-/// Commands that wait for the end of a transfer. More abort it, because an ABOR after them would go unseen.
+/// How many commands may wait for the end of a transfer. More abort it, because an ABOR behind them would go
+/// unseen.
 const QUEUED_MAX: usize = 1_024;
-/// How long a client may read nothing of a reply, a listing or a download.
+/// How long sending a reply, a listing or a download may stall because the client does not read.
 const SEND_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the rest of a line that may become ABOR is awaited at the end of an upload.
+/// How long the end of an upload waits for the rest of a line that may become ABOR.
 const PARTIAL_ABORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub struct Reply {
     pub code: u16,
-    /// Lines are separated by line feeds.
+    /// One or more lines, separated by line feeds.
     text: String,
 }
 
@@ -38,7 +39,8 @@ impl Reply {
         Reply { code, text: text.into() }
     }
 
-    /// Inner lines begin with a space, so that none can be taken for the last one.
+    /// Returns the reply as it is sent. Inner lines begin with a space, so that none can be mistaken for the
+    /// last line.
     fn encode(&self) -> String {
         let code = self.code;
         let lines = self.text.lines().collect::<Vec<_>>();
@@ -61,15 +63,16 @@ impl From<FtpError> for Reply {
 pub struct ControlConnection {
     socket: TcpStream,
     decoder: Decoder,
-    /// The client sends no more.
+    /// Whether the client has closed the connection, or reading has failed. Commands may still be queued.
     is_closed: bool,
-    /// When the bytes read so far are due at the highest rate.
+    /// The clock of the rate limit: when the bytes read so far would have arrived at `RATE_MAX_BYTES_PER_S`.
     due: Instant,
 }
 
 impl ControlConnection {
     pub fn new(socket: TcpStream) -> io::Result<ControlConnection> {
-        // A file has two replies, and the second would wait until the client has acknowledged the first.
+        // A transfer has two replies. Nagle's algorithm would delay the second until the client has
+        // acknowledged the first.
         socket.set_nodelay(true)?;
         // Clients send a part of ABOR as urgent data, which would otherwise be missing from the stream.
         set_socket_oobinline(&socket, true)?;
@@ -84,7 +87,8 @@ impl ControlConnection {
         self.socket.peer_addr()
     }
 
-    /// `None` once the client is gone. Cancel safe.
+    /// Waits for the next request. Returns `None` once the connection is closed and no request is queued.
+    /// Cancel safe.
     pub async fn next(&mut self) -> Option<Request> {
         while self.decoder.queued().len() == 0 && !self.is_closed {
             self.receive().await;
@@ -92,8 +96,10 @@ impl ControlConnection {
         self.decoder.pop()
     }
 
-    /// Fails only if the client has stopped reading. One that has left without waiting for replies still gets
-    /// its commands executed, such as the rename after an upload.
+    /// Sends a reply. Fails only if the client has stopped reading.
+    ///
+    /// Other errors are ignored, so that a client that left without waiting for replies still has its
+    /// commands executed, such as the rename after an upload.
     pub async fn reply(&mut self, reply: &Reply) -> io::Result<()> {
         match send(&mut self.socket, reply.encode().as_bytes()).await {
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
@@ -112,6 +118,7 @@ impl ControlConnection {
                 if self.is_closed { pending().await } else { self.receive().await }
             }
         };
+
         tokio::select! {
             biased;
             () = aborted => Err(FtpError::aborted()),
@@ -119,11 +126,12 @@ impl ControlConnection {
         }
     }
 
-    /// An error if anything that has reached this board by now aborts the transfer. Asks the kernel, because
-    /// the runtime may learn of the two connections in any order.
+    /// Fails if any input that has reached this board by now aborts the transfer. A partial ABOR counts too,
+    /// unless it becomes another command within `PARTIAL_ABORT_TIMEOUT`.
     pub async fn check_not_aborted(&mut self) -> Result<(), FtpError> {
+        // Read directly from the kernel: the runtime may learn of events on the two connections in any order.
         let mut buffer = [0; READ_BYTES];
-        // The bound is for a line without an end.
+        // The bound keeps an endless line from blocking this loop.
         for _ in 0..QUEUED_MAX {
             if self.is_closed || self.has_abort() {
                 break;
@@ -133,51 +141,59 @@ impl ControlConnection {
                 read => self.feed_decoder(&buffer[..read.unwrap_or(0)]),
             }
         }
-        // The beginning of ABOR is also that of ALLO and APPE.
+
+        // Wait for the rest of a partial line, because ALLO and APPE begin like ABOR.
         let rest = async {
             while self.decoder.has_partial_abort() && !self.is_closed && !self.has_abort() {
                 self.receive().await;
             }
         };
         let _ = timeout(PARTIAL_ABORT_TIMEOUT, rest).await;
+
         if self.has_abort() || self.decoder.has_partial_abort() { Err(FtpError::aborted()) } else { Ok(()) }
     }
 
-    /// Whether the client waits for a reply, or has said that it leaves.
+    /// Returns whether the client is still connected, or sent QUIT before it left.
     pub fn is_client_here(&self) -> bool {
         !self.is_closed || self.decoder.queued().any(|command| *command == Command::Quit)
     }
 
+    /// Returns whether the queue aborts a transfer: it contains ABOR, or is too long.
     fn has_abort(&self) -> bool {
         let mut queued = self.decoder.queued();
         queued.len() > QUEUED_MAX || queued.any(|command| *command == Command::Abor)
     }
 
+    /// Waits for more bytes, subject to the rate limit, and decodes them.
     async fn receive(&mut self) {
-        // A second's worth of bytes may come at once.
+        // Allow a burst of one second's worth of bytes.
         if self.due > Instant::now() + Duration::from_secs(1) {
             sleep_until(self.due).await;
         }
+
         let mut buffer = [0; READ_BYTES];
         // A read stops short at urgent data. `AsyncRead` would conclude that no more is there, and wait.
         let read = self.socket.async_io(Interest::READABLE, || read(&self.socket, &mut buffer)).await;
         self.feed_decoder(&buffer[..read.unwrap_or(0)]);
     }
 
-    /// `bytes`: empty if the connection has ended or failed.
+    /// Decodes received bytes, and counts them against the rate limit. Empty `bytes` mean that the connection
+    /// has ended or failed.
     fn feed_decoder(&mut self, bytes: &[u8]) {
         self.is_closed = bytes.is_empty();
         self.decoder.push(bytes);
+
         let cost = Duration::from_micros(bytes.len() as u64 * 1_000_000 / RATE_MAX_BYTES_PER_S);
         self.due = self.due.max(Instant::now()) + cost;
     }
 }
 
+/// Reads without blocking, whether or not the runtime considers the socket readable.
 fn read(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
     Ok(rustix::io::read(socket, buffer)?)
 }
 
-/// Writes to either connection, and gives up on a client that has stopped reading.
+/// Writes all bytes to a control or data connection. Times out if the client has stopped reading.
 pub async fn send(socket: &mut TcpStream, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
         timeout(SEND_TIMEOUT, socket.write_buf(&mut bytes)).await??;
@@ -200,7 +216,7 @@ mod tests {
         (client, ControlConnection::new(listener.accept().await.unwrap().0).unwrap())
     }
 
-    /// The last byte of each urgent send is the urgent one: as ftplib, BSD's ftp and lftp send ABOR.
+    /// Sends ABOR as ftplib, BSD's ftp and lftp do. Only the last byte of an urgent send is urgent data.
     #[tokio::test]
     async fn urgent_abort_ends_a_transfer() {
         for (urgent, rest) in [
@@ -211,6 +227,7 @@ mod tests {
             let (mut client, mut control) = connected().await;
             rustix::net::send(&client, urgent, SendFlags::OOB).unwrap();
             client.write_all(rest).unwrap();
+
             let result = timeout(Duration::from_secs(60), control.abortable::<()>(pending())).await;
             assert_eq!(result.expect("ABOR was not seen").unwrap_err().code, 426);
         }
@@ -231,6 +248,7 @@ mod tests {
         let (mut client, mut control) = connected().await;
         client.write_all(b"A").unwrap();
         control.socket.peek(&mut [0]).await.unwrap();
+
         let rest = async { client.write_all(b"LLO 7\r\n").unwrap() };
         let (result, ()) = tokio::join!(biased; control.check_not_aborted(), rest);
         result.unwrap();

@@ -1,7 +1,8 @@
-//! Data connections: one for each file and each listing.
+//! Data connections: one for each file and each listing. In passive mode the client connects to the node, and
+//! in active mode the node connects to the client.
 //!
-//! The other end is always at the address of the session's client. In active mode it is never a privileged port, so
-//! nobody can make the node talk to a third machine or to a system service (RFC 2577).
+//! The other end always has the address of the session's client, and active mode never connects to a
+//! privileged port. So nobody can make the node talk to a third machine or to a system service (RFC 2577).
 
 use std::{
     io,
@@ -17,22 +18,24 @@ use tokio::{
 
 use crate::{error::FtpError, session::Session};
 
-/// From the command for a transfer until its connection is open.
+/// How long a transfer waits for its data connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const UNPRIVILEGED_PORT_MIN: u16 = 1_024;
 
-/// Where the next data connection comes from. A session has at most one.
+/// The means to open the next data connection. A session has at most one.
 pub enum DataPort {
     Passive { listener: TcpListener, client: IpAddr },
     Active { local: SocketAddr, client: SocketAddr },
 }
 
 impl DataPort {
-    /// Listens at the address of the control connection, and returns the port too. Takes the ports in turn,
-    /// so that a late connection for one transfer does not reach the next.
+    /// Listens on a free passive port at `address`, the local end of the control connection. Also returns the
+    /// port's number.
     pub async fn passive(session: &Session, mut address: SocketAddr) -> Result<(DataPort, u16), FtpError> {
         let ports = &session.server.store.node().config().network.ftp_passive_ports;
         address.set_ip(address.ip().to_canonical());
+
+        // Use the ports in turn, so that a late connection for one transfer does not reach the next.
         let first = session.server.port_counter.fetch_add(1, Ordering::Relaxed) % ports.len();
         for port in ports.clone().cycle().skip(first).take(ports.len()) {
             address.set_port(port);
@@ -40,13 +43,15 @@ impl DataPort {
                 return Ok((DataPort::Passive { listener, client: session.from }, port));
             }
         }
+
         Err(FtpError::new(
             425,
             "no port is free for a data connection; network.ftp_passive_ports can name more",
         ))
     }
 
-    /// `local` and `client`: the ends of the control connection. `wanted`: from PORT or EPRT.
+    /// Checks `wanted`, the address from PORT or EPRT, without connecting yet. `local` and `client` are the
+    /// ends of the control connection.
     pub fn active(
         mut local: SocketAddr,
         mut client: SocketAddr,
@@ -60,6 +65,7 @@ impl DataPort {
         if wanted.port() < UNPRIVILEGED_PORT_MIN {
             return Err(FtpError::new(504, "active mode connects to no port below 1024"));
         }
+
         // Clients expect the connection from the address that they have connected to.
         local.set_port(0);
         client.set_port(wanted.port());
@@ -70,6 +76,7 @@ impl DataPort {
         matches!(self, DataPort::Active { .. })
     }
 
+    /// Opens the data connection. The error names the likely cause.
     pub async fn open(self) -> Result<TcpStream, FtpError> {
         let why = if self.is_active() {
             "cannot connect to the client's data port; a firewall may block it, so try passive mode"
@@ -126,6 +133,7 @@ mod tests {
             socket.bind(from.parse().unwrap()).unwrap();
             connections.push(socket.connect(address).await.unwrap());
         }
+
         let opened = DataPort::Passive { listener, client: address.ip() }.open().await.unwrap();
         assert_eq!(opened.peer_addr().unwrap(), connections[1].local_addr().unwrap());
     }

@@ -1,4 +1,4 @@
-//! Why something was not done, with the reply code for it (RFC 959, section 4.2).
+//! The errors of FTP commands, each with its reply code (RFC 959, section 4.2).
 
 use std::borrow::Cow;
 
@@ -8,14 +8,15 @@ use store::Error;
 #[derive(Debug)]
 pub struct FtpError {
     pub code: u16,
+    /// The cause, for the log. It is also the text of the reply, unless `reply` is set.
     pub why: Cow<'static, str>,
-    /// What the client gets instead of `why`, if that is only for the log.
+    /// The text that the client gets instead of `why`, if the cause must not be revealed.
     pub reply: Option<&'static str>,
 }
 
 impl FtpError {
     pub fn new(code: u16, why: impl Into<Cow<'static, str>>) -> FtpError {
-        // Errors of the cluster may name nodes and files.
+        // Errors of the cluster may name nodes and files, so the client gets a generic text.
         let reply = match code {
             451 => Some("Local error; try again"),
             452 => Some("Insufficient storage space"),
@@ -24,6 +25,7 @@ impl FtpError {
         FtpError { code, why: why.into(), reply }
     }
 
+    /// Replaces the reply to the client, and keeps the cause for the log.
     pub fn replying(self, code: u16, reply: &'static str) -> FtpError {
         FtpError { code, why: self.why, reply: Some(reply) }
     }
@@ -54,7 +56,7 @@ impl FtpError {
         FtpError::new(450, "the file has changed meanwhile")
     }
 
-    /// For an error of the search for a free name.
+    /// Converts an error from the search for a free name, where `ConditionFalse` means that none is left.
     pub fn of_free_name(error: Error) -> FtpError {
         let why = "another file has this name, and the role add replaces none; a name with a suffix would be too \
                    long, or outside the prefix of the access key";

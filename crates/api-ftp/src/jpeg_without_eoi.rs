@@ -1,26 +1,32 @@
-//! Checks whether a JPEG without an end marker is complete. Some cameras never write the marker.
+//! Checks whether a JPEG without an end marker (EOI, "end of image") is complete. Some cameras never write
+//! the marker.
 
 use store::{Handle, UploadedValue};
 use tokio::{sync::Semaphore, task::spawn_blocking};
 use tokio_stream::StreamExt as _;
 
-/// The file is read into memory. A larger one counts as truncated.
+/// The largest file that is checked, because the check reads it into memory. A larger one counts as
+/// truncated.
 pub const WITHOUT_EOI_MAX_BYTES: u64 = 16 << 20;
-/// Further files wait.
+/// How many files are checked at once. Further ones wait.
 const CONCURRENT_FILES_MAX: usize = 1;
 
 static PERMITS: Semaphore = Semaphore::const_new(CONCURRENT_FILES_MAX);
 
+/// Reads an uploaded JPEG back, and returns whether it has all its pixels. False if that cannot be
+/// determined.
 pub async fn has_all_pixels(store: &Handle, uploaded: &UploadedValue) -> store::Result<bool> {
     if uploaded.size() > WITHOUT_EOI_MAX_BYTES {
         return Ok(false);
     }
+
     let _permit = PERMITS.acquire().await.expect("the semaphore is never closed");
     let mut download = store.reread(uploaded, uploaded.size()).await?;
     let mut file = Vec::with_capacity(uploaded.size() as usize);
     while let Some(chunk) = download.next().await.transpose()? {
         file.extend_from_slice(&chunk);
     }
+
     // The task is cancelled if the node stops.
     Ok(spawn_blocking(move || thumbnails::has_all_blocks(&file)).await.unwrap_or(false))
 }

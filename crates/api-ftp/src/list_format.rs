@@ -1,4 +1,4 @@
-//! The lines of listings. Times are in UTC. Pure.
+//! Formats the lines of listings, without any I/O. Times are in UTC.
 
 use store::WallTime;
 use time::{OffsetDateTime, macros::format_description};
@@ -11,11 +11,12 @@ use crate::{
 /// The last second that a year of four digits can show.
 const UNIX_TIME_MAX_S: u64 = 253_402_300_799;
 
-/// `selected`: the facts of [`ListFormat::Facts`].
+/// Formats a whole listing, with CRLF after each line.
 pub fn listing(format: ListFormat, selected: &[&str], listing: &Listing, now: WallTime) -> String {
     listing.iter().map(|((name, _), facts)| line(format, selected, name, facts, now) + "\r\n").collect()
 }
 
+/// Formats one entry, without a line ending. `selected` names the facts that [`ListFormat::Facts`] shows.
 pub fn line(format: ListFormat, selected: &[&str], name: &str, facts: &EntryFacts, now: WallTime) -> String {
     let size = facts.size;
     match format {
@@ -35,12 +36,14 @@ pub fn line(format: ListFormat, selected: &[&str], name: &str, facts: &EntryFact
                 written.format(format_description!("[month repr:short] [day] [year]"))
             };
             let date = date.expect("the date is complete");
+
+            // The three constants are the link count, the owner and the group.
             format!("{mode} {:>12} {:>12} {:>12} {size:>14} {date:>12} {name}", 1, 0, 0)
         }
     }
 }
 
-/// `20261220093812` (RFC 3659, section 2.3).
+/// Formats a time as `20261220093812` (RFC 3659, section 2.3).
 pub fn timestamp(time: WallTime) -> String {
     utc(time)
         .format(format_description!("[year][month][day][hour][minute][second]"))
@@ -64,9 +67,11 @@ mod tests {
         let words = |facts| {
             line(ListFormat::Long, &[], "a", facts, now).split_whitespace().collect::<Vec<_>>().join(" ")
         };
+
         assert_eq!(words(&file), "-rw-r--r-- 1 0 0 7 Dec 20 09:38 a");
         let folder = EntryFacts::folder(at(0));
         assert_eq!(words(&folder), "drwxr-xr-x 1 0 0 0 Jan 01 1970 a");
+
         assert_eq!(
             line(ListFormat::Facts, &FACTS, "a", &file, now),
             "type=file;size=7;modify=20261220093812; a"

@@ -1,4 +1,4 @@
-//! The entries of a folder.
+//! Derives the entries of a folder from the keys under its prefix.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,20 @@ use store::{Head, View, WallTime, visible};
 
 use crate::{paths::is_name, session_files::SentFile};
 
-/// A listing is built in memory, so a longer one ends here.
+/// The most entries that are read for a listing, which is built in memory. Further ones are omitted.
 const LISTED_MAX: usize = 20_000;
 
-/// What a listing shows of a file or a folder.
+/// The attributes of a file or a folder that a listing shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryFacts {
     pub is_folder: bool,
     pub size: u64,
-    /// For a folder, that of some file in it. Of values that were written below feature level 1, it is not
-    /// known, and shown as 1970.
+    /// When the file was written; a folder has the time of some file in it. An unknown time, as for a value
+    /// written below feature level 1, is shown as 1970.
     pub written: WallTime,
 }
 
-/// By name, and whether it is a folder: a file and a folder may have the same name.
+/// The entries of a folder, keyed by name and `is_folder`: a file and a folder may have the same name.
 pub type Listing = BTreeMap<(String, bool), EntryFacts>;
 
 impl EntryFacts {
@@ -41,7 +41,8 @@ impl From<&SentFile> for EntryFacts {
     }
 }
 
-/// The files and folders in a folder, which ends with a slash; all buckets if it is empty.
+/// Lists the files and subfolders of `folder`, which ends with a slash. If `folder` is `""`, lists the
+/// buckets.
 pub fn read(view: View<'_>, folder: &[u8]) -> store::Result<Listing> {
     if folder.is_empty() {
         return Ok(view
@@ -50,6 +51,7 @@ pub fn read(view: View<'_>, folder: &[u8]) -> store::Result<Listing> {
             .map(|bucket| ((bucket.name, true), EntryFacts::folder(bucket.made)))
             .collect());
     }
+
     let mut listing = Listing::new();
     for entry in visible(view.list_dir(folder, b"/"))?.into_iter().flatten() {
         let entry = entry?;
@@ -61,7 +63,8 @@ pub fn read(view: View<'_>, folder: &[u8]) -> store::Result<Listing> {
     Ok(listing)
 }
 
-/// Adds a key as what it is in this folder: a file, or the folder that it lies in.
+/// Adds the entry that represents `key` in `folder`: the file itself, or the subfolder that contains it.
+/// Ignores keys outside `folder`, and names that cannot be shown.
 pub fn add_entry(listing: &mut Listing, folder: &[u8], key: &[u8], facts: EntryFacts) {
     let Some(rest) = key.strip_prefix(folder) else { return };
     let slash = rest.iter().position(|byte| *byte == b'/');
@@ -78,7 +81,7 @@ mod tests {
 
     use super::*;
 
-    /// What is in a folder, with a slash after each folder.
+    /// Lists `folder` with an access key for `prefix`. The names of subfolders end with a slash.
     fn listed(keys: &[&str], prefix: &str, folder: &str) -> Vec<String> {
         let fixture = Fixture::named(keys.iter().copied()).with_access_key(AccessRole::Read, prefix);
         let listing = read(fixture.view(), folder.as_bytes()).unwrap();
@@ -102,6 +105,7 @@ mod tests {
             "cams//nameless",
             "cams2/1.jpg",
         ];
+
         assert_eq!(listed(&keys, "", "cams/"), ["1.jpg", "a", "a/", "a0"]);
         assert_eq!(listed(&keys, "cams/a/", "cams/a/"), ["1.jpg", "3.jpg", "b/"]);
         assert_eq!(listed(&keys, "cams/a", "cams/"), ["a", "a/", "a0"]);

@@ -1,6 +1,6 @@
-//! What a client asks about files and folders, and downloads.
+//! The commands that only read: queries about files and folders, listings, and downloads.
 //!
-//! With an access key that only adds files, a client sees only what its session has stored itself.
+//! A client with the role `add` sees only the files and folders of its own session (see `session_files`).
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::{
     session_files::SessionFiles,
 };
 
-/// What is known of a file, or else of a folder.
+/// Returns the facts of the file at `target`, or else of the folder with that path.
 pub async fn facts(session: Arc<Session>, user: User, target: FtpPath) -> Result<EntryFacts, FtpError> {
     let store = session.admit(&user).await?;
     if user.only_adds() {
@@ -25,6 +25,7 @@ pub async fn facts(session: Arc<Session>, user: User, target: FtpPath) -> Result
             target.file().and_then(|key| session_files.find(&key, Instant::now()).map(EntryFacts::from));
         return file.or_else(|| session_folder(&session_files, &target)).ok_or_else(FtpError::no_such_file);
     }
+
     let head = match target.file() {
         Some(key) => visible(store.head(&key).await)?,
         None => None,
@@ -38,20 +39,23 @@ pub async fn facts(session: Arc<Session>, user: User, target: FtpPath) -> Result
         .ok_or_else(FtpError::no_such_file)
 }
 
-/// For commands that apply only to files. Clients use them to distinguish files from folders.
+/// Like `facts`, but fails for a folder. Clients rely on SIZE and MDTM to distinguish files from folders.
 pub async fn file_facts(session: Arc<Session>, user: User, target: FtpPath) -> Result<EntryFacts, FtpError> {
     let facts = facts(session, user, target).await?;
     if facts.is_folder { Err(FtpError::new(550, "this is a folder, not a file")) } else { Ok(facts) }
 }
 
-/// The client's `/`, or a folder that it has made in this connection.
+/// Returns the facts of a folder that exists even without files: the client's `/`, or a folder that the
+/// session has made, or an ancestor of one.
 fn session_folder(session_files: &SessionFiles, target: &FtpPath) -> Option<EntryFacts> {
     let exists = target.name().is_none() || session_files.has_folder(&target.folder());
     exists.then(|| EntryFacts::folder(WallTime::default()))
 }
 
-/// An error unless there is such a folder, or the user could store a file in it. Cameras expect their folder to
-/// exist, but an empty one is stored nowhere: it may have been prepared by hand, or emptied by a bucket's rules.
+/// Checks the target of CWD: the folder must exist, or the user must be able to store a file in it.
+///
+/// Cameras expect their folder to exist, but an empty one is stored nowhere. It may have been prepared by
+/// hand, or emptied by a bucket's rules.
 pub async fn enter(session: Arc<Session>, user: User, target: FtpPath) -> Result<(), FtpError> {
     let store = session.admit(&user).await?;
     if session_folder(&session.session_files.lock().unwrap(), &target).is_some() {
@@ -61,9 +65,12 @@ pub async fn enter(session: Arc<Session>, user: User, target: FtpPath) -> Result
         let is_reachable = user.reaches(&target.folder());
         return if is_reachable { Ok(()) } else { Err(FtpError::no_such_folder()) };
     }
+
     if stored_folder(&store, &target).await?.is_some() {
         return Ok(());
     }
+
+    // The folder has no keys. Accept it if the user may write there, and no file has its name.
     let key = target.file().ok_or_else(FtpError::no_such_folder)?;
     match visible(store.existing(&key).await)? {
         Some(None) => Ok(()),
@@ -72,7 +79,7 @@ pub async fn enter(session: Arc<Session>, user: User, target: FtpPath) -> Result
     }
 }
 
-/// What lies in a folder; of a file, the file itself, except for MLSD.
+/// Lists a folder. If `target` is a file, lists just that file, except that MLSD fails.
 pub async fn list(
     session: Arc<Session>,
     user: User,
@@ -80,6 +87,7 @@ pub async fn list(
     format: ListFormat,
 ) -> Result<Listing, FtpError> {
     let store = session.admit(&user).await?;
+
     let folder = target.folder();
     let mut listing = Listing::new();
     if !user.only_adds() {
@@ -87,6 +95,8 @@ pub async fn list(
         listing = store.view(move |view| read(view, &folder)).await?;
     }
     add_session_entries(&mut listing, &session.session_files.lock().unwrap(), &folder, user.only_adds());
+
+    // Without entries, the target may be an empty folder, a file, or missing.
     if listing.is_empty()
         && let Some(name) = target.name().map(str::to_owned)
     {
@@ -105,6 +115,7 @@ pub async fn list(
     Ok(listing)
 }
 
+/// Adds the session's own subfolders of `folder` to a listing and, if `with_files`, its files there.
 fn add_session_entries(listing: &mut Listing, session_files: &SessionFiles, folder: &[u8], with_files: bool) {
     for new_folder in session_files.folders() {
         add_entry(listing, folder, new_folder, EntryFacts::folder(WallTime::default()));
@@ -116,7 +127,7 @@ fn add_session_entries(listing: &mut Listing, session_files: &SessionFiles, fold
     }
 }
 
-/// The bytes of a file from `start` on.
+/// Opens a file for download, from the offset `start` to its end.
 pub async fn open(
     session: Arc<Session>,
     user: User,
@@ -125,17 +136,21 @@ pub async fn open(
 ) -> Result<Download, FtpError> {
     let store = session.admit(&user).await?;
     store.principal().check_any(Access::Read)?;
+
     let key = target.file().ok_or_else(FtpError::no_such_file)?;
     let object = visible(store.get(&key).await)?.ok_or_else(FtpError::no_such_file)?;
+
     let length = object.record.value.size().checked_sub(start);
     let length = length.ok_or_else(|| FtpError::new(554, "the file is shorter than the offset of REST"))?;
     Ok(store.download(&object, start, length).await?)
 }
 
+/// Returns the facts of a bucket, or of a folder that contains a key. `None` if the user can see neither.
 async fn stored_folder(store: &Handle, target: &FtpPath) -> Result<Option<EntryFacts>, FtpError> {
     if let Some(name) = target.bucket() {
         return Ok(visible(store.bucket(name).await)?.map(|bucket| EntryFacts::folder(bucket.made)));
     }
+
     let folder = target.folder();
     let first = visible(store.view(move |view| view.first(&folder)).await)?.flatten();
     Ok(first.map(|(_, head)| EntryFacts::folder(EntryFacts::from(&head).written)))
@@ -161,9 +176,11 @@ mod tests {
             is_own: false,
         };
         session_files.insert(file, Instant::now());
+
         let mut listing = Listing::new();
         add_session_entries(&mut listing, &session_files, b"cams/", true);
         assert_eq!(listing.keys().map(|(name, _)| name).collect::<Vec<_>>(), ["1.jpg", "2026"]);
+
         let mut elsewhere = Listing::new();
         add_session_entries(&mut elsewhere, &session_files, b"cams/2026/", true);
         assert!(elsewhere.is_empty());

@@ -1,12 +1,13 @@
-//! Names and folders: renaming, deleting, making and removing.
+//! Renames and deletes files, and makes, renames and removes folders.
 //!
-//! A file gets another name by a move within its bucket, or else by a copy and the deletion of the old key.
+//! A file is renamed by a move within its bucket, or else by copying it and deleting the old key.
 //!
-//! The role `add` reaches only the files that its session has sent (`session_files`). If one of them was there before,
-//! it stays: renaming copies it, and deleting only forgets it. Both succeed, because a camera repeats
-//! them until they do.
-//! Deleting also only forgets a picture or a video whose name the session had cleared with DELE before it sent the file.
-//! One that was deleted comes back from the trash if the session sends another file under its name.
+//! The role `add` can change only the files that its session has sent. `session_files` defines the terms, and
+//! these rules apply:
+//! - A file that is not the session's own stays: renaming copies it, and deleting only makes the session
+//!   forget it. Both succeed, because a camera repeats them until they do.
+//! - DELE also only forgets a picture or a video whose name the session had cleared before it sent the file.
+//! - A deleted picture or video is restored from the trash if the session sends another file under its name.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::{
     session_files::SentFile,
 };
 
-/// Returns the new name, if the one that was asked for is taken by a file that must stay.
+/// Renames a file. Returns the free name that it got instead, if `to` is taken by a file that must stay.
 pub async fn rename(
     session: Arc<Session>,
     user: User,
@@ -33,6 +34,7 @@ pub async fn rename(
     if from == to {
         return Ok(None);
     }
+
     restore_cleared(&session, &store, &to).await;
     let renamed = match sent {
         Some(sent) => rename_sent(store, sent, to).await?,
@@ -44,14 +46,15 @@ pub async fn rename(
             SentFile::new(to, meta, written)
         }
     };
+
     let new_name = other_name(&renamed.name, renamed.key.as_bytes());
     session.forget(&from);
     session.record_sent(renamed);
     Ok(new_name)
 }
 
-/// The file that this name stands for, if the user reaches only what the session has sent. `None` if the user may
-/// change any file.
+/// Returns `None` if the user may change whatever is stored at `name`. Any other user is restricted to the
+/// file that the session has sent under this name: returns that file, or fails if there is none.
 fn sent_file_if_restricted(
     session: &Session,
     store: &Handle,
@@ -63,15 +66,18 @@ fn sent_file_if_restricted(
     session.sent(name).map(Some).ok_or_else(FtpError::forbidden)
 }
 
-/// Renames a file without replacing another one.
+/// Renames a file that the session has sent, without replacing another one.
 async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFile, FtpError> {
     let store = store.owning(&sent.key, Some(sent.revision));
     let source = store.copy_source(&sent.key, &name).await.map_err(no_bucket_as_no_file)?;
+
     let free_name = store.name_for(&String::from_utf8_lossy(name.as_bytes()), &source.record.value).await;
     let (key, duplicate) = free_name.map_err(FtpError::of_free_name)?;
     if key == sent.key {
         return Ok(SentFile { name, ..sent });
     }
+
+    // A destination that has the same bytes needs no write. Only an own source is removed.
     let meta = match duplicate {
         Some(meta) if sent.is_own => remove_source(&store, &source).await.map(|()| meta)?,
         Some(meta) => meta,
@@ -85,10 +91,11 @@ async fn rename_sent(store: Handle, sent: SentFile, name: Key) -> Result<SentFil
     Ok(SentFile { name, is_own: duplicate.is_none(), ..SentFile::new(key, meta, sent.written) })
 }
 
-/// The file keeps its time.
+/// Moves a file, by copy and delete if necessary. Within a bucket, the file keeps its time.
 async fn move_file(store: &Handle, source: &Object, to: Key, condition: Condition) -> store::Result<Meta> {
     let metadata = source.record.metadata.clone().unwrap_or_default();
-    // The delete needs no second read barrier. One that timed out would leave both names.
+    // Clone the handle before the write, so that the delete needs no second read barrier. If that timed out,
+    // both names would remain.
     let delete_handle = store.clone();
     let (meta, is_moved) = store.copy_to_move(source, to, condition, metadata).await?;
     if !is_moved {
@@ -97,6 +104,7 @@ async fn move_file(store: &Handle, source: &Object, to: Key, condition: Conditio
     Ok(meta)
 }
 
+/// Deletes the old key of a renamed file.
 async fn remove_source(store: &Handle, source: &Object) -> store::Result<()> {
     match store.delete(source.key.clone(), Condition::Revision(source.record.modified)).await {
         // A new file that somebody has written under the old name meanwhile stays.
@@ -105,16 +113,17 @@ async fn remove_source(store: &Handle, source: &Object) -> store::Result<()> {
     }
 }
 
-/// Returns false if the file stays, and the session has only forgotten it.
+/// Handles DELE. Returns false if the file stays, and the session has only forgotten it.
 pub async fn delete(session: Arc<Session>, user: User, target: FtpPath) -> Result<bool, FtpError> {
     let name = target.file().ok_or_else(FtpError::no_such_file)?;
     // This comes before anything that can fail, because a camera sends its picture whatever the reply is.
     session.session_files.lock().unwrap().record_cleared_name(&name);
+
     let store = session.admit(&user).await?;
     let result = match sent_file_if_restricted(&session, &store, &name)? {
         Some(sent) if is_previous_picture(&session, &sent) => Ok(false),
         Some(sent) => {
-            // A delete that times out may be executed nevertheless.
+            // Record the file first, because a delete that times out may still be executed.
             if sent.is_own && is_media(&sent) {
                 session.session_files.lock().unwrap().record_deleted_file(sent.clone());
             }
@@ -122,6 +131,8 @@ pub async fn delete(session: Arc<Session>, user: User, target: FtpPath) -> Resul
         }
         None => store.delete(name.clone(), Condition::Always).await.map(|_| true),
     };
+
+    // After an error of the node the file may still exist, so the client must be able to retry.
     if !matches!(result, Err(Error::Node(_))) {
         session.forget(&name);
     }
@@ -133,13 +144,16 @@ fn is_previous_picture(session: &Session, sent: &SentFile) -> bool {
     is_media(sent) && session.session_files.lock().unwrap().follows_delete(&sent.name)
 }
 
+/// Returns whether the file is not empty, and has the name of a picture or a video.
 fn is_media(sent: &SentFile) -> bool {
     sent.size > 0 && Kind::of(&String::from_utf8_lossy(sent.name.as_bytes()), None).is_some()
 }
 
-/// Undoes the DELE of a picture when the next file of its name has arrived. Until then it looked like a camera's test.
+/// Undoes the DELE of a picture once the next file of its name has arrived. Until then, the deleted picture
+/// looked like a camera's test.
 ///
-/// Call this before storing that file, so that it is the newer one. A failure must not keep it out, and is only logged.
+/// Call this before storing the new file, so that it is the newer of the two. A failure is only logged,
+/// because it must not prevent the upload.
 pub async fn restore_cleared(session: &Session, store: &Handle, name: &Key) {
     let Some(deleted) = session.session_files.lock().unwrap().take_deleted(name) else { return };
     if let Err(error) = store.restore_own(&deleted.key, deleted.revision).await {
@@ -148,7 +162,7 @@ pub async fn restore_cleared(session: &Session, store: &Handle, name: &Key) {
     }
 }
 
-/// Returns whether the file was deleted.
+/// Deletes a file if the session has created it, and returns whether it was deleted.
 pub async fn delete_if_own(store: Handle, sent: &SentFile) -> store::Result<bool> {
     if sent.is_own {
         let store = store.owning(&sent.key, Some(sent.revision));
@@ -161,8 +175,8 @@ fn no_bucket_as_no_file(error: Error) -> FtpError {
     if let Error::NoBucket(_) = error { FtpError::no_such_file() } else { error.into() }
 }
 
-/// The session remembers the folder, so that its client can change into it. For everybody else it exists once
-/// there is a file in it. A top-level folder is a bucket, which is created.
+/// Handles MKD. A top-level folder is created as a bucket. Any other is only remembered by the session, so
+/// that its client can change into it; other clients see it once it contains a file.
 pub async fn make_folder(session: Arc<Session>, user: User, target: FtpPath) -> Result<(), FtpError> {
     let store = session.admit(&user).await?;
     store.principal().check_any(Access::Add)?;
@@ -170,6 +184,7 @@ pub async fn make_folder(session: Arc<Session>, user: User, target: FtpPath) -> 
     if !user.reaches(&folder) {
         return Err(FtpError::forbidden());
     }
+
     match target.bucket() {
         None => session.session_files.lock().unwrap().make_folder(folder),
         Some(name) if visible(store.bucket(name).await)?.is_some() => {}
@@ -178,7 +193,8 @@ pub async fn make_folder(session: Arc<Session>, user: User, target: FtpPath) -> 
     Ok(())
 }
 
-/// Graphical clients make "New folder" and rename it. Folders with files cannot be renamed.
+/// Renames an empty folder, as graphical clients do after making "New folder". Buckets and folders with files
+/// cannot be renamed.
 pub async fn rename_folder(
     session: Arc<Session>,
     user: User,
@@ -188,21 +204,25 @@ pub async fn rename_folder(
     if user.only_adds() || from.bucket().is_some() {
         return Err(FtpError::new(550, "this folder cannot be renamed"));
     }
+
     remove_folder(session.clone(), user.clone(), from).await?;
     make_folder(session, user, to).await
 }
 
-/// Removes a folder without files. Its last file has usually taken it along, which clients do not expect.
+/// Removes an empty folder or bucket. A folder vanishes with its last file, which clients do not expect, so a
+/// user who may delete files may also remove a folder that no longer exists.
 pub async fn remove_folder(session: Arc<Session>, user: User, target: FtpPath) -> Result<(), FtpError> {
     let store = session.admit(&user).await?;
     if let Some(name) = target.bucket() {
         return if store.delete_bucket(name).await? { Ok(()) } else { Err(FtpError::no_such_folder()) };
     }
+
     let folder = target.folder();
     if user.only_adds() {
         let was_made = session.session_files.lock().unwrap().remove_folder(&folder);
         return if was_made { Ok(()) } else { Err(FtpError::forbidden()) };
     }
+
     store.principal().check(Access::Change, &folder)?;
     let key = target.file().ok_or_else(FtpError::no_such_folder)?;
     let prefix = folder.clone();
@@ -210,13 +230,14 @@ pub async fn remove_folder(session: Arc<Session>, user: User, target: FtpPath) -
     match &keys[..] {
         [] if store.existing(&key).await?.is_some() => return Err(FtpError::no_such_folder()),
         [] => {}
-        // S3 clients mark a folder with an empty key of its name.
+        // S3 clients mark a folder with an empty value whose key is the folder's prefix.
         [(marker, head)] if *marker == folder && head.meta.size == 0 => {
             let marker = Key::new(folder.clone()).map_err(|_| FtpError::bad_name())?;
             store.delete(marker, Condition::Revision(head.meta.modified)).await?;
         }
         _ => return Err(FtpError::new(550, "the folder is not empty")),
     }
+
     session.session_files.lock().unwrap().remove_folder(&folder);
     Ok(())
 }

@@ -1,13 +1,12 @@
-//! Paths of FTP clients, and the keys that they stand for.
+//! Maps the paths of FTP clients to keys.
 //!
-//! A client sees the folder of its access key as `/`; a key for all buckets sees these as folders. Folders
-//! exist only as parts of keys.
+//! A client sees the folder of its access key as `/`. With an access key for all buckets, the folders in `/`
+//! are the buckets. Other folders exist only as prefixes of keys.
 //!
 //! Invariants:
-//! - no path leads out of this folder: `..` in it leads to itself;
-//! - names with control characters are neither taken nor shown, because a line of a listing is a file. Nor
-//!   are those with U+FFFD: the parser substitutes it for whatever is not UTF-8, so two names could
-//!   become one.
+//! - no path leads out of the root folder: `/..` is `/`;
+//! - names with control characters are neither accepted nor shown, because a listing has one line per file;
+//! - the same goes for U+FFFD: the parser substitutes it for invalid UTF-8, so two names could become one.
 
 use store::Key;
 
@@ -16,26 +15,29 @@ const NAME_MAX_BYTES: usize = 1_024;
 /// Longest absolute path. It keeps the working directory from growing without end.
 const PATH_MAX_BYTES: usize = 4 << 10;
 
-/// The deepest folder that all keys of an access key lie in. It ends with a slash, or is empty.
+/// The client's `/`: the deepest folder that contains all keys of an access key. It ends with a slash, or is
+/// empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RootFolder(Vec<u8>);
 
-/// What a path stands for: a file, a folder, or nothing yet.
+/// A resolved path. It may name a file, a folder, or nothing yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FtpPath {
+    /// The root folder, followed by `path` without its leading slash.
     key: Vec<u8>,
-    /// Absolute, as the client sees it. If it is `/`, `key` is that folder.
+    /// The normalized absolute path, as the client sees it.
     path: String,
 }
 
 impl RootFolder {
-    /// `prefix`: what the keys begin with.
+    /// Returns the root folder of an access key with this prefix.
     pub fn of(prefix: &[u8]) -> RootFolder {
         let end = prefix.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
         RootFolder(prefix[..end].to_vec())
     }
 
-    /// `cwd`: where a relative path begins. `None` if a name in the path cannot be that of a file.
+    /// Resolves `path`, which is absolute or relative to `cwd`. Returns `None` if it contains an invalid
+    /// name, or the result is too long.
     pub fn resolve(&self, cwd: &str, path: &str) -> Option<FtpPath> {
         let start = if path.starts_with('/') { "" } else { cwd };
         let mut names = Vec::new();
@@ -47,6 +49,7 @@ impl RootFolder {
                 _ => return None,
             }
         }
+
         let path = names.join("/");
         let key = [&self.0[..], path.as_bytes()].concat();
         (path.len() < PATH_MAX_BYTES).then(|| FtpPath { key, path: format!("/{path}") })
@@ -58,19 +61,20 @@ impl FtpPath {
         &self.path
     }
 
-    /// The name in its folder; `None` for the client's `/`.
+    /// Returns the last component of the path; `None` for the client's `/`.
     pub fn name(&self) -> Option<&str> {
         self.path.rsplit('/').next().filter(|name| !name.is_empty())
     }
 
-    /// The key of the file. `None` if there can be none: files lie in buckets.
+    /// Returns the key of a file at this path. `None` if no file can be there: the path is `/`, is not inside
+    /// a bucket, or is too long.
     pub fn file(&self) -> Option<Key> {
         let slash = self.key.iter().position(|byte| *byte == b'/')?;
         let is_short = self.key.len() - slash - 1 <= NAME_MAX_BYTES;
         if self.name().is_some() && is_short { Key::new(self.key.clone()).ok() } else { None }
     }
 
-    /// What the keys in the folder begin with.
+    /// Returns the prefix of the keys in a folder at this path.
     pub fn folder(&self) -> Vec<u8> {
         match self.name() {
             Some(_) => [&self.key[..], b"/"].concat(),
@@ -84,12 +88,12 @@ impl FtpPath {
     }
 }
 
-/// Whether a file or a folder of this name is shown.
+/// Returns whether `name` is valid for a file or a folder. Other names are neither accepted nor listed.
 pub fn is_name(name: &str) -> bool {
     !matches!(name, "" | "." | "..") && !name.contains(|c: char| c.is_control() || c == '\u{fffd}')
 }
 
-/// The last part of the key that a file has got, if it is not the one that was asked for.
+/// Returns the last component of the key `stored`, or `None` if that key is the requested one.
 pub fn other_name(requested: &Key, stored: &[u8]) -> Option<String> {
     if stored == requested.as_bytes() {
         return None;
@@ -154,8 +158,10 @@ mod tests {
         let target = |prefix: &[u8], path| RootFolder::of(prefix).resolve("/", path).unwrap();
         let cams = target(b"", "/cams");
         assert_eq!((cams.bucket(), cams.file(), cams.folder()), (Some("cams"), None, b"cams/".to_vec()));
+
         let root = target(b"", "/");
         assert_eq!((root.bucket(), root.name(), root.file(), root.folder()), (None, None, None, Vec::new()));
+
         let front = target(b"cams/", "/front");
         assert_eq!((front.bucket(), front.name()), (None, Some("front")));
         assert_eq!(front.folder(), b"cams/front/");

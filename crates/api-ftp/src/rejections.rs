@@ -10,15 +10,16 @@ use crate::error::FtpError;
 
 /// The same rejection is logged once in this time, however often its client tries.
 const PERIOD: Duration = Duration::from_secs(60);
-/// In one period.
+/// The most lines that are logged in one `PERIOD`.
 const LINES_MAX: usize = 64;
 const LINES_PER_ADDRESS_MAX: usize = 16;
 const PATH_MAX_CHARS: usize = 200;
 
+/// The rate-limited log of rejections, which all connections share.
 #[derive(Default)]
 pub struct RejectionLog(Mutex<RecentRejections>);
 
-/// Who was rejected, and with which command. What is not known is empty.
+/// A rejected command and its sender. Unknown fields are empty.
 pub struct RejectedCommand<'a> {
     pub from: IpAddr,
     pub access_key: &'a str,
@@ -27,11 +28,13 @@ pub struct RejectedCommand<'a> {
 }
 
 impl RejectionLog {
+    /// Logs a rejection, unless it repeats a recent one or the limit on lines is reached.
     pub fn log(&self, context: &RejectedCommand<'_>, error: &FtpError) {
         let &RejectedCommand { from, access_key, verb, path } = context;
-        // Without the path: a camera has a new one for each picture.
+        // Repeats are recognized without the path, because a camera uses a new one for each picture.
         let kind = format!("{access_key} {verb} {}", error.why);
         let Some(omitted) = self.0.lock().unwrap().admit(from, kind, Instant::now()) else { return };
+
         let path: String = path.chars().take(PATH_MAX_CHARS).flat_map(char::escape_debug).collect();
         let command = format!("{verb} {path}");
         log::warn!(
@@ -43,21 +46,25 @@ impl RejectionLog {
 
 #[derive(Default)]
 struct RecentRejections {
+    /// The client, the kind of rejection and the time of each line that was logged in the last `PERIOD`.
     lines: Vec<(IpAddr, String, Instant)>,
-    /// Rejections since the last line.
+    /// How many rejections were omitted since the last line.
     omitted: u64,
 }
 
 impl RecentRejections {
-    /// If this rejection gets a line: how many before it got none.
+    /// Records a rejection. Returns `None` if it must not be logged, or else the number of rejections omitted
+    /// since the last line.
     fn admit(&mut self, from: IpAddr, kind: String, now: Instant) -> Option<u64> {
         self.lines.retain(|(.., at)| now - *at < PERIOD);
+
         let lines_of_address = || self.lines.iter().filter(|(address, ..)| *address == from);
         let is_full = self.lines.len() >= LINES_MAX || lines_of_address().count() >= LINES_PER_ADDRESS_MAX;
         if is_full || lines_of_address().any(|(_, logged, _)| *logged == kind) {
             self.omitted += 1;
             return None;
         }
+
         self.lines.push((from, kind, now));
         Some(std::mem::take(&mut self.omitted))
     }

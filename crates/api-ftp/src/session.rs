@@ -1,4 +1,5 @@
-//! What the commands of one connection share, and what all connections share.
+//! The state that the commands of one connection share (`Session`), and that all connections share
+//! (`FtpServer`).
 
 use std::{
     net::IpAddr,
@@ -15,10 +16,10 @@ use crate::{
     session_files::{SentFile, SessionFiles},
 };
 
-/// What all connections share.
+/// The state that all connections share.
 pub struct FtpServer {
     pub store: Store,
-    /// How many ports were opened for files.
+    /// Counts the requests for a passive port, so that the ports are used in turn.
     pub port_counter: AtomicUsize,
     pub rejections: RejectionLog,
 }
@@ -36,20 +37,22 @@ impl User {
         User { key, root }
     }
 
-    /// Whether it sees nothing but what it has stored itself.
+    /// Returns whether the user has the role `add`, and so sees only the files that its session has sent.
     pub fn only_adds(&self) -> bool {
         self.key.role == AccessRole::Add
     }
 
-    /// Whether some keys of the access key are in this folder, or could be.
+    /// Returns whether `folder` could contain keys under the prefix of the access key.
     pub fn reaches(&self, folder: &[u8]) -> bool {
         let prefix = &self.key.prefix;
         folder.starts_with(prefix) || prefix.starts_with(folder)
     }
 }
 
+/// The state that the commands of one control connection share.
 pub struct Session {
     pub server: Arc<FtpServer>,
+    /// The client's address. An IPv4-mapped address is stored as plain IPv4.
     pub from: IpAddr,
     pub session_files: Mutex<SessionFiles>,
 }
@@ -65,7 +68,8 @@ impl Session {
         Session { server, from: from.to_canonical(), session_files: Mutex::default() }
     }
 
-    /// Begins a command. Fails if the user's access key has been revoked or rotated since the login.
+    /// Returns a store handle with the user's rights, for one command. Fails if the access key has been
+    /// revoked or rotated since the login.
     pub async fn admit(&self, user: &User) -> Result<Handle, FtpError> {
         let keyring = self.server.store.keyring().await?;
         match keyring.find(&user.key.id).await? {
@@ -75,7 +79,7 @@ impl Session {
         }
     }
 
-    /// The file that this connection has recently sent under this name.
+    /// Returns the file that the client has recently sent under this name, on this connection.
     pub fn sent(&self, name: &Key) -> Option<SentFile> {
         self.session_files.lock().unwrap().find(name, Instant::now()).cloned()
     }
@@ -84,6 +88,7 @@ impl Session {
         self.session_files.lock().unwrap().insert(file, Instant::now());
     }
 
+    /// Removes a file from the session's records. The stored file is not affected.
     pub fn forget(&self, name: &Key) {
         self.session_files.lock().unwrap().forget(name);
     }

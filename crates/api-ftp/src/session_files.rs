@@ -1,38 +1,43 @@
-//! The files that a session has sent, by the names that its client uses, and the folders that it made.
+//! Tracks the files that a session has sent, by the names that its client uses, and the folders that it made.
 //!
-//! Many cameras store a file under a temporary name, add to it, check its size, and rename it. The role `add` replaces
-//! no older file, so the name may be taken, for example by what a broken connection has left. The file then gets a
-//! free name, which the camera does not learn. Its later commands find the file through this map.
+//! Many cameras store a file under a temporary name, append to it, check its size, and rename it. The role
+//! `add` replaces no older file, so the name may be taken, for example by the leftover of a broken
+//! connection. The file then gets a *free name*, with a suffix from its hash. The camera does not notice, and
+//! its later commands find the file through this map.
 //!
-//! A session may change the files that it created, for a limited time and as long as nobody else has written to
-//! them. That gives nothing away: whoever holds the access key has sent these bytes on this connection.
+//! The files that a session has created are its *own*. It may change them for a limited time, as long as
+//! nobody else has written to them. That is safe, because the client itself has sent these bytes.
 //!
-//! Some cameras send DELE before each picture, to clear a fixed name. They do not mean to delete the previous picture,
-//! so the session also remembers which files arrived after a DELE of their name, and which pictures it has deleted.
+//! Some cameras send DELE before each picture, to *clear* a fixed name. They do not mean to delete the
+//! previous picture, so the session also remembers which files arrived after a DELE of their name, and which
+//! pictures it has deleted.
 
 use std::time::Duration;
 
 use store::{Key, Meta, WallTime};
 use tokio::time::Instant;
 
+/// How long a session remembers a file after storing or renaming it.
 pub const OWNERSHIP_PERIOD: Duration = Duration::from_secs(600);
-/// Beyond these numbers, the oldest one is forgotten.
+
+// Beyond each of these limits, the oldest entry is forgotten.
 const FILES_MAX: usize = 256;
 const FOLDERS_MAX: usize = 64;
 const CLEARED_NAMES_MAX: usize = 256;
 
+/// A file that the session has uploaded or renamed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentFile {
     /// The key that the client believes the file to have.
     pub name: Key,
-    /// The key that has its bytes.
+    /// The key under which the file is stored. It differs from `name` if the file got a free name.
     pub key: Key,
-    /// The write that stored it. If the key has another one by now, the file is somebody else's.
+    /// The revision of `key` that holds the file. A later revision is somebody else's file.
     pub revision: u64,
     pub size: u64,
     pub written: WallTime,
-    /// False if the key had these bytes already. The session may then copy them, but the key stays as it is: knowing
-    /// a picture must not suffice to delete it.
+    /// Whether the session has created the file. False if the key had these bytes already: the session may
+    /// then copy them, but not change the key, because knowing a picture must not suffice to delete it.
     pub is_own: bool,
 }
 
@@ -47,9 +52,11 @@ impl SentFile {
 struct TrackedFile {
     file: SentFile,
     expires_at: Instant,
+    /// Whether the client had cleared the name before it sent this file.
     follows_delete: bool,
 }
 
+/// A session's records of its files and folders. Each list is bounded, and has its oldest entry first.
 #[derive(Debug, Default)]
 pub struct SessionFiles {
     files: Vec<TrackedFile>,
@@ -57,11 +64,12 @@ pub struct SessionFiles {
     cleared_names: Vec<Key>,
     /// Deleted pictures and videos whose names have not been used again.
     deleted: Vec<SentFile>,
-    /// Each ends with a slash.
+    /// The key prefixes of the folders that the session has made. Each ends with a slash.
     folders: Vec<Vec<u8>>,
 }
 
 impl SessionFiles {
+    /// Remembers a file for `OWNERSHIP_PERIOD`, in place of any earlier one with its name.
     pub fn insert(&mut self, file: SentFile, now: Instant) {
         self.forget(&file.name);
         let expires_at = now + OWNERSHIP_PERIOD;
@@ -96,6 +104,7 @@ impl SessionFiles {
         self.files(now).find(|file| file.name == *name)
     }
 
+    /// Returns the files whose `OWNERSHIP_PERIOD` has not ended.
     pub fn files(&self, now: Instant) -> impl Iterator<Item = &SentFile> {
         self.files.iter().filter(move |known| now < known.expires_at).map(|known| &known.file)
     }
@@ -106,11 +115,12 @@ impl SessionFiles {
         }
     }
 
+    /// Returns whether the session has made this folder, or one below it.
     pub fn has_folder(&self, folder: &[u8]) -> bool {
         self.folders.iter().any(|known| known.starts_with(folder))
     }
 
-    /// Returns whether it was there.
+    /// Forgets a folder. Returns whether the session had made exactly this one.
     pub fn remove_folder(&mut self, folder: &[u8]) -> bool {
         let len_before = self.folders.len();
         self.folders.retain(|known| known != folder);
@@ -122,6 +132,7 @@ impl SessionFiles {
     }
 }
 
+/// Appends an item, and drops the oldest one if the list is full.
 fn push_bounded<T>(items: &mut Vec<T>, item: T, len_max: usize) {
     if items.len() == len_max {
         items.remove(0);
@@ -158,6 +169,7 @@ mod tests {
         assert_eq!(session_files.find(&key("cams/1.tmp"), now), Some(&file("cams/1.tmp", 8)));
         assert_eq!(session_files.find(&key("cams/2.tmp"), now), None);
         assert_eq!(session_files.find(&key("cams/1.tmp"), now + OWNERSHIP_PERIOD), None);
+
         session_files.forget(&key("cams/1.tmp"));
         assert_eq!(session_files.files(now).count(), 0);
     }
@@ -172,6 +184,7 @@ mod tests {
             session_files.record_deleted_file(file(&format!("cams/{number}"), number));
             session_files.record_cleared_name(&key(&format!("cams/{number}")));
         }
+
         assert_eq!(
             (session_files.files(now).count(), session_files.folders().count()),
             (FILES_MAX, FOLDERS_MAX)

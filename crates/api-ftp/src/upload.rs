@@ -1,10 +1,12 @@
-//! Uploads. A file is stored when its data connection has ended in order, unless the client has aborted it or
-//! `completeness` finds that it is incomplete.
+//! Receives and stores uploads. A file is stored after an orderly close of its data connection, unless the
+//! client has aborted it or `completeness` finds that it is incomplete.
 //!
-//! - A file that the access key may not replace stays. Sending the same bytes again succeeds, as cameras do with a
-//!   test file, or with a picture whose reply was lost. Other bytes get a free name.
-//! - Only bytes that came on this connection are continued. Interrupted uploads store nothing, so any other file
-//!   of that name is an older one, and the result would be a mix of both.
+//! - A file that the access key may not replace stays. Sending the same bytes again succeeds, as cameras do
+//!   with a test file, or with a picture whose reply was lost. Other bytes get a free name.
+//! - APPE and REST *continue* a file, but only one that came on this connection. Interrupted uploads store
+//!   nothing, so any other file of that name is an older one, and the result would be a mix of both.
+//!
+//! `session_files` defines a *free name* and a session's *own* files.
 
 use std::{borrow::Cow, time::Duration};
 
@@ -28,14 +30,17 @@ use crate::{
     session_files::{OWNERSHIP_PERIOD, SentFile},
 };
 
-/// A client that gives up closes the data connection and sends ABOR, or is killed and closes both. The end of
-/// the data can arrive first, so a file that does not show its own end waits this long for the rest.
+/// How long to wait for signs of an abort after the data has ended, unless the file is a complete JPEG.
+///
+/// A client that gives up closes the data connection and sends ABOR, or is killed and closes both
+/// connections. Either way, the end of the data can arrive first.
 const ABORT_GRACE: Duration = Duration::from_millis(20);
-/// Values are immutable, so continuing a file writes all of it again.
+/// The most bytes that an upload can continue from. Values are immutable, so all of them are written again.
 const CONTINUED_MAX_BYTES: u64 = 64 << 20;
-/// From this size on, a file keeps its free name when it is continued. Less may be a header that all files share.
+/// From this size on, a file keeps its free name when it is continued. A smaller piece may be a header that
+/// all files share.
 const NAME_KEPT_MIN_BYTES: u64 = 64 << 10;
-/// What the first choice of a free name adds to the name.
+/// The length of the suffix that is tried first for a free name. A longer one is used if that name is taken.
 const SHORT_SUFFIX_BYTES: usize = "-9f3c01ab".len();
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,18 +55,19 @@ pub enum UploadMode {
     Resume(u64),
 }
 
-/// The last JPEG of a connection that was rejected for lack of its end. Small clients send a picture in pieces,
-/// and the later ones must not become a file of their own.
+/// The connection's last JPEG that was rejected as truncated. Small clients send a picture in pieces, and the
+/// later pieces must not become a file of their own.
 pub struct UnfinishedJpeg {
     key: Key,
+    /// The start of the picture, to recognize a client that starts over.
     first_bytes: Vec<u8>,
-    /// `None` once a piece is lost, or the time is up.
+    /// The pieces received so far. `None` if they cannot be continued, as after a lost piece or `expires_at`.
     bytes: Option<UploadedValue>,
     expires_at: Instant,
 }
 
 impl UnfinishedJpeg {
-    /// Lets the disks reclaim the bytes when they are too old.
+    /// Drops the bytes if they have expired, so that the disks can reclaim them.
     pub fn expire(&mut self, now: Instant) {
         if now >= self.expires_at {
             self.bytes = None;
@@ -69,33 +75,39 @@ impl UnfinishedJpeg {
     }
 }
 
-/// What comes before the bytes of the data connection.
+/// The existing bytes to which an upload appends those of the data connection.
 enum UploadBase {
+    /// The upload begins a new file.
     Nothing,
-    /// APPE to an older file. The bytes may be its rest, so they are stored only if they visibly begin a new one.
+    /// APPE to an older file. The bytes may be its remainder, so they are stored, as a new file, only if they
+    /// begin like a picture or a video.
     NothingIfNewMedia,
-    /// So many bytes of a stored file.
+    /// A file that the session has sent, and how many of its leading bytes are kept.
     Stored(SentFile, u64),
+    /// The earlier pieces of a JPEG that is not stored yet.
     Unfinished(Box<UnfinishedJpeg>),
 }
 
-/// An upload that is allowed, before any bytes are taken in.
+/// An upload that has been authorized, but has not received any bytes yet.
 pub struct PreparedUpload {
     store: Handle,
-    /// As the client has named it.
+    /// The key that the client has asked for.
     key: Key,
     mode: UploadMode,
-    /// What `key` holds.
+    /// The value that `key` had when the upload was prepared.
     existing: Option<Head>,
-    /// What the session last sent under this name, if that is still stored.
+    /// The file that the session last sent under this name, if it is still stored unchanged. It may have a
+    /// free name.
     previous: Option<SentFile>,
+    /// The hash of the content of `previous`.
     previous_hash: Option<[u8; 32]>,
     base: UploadBase,
-    /// Whether the access key may replace any file.
+    /// Whether the access key may replace the file at `key`, whoever has stored it.
     may_change: bool,
 }
 
 impl PreparedUpload {
+    /// Checks that the user may upload to `target`, and determines which bytes the upload continues, if any.
     pub async fn prepare(
         session: &Session,
         user: &User,
@@ -104,8 +116,10 @@ impl PreparedUpload {
         unfinished: &mut Option<UnfinishedJpeg>,
     ) -> Result<PreparedUpload, FtpError> {
         let key = target.file().ok_or_else(FtpError::bad_name)?;
-        // Both come before anything that can fail: a client that then goes on would leave a gap, or continue,
-        // rename or delete the old file in place of the new one.
+
+        // Take the unfinished bytes and forget a replaced file before anything can fail. Otherwise a client
+        // that ignores the failure would leave a gap, or would continue, rename or delete the old file in
+        // place of the new one.
         let unfinished = unfinished.as_mut().filter(|last| last.key == key).map(|last| UnfinishedJpeg {
             key: key.clone(),
             first_bytes: last.first_bytes.clone(),
@@ -127,6 +141,7 @@ impl PreparedUpload {
         previous
             .take_if(|sent| previous_head.as_ref().is_none_or(|head| head.meta.modified != sent.revision));
         let previous_hash = if previous.is_some() { previous_head.map(|head| head.hash()) } else { None };
+
         let may_change = store.principal().may(Access::Change, key.as_bytes());
         let mut upload = PreparedUpload {
             store,
@@ -142,6 +157,7 @@ impl PreparedUpload {
         Ok(upload)
     }
 
+    /// Chooses the bytes that the upload continues. Fails if APPE or REST cannot continue the file.
     fn choose_base(&self, unfinished: Option<UnfinishedJpeg>) -> Result<UploadBase, FtpError> {
         Ok(match (self.mode, unfinished, &self.previous) {
             (UploadMode::Replace | UploadMode::Unique, ..) => UploadBase::Nothing,
@@ -155,7 +171,8 @@ impl PreparedUpload {
         })
     }
 
-    /// Returns the file's name, if that is not the one that was asked for.
+    /// Receives the file, checks that it is complete, and stores it. Returns its name if that differs from
+    /// the requested one.
     pub async fn run(
         self,
         session: &Session,
@@ -166,6 +183,7 @@ impl PreparedUpload {
         let mut incoming = UploadReader::new(data);
         let receiving = async {
             let received = self.receive(&mut incoming).await;
+            // After 426 the connection is broken or too slow, so draining it is pointless.
             if received.as_ref().is_err_and(|error| error.code != 426) {
                 incoming.drain().await;
             }
@@ -173,10 +191,12 @@ impl PreparedUpload {
         };
         let (upload, completeness) = control.abortable(receiving).await?;
         drop(incoming);
+
         if !completeness.is_complete_picture() {
             sleep(ABORT_GRACE).await;
         }
         control.check_not_aborted().await?;
+
         let mut uploaded = match completeness.check(control.is_client_here()) {
             Ok(()) => {
                 self.check_size(upload.size())?;
@@ -192,25 +212,30 @@ impl PreparedUpload {
             }
             Err(error) => return Err(error),
         };
+
         restore_cleared(session, &self.store, &self.key).await;
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
         control.check_not_aborted().await?;
         let mut file = self.commit(&mut uploaded, &completeness).await?;
+
         if let Some(previous) = &self.previous {
             if previous.key == file.key {
                 file.is_own |= previous.is_own && previous.revision == file.revision;
             } else if self.mode != UploadMode::Replace || previous.size == 0 {
-                // The whole file has a new free name. If this fails, only its beginning stays beside it.
+                // The continued file has a new key, so delete its beginning. A failure only leaves that
+                // behind.
                 let _ = delete_if_own(self.store.clone(), previous).await;
             }
         }
+
         let new_name = other_name(&self.key, file.key.as_bytes());
         session.record_sent(file);
         unfinished.take_if(|last| last.key == self.key);
         Ok(new_name)
     }
 
-    /// Returns a JPEG that lacks only its end marker. If it lacks more, it becomes the connection's `unfinished` one.
+    /// Finishes the upload of a JPEG without an end marker, and returns it if it has all its pixels.
+    /// Otherwise returns `None`, and leaves the JPEG in `unfinished`.
     async fn finish_without_eoi(
         &self,
         upload: store::Upload,
@@ -225,11 +250,13 @@ impl PreparedUpload {
             bytes: None,
             expires_at: Instant::now() + OWNERSHIP_PERIOD,
         });
+
         let may_continue =
             self.visible_bytes() == 0 && upload.size() <= CONTINUED_MAX_BYTES && is_client_here;
         if !may_continue && upload.size() > WITHOUT_EOI_MAX_BYTES {
             return Ok(None);
         }
+
         let uploaded = upload.finish(None).await?;
         if has_all_pixels(&self.store, &uploaded).await? {
             return Ok(Some(uploaded));
@@ -246,6 +273,8 @@ impl PreparedUpload {
     ) -> Result<SentFile, FtpError> {
         let metadata = self.metadata();
         let written = metadata.written;
+
+        // First choice: the requested name.
         if let Some(condition) = self.condition(uploaded.size(), completeness) {
             let revision = self.existing.as_ref().map(|head| head.meta.modified);
             let store = self.store.clone().owning(&self.key, revision);
@@ -257,6 +286,8 @@ impl PreparedUpload {
                 result => return Ok(SentFile::new(self.key.clone(), result?, written)),
             }
         }
+
+        // Second choice: the free name that the file's earlier pieces have.
         if let Some(SentFile { key, revision, .. }) = self.continued_in_place(uploaded.size()) {
             let store = self.store.clone().owning(key, Some(*revision));
             match store.put(key.clone(), uploaded, Condition::Revision(*revision), metadata.clone()).await {
@@ -269,7 +300,9 @@ impl PreparedUpload {
                 }
             }
         }
-        // The reply may promise that an equal file is there, and the transfer may have taken minutes.
+
+        // Otherwise find a free name, or an equal file. That needs a new read barrier: the reply may promise
+        // that the equal file exists, and the transfer may have taken minutes.
         self.store.expire_barrier();
         let added = self.store.add(&self.name(), uploaded, metadata).await;
         let added = added.map_err(FtpError::of_free_name)?;
@@ -281,6 +314,8 @@ impl PreparedUpload {
         })
     }
 
+    /// Returns the new file's metadata. If the upload keeps all of the previous file, this records that
+    /// file's hash.
     fn metadata(&self) -> Metadata {
         let mut metadata = Metadata::written(now());
         let keeps_all =
@@ -291,25 +326,32 @@ impl PreparedUpload {
         metadata
     }
 
-    /// The own file that keeps its free name as it grows to `size`. With a new name for each piece, the trash would take
-    /// every beginning for a file of its own, and old pictures would be deleted to keep them.
+    /// Returns the own file that this upload continues, if it should keep its free name as it grows to
+    /// `size`.
+    ///
+    /// With a new name for each piece, the trash would treat every beginning as a separate file, and old
+    /// pictures would be deleted to keep them.
     fn continued_in_place(&self, size: u64) -> Option<&SentFile> {
         let UploadBase::Stored(sent, _) = &self.base else { return None };
-        // The longer names are left to the bytes that they stand for, so files that begin alike never use them up.
+        // A name with the long suffix stays reserved for the bytes with that hash, so that files that begin
+        // alike never run out of names.
         let has_short_suffix = sent.key.as_bytes().len() == self.key.as_bytes().len() + SHORT_SUFFIX_BYTES;
         let may_be_repeat = size == self.existing_bytes();
         (sent.is_own && sent.size >= NAME_KEPT_MIN_BYTES && has_short_suffix && !may_be_repeat)
             .then_some(sent)
     }
 
-    /// The condition under which the file is stored under its name; `None` if the file that has the name must stay.
+    /// Returns the condition for storing the file under the requested name, or `None` if the file that has
+    /// this name must stay.
     fn condition(&self, size: u64, completeness: &CompletenessCheck) -> Option<Condition> {
         if self.mode == UploadMode::Replace && self.may_change && size > 0 {
             return Some(Condition::Always);
         }
         let Some(existing) = &self.existing else { return Some(Condition::Absent) };
+
         let is_own = self.previous.as_ref().is_some_and(|sent| sent.is_own && sent.key == self.key);
-        // A camera may send all its pictures under one name on one connection, and may begin each with an empty file.
+        // A camera may send all its pictures under one name on one connection, and may begin each with an
+        // empty file.
         let is_next_picture = self.mode == UploadMode::Replace
             && (size == 0 || completeness.is_media() || Kind::of(&self.name(), None).is_some());
         // Filling an empty file destroys nothing, and an empty one must not keep the complete one out.
@@ -325,7 +367,8 @@ impl PreparedUpload {
         self.existing.as_ref().map_or(0, |head| head.meta.size)
     }
 
-    /// The size of the file that the client would see under this name if the upload failed.
+    /// Returns the size of the file that the client would see under this name if the upload failed; 0 if it
+    /// would see none.
     fn visible_bytes(&self) -> u64 {
         if self.may_change {
             return self.existing_bytes();
@@ -336,6 +379,8 @@ impl PreparedUpload {
         self.previous.as_ref().map_or(0, |sent| sent.size)
     }
 
+    /// Rejects sizes that suggest an interrupted upload: an empty file in place of content, an empty picture
+    /// from the role `add`, or a continued file that would shrink.
     fn check_size(&self, size: u64) -> Result<(), FtpError> {
         if size == 0 && self.visible_bytes() > 0 {
             return Err(FtpError::new(
@@ -343,9 +388,11 @@ impl PreparedUpload {
                 "there is such a file already, and an empty one does not replace it",
             ));
         }
+
         if size == 0 && !self.may_change && is_picture(&self.name(), None) {
             return Err(FtpError::new(426, "the picture is empty; nothing was stored"));
         }
+
         if self.mode != UploadMode::Replace && size < self.visible_bytes() {
             return Err(FtpError::new(
                 554,
@@ -355,13 +402,16 @@ impl PreparedUpload {
         Ok(())
     }
 
-    /// Takes in the base, and the data connection up to its orderly end.
+    /// Writes the base and then all bytes of the data connection to a new upload, which the caller must
+    /// finish.
     async fn receive(
         &self,
         incoming: &mut UploadReader,
     ) -> Result<(store::Upload, CompletenessCheck), FtpError> {
         let mut upload = self.store.upload(&self.key, None).await?;
         let mut completeness = CompletenessCheck::default();
+
+        // The first new bytes decide whether the base is used.
         let mut next = incoming.chunk().await?;
         if let Some(mut base) = self.open_base(next.as_deref().unwrap_or_default()).await? {
             while let Some(chunk) = base.next().await.transpose()? {
@@ -369,6 +419,7 @@ impl PreparedUpload {
                 upload.write(chunk).await?;
             }
         }
+
         while let Some(chunk) = next {
             completeness.update(&chunk);
             upload.write(chunk).await?;
@@ -377,7 +428,8 @@ impl PreparedUpload {
         Ok((upload, completeness))
     }
 
-    /// `first`: how the new bytes begin.
+    /// Opens the bytes that precede the new ones, which start with `first_chunk`. Returns `None` if the
+    /// upload begins a new file.
     async fn open_base(&self, first_chunk: &[u8]) -> Result<Option<Download>, FtpError> {
         Ok(Some(match &self.base {
             UploadBase::Nothing => return Ok(None),
@@ -403,7 +455,7 @@ impl PreparedUpload {
     }
 }
 
-/// How much of a file of this size stays when it is continued.
+/// Returns how many bytes of a file of this size are kept when it is continued.
 fn kept_bytes(mode: UploadMode, size: u64) -> Result<u64, FtpError> {
     let kept = if let UploadMode::Resume(offset) = mode { offset } else { size };
     if kept > size {

@@ -1,32 +1,39 @@
-//! Whether a JPEG has all its pixels, with or without an end marker. Any bytes are accepted, in linear time.
+//! Checks whether a JPEG has all its pixels, with or without an end marker. Accepts any bytes, and takes
+//! linear time.
 //!
-//! Decoders fill in what is missing, and need a sandbox. This only counts the Huffman-coded blocks (ITU T.81, annex F).
-//! It knows what cameras write: sequential files with one scan, which carry their tables.
+//! Decoders fill in missing pixels, and need a sandbox. This module only counts the Huffman-coded blocks of
+//! 8x8 samples (ITU T.81, annex F). It supports the files that cameras write: sequential, with one scan, and
+//! with their Huffman tables included.
 
 use std::collections::HashMap;
 
 use crate::segments::{self, SCAN};
 
+// The markers of the segments that describe the scan.
 const BASELINE_FRAME: u8 = 0xC0;
 const EXTENDED_FRAME: u8 = 0xC1;
 const HUFFMAN_TABLES: u8 = 0xC4;
 const RESTART_INTERVAL: u8 = 0xDD;
+
 /// The high half of the id of a table for AC coefficients.
 const AC_CLASS: u8 = 0x10;
 const BLOCK_SIDE_PIXELS: usize = 8;
-/// Zeros are valid codes, so padding would complete any picture. Only so many of them count as data, unless the
-/// picture ends with the file's very last bit.
+/// How many trailing zero bytes may count as data. Zeros are valid codes, so padding would complete any
+/// picture. The limit does not apply if the picture ends with the very last bit of the data.
 const FINAL_ZEROS_MAX_BYTES: usize = 4;
 
-/// False if blocks are missing, and for a kind of JPEG whose blocks cannot be counted.
+/// Returns whether a JPEG contains every block that its header declares. False for a kind of JPEG whose
+/// blocks cannot be counted, such as a progressive one.
 pub fn has_all_blocks(file: &[u8]) -> bool {
     skip_picture(file).is_some()
 }
 
+/// Reads the headers, and skips the first scan. Returns `None` unless the picture is known to be complete.
 fn skip_picture(file: &[u8]) -> Option<()> {
     let mut frame = None;
     let mut tables = HashMap::new();
     let mut restart_interval = 0;
+
     for segment in segments::of(file) {
         match segment.marker {
             BASELINE_FRAME | EXTENDED_FRAME => frame = Some(segment.body),
@@ -46,9 +53,11 @@ fn skip_picture(file: &[u8]) -> Option<()> {
 struct HuffmanTable<'a> {
     /// How many codes have each length from 1 to 16 bits.
     counts: &'a [u8; 16],
+    /// The symbols, in the order of their codes.
     symbols: &'a [u8],
 }
 
+/// Adds the Huffman tables of one segment to `tables`, by id. Returns `None` if the segment is truncated.
 fn read_tables<'a>(mut body: &'a [u8], tables: &mut HashMap<u8, HuffmanTable<'a>>) -> Option<()> {
     while let Some((id, rest)) = body.split_first() {
         let (counts, rest) = rest.split_first_chunk()?;
@@ -59,7 +68,7 @@ fn read_tables<'a>(mut body: &'a [u8], tables: &mut HashMap<u8, HuffmanTable<'a>
     Some(())
 }
 
-/// A scan consists of minimum coded units, which all have the same blocks.
+/// The structure of a scan: a sequence of minimum coded units (MCUs), which all have the same blocks.
 struct ScanLayout<'a> {
     units: usize,
     /// The DC and the AC table of each block of a unit.
@@ -67,12 +76,15 @@ struct ScanLayout<'a> {
 }
 
 impl<'a> ScanLayout<'a> {
+    /// Derives the layout from the frame and scan headers. Returns `None` if they are malformed, a table is
+    /// missing, or the scan does not cover all components.
     fn new(frame: &[u8], scan: &[u8], tables: &HashMap<u8, HuffmanTable<'a>>) -> Option<ScanLayout<'a>> {
         let (&[_, height_high, height_low, width_high, width_low, count], components) =
             frame.split_first_chunk()?;
         if !(1..=4).contains(&count) || scan.first() != Some(&count) {
             return None;
         }
+
         let mut blocks = Vec::new();
         let (mut unit_columns, mut unit_rows) = (1, 1);
         for component in 0..usize::from(count) {
@@ -87,6 +99,7 @@ impl<'a> ScanLayout<'a> {
             unit_columns = unit_columns.max(columns);
             unit_rows = unit_rows.max(rows);
         }
+
         let width = usize::from(u16::from_be_bytes([width_high, width_low]));
         let height = usize::from(u16::from_be_bytes([height_high, height_low]));
         let units =
@@ -94,7 +107,8 @@ impl<'a> ScanLayout<'a> {
         (units > 0 && !blocks.is_empty()).then_some(ScanLayout { units, blocks })
     }
 
-    /// `interval`: the units between two restart markers, or 0 if there are none.
+    /// Skips all units. Returns `None` if the data ends early, or if more than padding is left.
+    /// `restart_interval` is the number of units between two restart markers, or 0 if there are none.
     fn skip_scan(&self, coded: &[u8], restart_interval: usize) -> Option<()> {
         let mut bits = BitReader { rest: coded, byte: 0, unread_bits: 0 };
         for unit in 0..self.units {
@@ -105,8 +119,10 @@ impl<'a> ScanLayout<'a> {
                 bits.skip_block(*dc, *ac)?;
             }
         }
+
         let zeros = coded.iter().rev().take_while(|byte| **byte == 0).count();
-        // More data than padding means that the count went wrong, as with the rest of another picture in the camera's buffer.
+        // If more than padding is left, the count went wrong, as when the camera's buffer held the rest of
+        // another picture.
         let zeros_read = zeros.checked_sub(bits.rest.len())?;
         let ends_exactly = bits.rest.is_empty() && bits.unread_bits == 0;
         (ends_exactly || zeros_read <= FINAL_ZEROS_MAX_BYTES).then_some(())
@@ -117,7 +133,7 @@ impl<'a> ScanLayout<'a> {
 struct BitReader<'a> {
     rest: &'a [u8],
     byte: u8,
-    /// The bits that are left in `byte`.
+    /// How many low bits of `byte` have not been read yet.
     unread_bits: u8,
 }
 
@@ -125,12 +141,14 @@ impl BitReader<'_> {
     fn bit(&mut self) -> Option<usize> {
         if self.unread_bits == 0 {
             (self.byte, self.rest) = match self.rest {
+                // A data byte 0xFF is followed by a stuffed zero. Any other 0xFF begins a marker.
                 [0xFF, 0, rest @ ..] => (0xFF, rest),
                 [] | [0xFF, ..] => return None,
                 [byte, rest @ ..] => (*byte, rest),
             };
             self.unread_bits = 8;
         }
+
         self.unread_bits -= 1;
         Some(usize::from((self.byte >> self.unread_bits) & 1))
     }
@@ -139,6 +157,7 @@ impl BitReader<'_> {
         (0..bits).try_for_each(|_| self.bit().map(drop))
     }
 
+    /// Decodes one Huffman code.
     fn symbol(&mut self, table: HuffmanTable<'_>) -> Option<u8> {
         // Codes of one length are consecutive numbers, so `rank` counts from the first of them.
         let mut rank = 0;
@@ -154,10 +173,13 @@ impl BitReader<'_> {
         None
     }
 
+    /// Skips one block: its DC coefficient, and its run-length coded AC coefficients.
     fn skip_block(&mut self, dc: HuffmanTable<'_>, ac: HuffmanTable<'_>) -> Option<()> {
         const END_OF_BLOCK: u8 = 0;
+
         let size = self.symbol(dc)?;
         self.skip(size)?;
+
         let mut coefficients = 1;
         while coefficients < BLOCK_SIDE_PIXELS.pow(2) {
             let symbol = self.symbol(ac)?;
@@ -172,7 +194,7 @@ impl BitReader<'_> {
         Some(())
     }
 
-    /// [`segments`] has checked the marker's number.
+    /// Skips the rest of the current byte and a restart marker. [`segments`] has checked the marker's number.
     fn skip_restart_marker(&mut self) -> Option<()> {
         let fill = self.rest.iter().take_while(|byte| **byte == 0xFF).count();
         let (marker, rest) = self.rest[fill..].split_first()?;

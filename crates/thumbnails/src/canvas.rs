@@ -1,7 +1,7 @@
-//! Makes a picture smaller while its rows arrive, in any order.
+//! Scales a picture down while its rows arrive, in any order.
 //!
-//! Each pixel of the thumbnail is the mean of the area that it covers. What never arrives, because the
-//! picture is transparent, cut short or smaller than its frame, shows the background.
+//! Each pixel of the thumbnail is the mean of the area that it covers. The background shows where the picture
+//! is transparent, truncated, or smaller than its frame.
 
 use crate::size::Size;
 
@@ -13,22 +13,29 @@ const BACKGROUND: f32 = 144.0;
 /// Red, green, blue and opacity.
 pub type Pixel = [u8; 4];
 
-/// The share of a row or column of the picture that falls to `first`; the rest falls to the next one.
+/// How a row or column of the picture is divided between two adjacent ones of the thumbnail.
 #[derive(Clone, Copy)]
 struct Share {
+    /// The index of the first of the two.
     first: usize,
+    /// The fraction of `first` that is covered.
     weight: f32,
+    /// The fraction of `first + 1` that is covered.
     next_weight: f32,
 }
 
+/// A thumbnail in progress. `width` and `height` are those of the thumbnail.
 pub struct Canvas {
     width: usize,
     height: usize,
+    /// The share of each column of the picture.
     columns: Vec<Share>,
+    /// The thumbnail's height divided by the picture's.
     vertical_scale: f64,
-    /// Sums of colours, each times its opacity, and of opacities. One row and one column more than needed,
-    /// for rests that are zero.
+    /// For each pixel, the weighted sums of its premultiplied colours and of its opacity. An extra row and
+    /// column take the `next_weight` of the last ones, which is zero.
     sums: Vec<[f32; 4]>,
+    /// Scratch space for the current row, scaled only horizontally.
     line: Vec<[f32; 4]>,
 }
 
@@ -41,9 +48,10 @@ pub struct Bitmap {
 }
 
 impl Canvas {
-    /// For a picture of this size, which may not be zero.
+    /// Creates the canvas for a picture of `width` by `height` pixels. Panics if either is zero.
     pub fn new(width: u32, height: u32, size: Size) -> Canvas {
         assert!(width > 0 && height > 0, "an empty picture has no thumbnail");
+
         let longer = width.max(height);
         let fit = |side: u32| {
             if longer <= size.side() {
@@ -55,6 +63,7 @@ impl Canvas {
         };
         let (small_width, small_height) = (fit(width) as usize, fit(height) as usize);
         let horizontal_scale = small_width as f64 / f64::from(width);
+
         Canvas {
             width: small_width,
             height: small_height,
@@ -65,13 +74,14 @@ impl Canvas {
         }
     }
 
-    /// Adds the row `y`. Each pixel must come only once.
+    /// Adds row `y` of the picture. Each pixel must be added only once.
     pub fn add(&mut self, y: u32, pixels: impl Iterator<Item = Pixel>) {
         self.add_part(y, 0, 1, pixels);
     }
 
     /// Adds pixels of the row `y`: every `step`th from column `first` on.
     pub fn add_part(&mut self, y: u32, first: usize, step: usize, pixels: impl Iterator<Item = Pixel>) {
+        // Scale the row horizontally.
         self.line.fill([0.0; 4]);
         for (column, [red, green, blue, opacity]) in self.columns.iter().skip(first).step_by(step).zip(pixels)
         {
@@ -81,6 +91,8 @@ impl Canvas {
             add_weighted(&mut self.line[column.first], pixel, column.weight);
             add_weighted(&mut self.line[column.first + 1], pixel, column.next_weight);
         }
+
+        // Divide the result between the two rows of the thumbnail that it overlaps.
         let row = share(y, self.vertical_scale);
         let (_, sums) = self.sums.split_at_mut(row.first * (self.width + 1));
         let (sums, next) = sums.split_at_mut(self.width + 1);
@@ -90,6 +102,7 @@ impl Canvas {
         }
     }
 
+    /// Blends the sums with the background, and returns the thumbnail.
     pub fn finish(self) -> Bitmap {
         let on_background = |[red, green, blue, opacity]: [f32; 4]| {
             let background = BACKGROUND * (1.0 - opacity);
@@ -107,7 +120,7 @@ fn add_weighted(sum: &mut [f32; 4], pixel: [f32; 4], weight: f32) {
     }
 }
 
-/// Where a row or column goes if it becomes `scale` (at most 1) rows or columns.
+/// Returns the share of the row or column at `position`, if the picture is scaled by `scale` (at most 1).
 fn share(position: u32, scale: f64) -> Share {
     let (begin, end) = (f64::from(position) * scale, f64::from(position + 1) * scale);
     let border = begin.floor() + 1.0;

@@ -5,15 +5,16 @@ use mozjpeg::{ColorSpace, Compress, Marker};
 use crate::profile::Profile;
 
 const QUALITY: f32 = 75.0;
-/// For pictures that are too large at [`QUALITY`].
+/// The qualities that are tried in turn if the file is too large at [`QUALITY`].
 const LOWER_QUALITIES: [f32; 3] = [55.0, 35.0, 20.0];
 
-/// Writes a picture of at most 65,500 pixels in each direction, given row by row.
+/// Encodes RGB pixels, given row by row, as a JPEG. Each side may have at most 65,500 pixels.
 pub fn encode(width: usize, pixels: &[[u8; 3]]) -> Vec<u8> {
     encode_within(width, pixels, None, usize::MAX)
 }
 
-/// Lowers the quality until the file has at most `max_bytes`. Pure noise can exceed them even at the lowest.
+/// Like `encode`, but embeds `profile`, and lowers the quality until the file has at most `max_bytes`. Pure
+/// noise can exceed that limit even at the lowest quality.
 pub fn encode_within(
     width: usize,
     pixels: &[[u8; 3]],
@@ -22,6 +23,7 @@ pub fn encode_within(
 ) -> Vec<u8> {
     let height = pixels.len() / width;
     assert!(height > 0 && width * height == pixels.len(), "rows are complete");
+
     let write = |quality| {
         let mut encoder = Compress::new(ColorSpace::JCS_RGB);
         encoder.set_fastest_defaults();
@@ -30,6 +32,7 @@ pub fn encode_within(
         }
         encoder.set_size(width, height);
         encoder.set_quality(quality);
+
         let mut encoder = encoder.start_compress(Vec::new())?;
         for segment in profile.into_iter().flat_map(Profile::segments) {
             encoder.write_marker(Marker::APP(2), &segment);
@@ -38,6 +41,7 @@ pub fn encode_within(
         encoder.finish()
     };
     let write = |quality| write(quality).expect("writing to memory cannot fail");
+
     let lower = |file: Vec<u8>, quality| if file.len() <= max_bytes { file } else { write(quality) };
     LOWER_QUALITIES.into_iter().fold(write(QUALITY), lower)
 }

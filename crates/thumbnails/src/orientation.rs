@@ -3,12 +3,12 @@
 
 use crate::canvas::Bitmap;
 
-/// What to do to a picture, in this order.
+/// The steps that turn a picture upright, in the order of the fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Orientation {
     mirror_columns: bool,
     mirror_rows: bool,
-    /// Rows become columns.
+    /// Whether to transpose the picture, so that rows become columns.
     swap: bool,
 }
 
@@ -22,17 +22,18 @@ impl Orientation {
     }
 }
 
-/// The orientation in EXIF data, which begins with a TIFF header. Whatever cannot be read changes
-/// nothing.
+/// Reads the orientation from EXIF data, which begins with a TIFF header. If the tag is missing or invalid,
+/// the result leaves the picture as it is.
 pub fn of(exif: &[u8]) -> Orientation {
     Orientation::from_exif_value(crate::exif::orientation(exif).unwrap_or(1))
 }
 
-/// Turns a thumbnail as its camera was held.
+/// Rotates and mirrors a thumbnail so that it is upright.
 pub(crate) fn upright(small: Bitmap, orientation: Orientation) -> Bitmap {
     if orientation == Orientation::default() {
         return small;
     }
+
     let Orientation { mirror_columns, mirror_rows, swap } = orientation;
     let (width, height) = if swap { (small.height, small.width) } else { (small.width, small.height) };
     let source_pixel = |x: usize, y: usize| {
@@ -41,6 +42,7 @@ pub(crate) fn upright(small: Bitmap, orientation: Orientation) -> Bitmap {
         let y = if mirror_rows { small.height - 1 - y } else { y };
         small.pixels[y * small.width + x]
     };
+
     let pixels =
         (0..height).flat_map(|y| (0..width).map(move |x| (x, y))).map(|(x, y)| source_pixel(x, y)).collect();
     Bitmap { width, height, pixels }

@@ -13,12 +13,12 @@ pub enum Size {
 impl Size {
     pub const ALL: [Size; 4] = [Size::Tile, Size::Small, Size::Medium, Size::Large];
 
-    /// The smallest size whose longer side has this many pixels, or else the largest.
+    /// Returns the smallest size whose longer side has at least `pixels`, or else the largest size.
     pub fn fitting(pixels: u64) -> Size {
         Size::ALL.into_iter().find(|size| u64::from(size.side()) >= pixels).unwrap_or(Size::Large)
     }
 
-    /// The longer side in pixels, at most.
+    /// Returns the maximum length of the longer side, in pixels.
     pub const fn side(self) -> u32 {
         match self {
             Size::Tile => 320,
@@ -28,7 +28,7 @@ impl Size {
         }
     }
 
-    /// A larger file gets a lower quality.
+    /// Returns the file size above which a thumbnail is encoded again at a lower quality.
     pub const fn max_bytes(self) -> usize {
         match self {
             // Ten a second fit through a link of 20 Mbit/s.

@@ -1,4 +1,7 @@
-//! Where HEIF and WebP files have their EXIF data. It may be anywhere, and a bounded number of reads finds it.
+//! Locates the EXIF data of HEIF and WebP files. It may be anywhere, and a bounded number of reads finds it.
+//!
+//! A HEIF file consists of nested *boxes*. Its tiles and its EXIF data are *items*, which two tables
+//! describe: the box `iinf` has the type of each item, and `iloc` its byte ranges, or *extents*.
 
 use std::ops::Range;
 
@@ -7,10 +10,11 @@ use rules::media_container::{BOXES_MAX, Fields, Read, WHOLE_FILE, beginning, box
 /// How much is read of each table of a HEIF file's items. That is enough for about 3,000 tiles.
 pub const TABLE_MAX_BYTES: usize = 64 << 10;
 
-/// An item's offset counts from the start of the file, or from that of the box `idat`.
+// HEIF's construction methods: an item's offset counts from the start of the file, or of the box `idat`.
 const IN_FILE: u64 = 0;
 const IN_IDAT: u64 = 1;
 
+/// Returns the byte range of the body of a WebP file's EXIF chunk, if that is among the first `BOXES_MAX`.
 pub(super) fn in_webp(read: Read<'_>) -> Option<Range<u64>> {
     let mut at = b"RIFFsizeWEBP".len() as u64;
     for _ in 0..BOXES_MAX {
@@ -25,12 +29,13 @@ pub(super) fn in_webp(read: Read<'_>) -> Option<Range<u64>> {
     None
 }
 
-/// `iinf` says which item is the EXIF data, and `iloc` where that item is.
+/// Returns the byte range of a HEIF file's EXIF data, from its TIFF header on.
 pub(super) fn in_heif(read: Read<'_>) -> Option<Range<u64>> {
     // The box begins with a version.
     let meta = skip(find(read, WHOLE_FILE, b"meta")?, 4);
     let table = |kind| Some(beginning(read, find(read, meta.clone(), kind)?, TABLE_MAX_BYTES));
     let extent = first_extent(&table(b"iloc")?, exif_item(&table(b"iinf")?)?)?;
+
     let mut item = match extent.method {
         IN_FILE => skip(WHOLE_FILE, extent.offset),
         IN_IDAT => skip(find(read, meta, b"idat")?, extent.offset),
@@ -39,10 +44,13 @@ pub(super) fn in_heif(read: Read<'_>) -> Option<Range<u64>> {
     if extent.length > 0 {
         item.end = item.start.checked_add(extent.length)?;
     }
+
+    // The item begins with the number of bytes to skip before the TIFF header.
     let before_tiff = Fields(&read(item.start, 4)).number(4)?;
     Some(skip(item, 4 + before_tiff))
 }
 
+/// Returns the id of the item that holds the EXIF data.
 fn exif_item(iinf: &[u8]) -> Option<u64> {
     let count_bytes = if Fields(iinf).version()? == 0 { 2 } else { 4 };
     boxes(&reader(iinf), 4 + count_bytes..iinf.len() as u64).find_map(|(_, entry)| {
@@ -55,19 +63,23 @@ fn exif_item(iinf: &[u8]) -> Option<u64> {
 }
 
 struct Extent {
+    /// The origin of `offset`. Only `IN_FILE` and `IN_IDAT` are supported.
     method: u64,
     offset: u64,
-    /// 0 means all the rest.
+    /// The length in bytes; 0 means up to the end of the file, or of `idat`.
     length: u64,
 }
 
+/// Returns the first extent of the item with the id `wanted`.
 fn first_extent(iloc: &[u8], wanted: u64) -> Option<Extent> {
+    // The table's header determines the widths of the fields in its entries.
     let mut fields = Fields(iloc);
     let version = fields.version()?;
     let sizes = fields.number(2)? as usize;
     let [offset_bytes, length_bytes, base_bytes] = [12, 8, 4].map(|shift| sizes >> shift & 0xF);
     let index_bytes = if version == 0 { 0 } else { sizes & 0xF };
     let id_bytes = if version < 2 { 2 } else { 4 };
+
     for _ in 0..fields.number(id_bytes)? {
         let id = fields.number(id_bytes)?;
         let method = if version == 0 { IN_FILE } else { fields.number(2)? & 0xF };

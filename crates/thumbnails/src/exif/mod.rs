@@ -1,4 +1,8 @@
-//! The few EXIF tags that we read. No input makes this panic, and the work is linear in its length.
+//! Reads a picture's time and orientation from its EXIF data. No input causes a panic, and the work is linear
+//! in its length.
+//!
+//! EXIF data has the format of TIFF: a header gives the byte order and, at offset 4, the position of the
+//! first *directory*, which is a list of tagged entries.
 
 mod location;
 
@@ -16,14 +20,15 @@ pub const BEGINNING_BYTES: usize = 64 << 10;
 const EXIF_LABEL: &[u8] = b"Exif\0\0";
 const ENTRY_BYTES: usize = 12;
 const ORIENTATION: u16 = 0x0112;
+/// The tag that points to the directory with the times.
 const EXIF_DIRECTORY: u16 = 0x8769;
 /// `DateTimeOriginal` and `DateTimeDigitized`. The plain `DateTime` is that of the last edit.
 const TIME_TAGS: [u16; 2] = [0x9003, 0x9004];
 const TYPE_ASCII: u16 = 2;
 const TYPE_SHORT: u16 = 3;
 
-/// When a picture was taken, by the camera's clock and in its time zone. Reads JPEG, PNG, WebP, HEIF, AVIF and TIFF,
-/// which most raw formats are based on.
+/// Returns when a picture was taken, by the camera's clock and in its time zone, or `None` if no valid time
+/// is found. Reads JPEG, PNG, WebP, HEIF, AVIF and TIFF, which most raw formats are based on.
 pub fn taken(file: &[u8]) -> Option<PrimitiveDateTime> {
     is_supported(file).then(|| read_taken(&reader(file)))?
 }
@@ -35,18 +40,20 @@ pub fn read_taken(read: Read<'_>) -> Option<PrimitiveDateTime> {
         let exif = beginning(read, range, BEGINNING_BYTES);
         time_in(Tiff::new(exif.strip_prefix(EXIF_LABEL).unwrap_or(&exif))?)
     };
+
     match Format::of(&start)? {
         Format::Jpeg => time_in(Tiff::new(of_jpeg(&start)?)?),
         Format::Png => time_in(tiff_after(&start, b"eXIf")?),
         Format::Tiff => time_in(Tiff::new(&start)?),
         Format::Webp => time_at(location::in_webp(read)?),
-        // The tables may be damaged, or in a later part of an upload.
+        // Fall back to searching for the label: the tables may be damaged, or in a later part of an upload.
         Format::Heif => {
             location::in_heif(read).and_then(time_at).or_else(|| time_in(tiff_after(&start, EXIF_LABEL)?))
         }
     }
 }
 
+/// Returns the first valid time among the `TIME_TAGS`.
 fn time_in(tiff: Tiff<'_>) -> Option<PrimitiveDateTime> {
     let directory = tiff.long(tiff.entry(tiff.long(4)?, EXIF_DIRECTORY)?.1)?;
     TIME_TAGS.into_iter().find_map(|tag| {
@@ -65,6 +72,7 @@ pub fn may_be_anywhere(beginning: &[u8]) -> bool {
     matches!(Format::of(beginning), Some(Format::Webp | Format::Heif))
 }
 
+/// Returns the value of the orientation tag, without checking its range.
 pub(crate) fn orientation(exif: &[u8]) -> Option<u16> {
     let tiff = Tiff::new(exif.strip_prefix(EXIF_LABEL).unwrap_or(exif))?;
     let (_, value) = tiff.entry(tiff.long(4)?, ORIENTATION).filter(|(kind, _)| *kind == TYPE_SHORT)?;
@@ -103,12 +111,12 @@ pub(crate) fn of_jpeg(file: &[u8]) -> Option<&[u8]> {
         .find_map(|segment| segment.body.strip_prefix(EXIF_LABEL).filter(|data| Tiff::new(data).is_some()))
 }
 
-/// The first TIFF header that follows this label.
+/// Searches the file for the first TIFF header that directly follows `label`.
 fn tiff_after<'a>(file: &'a [u8], label: &[u8]) -> Option<Tiff<'a>> {
     (0..file.len()).find_map(|at| Tiff::new(file[at..].strip_prefix(label)?))
 }
 
-/// `2026:12:20 09:38:12`. Some cameras use other separators.
+/// Parses a time such as `2026:12:20 09:38:12`. Ignores the separators, because some cameras use others.
 fn parse_time(text: &[u8]) -> Option<PrimitiveDateTime> {
     let two_digits = |at: usize| str::from_utf8(text.get(at..at + 2)?).ok()?.parse::<u8>().ok();
     let year = i32::from(two_digits(0)?) * 100 + i32::from(two_digits(2)?);
@@ -116,6 +124,7 @@ fn parse_time(text: &[u8]) -> Option<PrimitiveDateTime> {
     Some(date.with_time(Time::from_hms(two_digits(11)?, two_digits(14)?, two_digits(17)?).ok()?))
 }
 
+/// TIFF data, from its header on. Offsets count from that header, and a read beyond the end returns `None`.
 struct Tiff<'a> {
     data: &'a [u8],
     is_little_endian: bool,
@@ -131,18 +140,21 @@ impl Tiff<'_> {
         Some(Tiff { data, is_little_endian })
     }
 
+    /// Reads a 16-bit number, TIFF's SHORT.
     fn short(&self, at: usize) -> Option<u16> {
         let bytes = *self.data.get(at..)?.first_chunk()?;
         Some(if self.is_little_endian { u16::from_le_bytes(bytes) } else { u16::from_be_bytes(bytes) })
     }
 
+    /// Reads a 32-bit number, TIFF's LONG.
     fn long(&self, at: usize) -> Option<usize> {
         let bytes = *self.data.get(at..)?.first_chunk()?;
         Some(if self.is_little_endian { u32::from_le_bytes(bytes) } else { u32::from_be_bytes(bytes) }
             as usize)
     }
 
-    /// The type of a tag in the directory at this offset, and the offset of its value field.
+    /// Finds `tag` in the directory at this offset. Returns the entry's type, and the offset of its value
+    /// field.
     fn entry(&self, directory: usize, tag: u16) -> Option<(u16, usize)> {
         let entry = (0..usize::from(self.short(directory)?))
             .map(|position| directory + 2 + position * ENTRY_BYTES)

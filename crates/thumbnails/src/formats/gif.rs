@@ -1,14 +1,14 @@
-//! GIF: the first frame, row by row.
+//! Decodes the first frame of a GIF, row by row.
 
 use gif::{ColorOutput, DecodeOptions};
 
 use super::{DecodedPicture, DrawResult};
 use crate::{Error, canvas::Canvas, check_dimensions, size::Size};
 
-/// This is a matter of time: only one row is in memory.
+/// Limits the time for decoding. Memory is no concern, because only one row is held.
 const PIXELS_MAX: u64 = 50_000_000;
 
-/// The first row and the step between rows of the passes of an interlaced frame.
+/// The passes of an interlaced frame, each as (first row, row step).
 const PASSES: [(u32, usize); 4] = [(0, 8), (4, 8), (2, 4), (1, 2)];
 
 pub fn draw(picture: &[u8], size: Size) -> DrawResult {
@@ -16,17 +16,20 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     let mut options = DecodeOptions::new();
     options.set_color_output(ColorOutput::RGBA);
     let mut decoder = options.read_info(picture).map_err(damaged)?;
+
     let frame = decoder.next_frame_info().map_err(damaged)?.ok_or(Error::Damaged)?;
     let left = usize::from(frame.left);
     let top = u32::from(frame.top);
     let frame_width = u32::from(frame.width);
     let frame_height = u32::from(frame.height);
     let passes = if frame.interlaced { &PASSES[..] } else { &[(0, 1)] };
+
     // Some programs write a frame that is larger than the picture, or a picture without a size.
     let width = u32::from(decoder.width()).max(left as u32 + frame_width);
     let height = u32::from(decoder.height()).max(top + frame_height);
     check_dimensions(frame_width, frame_height, PIXELS_MAX)?;
     check_dimensions(width, height, PIXELS_MAX)?;
+
     let mut canvas = Canvas::new(width, height, size);
     let mut row = vec![0; decoder.line_length()];
     let rows = passes.iter().flat_map(|&(first, step)| (first..frame_height).step_by(step));
@@ -37,5 +40,6 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
             _ => break,
         }
     }
+
     Ok(DecodedPicture { small: canvas.finish(), exif: Vec::new(), profile: Vec::new() })
 }

@@ -1,4 +1,5 @@
-//! The formats, each with its limit on pixels.
+//! One decoder for each format. Its function `draw` checks the format's limit on pixels, decodes the picture,
+//! and scales it down.
 
 mod gif;
 mod jpeg;
@@ -8,9 +9,9 @@ mod webp;
 use crate::{Error, canvas::Bitmap, size::Size};
 
 pub struct DecodedPicture {
-    /// The thumbnail, not turned yet.
+    /// The thumbnail, before the EXIF orientation is applied.
     pub small: Bitmap,
-    /// Empty if the picture has none.
+    /// The EXIF data; empty if the picture has none.
     pub exif: Vec<u8>,
     /// The ICC profile; empty if the picture has none.
     pub profile: Vec<u8>,
@@ -18,7 +19,7 @@ pub struct DecodedPicture {
 
 type DrawResult = Result<DecodedPicture, Error>;
 
-/// The decoder for a picture that begins with these bytes.
+/// Returns the decoder for a file that begins with these bytes, or `None` if its format is not supported.
 pub fn decoder(beginning: &[u8]) -> Option<fn(&[u8], Size) -> DrawResult> {
     match rules::media::sniff(beginning)? {
         "jpg" => Some(jpeg::draw),

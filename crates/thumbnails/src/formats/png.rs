@@ -1,4 +1,4 @@
-//! PNG, row by row. An animation shows the picture that programs without animations show.
+//! Decodes a PNG, row by row. An animation yields its default image, as in viewers that do not animate.
 
 use std::io::Cursor;
 
@@ -12,12 +12,12 @@ use crate::{
     size::Size,
 };
 
-/// This is a matter of time: only one row is in memory.
+/// Limits the time for decoding. Memory is no concern, because only one row is held.
 const PIXELS_MAX: u64 = 50_000_000;
-/// For rows, and for texts and colour profiles in the file.
+/// The memory that the decoder may use for rows, and for metadata such as the colour profile.
 const DECODER_MAX_BYTES: usize = 16 << 20;
 
-/// The first column and row, and the steps between columns and rows, of the passes of an interlaced picture.
+/// The passes of an interlaced picture (Adam7), each as (first column, first row, column step, row step).
 const PASSES: [(usize, u32, usize, u32); 7] =
     [(0, 0, 8, 8), (4, 0, 8, 8), (0, 4, 4, 8), (2, 0, 4, 4), (0, 2, 2, 4), (1, 0, 2, 2), (0, 1, 1, 2)];
 
@@ -27,6 +27,7 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     decoder.set_ignore_text_chunk(true);
     let (width, height) = decoder.read_header_info().map_err(classify)?.size();
     check_dimensions(width, height, PIXELS_MAX)?;
+
     let mut reader = decoder.read_info().map_err(classify)?;
     let to_rgba = match reader.output_color_type().0 {
         ColorType::Grayscale => |bytes: &[u8]| [bytes[0], bytes[0], bytes[0], 255],
@@ -36,6 +37,7 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
         ColorType::Indexed => unreachable!("the decoder looks up the colours"),
     };
     let samples = reader.output_color_type().0.samples();
+
     let mut canvas = Canvas::new(width, height, size);
     let passes = if reader.info().interlaced { &PASSES[..] } else { &[(0, 0, 1, 1)] };
     let rows = passes.iter().filter(|(column, ..)| *column < width as usize).flat_map(
@@ -49,6 +51,7 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
             Err(_) => break,
         }
     }
+
     let exif = reader.info().exif_metadata.as_deref().unwrap_or_default().to_vec();
     let profile = reader.info().icc_profile.as_deref().unwrap_or_default().to_vec();
     Ok(DecodedPicture { small: canvas.finish(), exif, profile })

@@ -1,4 +1,4 @@
-//! WebP, which can only be decoded as a whole; of an animation the first frame.
+//! Decodes a WebP picture, which is only possible as a whole. An animation yields its first frame.
 
 use std::io::Cursor;
 
@@ -7,9 +7,11 @@ use image_webp::{DecodingError, WebPDecoder};
 use super::{DecodedPicture, DrawResult};
 use crate::{Error, canvas::Canvas, check_dimensions, size::Size};
 
-/// Seven bytes each: four while the picture is decoded, three when it is done.
+/// Limits the memory for a still picture. A pixel takes seven bytes: four in the decoder, three in the
+/// result.
 const PIXELS_MAX: u64 = 13_000_000;
-/// Sixteen bytes each: the frame, the canvas that it is laid on, and the result.
+/// Limits the memory for an animation. A pixel takes sixteen bytes: in the frame, in the canvas that the
+/// frame is drawn on, and in the result.
 const ANIMATED_PIXELS_MAX: u64 = 6_000_000;
 
 pub fn draw(picture: &[u8], size: Size) -> DrawResult {
@@ -17,9 +19,11 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     decoder.set_memory_limit(picture.len());
     let (width, height) = decoder.dimensions();
     check_dimensions(width, height, if decoder.is_animated() { ANIMATED_PIXELS_MAX } else { PIXELS_MAX })?;
+
     let mut pixels = vec![0; decoder.output_buffer_size().ok_or(Error::TooLarge)?];
     decoder.read_image(&mut pixels).map_err(classify)?;
     let exif = decoder.exif_metadata().ok().flatten().unwrap_or_default();
+
     let mut canvas = Canvas::new(width, height, size);
     let samples = if decoder.has_alpha() { 4 } else { 3 };
     let to_rgba =
@@ -27,7 +31,8 @@ pub fn draw(picture: &[u8], size: Size) -> DrawResult {
     for (y, row) in (0..).zip(pixels.chunks_exact(width as usize * samples)) {
         canvas.add(y, row.chunks_exact(samples).map(to_rgba));
     }
-    // The profile may be as large as the file.
+
+    // Free the pixels first, because the profile may be as large as the file.
     drop(pixels);
     let profile = decoder.icc_profile().ok().flatten().unwrap_or_default();
     Ok(DecodedPicture { small: canvas.finish(), exif, profile })

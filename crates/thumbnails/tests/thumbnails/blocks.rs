@@ -1,13 +1,15 @@
-//! A JPEG that lacks only its end marker is told from one that lacks pixels.
+//! Tests that `has_all_blocks` distinguishes a JPEG that lacks only its end marker from one that lacks
+//! pixels.
 
 use thumbnails::{encode, has_all_blocks};
 
+/// Returns a JPEG of deterministic noise.
 fn noise(width: usize, height: usize) -> Vec<u8> {
     let pixel = |at: usize| [at * at, at * 97, at * at / 7].map(|level| level as u8);
     encode(width, &(0..width * height).map(pixel).collect::<Vec<_>>())
 }
 
-/// Without their end markers.
+/// Returns complete JPEGs of several kinds and sizes, without their end markers.
 fn pictures() -> Vec<Vec<u8>> {
     let samples: [&[u8]; 3] = [
         include_bytes!("samples/grey.jpg"),
@@ -19,6 +21,7 @@ fn pictures() -> Vec<Vec<u8>> {
         files.push(noise(width, height));
         files.push(encode(width, &vec![[128; 3]; width * height]));
     }
+
     files.iter().map(|file| file.strip_suffix(b"\xff\xd9").unwrap().to_vec()).collect()
 }
 
@@ -64,6 +67,7 @@ fn a_picture_may_end_in_many_zeros() {
     encoder.write_scanlines(&[128; 64 * 64 * 3]).unwrap();
     let file = encoder.finish().unwrap();
     let file = file.strip_suffix(b"\xff\xd9").unwrap();
+
     assert!(file.ends_with(&[0; 16]));
     assert!(has_all_blocks(file));
     assert!(!has_all_blocks(&file[..file.len() - 1]));

@@ -1,4 +1,4 @@
-//! The time at which a picture was taken.
+//! Tests reading the time at which a picture was taken.
 
 use crate::painter::Picture;
 use rules::media_container::BOXES_MAX;
@@ -9,15 +9,19 @@ const ORIGINAL: u16 = 0x9003;
 const DIGITIZED: u16 = 0x9004;
 const TEXT: &str = "2025:07:13 10:15:42";
 
-/// TIFF data whose EXIF directory has these times.
+/// Builds TIFF data whose EXIF directory has these tags and times. `is_little` selects little-endian numbers.
 fn tiff(times: &[(u16, &str)], is_little: bool) -> Vec<u8> {
     let short = |value: u16| if is_little { value.to_le_bytes() } else { value.to_be_bytes() };
     let long =
         |value: usize| if is_little { (value as u32).to_le_bytes() } else { (value as u32).to_be_bytes() };
     let entry =
         |tag, kind, count, value| [&short(tag)[..], &short(kind), &long(count), &long(value)].concat();
+
+    // The header, and a first directory that only points to the EXIF directory at offset 26.
     let order: &[u8] = if is_little { b"II*\0" } else { b"MM\0*" };
     let mut data = [order, &long(8), &short(1), &entry(0x8769, 4, 1, 26), &long(0)].concat();
+
+    // The EXIF directory, followed by its texts of 20 bytes each.
     data.extend(short(times.len() as u16));
     for (position, (tag, _)) in times.iter().enumerate() {
         data.extend(entry(*tag, 2, 20, 32 + 12 * times.len() + 20 * position));
@@ -27,6 +31,7 @@ fn tiff(times: &[(u16, &str)], is_little: bool) -> Vec<u8> {
     data
 }
 
+/// Builds a HEIF box: its length, type and body.
 fn boxed(kind: &[u8], body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32 + 8).to_be_bytes()[..], kind, body].concat()
 }
@@ -39,11 +44,13 @@ enum Items {
     Inside,
 }
 
-/// The EXIF data follows the tiles, which have 1,000 bytes each. It has no label, so only the tables lead to it.
+/// Builds a HEIF file whose table `iloc` has this version. The EXIF data follows the tiles, which have 1,000
+/// bytes each. It has no label, so only the tables lead to it.
 fn heif(exif: &[u8], tiles: usize, version: u8, place: Items) -> Vec<u8> {
     let number = |value: usize, bytes: usize| (value as u64).to_be_bytes()[8 - bytes..].to_vec();
     let id_bytes = if version == 2 { 4 } else { 2 };
     let items = [&vec![0; tiles * 1_000][..], b"\0\0\0\x02..", exif].concat();
+
     let meta = |base: usize, idat: &[u8]| {
         let mut iinf = [vec![version / 2, 0, 0, 0], number(tiles + 1, id_bytes)].concat();
         let mut iloc =
@@ -66,6 +73,7 @@ fn heif(exif: &[u8], tiles: usize, version: u8, place: Items) -> Vec<u8> {
             &[vec![0; 4], boxed(b"iloc", &iloc), boxed(b"iinf", &iinf), boxed(b"idat", idat)].concat(),
         )
     };
+
     let start = boxed(b"ftyp", b"heic");
     let base = start.len() + 8;
     match place {
@@ -75,12 +83,13 @@ fn heif(exif: &[u8], tiles: usize, version: u8, place: Items) -> Vec<u8> {
     }
 }
 
-/// The EXIF data follows so many chunks of an odd size.
+/// Builds a WebP file in which the EXIF data follows `chunks` other chunks of an odd size.
 fn webp(exif: &[u8], chunks: usize) -> Vec<u8> {
     let chunk = [&b"ANMF"[..], &1_999_u32.to_le_bytes(), &[0; 2_000]].concat();
     [b"RIFF....WEBP", &chunk.repeat(chunks)[..], b"EXIF", &(exif.len() as u32).to_le_bytes(), exif].concat()
 }
 
+/// Wraps the EXIF data in each supported container.
 fn files(exif: Vec<u8>) -> [Vec<u8>; 7] {
     let without_tables = [b"\0\0\0\x18ftypheic....infeExif\0\0....\0\0\0\x06Exif\0\0", &exif[..]].concat();
     let picture = Picture { exif: exif.clone(), ..Picture::of_size(16, 16) };
@@ -103,6 +112,7 @@ fn time_is_found_in_each_format() {
             assert_eq!(taken(&file), Some(datetime!(2025-07-13 10:15:42)), "{:?}", &file[..12]);
         }
     }
+
     assert_eq!(taken(&Picture::of_size(16, 16).jpeg()), None);
     assert!(!is_supported(b"\0\0\0\x20ftypisom"));
 }
@@ -116,6 +126,7 @@ fn tables_of_a_heif_file_lead_beyond_the_beginning() {
             assert_eq!(taken(&file), Some(datetime!(2025-07-13 10:15:42)), "{place:?} {version}");
         }
     }
+
     // Each item takes 22 bytes of `iloc`.
     let after = |tiles| taken(&heif(&exif, tiles, 0, Items::After));
     assert!(after(TABLE_MAX_BYTES / 22 - 1).is_some() && after(TABLE_MAX_BYTES / 22).is_none());
@@ -145,7 +156,7 @@ fn only_the_beginning_is_read() {
     let after = |padding| taken(&[b"\x89PNG", &vec![0; padding][..], b"eXIf", &exif].concat());
     assert!(after(BEGINNING_BYTES - 200).is_some() && after(BEGINNING_BYTES).is_none());
 
-    // A segment may go on beyond it.
+    // A segment may extend beyond the bytes that are read.
     let long = [exif.clone(), vec![0; 65_400]].concat();
     assert!(taken(&Picture { exif: long, ..Picture::of_size(16, 16) }.jpeg()[..1_000]).is_some());
 }

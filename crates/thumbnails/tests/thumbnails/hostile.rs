@@ -3,25 +3,30 @@
 use crate::painter::{Picture, are_alike, decode, thumbnail};
 use thumbnails::{Error, FILE_MAX_BYTES, orientation};
 
-/// A picture that says that it has 20,000x20,000 pixels, and only has a beginning.
+/// Returns a small file in each format whose header claims 20,000x20,000 pixels.
 fn declared_huge() -> [(&'static str, Vec<u8>); 4] {
     const SIDE: u16 = 20_000;
     let [(_, mut jpeg), (_, mut png), (_, mut webp), (_, mut gif)] = Picture::of_size(16, 16).files();
+
     let frame = jpeg.windows(2).position(|marker| marker == [0xFF, 0xC0]).unwrap();
     jpeg[frame + 5..frame + 7].copy_from_slice(&SIDE.to_be_bytes());
     jpeg[frame + 7..frame + 9].copy_from_slice(&SIDE.to_be_bytes());
+
     png[16..20].copy_from_slice(&u32::from(SIDE).to_be_bytes());
     png[20..24].copy_from_slice(&u32::from(SIDE).to_be_bytes());
     let sum = crc32fast::hash(&png[12..29]);
     png[29..33].copy_from_slice(&sum.to_be_bytes());
+
     // The extended header of WebP: flags, then width and height less one in three bytes each.
     let side = u32::from(SIDE - 1).to_le_bytes();
     let header = [b"VP8X", &10_u32.to_le_bytes()[..], &[0; 4], &side[..3], &side[..3]].concat();
     webp.splice(12..12, header);
     let size = webp.len() as u32 - 8;
     webp[4..8].copy_from_slice(&size.to_le_bytes());
+
     gif[6..8].copy_from_slice(&SIDE.to_le_bytes());
     gif[8..10].copy_from_slice(&SIDE.to_le_bytes());
+
     [("JPEG", jpeg), ("PNG", png), ("WebP", webp), ("GIF", gif)]
 }
 
@@ -36,6 +41,7 @@ fn pictures_that_say_they_are_huge_are_refused_by_their_headers() {
 fn jpegs_with_several_scans_have_a_lower_limit() {
     let mut file = include_bytes!("samples/progressive.jpg").to_vec();
     let frame = file.windows(2).position(|marker| marker == [0xFF, 0xC2]).unwrap();
+
     // With the usual subsampling of the colours, and without.
     for (factors, width) in [(0x22, 8_000_u16), (0x11, 4_000)] {
         file[frame + 11] = factors;
@@ -90,6 +96,7 @@ fn changed_and_random_bytes_do_no_harm() {
                 changed[position] = noise.u8(..);
             }
             errors += u32::from(thumbnail(&changed).is_err());
+
             let mut random = file[..12].to_vec();
             random.extend((0..500).map(|_| noise.u8(..)));
             errors += u32::from(thumbnail(&random).is_err());
@@ -110,6 +117,7 @@ fn exif_data_that_makes_no_sense_turns_nothing() {
         "a ninth way"
     );
     assert_ne!(orientation::of(b"II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x06\0\0\0"), upright);
+
     for _ in 0..100_000 {
         let mut data = b"MM\0*\0\0\0".to_vec();
         data.extend((0..noise.usize(..64)).map(|_| noise.u8(..20)));

@@ -1,4 +1,4 @@
-//! Pictures in all formats, made by their encoders, and a look at thumbnails.
+//! Test helpers that encode a known picture in every format, and decode thumbnails for inspection.
 
 use image_webp::{EncoderParams, WebPEncoder};
 use jpeg_decoder::Decoder;
@@ -11,7 +11,8 @@ pub const GREEN: Rgb = [30, 180, 30];
 pub const BLUE: Rgb = [30, 30, 200];
 pub const WHITE: Rgb = [230, 230, 230];
 
-/// A picture of four colours: top left, top right, bottom left and bottom right.
+/// A picture whose four quadrants, the `corners`, have one colour each: top left, top right, bottom left and
+/// bottom right.
 #[derive(Clone)]
 pub struct Picture {
     pub width: u16,
@@ -25,7 +26,7 @@ impl Picture {
         Picture { width, height, corners: [RED, GREEN, BLUE, WHITE], exif: Vec::new() }
     }
 
-    /// The number of the corner that each pixel belongs to.
+    /// Returns each pixel's index into `corners`, row by row.
     fn corner_indices(&self) -> impl Iterator<Item = usize> {
         let (width, height) = (usize::from(self.width), usize::from(self.height));
         (0..height).flat_map(move |y| {
@@ -53,6 +54,7 @@ impl Picture {
         if !self.exif.is_empty() {
             info.exif_metadata = Some(self.exif.clone().into());
         }
+
         let mut file = Vec::new();
         let mut writer = png::Encoder::with_info(&mut file, info).unwrap().write_header().unwrap();
         writer.write_image_data(&self.rgb()).unwrap();
@@ -60,7 +62,8 @@ impl Picture {
         file
     }
 
-    /// Every eighth pixel of every eighth row first, then what lies between, in seven passes.
+    /// Builds a PNG with Adam7 interlacing: seven passes, starting with every eighth pixel of every eighth
+    /// row.
     pub fn interlaced_png(&self) -> Vec<u8> {
         let (width, height) = (usize::from(self.width), usize::from(self.height));
         let pixels = self.rgb();
@@ -72,11 +75,13 @@ impl Picture {
                 continue;
             }
             for y in (y..height).step_by(down) {
+                // Each row begins with its filter type; 0 is none.
                 data.push(0);
                 data.extend((x..width).step_by(across).flat_map(|x| &pixels[(y * width + x) * 3..][..3]));
             }
         }
-        // Not compressed, in blocks of up to 65,535 bytes.
+
+        // A zlib stream: uncompressed blocks of up to 65,535 bytes, and an Adler-32 checksum.
         let mut zlib = vec![0x78, 0x01];
         let mut blocks = data.chunks(65_535).peekable();
         while let Some(block) = blocks.next() {
@@ -90,6 +95,7 @@ impl Picture {
             (a, (a + b) % 65_521)
         });
         zlib.extend((b << 16 | a).to_be_bytes());
+
         let size = [u32::from(self.width).to_be_bytes(), u32::from(self.height).to_be_bytes()].concat();
         let header = [&size[..], &[8, 2, 0, 0, 1]].concat();
         let mut file = b"\x89PNG\r\n\x1A\n".to_vec();
@@ -116,11 +122,12 @@ impl Picture {
         file
     }
 
-    /// Of an animation, this is the first frame. The second one is white.
+    /// Encodes a GIF with one or two frames. The picture is the first frame, and the second one is white.
     pub fn gif(&self, frames: usize) -> Vec<u8> {
         let mut file = Vec::new();
         let palette = self.corners.as_flattened();
         let mut encoder = gif::Encoder::new(&mut file, self.width, self.height, palette).unwrap();
+
         let pixels: Vec<u8> = self.corner_indices().map(|corner| corner as u8).collect();
         let white = vec![3; pixels.len()];
         for pixels in [pixels, white].into_iter().take(frames) {
@@ -128,6 +135,7 @@ impl Picture {
                 .write_frame(&gif::Frame::from_indexed_pixels(self.width, self.height, pixels, None))
                 .unwrap();
         }
+
         drop(encoder);
         file
     }
@@ -140,25 +148,26 @@ impl Picture {
         let pixels: Vec<u8> = in_order.copied().flatten().copied().collect();
         let mut frame = gif::Frame::from_indexed_pixels(self.width, self.height, pixels, None);
         frame.interlaced = true;
+
         let mut file = Vec::new();
         let palette = self.corners.as_flattened();
         gif::Encoder::new(&mut file, self.width, self.height, palette).unwrap().write_frame(&frame).unwrap();
         file
     }
 
-    /// The same picture in each format.
+    /// Encodes the picture in each format, and returns the files with the names of their formats.
     pub fn files(&self) -> [(&'static str, Vec<u8>); 4] {
         [("JPEG", self.jpeg()), ("PNG", self.png()), ("WebP", self.webp()), ("GIF", self.gif(1))]
     }
 }
 
-/// A thumbnail, decoded.
 pub struct DecodedThumbnail {
     pub width: usize,
     pub height: usize,
     pixels: Vec<Rgb>,
 }
 
+/// Decodes an RGB thumbnail, with a decoder that is independent of the crate's own.
 pub fn decode(jpeg: &[u8]) -> DecodedThumbnail {
     let mut decoder = Decoder::new(jpeg);
     let pixels = decoder.decode().unwrap();
@@ -176,7 +185,7 @@ impl DecodedThumbnail {
         self.pixels[self.height * down / 100 * self.width + self.width * across / 100]
     }
 
-    /// The colours in the middle of the four corners.
+    /// Returns the colours at the centres of the four quadrants.
     pub fn corners(&self) -> [Rgb; 4] {
         [self.at(25, 25), self.at(75, 25), self.at(25, 75), self.at(75, 75)]
     }
@@ -189,6 +198,7 @@ pub fn are_alike(actual: &[Rgb], expected: &[Rgb]) -> bool {
         && pairs.into_iter().all(|(actual, expected)| actual.abs_diff(*expected) <= 12)
 }
 
+/// Makes a thumbnail of the smallest size.
 pub fn thumbnail(file: &[u8]) -> Result<Vec<u8>, Error> {
     thumbnails::thumbnail(file, Size::Tile)
 }

@@ -4,9 +4,10 @@ use crate::painter::{BLUE, GREEN, Picture, RED, Rgb, WHITE, are_alike, decode, t
 use image_webp::EncoderParams;
 use thumbnails::{Error, Size, encode, is_picture};
 
-/// What transparent parts show.
+/// The colour that shows through transparent parts.
 const BACKGROUND: Rgb = [144, 144, 144];
 
+/// Asserts that the file is recognized, and that its thumbnail has these dimensions and colours.
 fn assert_shows(name: &str, file: &[u8], (width, height): (usize, usize), corners: [Rgb; 4]) {
     assert!(is_picture(&file[..12]), "{name} is known by its beginning");
     let seen = decode(&thumbnail(file).unwrap_or_else(|error| panic!("{name}: {error}")));
@@ -99,6 +100,7 @@ fn jpegs_of_all_sizes_are_decoded_at_the_scale_that_fits() {
         let picture = Picture::of_size(width, height);
         let longer = usize::from(width.max(height));
         let seen = decode(&thumbnail(&picture.jpeg()).unwrap());
+
         assert_eq!(seen.width, longer.min(Size::Tile.side() as usize), "{width}x{height}");
         assert!(
             (seen.height * longer).abs_diff(seen.width * usize::from(height)) <= longer,
@@ -110,10 +112,11 @@ fn jpegs_of_all_sizes_are_decoded_at_the_scale_that_fits() {
     }
 }
 
-/// TIFF data that holds the orientation after another tag, as cameras write it.
+/// Builds TIFF data that holds the orientation after another tag, as cameras write it.
 fn exif(orientation: u8, is_little: bool) -> Vec<u8> {
     let short = |value: u16| if is_little { value.to_le_bytes() } else { value.to_be_bytes() };
     let long = |value: u32| if is_little { value.to_le_bytes() } else { value.to_be_bytes() };
+
     let mut data = if is_little { b"II*\0".to_vec() } else { b"MM\0*".to_vec() };
     data.extend(long(8));
     data.extend(short(2));
@@ -140,6 +143,7 @@ fn pictures_stand_upright_however_the_camera_was_held() {
         [WHITE, GREEN, BLUE, RED],
         [BLUE, RED, WHITE, GREEN],
     ];
+
     for (orientation, corners) in (1..).zip(stored) {
         let (width, height) = if orientation < 5 { (800, 400) } else { (400, 800) };
         for is_little in [true, false] {
@@ -172,19 +176,23 @@ fn transparent_parts_are_grey() {
     let pixels: Vec<u8> = (0..100 * 100)
         .flat_map(|position| [200, 30, 30, if position % 100 < 50 { 255 } else { 0 }])
         .collect();
+
     let mut png = Vec::new();
     let mut encoder = png::Encoder::new(&mut png, 100, 100);
     encoder.set_color(png::ColorType::Rgba);
     let mut writer = encoder.write_header().unwrap();
     writer.write_image_data(&pixels).unwrap();
     writer.finish().unwrap();
+
     let mut webp = Vec::new();
     image_webp::WebPEncoder::new(&mut webp).encode(&pixels, 100, 100, image_webp::ColorType::Rgba8).unwrap();
+
     let mut gif = Vec::new();
     let indexed: Vec<u8> = (0..100 * 100).map(|position| u8::from(position % 100 >= 50)).collect();
     let mut encoder = gif::Encoder::new(&mut gif, 100, 100, RED.as_slice()).unwrap();
     encoder.write_frame(&gif::Frame::from_indexed_pixels(100, 100, indexed, Some(1))).unwrap();
     drop(encoder);
+
     for (name, file) in [("PNG", png), ("WebP", webp), ("GIF", gif)] {
         assert_shows(name, &file, (100, 100), [RED, BACKGROUND, RED, BACKGROUND]);
     }
@@ -232,6 +240,7 @@ fn detailed_pictures_get_a_lower_quality() {
     let grain = |_| [random.u8(100..164); 3];
     let file = encode(1280, &Vec::from_iter((0..1280 * 960).map(grain)));
     assert!(file.len() > Size::Medium.max_bytes() * 3 / 2, "{}", file.len());
+
     let small = thumbnails::thumbnail(&file, Size::Medium).unwrap();
     assert!(small.len() <= Size::Medium.max_bytes(), "{}", small.len());
     assert_eq!(decode(&small).width, 1280);

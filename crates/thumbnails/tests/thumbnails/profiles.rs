@@ -1,4 +1,4 @@
-//! Colour profiles, as a second decoder finds them in thumbnails.
+//! Tests which colour profiles thumbnails keep, by reading them with an independent decoder.
 
 use image_webp::WebPEncoder;
 use jpeg_decoder::{Decoder, PixelFormat};
@@ -9,6 +9,7 @@ use crate::painter::Picture;
 const GREY: &[u8] = include_bytes!("samples/grey.jpg");
 const INKS: &[u8] = include_bytes!("samples/inks.jpg");
 
+/// Builds a fake ICC profile, in which only the length and the colour space are meaningful.
 fn profile(colour_space: &[u8; 4], length: usize) -> Vec<u8> {
     let mut bytes: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
     bytes[..4].copy_from_slice(&(length as u32).to_be_bytes());
@@ -16,7 +17,7 @@ fn profile(colour_space: &[u8; 4], length: usize) -> Vec<u8> {
     bytes
 }
 
-/// The last segment comes first.
+/// Embeds a profile in a JPEG, with its segments in reverse order.
 fn with_profile(jpeg: &[u8], profile: &[u8]) -> Vec<u8> {
     let mut file = jpeg.to_vec();
     let pieces = profile.chunks(60_000);
@@ -28,6 +29,7 @@ fn with_profile(jpeg: &[u8], profile: &[u8]) -> Vec<u8> {
     file
 }
 
+/// Makes a thumbnail, and returns its pixel format and its profile.
 fn format_and_profile(file: &[u8], size: Size) -> (PixelFormat, Option<Vec<u8>>) {
     let small = thumbnail(file, size).unwrap();
     let mut decoder = Decoder::new(&small[..]);
@@ -38,6 +40,7 @@ fn format_and_profile(file: &[u8], size: Size) -> (PixelFormat, Option<Vec<u8>>)
 #[test]
 fn every_format_and_size_keeps_an_rgb_profile() {
     let profile = profile(b"RGB ", 536);
+
     let mut png = Vec::new();
     let mut info = png::Info::with_size(1, 1);
     info.color_type = png::ColorType::Rgb;
@@ -45,10 +48,12 @@ fn every_format_and_size_keeps_an_rgb_profile() {
     let mut writer = png::Encoder::with_info(&mut png, info).unwrap().write_header().unwrap();
     writer.write_image_data(&[200, 0, 0]).unwrap();
     writer.finish().unwrap();
+
     let mut webp = Vec::new();
     let mut encoder = WebPEncoder::new(&mut webp);
     encoder.set_icc_profile(profile.clone());
     encoder.encode(&[200, 0, 0], 1, 1, image_webp::ColorType::Rgb8).unwrap();
+
     for file in [with_profile(&Picture::of_size(800, 600).jpeg(), &profile), png, webp] {
         for size in Size::ALL {
             assert_eq!(format_and_profile(&file, size), (PixelFormat::RGB24, Some(profile.clone())));
