@@ -14,14 +14,14 @@ pub struct RateTimeout {
     wait_max: Duration,
     /// As many bytes give back a second.
     rate_min: u64,
-    left: Duration,
+    budget: Duration,
     waiting_since: Option<Instant>,
 }
 
 impl RateTimeout {
     /// `wait_max`: the longest wait for one byte. `rate_min`: the least speed, in bytes per second.
     pub fn new(wait_max: Duration, rate_min: u64) -> RateTimeout {
-        RateTimeout { wait_max, rate_min, left: wait_max, waiting_since: None }
+        RateTimeout { wait_max, rate_min, budget: wait_max, waiting_since: None }
     }
 
     /// Begins to wait, if it has not begun yet. Returns the deadline.
@@ -30,16 +30,16 @@ impl RateTimeout {
             return None;
         }
         self.waiting_since = Some(now);
-        Some(now + self.left)
+        Some(now + self.budget)
     }
 
     /// Ends the wait, if there is one, because so many bytes were sent or taken.
     pub fn record_bytes(&mut self, bytes: usize, now: Instant) {
         if let Some(since) = self.waiting_since.take() {
-            self.left = self.left.saturating_sub(now - since);
+            self.budget = self.budget.saturating_sub(now - since);
         }
         let regained = Duration::from_millis(1_000 * bytes as u64 / self.rate_min);
-        self.left = (self.left + regained).min(self.wait_max);
+        self.budget = (self.budget + regained).min(self.wait_max);
     }
 }
 
@@ -47,17 +47,17 @@ impl RateTimeout {
 mod tests {
     use super::*;
 
-    const MOST: Duration = Duration::from_secs(60);
+    const WAIT_MAX: Duration = Duration::from_secs(60);
 
     /// After how many seconds a client is given up that passes so many bytes at once, every so many seconds.
     fn given_up_after(rate_min: u64, bytes: usize, every_s: u64) -> Option<u64> {
-        let begun = Instant::now();
-        let mut timeout = RateTimeout::new(MOST, rate_min);
+        let start = Instant::now();
+        let mut timeout = RateTimeout::new(WAIT_MAX, rate_min);
         (every_s..3_600).step_by(every_s as usize).find_map(|second| {
-            let until = timeout.begin_wait(begun + Duration::from_secs(second - every_s)).unwrap();
-            let now = begun + Duration::from_secs(second);
+            let deadline = timeout.begin_wait(start + Duration::from_secs(second - every_s)).unwrap();
+            let now = start + Duration::from_secs(second);
             timeout.record_bytes(bytes, now);
-            (until <= now).then(|| (until - begun).as_secs())
+            (deadline <= now).then(|| (deadline - start).as_secs())
         })
     }
 
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn the_clients_speed_counts_only_while_the_node_waits() {
         let begun = Instant::now();
-        let mut timeout = RateTimeout::new(MOST, 1_024);
+        let mut timeout = RateTimeout::new(WAIT_MAX, 1_024);
         timeout.begin_wait(begun);
         timeout.record_bytes(1, begun + Duration::from_secs(10));
         let later = begun + Duration::from_secs(1_000);

@@ -27,12 +27,12 @@ pub fn text_response(status: StatusCode, line: &str) -> Response<Body> {
 pub fn refusal(error: S3Error, is_signed: bool) -> Response<Body> {
     let status = error.status_code().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let line = error.message().unwrap_or_default().to_owned();
-    let in_xml = is_signed.then(|| error.to_http_response().ok()).flatten();
-    let mut refused = in_xml.unwrap_or_else(|| text_response(status, &line));
+    let xml_response = if is_signed { error.to_http_response().ok() } else { None };
+    let mut response = xml_response.unwrap_or_else(|| text_response(status, &line));
     if status == StatusCode::UNAUTHORIZED {
-        refused.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"rusty-kv\""));
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"rusty-kv\""));
     }
-    refused
+    response
 }
 
 /// A stored page or SVG must not act with the login of whoever looks at it. So browsers are instructed to trust

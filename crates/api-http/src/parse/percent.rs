@@ -10,7 +10,9 @@ pub const ESCAPED: &AsciiSet =
 pub fn decoded(path: &str) -> Option<String> {
     let is_escape =
         |rest: &str| rest.get(..2).is_some_and(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
-    path.split('%').skip(1).all(is_escape).then_some(())?;
+    if !path.split('%').skip(1).all(is_escape) {
+        return None;
+    }
     Some(percent_decode_str(path).decode_utf8().ok()?.into_owned())
 }
 

@@ -17,7 +17,7 @@ use s3s::{
 pub type Fields = BTreeMap<String, String>;
 
 /// Fields that no condition needs to name, besides those that begin with `x-ignore-`.
-const EXEMPT: [&str; 4] = ["policy", "x-amz-signature", "awsaccesskeyid", "signature"];
+const EXEMPT_FIELDS: [&str; 4] = ["policy", "x-amz-signature", "awsaccesskeyid", "signature"];
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
 pub struct Signature<'a> {
@@ -26,22 +26,22 @@ pub struct Signature<'a> {
     /// Date, region and service. `None` for version 2, which boto3 uses by default.
     scope: Option<&'a str>,
     policy: &'a str,
-    sent: &'a str,
+    value: &'a str,
 }
 
 impl<'a> Signature<'a> {
     pub fn of(fields: &'a Fields) -> S3Result<Signature<'a>> {
         let policy = field(fields, "policy")?;
-        if let Some(sent) = fields.get("signature") {
-            return Ok(Signature { id: field(fields, "awsaccesskeyid")?, scope: None, policy, sent });
+        if let Some(value) = fields.get("signature") {
+            return Ok(Signature { id: field(fields, "awsaccesskeyid")?, scope: None, policy, value });
         }
-        let sent = field(fields, "x-amz-signature")?;
+        let value = field(fields, "x-amz-signature")?;
         if field(fields, "x-amz-algorithm")? != ALGORITHM {
             return Err(s3_error!(InvalidArgument, "x-amz-algorithm must be {ALGORITHM}"));
         }
         match field(fields, "x-amz-credential")?.split_once('/') {
             Some((id, scope)) if scope.ends_with("/s3/aws4_request") && scope.split('/').count() == 4 => {
-                Ok(Signature { id, scope: Some(scope), policy, sent })
+                Ok(Signature { id, scope: Some(scope), policy, value })
             }
             _ => Err(s3_error!(InvalidArgument, "x-amz-credential must be ID/DATE/REGION/s3/aws4_request")),
         }
@@ -49,20 +49,20 @@ impl<'a> Signature<'a> {
 
     /// The policy, if it was signed with this secret.
     pub fn verify(&self, secret: &str) -> S3Result<PostPolicy> {
-        let (key, sent) = match self.scope {
+        let (key, signature) = match self.scope {
             Some(scope) => {
-                let first = hmac::Key::new(hmac::HMAC_SHA256, format!("AWS4{secret}").as_bytes());
+                let root_key = hmac::Key::new(hmac::HMAC_SHA256, format!("AWS4{secret}").as_bytes());
                 let derive = |key: hmac::Key, part: &str| {
                     hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref())
                 };
-                (scope.split('/').fold(first, derive), hex::decode(self.sent).ok())
+                (scope.split('/').fold(root_key, derive), hex::decode(self.value).ok())
             }
             None => {
                 let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
-                (key, STANDARD.decode(self.sent).ok())
+                (key, STANDARD.decode(self.value).ok())
             }
         };
-        hmac::verify(&key, self.policy.as_bytes(), &sent.unwrap_or_default()).map_err(|_| {
+        hmac::verify(&key, self.policy.as_bytes(), &signature.unwrap_or_default()).map_err(|_| {
             s3_error!(SignatureDoesNotMatch, "the secret is wrong, or the policy was changed")
         })?;
         PostPolicy::from_base64(self.policy).map_err(|error| {
@@ -81,22 +81,23 @@ pub fn check(policy: &PostPolicy, fields: &Fields, now: &Timestamp) -> S3Result<
     if *now >= policy.expiration {
         return Err(s3_error!(AccessDenied, "the policy has expired"));
     }
-    let sent = |name: &String| fields.get(name).map_or("", String::as_str);
+    let value_of = |name: &String| fields.get(name).map_or("", String::as_str);
     let mut sizes = 0..=u64::MAX;
-    let mut named = EXEMPT.to_vec();
+    let mut covered_fields = EXEMPT_FIELDS.to_vec();
     for condition in &policy.conditions {
         let (field, holds) = match condition {
             PostPolicyCondition::ContentLengthRange { min, max } => {
                 sizes = *min.max(sizes.start())..=*max.min(sizes.end());
                 continue;
             }
-            PostPolicyCondition::Eq { field, value } => (field, sent(field) == value),
+            PostPolicyCondition::Eq { field, value } => (field, value_of(field) == value),
             // Browsers take the last type of a list.
             PostPolicyCondition::StartsWith { field, prefix } if field == "content-type" => {
-                (field, sent(field).split(',').all(|one| one.trim_start().starts_with(prefix.as_str())))
+                let has_prefix = |media_type: &str| media_type.trim_start().starts_with(prefix.as_str());
+                (field, value_of(field).split(',').all(has_prefix))
             }
             PostPolicyCondition::StartsWith { field, prefix } => {
-                (field, sent(field).starts_with(prefix.as_str()))
+                (field, value_of(field).starts_with(prefix.as_str()))
             }
         };
         if !holds {
@@ -107,9 +108,10 @@ pub fn check(policy: &PostPolicy, fields: &Fields, now: &Timestamp) -> S3Result<
             };
             return Err(s3_error!(AccessDenied, "the field {field:?} {fault} the policy"));
         }
-        named.push(field);
+        covered_fields.push(field);
     }
-    match fields.keys().find(|name| !named.contains(&name.as_str()) && !name.starts_with("x-ignore-")) {
+    let is_covered = |name: &str| covered_fields.contains(&name) || name.starts_with("x-ignore-");
+    match fields.keys().find(|name| !is_covered(name)) {
         Some(name) => Err(s3_error!(AccessDenied, "the policy has no condition for the field {name:?}")),
         None => Ok(sizes),
     }

@@ -10,7 +10,7 @@ use http::Uri;
 use crate::parse::{percent::decoded, signature::parameters};
 
 /// Parameters of signatures of version 2. Those of version 4 begin with `X-`.
-const SIGNATURE: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
+const V2_SIGNATURE_PARAMETERS: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
 /// Parameters with a value that turn the upload or the deletion of an object into something else.
 const SELECTORS: [&str; 3] = ["partnumber", "uploadid", "versionid"];
 /// Parameters without a value that do. Their typos count too.
@@ -19,11 +19,11 @@ const OBJECT_SUBRESOURCES: [&str; 8] =
 /// Those that are close to everyday words, and only get here with a wrong method or path.
 const OTHER_SUBRESOURCES: [&str; 6] = ["cors", "objectlock", "policy", "restore", "uploads", "versioning"];
 /// Parameters of a listing of objects that the list of buckets does not have.
-const LISTING: [&str; 5] = ["delimiter", "encoding-type", "list-type", "marker", "start-after"];
+const LISTING_PARAMETERS: [&str; 5] = ["delimiter", "encoding-type", "list-type", "marker", "start-after"];
 
 /// The first such parameter of a call that changes something. `call`: the name in the API of S3.
 pub fn unexpected<'a>(call: &str, uri: &'a Uri, is_signed: bool) -> Option<&'a str> {
-    let (known, is_of_object): (&[&str], bool) = match call {
+    let (expected_names, is_object_call): (&[&str], bool) = match call {
         "CreateBucket" | "DeleteBucket" => (&[], false),
         "PutBucketLifecycleConfiguration" | "DeleteBucketLifecycle" => (&["lifecycle"], false),
         "PutBucketCors" | "DeleteBucketCors" => (&["cors"], false),
@@ -35,25 +35,29 @@ pub fn unexpected<'a>(call: &str, uri: &'a Uri, is_signed: bool) -> Option<&'a s
     let may_mistype_selector = is_signed || call == "DeleteObject";
     let is_unexpected = |name: &str, value: &str| {
         let word = name.replace(['-', '_'], "").to_ascii_lowercase();
-        let resembles = |names: &[&str]| names.iter().any(|right| is_typo_of(&word, right));
-        match name {
-            // Some libraries name the call that they mean.
-            "x-id" => is_signed && value != call,
-            _ if known.contains(&name) || is_of_signature(name) => false,
-            _ if !is_of_object || SELECTORS.iter().any(|right| right.eq_ignore_ascii_case(name)) => true,
-            _ if may_mistype_selector && resembles(&SELECTORS) => true,
-            _ => {
-                value.is_empty() && (resembles(&OBJECT_SUBRESOURCES) || OTHER_SUBRESOURCES.contains(&&*word))
-            }
+        let resembles = |names: &[&str]| names.iter().any(|correct| is_typo_of(&word, correct));
+        // Some libraries name the call that they mean.
+        if name == "x-id" {
+            return is_signed && value != call;
         }
+        if expected_names.contains(&name) || is_signature_parameter(name) {
+            return false;
+        }
+        let is_selector = SELECTORS.iter().any(|selector| selector.eq_ignore_ascii_case(name))
+            || (may_mistype_selector && resembles(&SELECTORS));
+        let is_subresource =
+            value.is_empty() && (resembles(&OBJECT_SUBRESOURCES) || OTHER_SUBRESOURCES.contains(&&*word));
+        !is_object_call || is_selector || is_subresource
     };
-    let mut named = parameters(uri).filter(|(name, _)| !name.is_empty());
-    named.find(|(name, value)| is_unexpected(&decoded(name).unwrap_or_default(), value)).map(|(name, _)| name)
+    parameters(uri)
+        .filter(|(name, _)| !name.is_empty())
+        .find(|(name, value)| is_unexpected(&decoded(name).unwrap_or_default(), value))
+        .map(|(name, _)| name)
 }
 
 /// Whether `GET /` has a parameter that only a listing of objects has.
 pub fn lists_objects(uri: &Uri) -> bool {
-    parameters(uri).any(|(name, _)| LISTING.contains(&name))
+    parameters(uri).any(|(name, _)| LISTING_PARAMETERS.contains(&name))
 }
 
 /// Whether `GET /` has a parameter that it may have because it is meant for a bucket.
@@ -61,24 +65,26 @@ pub fn may_be_for_bucket(uri: &Uri) -> bool {
     parameters(uri).any(|parameter| match parameter {
         // WinSCP connects with `max-keys=1`, and no client mirrors a bucket with it.
         ("max-keys", "1") | ("" | "bucket-region" | "continuation-token" | "max-buckets", _) => false,
-        (name, _) => !is_of_signature(name),
+        (name, _) => !is_signature_parameter(name),
     })
 }
 
-fn is_of_signature(name: &str) -> bool {
-    SIGNATURE.contains(&name) || name.starts_with("x-") || name.starts_with("X-")
+fn is_signature_parameter(name: &str) -> bool {
+    V2_SIGNATURE_PARAMETERS.contains(&name) || name.starts_with("x-") || name.starts_with("X-")
 }
 
 /// Whether the two are equal but for one added, missing or wrong letter, or two swapped ones. A word of three letters
 /// with a wrong one is another word.
-fn is_typo_of(word: &str, right: &str) -> bool {
+fn is_typo_of(word: &str, correct: &str) -> bool {
     let mut word_rest = word.as_bytes();
-    let mut right_rest = right.as_bytes();
+    let mut correct_rest = correct.as_bytes();
     loop {
-        (word_rest, right_rest) = match (word_rest, right_rest) {
-            ([a, word @ ..], [b, right @ ..]) | ([word @ .., a], [right @ .., b]) if a == b => (word, right),
+        (word_rest, correct_rest) = match (word_rest, correct_rest) {
+            ([a, word @ ..], [b, correct @ ..]) | ([word @ .., a], [correct @ .., b]) if a == b => {
+                (word, correct)
+            }
             ([a, b], [c, d]) => return (a, b) == (d, c),
-            ([_], [_]) | ([], [_]) => return right.len() > 3,
+            ([_], [_]) | ([], [_]) => return correct.len() > 3,
             ([] | [_], []) => return true,
             _ => return false,
         };
@@ -89,7 +95,7 @@ fn is_typo_of(word: &str, right: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn found(call: &str, query: &str, is_signed: bool) -> Option<String> {
+    fn unexpected_in(call: &str, query: &str, is_signed: bool) -> Option<String> {
         unexpected(call, &format!("/?{query}").parse().unwrap(), is_signed).map(String::from)
     }
 
@@ -109,7 +115,7 @@ mod tests {
             ("CreateBucket", "x-id=PutObject", true, Some("x-id")),
             ("GetObject", "download", false, None),
         ] {
-            assert_eq!(found(call, query, is_signed).as_deref(), name, "{call} {query}");
+            assert_eq!(unexpected_in(call, query, is_signed).as_deref(), name, "{call} {query}");
         }
     }
 
@@ -121,10 +127,14 @@ mod tests {
         for (call, is_signed) in
             ["PutObject", "CopyObject", "DeleteObject"].map(|call| [(call, false), (call, true)]).concat()
         {
-            assert_eq!(found(call, own, is_signed), None, "{call}");
+            assert_eq!(unexpected_in(call, own, is_signed), None, "{call}");
             for name in of_s3.split(' ') {
                 for query in [name.into(), format!("{own}&{name}=")] {
-                    assert_eq!(found(call, &query, is_signed).as_deref(), Some(name), "{call} {query}");
+                    assert_eq!(
+                        unexpected_in(call, &query, is_signed).as_deref(),
+                        Some(name),
+                        "{call} {query}"
+                    );
                 }
             }
         }

@@ -12,10 +12,10 @@ use http::{
 use crate::parse::percent::decoded;
 
 /// Headers that describe how the body is sent. Clients may add them after signing.
-const AROUND_THE_BODY: [&str; 4] =
+const BODY_FRAMING_HEADERS: [&str; 4] =
     ["x-amz-content-sha256", "x-amz-decoded-content-length", "x-amz-trailer", "x-amz-checksum-algorithm"];
 /// The parameters of a presigned URL that belong to its signature.
-const OF_THE_SIGNATURE: [&str; 7] = [
+const SIGNATURE_PARAMETERS: [&str; 7] = [
     "x-amz-algorithm",
     "x-amz-credential",
     "x-amz-date",
@@ -50,8 +50,8 @@ pub fn is_fully_signed(uri: &Uri, headers: &HeaderMap) -> bool {
     }
     let Some(signed) = signed_headers(uri, headers) else { return false };
     let is_signed = |name: &str| is_among(&signed, name);
-    let matters = |name: &&str| name.starts_with("x-amz-") && !AROUND_THE_BODY.contains(name);
-    is_signed("host") && headers.keys().map(HeaderName::as_str).filter(matters).all(is_signed)
+    let must_be_signed = |name: &&str| name.starts_with("x-amz-") && !BODY_FRAMING_HEADERS.contains(name);
+    is_signed("host") && headers.keys().map(HeaderName::as_str).filter(must_be_signed).all(is_signed)
 }
 
 /// Whether the URL has a signature, of version 4 or 2.
@@ -72,8 +72,9 @@ pub fn hoisted_headers(uri: &Uri, sent: &HeaderMap) -> Option<HeaderMap> {
     }
     for (name, value) in parameters(uri) {
         let name = name.to_ascii_lowercase();
-        let is_other = OF_THE_SIGNATURE.contains(&name.as_str()) || AROUND_THE_BODY.contains(&name.as_str());
-        if !name.starts_with("x-amz-") || is_other || sent.contains_key(&name) {
+        let is_excluded =
+            SIGNATURE_PARAMETERS.contains(&name.as_str()) || BODY_FRAMING_HEADERS.contains(&name.as_str());
+        if !name.starts_with("x-amz-") || is_excluded || sent.contains_key(&name) {
             continue;
         }
         // As `s3s` reads it for the signature.

@@ -12,9 +12,9 @@ use crate::body::RequestBody;
 /// How much of a picture is looked at. The longest name of a first segment of a JPEG ends after 35 bytes, with a
 /// zero.
 const BEGINNING_BYTES: usize = 64;
-const TAKEN_OUT: [u8; 3] = *b"\0\r\n";
+const STRIPPED_BYTES: [u8; 3] = *b"\0\r\n";
 /// The fourth byte of a JPEG that begins with a comment, in which no such byte is needed.
-const COMMENT: u8 = 0xfe;
+const JPEG_COMMENT_MARKER: u8 = 0xfe;
 
 /// An error if the body is such a picture. Nothing is taken from the body.
 pub async fn refuse(request: &mut Request<RequestBody>) -> Result<(), S3Error> {
@@ -32,12 +32,12 @@ fn is_from_curl(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|given| given.as_bytes().eq_ignore_ascii_case(CURL_TYPE.as_bytes()))
 }
 
-fn is_damaged(begins: &[u8]) -> bool {
+fn is_damaged(beginning: &[u8]) -> bool {
     // An intact WebP need not have any of these bytes.
-    sniff(begins).is_some_and(|extension| extension != "webp")
-        && begins.len() == BEGINNING_BYTES
-        && begins[3] != COMMENT
-        && !begins.iter().any(|byte| TAKEN_OUT.contains(byte))
+    sniff(beginning).is_some_and(|extension| extension != "webp")
+        && beginning.len() == BEGINNING_BYTES
+        && beginning[3] != JPEG_COMMENT_MARKER
+        && !beginning.iter().any(|byte| STRIPPED_BYTES.contains(byte))
 }
 
 #[cfg(test)]
@@ -53,13 +53,14 @@ mod tests {
             b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR",
             b"GIF89a\x40\x01\xf0\x00\xf7\x00\x00",
         ];
-        beginnings.map(|begins| [begins, &[0x77; 2 * BEGINNING_BYTES]].concat()).to_vec()
+        beginnings.map(|beginning| [beginning, &[0x77; 2 * BEGINNING_BYTES]].concat()).to_vec()
     }
 
     #[test]
     fn a_picture_is_damaged_once_curl_has_taken_bytes_out() {
         for intact in pictures() {
-            let left: Vec<u8> = intact.iter().copied().filter(|byte| !TAKEN_OUT.contains(byte)).collect();
+            let left: Vec<u8> =
+                intact.iter().copied().filter(|byte| !STRIPPED_BYTES.contains(byte)).collect();
             assert!(!is_damaged(&intact[..BEGINNING_BYTES]), "{intact:x?}");
             assert!(is_damaged(&left[..BEGINNING_BYTES]), "{left:x?}");
         }

@@ -57,7 +57,7 @@ pub async fn respond(
 /// Names the file in the body too, as for a POST, if a PUT has stored it under another name.
 fn with_new_name(response: Response<Body>) -> Response<Body> {
     let Some(Ok(path)) = response.headers().get(LOCATION).map(HeaderValue::to_str) else { return response };
-    let mut named = text_response(response.status(), &format!("stored as {path}"));
-    named.headers_mut().extend(response.into_parts().0.headers);
-    named
+    let mut with_body = text_response(response.status(), &format!("stored as {path}"));
+    with_body.headers_mut().extend(response.into_parts().0.headers);
+    with_body
 }

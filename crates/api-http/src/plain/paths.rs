@@ -39,14 +39,14 @@ pub async fn explain_folder(store: &Handle, uri: &Uri) -> Result<(), S3Error> {
     let is_folder = store.view(move |view| {
         Ok(visible(view.head(&key))?.is_none() && visible(view.first(key.as_bytes()))?.flatten().is_some())
     });
-    match is_folder.await.map_err(to_s3)? {
-        true => Err(s3_error!(
+    if is_folder.await.map_err(to_s3)? {
+        return Err(s3_error!(
             NoSuchKey,
             "this is a folder, not a file; {}latest shows its newest picture",
             uri.path()
-        )),
-        false => Ok(()),
+        ));
     }
+    Ok(())
 }
 
 /// The text after the first slash of a URL.

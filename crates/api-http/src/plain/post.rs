@@ -45,42 +45,45 @@ const FORM_EXTRA_BYTES: u64 = 1 << 20;
 const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100.".len() + EXTENSION_MAX_BYTES;
 
 pub async fn store(store: &Handle, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
-    let arrived = now();
+    let arrived_at = now();
     let folder = folder(request.uri().path())?;
-    let stem = format!("{folder}{}", stem(arrived.ms));
+    let stem = format!("{folder}{}", stem(arrived_at.ms));
     let stem_key = key(&stem)?;
     // The bucket is checked before the picture is received, and again when it is stored.
     store.existing(&stem_key).await.map_err(to_s3)?;
     curl_data_check::refuse(&mut request).await?;
     let (head, body) = request.into_parts();
     let files = receive(store, &stem_key, &head.headers, body).await?;
-    let is_shown =
+    let is_picture_file =
         |file: &ReceivedFile| is_picture(&format!(".{}", file.extension), file.content_type.as_deref());
-    let first_picture = files.iter().position(is_shown).unwrap_or(0);
+    let first_picture = files.iter().position(is_picture_file).unwrap_or(0);
     let mut names = Vec::new();
-    let mut numbers = BTreeMap::new();
+    let mut last_numbers = BTreeMap::new();
     for file in files {
-        let number = numbers.entry(file.extension.clone()).or_insert(0);
-        let name = store_under_free_name(store, &stem, number, arrived, file)
+        let number = last_numbers.entry(file.extension.clone()).or_insert(0);
+        let name = store_under_free_name(store, &stem, number, arrived_at, file)
             .await
             .map_err(|error| with_stored_names(&names, error))?;
         names.push(name);
     }
-    let mut response = text_response(StatusCode::CREATED, &stored(&names));
+    let mut response = text_response(StatusCode::CREATED, &stored_message(&names));
     let url = HeaderValue::try_from(format!("/{}", encoded(&names[first_picture])));
     response.headers_mut().insert(LOCATION, url.expect("an encoded path is ASCII"));
     Ok(response)
 }
 
-fn stored(names: &[String]) -> String {
+fn stored_message(names: &[String]) -> String {
     names.iter().map(|name| format!("stored as /{name}")).collect::<Vec<_>>().join("\n")
 }
 
 /// The error for a file of a form, with the files before it, which stay.
 fn with_stored_names(names: &[String], mut error: S3Error) -> S3Error {
     if !names.is_empty() {
-        let message =
-            format!("{}\nthe next file failed: {}", stored(names), error.message().unwrap_or_default());
+        let message = format!(
+            "{}\nthe next file failed: {}",
+            stored_message(names),
+            error.message().unwrap_or_default()
+        );
         error.set_message(message);
     }
     error
@@ -119,7 +122,7 @@ enum FileSource {
 
 impl FileSource {
     /// Skips to the next file.
-    async fn file(&mut self) -> Result<Option<PartHead>, S3Error> {
+    async fn next_file(&mut self) -> Result<Option<PartHead>, S3Error> {
         match self {
             FileSource::Bare { head, .. } => Ok(head.take()),
             FileSource::Form(form) => loop {
@@ -162,21 +165,21 @@ async fn receive(
         }
     };
     // Of all files together, so that a form that can never fit is rejected at once.
-    let mut least_size =
+    let mut min_size =
         text(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok()?.checked_sub(extra_bytes));
     let mut files = Vec::new();
-    while let Some(PartHead { file_name, content_type, .. }) = source.file().await? {
+    while let Some(PartHead { file_name, content_type, .. }) = source.next_file().await? {
         // Browsers also send the fields in which no file was chosen.
-        let Some(first) = source.bytes().await? else { continue };
+        let Some(first_chunk) = source.bytes().await? else { continue };
         if files.len() == FILES_MAX {
             return Err(s3_error!(
                 InvalidRequest,
                 "too many files: a form must have at most {FILES_MAX}; nothing was stored"
             ));
         }
-        let extension = extension(content_type.as_deref(), file_name.as_deref(), &first);
-        let mut upload = store.upload(stem, least_size.take()).await.map_err(to_s3)?;
-        let mut next = Some(first);
+        let extension = extension(content_type.as_deref(), file_name.as_deref(), &first_chunk);
+        let mut upload = store.upload(stem, min_size.take()).await.map_err(to_s3)?;
+        let mut next = Some(first_chunk);
         while let Some(bytes) = next {
             upload.write(bytes).await.map_err(to_s3)?;
             next = source.bytes().await?;
@@ -187,8 +190,10 @@ async fn receive(
             uploaded: upload.finish(None).await.map_err(to_s3)?,
         });
     }
+    if !files.is_empty() {
+        return Ok(files);
+    }
     match source {
-        _ if !files.is_empty() => Ok(files),
         FileSource::Bare { .. } => Err(s3_error!(InvalidRequest, "the picture is empty; nothing was stored")),
         FileSource::Form(_) => Err(s3_error!(
             InvalidRequest,
@@ -201,11 +206,11 @@ fn key(name: &str) -> Result<Key, S3Error> {
     Key::new(name).map_err(|_| s3_error!(KeyTooLongError, "this URL is too long"))
 }
 
-fn new_metadata(arrived: WallTime, content_type: Option<&str>) -> Metadata {
+fn new_metadata(arrived_at: WallTime, content_type: Option<&str>) -> Metadata {
     let is_short = |given: &&str| given.len() <= TYPE_MAX_BYTES;
     let content_type = known_type(content_type).filter(is_short);
     let headers = content_type.map(|given| ("content-type".to_owned(), given.to_owned()));
-    Metadata { headers: headers.into_iter().collect(), ..Metadata::written(arrived) }
+    Metadata { headers: headers.into_iter().collect(), ..Metadata::written(arrived_at) }
 }
 
 /// Writes the file under the first free name after `number`, and returns it.
@@ -213,11 +218,11 @@ async fn store_under_free_name(
     store: &Handle,
     stem: &str,
     number: &mut usize,
-    arrived: WallTime,
+    arrived_at: WallTime,
     file: ReceivedFile,
 ) -> Result<String, S3Error> {
     let ReceivedFile { extension, content_type, mut uploaded } = file;
-    let metadata = new_metadata(arrived, content_type.as_deref());
+    let metadata = new_metadata(arrived_at, content_type.as_deref());
     while *number < SAME_TIME_MAX {
         *number += 1;
         let name = numbered(stem, *number, &extension);

@@ -51,7 +51,7 @@ impl S3Auth for Authenticator {
 #[async_trait::async_trait]
 impl S3Access for Authenticator {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
-        if let Some(id) = request.credentials().map(|proven| proven.access_key.clone()) {
+        if let Some(id) = request.credentials().map(|credentials| credentials.access_key.clone()) {
             if !matches!(request.extensions_mut().get(), Some(FullySigned(true))) {
                 return Err(s3_error!(
                     AccessDenied,
@@ -114,7 +114,7 @@ pub fn check_headers(headers: &HeaderMap) -> S3Result<()> {
         ));
     }
     let is_rejected =
-        |name: &&HeaderName| REJECTED_HEADERS.iter().any(|start| name.as_str().starts_with(start));
+        |name: &&HeaderName| REJECTED_HEADERS.iter().any(|prefix| name.as_str().starts_with(prefix));
     match headers.keys().find(is_rejected) {
         Some(name) => Err(s3_error!(NotImplemented, "the header {name} is not supported")),
         None => Ok(()),

@@ -24,16 +24,16 @@ pub fn owner() -> Owner {
 
 /// All buckets that the caller may know of. There are too few of them to show them in pages.
 pub async fn list(store: &Handle, request: S3Request<ListBucketsInput>) -> Reply<ListBucketsOutput> {
-    let all = store.buckets().await.map_err(to_s3)?;
+    let buckets = store.buckets().await.map_err(to_s3)?;
     let prefix = request.input.prefix.clone().unwrap_or_default();
-    let is_shown = |bucket: &Bucket| bucket.name.starts_with(&prefix);
-    let shown = all.into_iter().filter(is_shown).map(|bucket| dto::Bucket {
+    let has_prefix = |bucket: &Bucket| bucket.name.starts_with(&prefix);
+    let entries = buckets.into_iter().filter(has_prefix).map(|bucket| dto::Bucket {
         name: Some(bucket.name),
         creation_date: Some(date(bucket.made)),
         ..Default::default()
     });
     Ok(S3Response::new(ListBucketsOutput {
-        buckets: Some(shown.collect()),
+        buckets: Some(entries.collect()),
         owner: Some(owner()),
         prefix: request.input.prefix.clone().map(readable),
         ..Default::default()
@@ -49,12 +49,12 @@ pub async fn head(store: &Handle, request: S3Request<HeadBucketInput>) -> Reply<
 /// may not create any.
 pub async fn create(store: &Handle, request: S3Request<CreateBucketInput>) -> Reply<CreateBucketOutput> {
     let name = request.input.bucket.clone();
-    let created = S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")) });
+    let response = S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")) });
     if require_bucket(store, &name).await.is_ok() {
-        return Ok(created);
+        return Ok(response);
     }
     match store.create_bucket(&name).await {
-        Ok(_) => Ok(created),
+        Ok(_) => Ok(response),
         Err(Error::TooMany) => {
             Err(s3_error!(TooManyBuckets, "the cluster has the maximum number of buckets"))
         }

@@ -15,54 +15,60 @@ use crate::errors::to_s3;
 
 struct Algorithm {
     header: &'static str,
-    begin: fn(&mut ChecksumHasher),
+    enable: fn(&mut ChecksumHasher),
     sum: fn(&Checksum) -> Option<&String>,
 }
 
 static ALGORITHMS: [Algorithm; 5] = [
     Algorithm {
         header: "x-amz-checksum-crc32",
-        begin: |hasher| hasher.crc32 = Some(Default::default()),
+        enable: |hasher| hasher.crc32 = Some(Default::default()),
         sum: |sums| sums.checksum_crc32.as_ref(),
     },
     Algorithm {
         header: "x-amz-checksum-crc32c",
-        begin: |hasher| hasher.crc32c = Some(Default::default()),
+        enable: |hasher| hasher.crc32c = Some(Default::default()),
         sum: |sums| sums.checksum_crc32c.as_ref(),
     },
     Algorithm {
         header: "x-amz-checksum-crc64nvme",
-        begin: |hasher| hasher.crc64nvme = Some(Default::default()),
+        enable: |hasher| hasher.crc64nvme = Some(Default::default()),
         sum: |sums| sums.checksum_crc64nvme.as_ref(),
     },
     Algorithm {
         header: "x-amz-checksum-sha1",
-        begin: |hasher| hasher.sha1 = Some(Default::default()),
+        enable: |hasher| hasher.sha1 = Some(Default::default()),
         sum: |sums| sums.checksum_sha1.as_ref(),
     },
     Algorithm {
         header: "x-amz-checksum-sha256",
-        begin: |hasher| hasher.sha256 = Some(Default::default()),
+        enable: |hasher| hasher.sha256 = Some(Default::default()),
         sum: |sums| sums.checksum_sha256.as_ref(),
     },
 ];
 
 /// Headers that begin like those of checksums and have none.
-const ABOUT_CHECKSUMS: [&str; 3] = ["x-amz-checksum-algorithm", "x-amz-checksum-mode", "x-amz-checksum-type"];
+const CHECKSUM_OPTION_HEADERS: [&str; 3] =
+    ["x-amz-checksum-algorithm", "x-amz-checksum-mode", "x-amz-checksum-type"];
 /// What a client says of a body that comes in chunks.
-const CHUNKED: &str = "STREAMING-";
+const STREAMING_PREFIX: &str = "STREAMING-";
 
 /// A checksum that was sent or announced, and that nothing here can compute. A client that sends one relies
 /// on it being compared.
 pub fn uncheckable(headers: &HeaderMap) -> Option<String> {
-    let sent = headers.keys().map(HeaderName::as_str);
-    let sent = sent.filter(|name| name.starts_with(CHECKSUM) && !ABOUT_CHECKSUMS.contains(name));
-    let later = headers.get_all("x-amz-trailer").into_iter();
-    let later: Vec<_> = later.map(|names| String::from_utf8_lossy(names.as_bytes())).collect();
-    let later =
-        later.iter().flat_map(|names| names.split(',')).map(str::trim).filter(|name| !name.is_empty());
+    let header_names = headers.keys().map(HeaderName::as_str);
+    let header_names =
+        header_names.filter(|name| name.starts_with(CHECKSUM) && !CHECKSUM_OPTION_HEADERS.contains(name));
+    let trailer_names = headers.get_all("x-amz-trailer").into_iter();
+    let trailer_names: Vec<_> =
+        trailer_names.map(|names| String::from_utf8_lossy(names.as_bytes())).collect();
+    let trailer_names = trailer_names
+        .iter()
+        .flat_map(|names| names.split(','))
+        .map(str::trim)
+        .filter(|name| !name.is_empty());
     let is_known = |name: &str| ALGORITHMS.iter().any(|known| known.header.eq_ignore_ascii_case(name));
-    sent.chain(later).find(|name| !is_known(name)).map(str::to_owned)
+    header_names.chain(trailer_names).find(|name| !is_known(name)).map(str::to_owned)
 }
 
 /// Checksums that a client has sent or will send, as a hash over the bytes that they are of.
@@ -75,17 +81,18 @@ pub struct ChecksumVerifier {
 impl ChecksumVerifier {
     pub fn of(headers: &HeaderMap) -> ChecksumVerifier {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let later = text("x-amz-trailer").unwrap_or_default();
-        let mut sums = ChecksumVerifier { hasher: ChecksumHasher::default(), announced: Vec::new() };
+        let trailer_names = text("x-amz-trailer").unwrap_or_default();
+        let mut verifier = ChecksumVerifier { hasher: ChecksumHasher::default(), announced: Vec::new() };
         for algorithm in &ALGORITHMS {
             let value = text(algorithm.header);
-            let comes_later = later.split(',').any(|name| name.trim().eq_ignore_ascii_case(algorithm.header));
-            if value.is_some() || comes_later {
-                (algorithm.begin)(&mut sums.hasher);
-                sums.announced.push((algorithm, value.map(str::to_owned)));
+            let is_in_trailer =
+                trailer_names.split(',').any(|name| name.trim().eq_ignore_ascii_case(algorithm.header));
+            if value.is_some() || is_in_trailer {
+                (algorithm.enable)(&mut verifier.hasher);
+                verifier.announced.push((algorithm, value.map(str::to_owned)));
             }
         }
-        sums
+        verifier
     }
 
     pub fn is_empty(&self) -> bool {
@@ -98,22 +105,22 @@ impl ChecksumVerifier {
 
     /// The checksums as headers, if all are right. `trailers`: the headers that came after the body.
     pub fn check(self, trailers: Option<&HeaderMap>) -> S3Result<Vec<(String, String)>> {
-        let found = self.hasher.finalize();
-        let mut checked = Vec::new();
+        let computed_sums = self.hasher.finalize();
+        let mut checksum_headers = Vec::new();
         for (Algorithm { header, sum, .. }, value) in self.announced {
             let trailer = || Some(trailers?.get(*header)?.to_str().ok()?.to_owned());
             let Some(sent) = value.or_else(trailer) else {
                 return Err(s3_error!(InvalidRequest, "{header} was announced and did not come"));
             };
-            if sum(&found) != Some(&sent) {
+            if sum(&computed_sums) != Some(&sent) {
                 return Err(s3_error!(BadDigest, "the bytes received do not have the {header} sent"));
             }
-            checked.push(((*header).to_owned(), sent));
+            checksum_headers.push(((*header).to_owned(), sent));
         }
-        if !checked.is_empty() {
-            checked.push(("x-amz-checksum-type".into(), "FULL_OBJECT".into()));
+        if !checksum_headers.is_empty() {
+            checksum_headers.push(("x-amz-checksum-type".into(), "FULL_OBJECT".into()));
         }
-        Ok(checked)
+        Ok(checksum_headers)
     }
 }
 
@@ -121,7 +128,7 @@ impl ChecksumVerifier {
 pub struct ExpectedChecksums {
     pub length: Option<u64>,
     md5: Option<[u8; 16]>,
-    sums: ChecksumVerifier,
+    verifier: ChecksumVerifier,
     trailers: Option<TrailingHeaders>,
 }
 
@@ -138,7 +145,7 @@ impl ExpectedChecksums {
             ));
         }
         let payload = headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes).unwrap_or_default();
-        if trailers.is_none() && payload.starts_with(CHUNKED.as_bytes()) {
+        if trailers.is_none() && payload.starts_with(STREAMING_PREFIX.as_bytes()) {
             return Err(s3_error!(
                 InvalidRequest,
                 "a chunked body (x-amz-content-sha256: STREAMING-...) must be signed; send it whole"
@@ -167,7 +174,7 @@ impl ExpectedChecksums {
         Ok(ExpectedChecksums {
             length: None,
             md5: md5.transpose()?,
-            sums: ChecksumVerifier::of(headers),
+            verifier: ChecksumVerifier::of(headers),
             trailers: None,
         })
     }
@@ -186,7 +193,7 @@ pub async fn receive(
     mut expected: ExpectedChecksums,
 ) -> S3Result<(UploadedValue, Vec<(String, String)>)> {
     while let Some(bytes) = body.bytes().await? {
-        expected.sums.update(&bytes);
+        expected.verifier.update(&bytes);
         upload.write(bytes).await.map_err(to_s3)?;
     }
     let size = upload.size();
@@ -194,12 +201,12 @@ pub async fn receive(
         return Err(s3_error!(IncompleteBody, "{size} bytes came, and not as many as announced"));
     }
     let trailers = expected.trailers.and_then(|trailers| trailers.take());
-    let checked = expected.sums.check(trailers.as_ref())?;
-    let received = upload.finish(None).await.map_err(to_s3)?;
-    if expected.md5.is_some_and(|sent| sent != received.md5()) {
+    let checksum_headers = expected.verifier.check(trailers.as_ref())?;
+    let value = upload.finish(None).await.map_err(to_s3)?;
+    if expected.md5.is_some_and(|sent| sent != value.md5()) {
         return Err(s3_error!(BadDigest, "the bytes received do not have the MD5 sent"));
     }
-    Ok((received, checked))
+    Ok((value, checksum_headers))
 }
 
 #[cfg(test)]
@@ -219,11 +226,14 @@ mod tests {
         headers
     }
 
-    fn check(sent: &[(&'static str, &str)], later: &[(&'static str, &str)]) -> Result<usize, S3ErrorCode> {
-        let mut sums = ChecksumVerifier::of(&map(sent));
-        sums.update(b"hello ");
-        sums.update(b"world");
-        sums.check(Some(&map(later))).map(|checked| checked.len()).map_err(|error| error.code().clone())
+    fn check(sent: &[(&'static str, &str)], trailers: &[(&'static str, &str)]) -> Result<usize, S3ErrorCode> {
+        let mut verifier = ChecksumVerifier::of(&map(sent));
+        verifier.update(b"hello ");
+        verifier.update(b"world");
+        verifier
+            .check(Some(&map(trailers)))
+            .map(|checked| checked.len())
+            .map_err(|error| error.code().clone())
     }
 
     #[test]

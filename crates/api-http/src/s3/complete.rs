@@ -42,7 +42,8 @@ pub async fn complete(
 ) -> Reply<CompleteMultipartUploadOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
-    let is_of_whole = request.headers.get("x-amz-checksum-type").is_some_and(|kind| kind == "FULL_OBJECT");
+    let has_full_checksum =
+        request.headers.get("x-amz-checksum-type").is_some_and(|kind| kind == "FULL_OBJECT");
     let completion = Completion {
         store: store.clone(),
         precondition: Precondition::of(&request.headers, store, &key)?,
@@ -51,13 +52,13 @@ pub async fn complete(
         name: input.key.clone(),
         url: request.extensions.get::<Endpoint>().map(|endpoint| endpoint.url(&input.bucket, &input.key)),
         id: input.upload_id.clone(),
-        wanted: input.multipart_upload.clone().and_then(|upload| upload.parts).unwrap_or_default(),
-        size: input.mpu_object_size,
-        headers: if is_of_whole { request.headers.clone() } else { HeaderMap::new() },
+        listed_parts: input.multipart_upload.clone().and_then(|upload| upload.parts).unwrap_or_default(),
+        expected_size: input.mpu_object_size,
+        checksum_headers: if has_full_checksum { request.headers.clone() } else { HeaderMap::new() },
     };
     let mut task = tokio::spawn(async move { completion.run().await });
     match timeout(ANSWER_AFTER, &mut task).await {
-        Ok(done) => Ok(S3Response::new(done.map_err(S3Error::internal_error)??)),
+        Ok(result) => Ok(S3Response::new(result.map_err(S3Error::internal_error)??)),
         Err(_) => {
             let rest = async move { task.await.map_err(S3Error::internal_error)? };
             let output = CompleteMultipartUploadOutput { future: Some(Box::pin(rest)), ..Default::default() };
@@ -75,16 +76,16 @@ struct Completion {
     id: String,
     precondition: Precondition,
     /// The parts that the client lists.
-    wanted: Vec<CompletedPart>,
-    size: Option<i64>,
+    listed_parts: Vec<CompletedPart>,
+    expected_size: Option<i64>,
     /// Those of the request, if they have a checksum of the whole. By default it is one of the parts'
     /// checksums, and the parts were checked when they came.
-    headers: HeaderMap,
+    checksum_headers: HeaderMap,
 }
 
 impl Completion {
     async fn run(&self) -> S3Result<CompleteMultipartUploadOutput> {
-        let mut read: Option<(Vec<Part>, [u8; 32])> = None;
+        let mut cached_hash: Option<(Vec<Part>, [u8; 32])> = None;
         for _ in 0..TRIES_MAX {
             // The upload is read before its parts: if one of them changes in between, the upload shows it.
             let upload = match self.store.multipart(Access::Add, &self.id, &self.key).await {
@@ -92,23 +93,23 @@ impl Completion {
                 upload => upload.map_err(to_s3)?,
             };
             let uploaded = self.store.parts(&upload, 0, PARTS_MAX.into()).await.map_err(to_s3)?;
-            let parts = select_parts(&self.wanted, &uploaded)?;
+            let parts = select_parts(&self.listed_parts, &uploaded)?;
             let size: u64 = parts.iter().map(|part| part.size).sum();
-            if self.size.is_some_and(|said| said as u64 != size) {
+            if self.expected_size.is_some_and(|expected| expected as u64 != size) {
                 return Err(s3_error!(InvalidRequest, "the parts have {size} bytes together"));
             }
             let condition = self.precondition.condition(&self.store, &self.bucket, &self.key).await?;
-            let hash = match read.take() {
-                Some((same, hash)) if same == parts => hash,
+            let hash = match cached_hash.take() {
+                Some((hashed_parts, hash)) if hashed_parts == parts => hash,
                 _ => self.hash(&upload, &parts).await?,
             };
             let etag = etag_of(&parts);
             match self.store.complete_multipart(&upload, &parts, hash, etag, condition).await {
                 Ok(_) => {
-                    return Ok(self.respond(ETag::Strong(format!("{}-{}", hex::encode(etag), parts.len()))));
+                    return Ok(self.output(ETag::Strong(format!("{}-{}", hex::encode(etag), parts.len()))));
                 }
                 Err(Error::ConditionFalse(_) | Error::SourceChanged | Error::NoUpload) => {
-                    read = Some((parts, hash))
+                    cached_hash = Some((parts, hash))
                 }
                 Err(error) => return Err(to_s3(error)),
             }
@@ -116,7 +117,7 @@ impl Completion {
         Err(conflict())
     }
 
-    fn respond(&self, etag: ETag) -> CompleteMultipartUploadOutput {
+    fn output(&self, etag: ETag) -> CompleteMultipartUploadOutput {
         CompleteMultipartUploadOutput {
             bucket: Some(self.bucket.clone()),
             key: Some(self.name.clone()),
@@ -130,15 +131,16 @@ impl Completion {
     async fn earlier_result(&self) -> store::Result<CompleteMultipartUploadOutput> {
         let upload = self.store.upload_ids().await?.number(&self.id).ok_or(Error::NoUpload)?;
         let head = self.store.existing(&self.key).await?;
-        let head = head.filter(|head| matches!(&head.value, HeadValue::Whole(value) if names(value, upload)));
-        head.as_ref().and_then(listed_etag).map(|etag| self.respond(etag)).ok_or(Error::NoUpload)
+        let head = head
+            .filter(|head| matches!(&head.value, HeadValue::Whole(value) if is_from_upload(value, upload)));
+        head.as_ref().and_then(listed_etag).map(|etag| self.output(etag)).ok_or(Error::NoUpload)
     }
 
     /// The hash of these parts together. That of a single one is known.
     async fn hash(&self, upload: &Multipart, parts: &[Part]) -> S3Result<[u8; 32]> {
-        let mut sums = ChecksumVerifier::of(&self.headers);
+        let mut verifier = ChecksumVerifier::of(&self.checksum_headers);
         if let [only] = parts
-            && sums.is_empty()
+            && verifier.is_empty()
         {
             return Ok(only.hash);
         }
@@ -147,31 +149,33 @@ impl Completion {
         while let Some(chunk) = chunks.next().await {
             let chunk = chunk.map_err(to_s3)?;
             hasher.update(&chunk);
-            sums.update(&chunk);
+            verifier.update(&chunk);
         }
-        sums.check(None)?;
+        verifier.check(None)?;
         Ok(hasher.finalize().into())
     }
 }
 
-fn names(value: &Value, upload: u64) -> bool {
+fn is_from_upload(value: &Value, upload: u64) -> bool {
     matches!(value, Value::Parts { list, .. } if *list == upload)
 }
 
 /// The parts that the client lists, if they are those that were uploaded.
-fn select_parts(wanted: &[CompletedPart], uploaded: &[Part]) -> S3Result<Vec<Part>> {
-    let mut chosen: Vec<Part> = Vec::with_capacity(wanted.len());
-    for part in wanted {
+fn select_parts(listed_parts: &[CompletedPart], uploaded: &[Part]) -> S3Result<Vec<Part>> {
+    let mut chosen: Vec<Part> = Vec::with_capacity(listed_parts.len());
+    for part in listed_parts {
         let number = part.part_number.unwrap_or_default();
         if chosen.last().is_some_and(|last| i32::from(last.number) >= number) {
             return Err(s3_error!(InvalidPartOrder, "the parts are not in the order of their numbers"));
         }
-        let is_same = |known: &&Part| {
-            part.e_tag.as_ref().is_some_and(|etag| etag.value().eq_ignore_ascii_case(&hex::encode(known.md5)))
+        let has_same_etag = |stored_part: &&Part| {
+            part.e_tag
+                .as_ref()
+                .is_some_and(|etag| etag.value().eq_ignore_ascii_case(&hex::encode(stored_part.md5)))
         };
-        let index = uploaded.binary_search_by_key(&number, |known| known.number.into());
-        match index.ok().map(|at| &uploaded[at]).filter(is_same) {
-            Some(known) => chosen.push(*known),
+        let index = uploaded.binary_search_by_key(&number, |stored_part| stored_part.number.into());
+        match index.ok().map(|at| &uploaded[at]).filter(has_same_etag) {
+            Some(stored_part) => chosen.push(*stored_part),
             None => {
                 return Err(s3_error!(InvalidPart, "part {number} was not uploaded, or has another ETag"));
             }
@@ -219,8 +223,8 @@ mod tests {
             e_tag: Some(ETag::Strong(hex::encode([*number as u8; 16]))),
             ..Default::default()
         };
-        let wanted: Vec<CompletedPart> = numbers.iter().map(part).collect();
-        let chosen = select_parts(&wanted, uploaded).map_err(|error| error.code().clone())?;
+        let listed_parts: Vec<CompletedPart> = numbers.iter().map(part).collect();
+        let chosen = select_parts(&listed_parts, uploaded).map_err(|error| error.code().clone())?;
         Ok(chosen.iter().map(|part| part.number).collect())
     }
 
@@ -253,8 +257,8 @@ mod tests {
     #[test]
     fn an_object_names_the_upload_that_made_it() {
         let value = Value::Parts { hash: [0; 32], size: 1, list: 42 };
-        assert!(names(&value, 42));
-        assert!(!names(&value, 4));
-        assert!(!names(&Value::Inline(vec![]), 42));
+        assert!(is_from_upload(&value, 42));
+        assert!(!is_from_upload(&value, 4));
+        assert!(!is_from_upload(&Value::Inline(vec![]), 42));
     }
 }

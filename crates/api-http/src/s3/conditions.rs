@@ -23,16 +23,16 @@ use super::keys::may;
 use crate::errors::to_s3;
 
 /// The last millisecond that dates of four digits can show.
-const LAST_MS: u64 = 253_402_300_799_999;
+const DATE_MAX_MS: u64 = 253_402_300_799_999;
 
 pub fn etag(record: &Record) -> ETag {
-    stored_etag(record.metadata.as_ref()).unwrap_or_else(|| of_value(&record.value))
+    stored_etag(record.metadata.as_ref()).unwrap_or_else(|| etag_of_value(&record.value))
 }
 
 /// `None` if it depends on the value, which was not read.
 pub fn listed_etag(head: &Head) -> Option<ETag> {
     stored_etag(head.metadata.as_ref()).or_else(|| match &head.value {
-        HeadValue::Whole(value) => Some(of_value(value)),
+        HeadValue::Whole(value) => Some(etag_of_value(value)),
         HeadValue::Hash(_) => None,
     })
 }
@@ -45,7 +45,7 @@ fn stored_etag(metadata: Option<&Metadata>) -> Option<ETag> {
     }
 }
 
-fn of_value(value: &Value) -> ETag {
+fn etag_of_value(value: &Value) -> ETag {
     ETag::Strong(match value {
         Value::Inline(bytes) => hex::encode(Md5::digest(bytes)),
         Value::Blob { hash, .. } | Value::Parts { hash, .. } => hex::encode(hash),
@@ -59,16 +59,16 @@ pub fn written(metadata: Option<&Metadata>) -> WallTime {
 }
 
 pub fn date(time: WallTime) -> Timestamp {
-    (SystemTime::UNIX_EPOCH + Duration::from_millis(time.ms.min(LAST_MS))).into()
+    (SystemTime::UNIX_EPOCH + Duration::from_millis(time.ms.min(DATE_MAX_MS))).into()
 }
 
 /// What a client that reads has set as conditions.
 #[derive(Debug, Default)]
 pub struct ReadConditions {
-    same: Option<Vec<ETagCondition>>,
-    other: Option<Vec<ETagCondition>>,
-    modified_since: Option<Timestamp>,
-    unmodified_since: Option<Timestamp>,
+    if_match: Option<Vec<ETagCondition>>,
+    if_none_match: Option<Vec<ETagCondition>>,
+    if_modified_since: Option<Timestamp>,
+    if_unmodified_since: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,10 +89,10 @@ impl ReadConditions {
             Timestamp::parse(TimestampFormat::HttpDate, value).ok().or_else(obsolete)
         };
         Ok(ReadConditions {
-            same: etags(headers, &format!("{prefix}if-match"))?,
-            other: etags(headers, &format!("{prefix}if-none-match"))?,
-            modified_since: date("if-modified-since"),
-            unmodified_since: date("if-unmodified-since"),
+            if_match: etags(headers, &format!("{prefix}if-match"))?,
+            if_none_match: etags(headers, &format!("{prefix}if-none-match"))?,
+            if_modified_since: date("if-modified-since"),
+            if_unmodified_since: date("if-unmodified-since"),
         })
     }
 
@@ -106,17 +106,17 @@ impl ReadConditions {
                 written.ms == 0 || date(second) != *than
             }
         };
-        let is_same = match (&self.same, &self.unmodified_since) {
-            (Some(wanted), _) => names(wanted, etag),
-            (None, Some(then)) => !is_newer(then),
+        let precondition_holds = match (&self.if_match, &self.if_unmodified_since) {
+            (Some(wanted), _) => matches_any(wanted, etag),
+            (None, Some(since)) => !is_newer(since),
             (None, None) => true,
         };
-        let is_news = match (&self.other, &self.modified_since) {
-            (Some(known), _) => !names(known, etag),
-            (None, Some(then)) => is_newer(then),
+        let is_modified = match (&self.if_none_match, &self.if_modified_since) {
+            (Some(known), _) => !matches_any(known, etag),
+            (None, Some(since)) => is_newer(since),
             (None, None) => true,
         };
-        match (is_same, is_news) {
+        match (precondition_holds, is_modified) {
             (false, _) => ConditionResult::Failed,
             (true, false) => ConditionResult::NotModified,
             (true, true) => ConditionResult::Fine,
@@ -142,7 +142,7 @@ pub fn etags(headers: &HeaderMap, name: &str) -> S3Result<Option<Vec<ETagConditi
     Ok(headers.contains_key(name).then_some(listed))
 }
 
-fn names(listed: &[ETagCondition], etag: &ETag) -> bool {
+fn matches_any(listed: &[ETagCondition], etag: &ETag) -> bool {
     listed.iter().any(|item| item.as_etag().is_none_or(|named| named.value() == etag.value()))
 }
 
@@ -214,7 +214,7 @@ impl Precondition {
                 Some(_) => Err(S3Error::with_message(code.clone(), "there is such an object already")),
             },
             Precondition::Same(wanted) => match store.find(key).await.map_err(to_s3)?.record {
-                record if names(wanted, &etag(&record)) => Ok(Condition::Revision(record.modified)),
+                record if matches_any(wanted, &etag(&record)) => Ok(Condition::Revision(record.modified)),
                 _ => Err(s3_error!(PreconditionFailed, "the object has another ETag")),
             },
         }

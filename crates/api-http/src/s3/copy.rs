@@ -27,14 +27,15 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
     let key = object_key(&input.bucket, &input.key)?;
     let precondition = Precondition::of(headers, store, &key)?;
     let from = source_key(store, &input.copy_source)?;
-    let is_new =
+    let replaces_headers =
         input.metadata_directive.as_ref().map(MetadataDirective::as_str) == Some(MetadataDirective::REPLACE);
-    let new = if is_new { Some(kept(headers, request.credentials.is_some())?) } else { None };
+    let new_headers =
+        if replaces_headers { Some(kept(headers, request.credentials.is_some())?) } else { None };
     let conditions = ReadConditions::of(headers, "x-amz-copy-source-")?;
     for _ in 0..TRIES_MAX {
         let condition = precondition.condition(store, &input.bucket, &key).await?;
         let source = source(store, &from, &key, &conditions).await?;
-        let metadata = metadata_of_copy(&source.record, new.as_ref());
+        let metadata = metadata_of_copy(&source.record, new_headers.as_ref());
         let result = CopyObjectResult {
             e_tag: Some(etag(&source.record)),
             last_modified: Some(date(metadata.written)),
@@ -54,10 +55,10 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
 
 /// What is known of a copy: the same as of its source, or what the client says instead. The bytes are
 /// the same, and so are their checksum and ETag.
-fn metadata_of_copy(source: &Record, new: Option<&Vec<(String, String)>>) -> Metadata {
+fn metadata_of_copy(source: &Record, new_headers: Option<&Vec<(String, String)>>) -> Metadata {
     let old = source.metadata.clone().unwrap_or_default();
-    let headers = match new {
-        Some(new) => new.iter().chain(checksum(&old)).cloned().collect(),
+    let headers = match new_headers {
+        Some(new_headers) => new_headers.iter().chain(checksum(&old)).cloned().collect(),
         None => old.headers.clone(),
     };
     Metadata { written: now(), etag: old.etag, headers }

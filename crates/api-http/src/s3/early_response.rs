@@ -32,14 +32,17 @@ impl Stream for StripXmlDeclaration {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let part = ready!(Pin::new(&mut self.body).poll_next(cx)?);
         let is_declared = std::mem::replace(&mut self.is_declared, true);
-        Poll::Ready(part.map(|part| Ok(if is_declared { undeclared(part) } else { part })))
+        Poll::Ready(part.map(|part| Ok(if is_declared { strip_declaration(part) } else { part })))
     }
 }
 
 impl ByteStream for StripXmlDeclaration {}
 
-fn undeclared(mut part: Bytes) -> Bytes {
-    let end = part.windows(2).position(|end| end == b"?>").filter(|_| part.starts_with(b"<?xml"));
+fn strip_declaration(mut part: Bytes) -> Bytes {
+    if !part.starts_with(b"<?xml") {
+        return part;
+    }
+    let end = part.windows(2).position(|end| end == b"?>");
     part.split_off(end.map_or(0, |end| end + 2))
 }
 

@@ -8,7 +8,7 @@ use crate::errors::with_status;
 /// The XML of an error is shorter. Anything longer is left as it is.
 const ERROR_MAX_BYTES: usize = 4 << 10;
 /// What the errors mean that `s3s` makes without a message.
-const MEANINGS: [(&str, &str); 11] = [
+const DEFAULT_MESSAGES: [(&str, &str); 11] = [
     ("SignatureDoesNotMatch", "the secret is wrong, or the request was changed on its way"),
     ("InvalidRange", "the range is outside the object"),
     (
@@ -31,7 +31,10 @@ const VERSION_2_MISMATCH: &str =
 /// Gives an error a message if it has none: `aws` and others would call it unknown.
 pub fn add_message(mut response: HttpResponse, is_version_2: bool) -> HttpResponse {
     let is_error = response.status().is_client_error() || response.status().is_server_error();
-    let body = response.body().bytes().filter(|body| is_error && body.len() <= ERROR_MAX_BYTES);
+    if !is_error {
+        return response;
+    }
+    let body = response.body().bytes().filter(|body| body.len() <= ERROR_MAX_BYTES);
     if let Some(xml) = body.and_then(|body| with_message(str::from_utf8(&body).ok()?, is_version_2)) {
         *response.body_mut() = Body::from(xml);
     }
@@ -44,7 +47,7 @@ fn with_message(xml: &str, is_version_2: bool) -> Option<String> {
     }
     let (before, after) = xml.split_once("</Code>")?;
     let (_, code) = before.split_once("<Code>")?;
-    let meaning = MEANINGS.iter().find(|(known, _)| *known == code);
+    let meaning = DEFAULT_MESSAGES.iter().find(|(known, _)| *known == code);
     let meaning = match code {
         "SignatureDoesNotMatch" if is_version_2 => VERSION_2_MISMATCH,
         _ => meaning.map_or("the request cannot be carried out", |(_, meaning)| meaning),

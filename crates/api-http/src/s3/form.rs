@@ -52,7 +52,7 @@ pub struct SignedForm {
     bucket: String,
     fields: Fields,
     endpoint: Endpoint,
-    length: Option<u64>,
+    content_length: Option<u64>,
     reader: FormReader,
 }
 
@@ -74,31 +74,31 @@ impl SignedForm {
         if fields.insert("bucket".into(), bucket.clone()).is_some_and(|sent| sent != bucket) {
             return Err(s3_error!(AccessDenied, "the form is for another bucket than its URL"));
         }
-        let length = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let content_length =
+            head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         let endpoint = head.extensions.get::<Endpoint>().cloned().unwrap_or_default();
-        Ok(Some(SignedForm { bucket, fields, endpoint, length, reader }))
+        Ok(Some(SignedForm { bucket, fields, endpoint, content_length, reader }))
     }
 
     pub async fn store(self, keyring: &Keyring, uploader: &Uploader) -> S3Result<Response<Body>> {
-        let SignedForm { bucket, fields, endpoint, length, mut reader } = self;
+        let SignedForm { bucket, fields, endpoint, content_length, mut reader } = self;
         let signature = Signature::of(&fields)?;
         let key = find_key(keyring, signature.id).await?;
         let signed_policy = signature.verify(&key.secret)?;
         uploader.identify(&key);
-        let sizes = policy::check(&signed_policy, &fields, &date(now()))?;
+        let allowed_sizes = policy::check(&signed_policy, &fields, &date(now()))?;
         // The store takes a small announced size for exact, and then applies no limit while it receives.
-        let least_size = length.map(|length| length.saturating_sub(2 * MARGIN_MAX_BYTES));
-        let least_size = least_size.filter(|size| *size > MARGIN_MAX_BYTES);
-        if least_size.is_some_and(|size| size > *sizes.end()) {
-            return Err(too_large(&sizes));
+        let min_size = content_length.map(|length| length.saturating_sub(2 * MARGIN_MAX_BYTES));
+        let min_size = min_size.filter(|size| *size > MARGIN_MAX_BYTES);
+        if min_size.is_some_and(|size| size > *allowed_sizes.end()) {
+            return Err(too_large(&allowed_sizes));
         }
         let name = field(&fields, "key")?;
         let headers = headers_of(&fields)?;
         check_headers(&headers)?;
-        let object =
-            NewObject { bucket: &bucket, name, headers: &headers, is_signed: true, size: least_size };
+        let object = NewObject { bucket: &bucket, name, headers: &headers, is_signed: true, size: min_size };
         reader.limit(u64::MAX);
-        let file = FormFile { reader, sizes, size: 0 };
+        let file = FormFile { reader, allowed_sizes, received_bytes: 0 };
         let (md5, _) =
             write(&keyring.handle(key), object, ExpectedChecksums::of_form(&headers)?, file).await?;
         respond(&fields, &endpoint.url(&bucket, name), &bucket, name, &format!("\"{md5}\""))
@@ -156,18 +156,22 @@ fn headers_of(fields: &Fields) -> S3Result<HeaderMap> {
 /// The file of a form. It ends with an error unless its size is allowed and the rest of the form arrives.
 struct FormFile {
     reader: FormReader,
-    sizes: RangeInclusive<u64>,
-    size: u64,
+    allowed_sizes: RangeInclusive<u64>,
+    received_bytes: u64,
 }
 
 impl BodySource for FormFile {
     async fn bytes(&mut self) -> S3Result<Option<Bytes>> {
         if let Some(bytes) = self.reader.bytes().await? {
-            self.size += bytes.len() as u64;
-            return if self.size > *self.sizes.end() { Err(too_large(&self.sizes)) } else { Ok(Some(bytes)) };
+            self.received_bytes += bytes.len() as u64;
+            return if self.received_bytes > *self.allowed_sizes.end() {
+                Err(too_large(&self.allowed_sizes))
+            } else {
+                Ok(Some(bytes))
+            };
         }
-        if self.size < *self.sizes.start() {
-            let least = self.sizes.start();
+        if self.received_bytes < *self.allowed_sizes.start() {
+            let least = self.allowed_sizes.start();
             return Err(s3_error!(
                 EntityTooSmall,
                 "the policy requires at least {least} bytes; nothing was stored"
@@ -189,11 +193,14 @@ fn respond(fields: &Fields, url: &str, bucket: &str, name: &str, etag: &str) -> 
     let target = fields.get("success_action_redirect").or_else(|| fields.get("redirect"));
     let redirect =
         target.and_then(|target| redirect(target, [("bucket", bucket), ("key", name), ("etag", etag)]));
-    let status = match fields.get("success_action_status").map(String::as_str) {
-        _ if redirect.is_some() => StatusCode::SEE_OTHER,
-        Some("200") => StatusCode::OK,
-        Some("201") => StatusCode::CREATED,
-        _ => StatusCode::NO_CONTENT,
+    let status = if redirect.is_some() {
+        StatusCode::SEE_OTHER
+    } else {
+        match fields.get("success_action_status").map(String::as_str) {
+            Some("200") => StatusCode::OK,
+            Some("201") => StatusCode::CREATED,
+            _ => StatusCode::NO_CONTENT,
+        }
     };
     let location = redirect.as_deref().unwrap_or(url);
     let mut response = Response::builder().status(status).header(ETAG, etag).header(LOCATION, location);
@@ -216,12 +223,14 @@ fn respond(fields: &Fields, url: &str, bucket: &str, name: &str, etag: &str) -> 
 /// The target with these parameters added; `None` if it is not a URL.
 fn redirect(target: &str, parameters: [(&str, &str); 3]) -> Option<String> {
     let is_web = target.starts_with("http://") || target.starts_with("https://");
-    (is_web && !target.contains(char::is_control)).then(|| {
-        let (url, fragment) = target.split_at(target.find('#').unwrap_or(target.len()));
-        let query = parameters
-            .map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)));
-        format!("{url}{}{}{fragment}", if url.contains('?') { '&' } else { '?' }, query.join("&"))
-    })
+    if !is_web || target.contains(char::is_control) {
+        return None;
+    }
+    let (url, fragment) = target.split_at(target.find('#').unwrap_or(target.len()));
+    let query =
+        parameters.map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)));
+    let separator = if url.contains('?') { '&' } else { '?' };
+    Some(format!("{url}{separator}{}{fragment}", query.join("&")))
 }
 
 fn too_large(sizes: &RangeInclusive<u64>) -> S3Error {

@@ -33,15 +33,15 @@ use crate::errors::to_s3;
 
 /// The fields that the outputs of GET and HEAD share. `s3s` has two unrelated types for them.
 macro_rules! output {
-    ($output:ident, $found:ident) => {
+    ($output:ident, $selection:ident) => {
         $output {
             accept_ranges: Some("bytes".into()),
-            content_length: Some($found.span.length as i64),
-            content_range: $found.span.header(),
-            e_tag: Some($found.etag),
-            expiration: $found.expiration,
-            last_modified: Some($found.date),
-            parts_count: $found.parts,
+            content_length: Some($selection.span.length as i64),
+            content_range: $selection.span.header(),
+            e_tag: Some($selection.etag),
+            expiration: $selection.expiration,
+            last_modified: Some($selection.date),
+            parts_count: $selection.parts,
             ..Default::default()
         }
     };
@@ -52,13 +52,14 @@ pub async fn get(store: &Handle, request: S3Request<GetObjectInput>) -> Reply<Ge
     no_version(input.version_id.as_deref())?;
     let options =
         ReadOptions { part: input.part_number, range: range(&request.headers), headers: &request.headers };
-    let found = select(store, &input.bucket, &input.key, options).await?;
-    let body = match found.span.length {
+    let selection = select(store, &input.bucket, &input.key, options).await?;
+    let body = match selection.span.length {
         0 => None,
-        length => Some(open(store, &found.object, found.span.start, length).await?),
+        length => Some(open(store, &selection.object, selection.span.start, length).await?),
     };
-    let output = GetObjectOutput { body: body.map(StreamingBlob::new), ..output!(GetObjectOutput, found) };
-    Ok(S3Response::with_headers(output, without_replaced(found.headers, &request.uri)))
+    let output =
+        GetObjectOutput { body: body.map(StreamingBlob::new), ..output!(GetObjectOutput, selection) };
+    Ok(S3Response::with_headers(output, without_replaced(selection.headers, &request.uri)))
 }
 
 pub async fn head(store: &Handle, request: S3Request<HeadObjectInput>) -> Reply<HeadObjectOutput> {
@@ -66,8 +67,8 @@ pub async fn head(store: &Handle, request: S3Request<HeadObjectInput>) -> Reply<
     no_version(input.version_id.as_deref())?;
     // A range is of what is sent, and here nothing is.
     let options = ReadOptions { part: input.part_number, range: None, headers: &request.headers };
-    let found = select(store, &input.bucket, &input.key, options).await?;
-    Ok(S3Response::with_headers(output!(HeadObjectOutput, found), found.headers))
+    let selection = select(store, &input.bucket, &input.key, options).await?;
+    Ok(S3Response::with_headers(output!(HeadObjectOutput, selection), selection.headers))
 }
 
 /// Objects have no tags. `aws` asks for them before it copies a large object.
@@ -117,13 +118,13 @@ struct ByteSpan {
     start: u64,
     length: u64,
     /// Size of the whole value, if the client has asked for a part of it.
-    of: Option<u64>,
+    total_size: Option<u64>,
 }
 
 impl ByteSpan {
     fn header(&self) -> Option<String> {
-        let ByteSpan { start, length, of } = *self;
-        of.map(|size| format!("bytes {start}-{}/{size}", start + length - 1))
+        let ByteSpan { start, length, total_size } = *self;
+        total_size.map(|size| format!("bytes {start}-{}/{size}", start + length - 1))
     }
 }
 
@@ -135,10 +136,10 @@ fn range(headers: &HeaderMap) -> Option<Range> {
 
 /// An empty value has no range. Its last bytes are all that there is of it.
 fn span(range: Option<Range>, size: u64) -> S3Result<ByteSpan> {
-    let whole = ByteSpan { start: 0, length: size, of: None };
+    let whole = ByteSpan { start: 0, length: size, total_size: None };
     match range.map(|range| range.check(size)).transpose()? {
         Some(range) if !range.is_empty() => {
-            Ok(ByteSpan { start: range.start, length: range.end - range.start, of: Some(size) })
+            Ok(ByteSpan { start: range.start, length: range.end - range.start, total_size: Some(size) })
         }
         _ => Ok(whole),
     }
@@ -147,12 +148,12 @@ fn span(range: Option<Range>, size: u64) -> S3Result<ByteSpan> {
 /// Part `number` of a value whose parts have these sizes. They are counted from 1, whatever numbers they had
 /// when they were uploaded.
 fn part(number: i32, sizes: &[u64]) -> S3Result<ByteSpan> {
-    let before = usize::try_from(number).ok().and_then(|number| number.checked_sub(1));
-    let Some((before, length)) = before.and_then(|before| Some((before, *sizes.get(before)?))) else {
+    let index = usize::try_from(number).ok().and_then(|number| number.checked_sub(1));
+    let Some((index, length)) = index.and_then(|index| Some((index, *sizes.get(index)?))) else {
         return Err(s3_error!(InvalidRange, "the object has no part {number}"));
     };
     let size = sizes.iter().sum();
-    Ok(ByteSpan { start: sizes[..before].iter().sum(), length, of: (length > 0).then_some(size) })
+    Ok(ByteSpan { start: sizes[..index].iter().sum(), length, total_size: (length > 0).then_some(size) })
 }
 
 async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'_>) -> S3Result<Selection> {
@@ -167,7 +168,7 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
             return Err(s3_error!(PreconditionFailed, "the object does not meet the precondition"));
         }
     }
-    let range = options.range.filter(|_| if_range_matches(options.headers, &etag));
+    let range = if if_range_matches(options.headers, &etag) { options.range } else { None };
     let (span, parts) = match options.part {
         Some(_) if options.range.is_some() => {
             return Err(s3_error!(InvalidRequest, "a part and a range cannot be asked for together"));
@@ -182,7 +183,8 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
     };
     // A checksum is one of the whole value, and clients compare it with what they get.
     let mode = options.headers.get("x-amz-checksum-mode").map(HeaderValue::as_bytes);
-    let with_checksum = span.of.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
+    let with_checksum =
+        span.total_size.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
     let headers = served(record.metadata.as_ref(), name, with_checksum);
     let expiration = expiration(&object.rules, record);
     Ok(Selection { etag, date: date(written), expiration, span, parts, headers, object })
@@ -198,8 +200,8 @@ async fn open(store: &Handle, object: &Object, start: u64, length: u64) -> S3Res
 /// With `If-Range`, a client goes on with a download. If the object is another one by now, it gets all of it.
 /// A date is not exact enough for that.
 fn if_range_matches(headers: &HeaderMap, etag: &ETag) -> bool {
-    let begun = headers.get(IF_RANGE).map(|begun| ETag::parse_http_header(begun.as_bytes()).ok());
-    begun.is_none_or(|begun| begun.as_ref() == Some(etag))
+    let client_etag = headers.get(IF_RANGE).map(|value| ETag::parse_http_header(value.as_bytes()).ok());
+    client_etag.is_none_or(|client_etag| client_etag.as_ref() == Some(etag))
 }
 
 fn not_modified(etag: &ETag) -> s3s::S3Error {
@@ -237,13 +239,13 @@ impl ByteStream for DownloadBody {
 mod tests {
     use super::*;
 
-    const WHOLE: ByteSpan = ByteSpan { start: 0, length: 10, of: None };
+    const WHOLE: ByteSpan = ByteSpan { start: 0, length: 10, total_size: None };
 
     fn parse_range(text: &str) -> Option<Range> {
         range(&[(RANGE, text.parse().unwrap())].into_iter().collect())
     }
 
-    fn found(text: &str, size: u64) -> Option<ByteSpan> {
+    fn span_of(text: &str, size: u64) -> Option<ByteSpan> {
         span(Some(parse_range(text).unwrap()), size).ok()
     }
 
@@ -259,18 +261,18 @@ mod tests {
     #[test]
     fn a_range_is_cut_to_the_value_and_must_begin_in_it() {
         assert_eq!(span(None, 10).unwrap(), WHOLE);
-        assert_eq!(found("bytes=2-4", 10), Some(ByteSpan { start: 2, length: 3, of: Some(10) }));
-        assert_eq!(found("bytes=8-99", 10), Some(ByteSpan { start: 8, length: 2, of: Some(10) }));
-        assert_eq!(found("bytes=-3", 10).unwrap().header().unwrap(), "bytes 7-9/10");
-        assert_eq!(found("bytes=10-", 10), None);
-        assert_eq!(found("bytes=0-", 0), None);
-        assert_eq!(found("bytes=-3", 0), Some(ByteSpan { start: 0, length: 0, of: None }));
+        assert_eq!(span_of("bytes=2-4", 10), Some(ByteSpan { start: 2, length: 3, total_size: Some(10) }));
+        assert_eq!(span_of("bytes=8-99", 10), Some(ByteSpan { start: 8, length: 2, total_size: Some(10) }));
+        assert_eq!(span_of("bytes=-3", 10).unwrap().header().unwrap(), "bytes 7-9/10");
+        assert_eq!(span_of("bytes=10-", 10), None);
+        assert_eq!(span_of("bytes=0-", 0), None);
+        assert_eq!(span_of("bytes=-3", 0), Some(ByteSpan { start: 0, length: 0, total_size: None }));
     }
 
     #[test]
     fn parts_are_counted_from_one() {
         let sizes = [5, 5, 2];
-        assert_eq!(part(1, &sizes).unwrap(), ByteSpan { start: 0, length: 5, of: Some(12) });
+        assert_eq!(part(1, &sizes).unwrap(), ByteSpan { start: 0, length: 5, total_size: Some(12) });
         assert_eq!(part(3, &sizes).unwrap().header().unwrap(), "bytes 10-11/12");
         assert!(part(0, &sizes).is_err());
         assert!(part(4, &sizes).is_err());

@@ -50,11 +50,9 @@ pub fn served(metadata: Option<&Metadata>, key: &str, with_checksum: bool) -> He
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(type_of(key)));
     let stored = metadata.into_iter().flat_map(|metadata| &metadata.headers);
-    headers.extend(map(stored.filter(|(name, _)| match name.starts_with(CHECKSUM) {
-        true => with_checksum,
-        // Backups that somebody has changed may have others.
-        false => is_kept(name),
-    })));
+    // Filter again, because a backup that was tampered with may contain any header.
+    let is_served = |name: &str| if name.starts_with(CHECKSUM) { with_checksum } else { is_kept(name) };
+    headers.extend(map(stored.filter(|(name, _)| is_served(name))));
     headers
 }
 

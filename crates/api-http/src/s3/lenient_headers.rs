@@ -8,7 +8,8 @@ use crate::parse::signature::{is_among, signed_headers};
 use hyper::{HeaderMap, header::Entry};
 use s3s::{HttpRequest, S3Request};
 
-const NAMES: [&str; 5] = ["if-match", "if-modified-since", "if-none-match", "if-unmodified-since", "range"];
+const LENIENT_HEADERS: [&str; 5] =
+    ["if-match", "if-modified-since", "if-none-match", "if-unmodified-since", "range"];
 
 #[derive(Clone)]
 struct HiddenHeaders(HeaderMap);
@@ -16,7 +17,7 @@ struct HiddenHeaders(HeaderMap);
 pub fn hide(request: &mut HttpRequest) {
     let signed = signed_headers(request.uri(), request.headers()).unwrap_or_default();
     let mut hidden = HeaderMap::new();
-    for name in NAMES.into_iter().filter(|name| !is_among(&signed, name)) {
+    for name in LENIENT_HEADERS.into_iter().filter(|name| !is_among(&signed, name)) {
         if let Entry::Occupied(entry) = request.headers_mut().entry(name) {
             let (name, values) = entry.remove_entry_mult();
             hidden.extend(values.map(|value| (name.clone(), value)));
@@ -39,7 +40,7 @@ mod tests {
     use super::*;
 
     /// Which of the headers `s3s` sees, and which the call sees.
-    fn seen(uri: &str, authorization: &str) -> (Vec<String>, Vec<String>) {
+    fn visible_headers(uri: &str, authorization: &str) -> (Vec<String>, Vec<String>) {
         let mut request = Request::get(uri)
             .header("authorization", authorization)
             .header("if-none-match", "\"a\", \"b\"")
@@ -48,7 +49,7 @@ mod tests {
             .body(Body::empty())
             .unwrap();
         let names = |headers: &HeaderMap| {
-            let ours = headers.iter().filter(|(name, _)| NAMES.contains(&name.as_str()));
+            let ours = headers.iter().filter(|(name, _)| LENIENT_HEADERS.contains(&name.as_str()));
             let mut names: Vec<String> = ours.map(|(name, _)| name.to_string()).collect();
             names.sort();
             names
@@ -81,7 +82,7 @@ mod tests {
             ("/cams/1.jpg?X-Amz-Signature=00&X-Amz-SignedHeaders=host", "", none),
             ("/cams/1.jpg", signed, &["range"][..]),
         ] {
-            let (parser, call) = seen(uri, authorization);
+            let (parser, call) = visible_headers(uri, authorization);
             assert_eq!(parser, by_parser);
             assert_eq!(call, all);
         }

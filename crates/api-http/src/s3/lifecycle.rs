@@ -42,13 +42,13 @@ pub async fn inspect(request: &mut HttpRequest) {
     if request.method() != Method::PUT || !is_for_bucket || !names.any(|name| name == "lifecycle") {
         return;
     }
-    let inspected = match request.body_mut().store_all_limited(XML_MAX_BYTES).await {
+    let result = match request.body_mut().store_all_limited(XML_MAX_BYTES).await {
         Ok(xml) => {
             crate::parse::lifecycle::check(&String::from_utf8_lossy(&xml)).map_err(|error| error.to_string())
         }
         Err(_) => Err(format!("the body is incomplete, or longer than {XML_MAX_BYTES} bytes")),
     };
-    request.extensions_mut().insert(XmlCheck(inspected));
+    request.extensions_mut().insert(XmlCheck(result));
 }
 
 /// An error if [`inspect`] has found a fault, or has missed a configuration.
@@ -103,8 +103,11 @@ pub async fn delete(
 /// any time.
 pub fn expiration(rules: &BucketRules, record: &Record) -> Option<String> {
     let written = written(record.metadata.as_ref());
-    let may_go_before = rules.when_full == WhenFull::DeleteOldest || record.expires.is_some();
-    let keep_s = rules.keep_s.filter(|_| written.is_certain && !may_go_before)?;
+    let may_be_deleted_earlier = rules.when_full == WhenFull::DeleteOldest || record.expires.is_some();
+    if !written.is_certain || may_be_deleted_earlier {
+        return None;
+    }
+    let keep_s = rules.keep_s?;
     let ms = written.ms.saturating_add(keep_s.saturating_mul(1_000));
     let mut end = Vec::new();
     date(WallTime { ms, ..written }).format(TimestampFormat::HttpDate, &mut end).ok()?;
@@ -161,14 +164,14 @@ fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
 
 /// What the rule has that would be ignored.
 fn unsupported(rule: &LifecycleRule) -> Option<&'static str> {
-    let is_some = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
+    let has_text = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
     let filter = rule.filter.clone().unwrap_or_default();
     let expiration = rule.expiration.clone().unwrap_or_default();
     let has_versions = rule.noncurrent_version_expiration.is_some()
         || rule.noncurrent_version_transitions.is_some()
         || expiration.expired_object_delete_marker == Some(true);
     [
-        (is_some(&rule.prefix) || is_some(&filter.prefix) || filter.and.is_some(), "a part of a bucket"),
+        (has_text(&rule.prefix) || has_text(&filter.prefix) || filter.and.is_some(), "a part of a bucket"),
         (filter.tag.is_some(), "tags"),
         (
             filter.object_size_greater_than.is_some() || filter.object_size_less_than.is_some(),
@@ -179,7 +182,7 @@ fn unsupported(rule: &LifecycleRule) -> Option<&'static str> {
         (expiration.date.is_some(), "a date"),
     ]
     .into_iter()
-    .find_map(|(is_there, what)| is_there.then_some(what))
+    .find_map(|(is_used, feature)| is_used.then_some(feature))
 }
 
 #[cfg(test)]

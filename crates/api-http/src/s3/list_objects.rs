@@ -41,10 +41,10 @@ pub async fn list_objects_v1(
         delimiter,
         encoding,
     };
-    let found = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
-    let is_truncated = found.next.is_some();
-    let next_marker = next_marker(&found, input.delimiter.as_deref());
-    let (contents, common_prefixes) = shown(found, encoding, true);
+    let listing = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
+    let is_truncated = listing.next.is_some();
+    let next_marker = next_marker(&listing, input.delimiter.as_deref());
+    let (contents, common_prefixes) = page_to_s3(listing, encoding, true);
     Ok(S3Response::new(ListObjectsOutput {
         name: Some(input.bucket.clone()),
         prefix: Some(encoding.encode(input.prefix.clone().unwrap_or_default())),
@@ -77,10 +77,10 @@ pub async fn list_objects_v2(
     let max = items_max(input.max_keys)?;
     let encoding = KeyEncoding::of(input.encoding_type.as_ref());
     let query = ListQuery { max: max as usize, bucket, prefix, delimiter, from, encoding };
-    let found = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
-    let count = found.entries.len();
-    let next = found.next.as_ref().map(|next| URL_SAFE_NO_PAD.encode(next));
-    let (contents, common_prefixes) = shown(found, encoding, input.fetch_owner.unwrap_or_default());
+    let listing = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
+    let count = listing.entries.len();
+    let next = listing.next.as_ref().map(|next| URL_SAFE_NO_PAD.encode(next));
+    let (contents, common_prefixes) = page_to_s3(listing, encoding, input.fetch_owner.unwrap_or_default());
     Ok(S3Response::new(ListObjectsV2Output {
         name: Some(input.bucket.clone()),
         prefix: Some(encoding.encode(input.prefix.clone().unwrap_or_default())),
@@ -110,11 +110,13 @@ pub fn items_max(requested: Option<i32>) -> S3Result<i32> {
 /// is the last key of the page, and clients know how to read that one.
 fn next_marker(page: &ObjectPage, delimiter: Option<&str>) -> Option<String> {
     let is_sent = page.next.is_some() && delimiter.is_some_and(|delimiter| !delimiter.is_empty());
-    let last = page.entries.last().filter(|_| is_sent);
-    last.map(|(Entry::Object { key, .. } | Entry::Folder(key))| key.clone())
+    if !is_sent {
+        return None;
+    }
+    page.entries.last().map(|(Entry::Object { key, .. } | Entry::Folder(key))| key.clone())
 }
 
-fn shown(page: ObjectPage, encoding: KeyEncoding, with_owner: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
+fn page_to_s3(page: ObjectPage, encoding: KeyEncoding, with_owner: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
     let mut objects = Vec::new();
     let mut folders = Vec::new();
     for entry in page.entries {

@@ -54,11 +54,13 @@ pub fn page(view: View<'_>, query: &ListQuery) -> store::Result<ObjectPage> {
     let mut entries = Vec::new();
     while *max > 0
         && let position = dir.position()[bucket.len()..].to_vec()
-        && let Some(found) = dir.next().transpose()?
+        && let Some(dir_entry) = dir.next().transpose()?
     {
-        let name = query.name(&found.folder().unwrap_or(&found.key)[bucket.len()..]);
+        let name = query.name(&dir_entry.folder().unwrap_or(&dir_entry.key)[bucket.len()..]);
         let entry = match name {
-            Some(name) if found.folder().is_none() => object(view, &found.key, name, found.head)?,
+            Some(name) if dir_entry.folder().is_none() => {
+                object_entry(view, &dir_entry.key, name, dir_entry.head)?
+            }
             name => name.map(Entry::Folder),
         };
         if entry.is_some() && entries.len() == *max {
@@ -80,7 +82,7 @@ pub fn resume(after: &str, prefix: &str, delimiter: &str) -> Vec<u8> {
 }
 
 /// `name`: the key as it is shown. `None` if the object was deleted meanwhile.
-fn object(view: View<'_>, key: &[u8], name: String, mut head: Head) -> store::Result<Option<Entry>> {
+fn object_entry(view: View<'_>, key: &[u8], name: String, mut head: Head) -> store::Result<Option<Entry>> {
     let mut etag = listed_etag(&head);
     if etag.is_none()
         && let Ok(key) = Key::new(key)
@@ -97,8 +99,8 @@ fn object(view: View<'_>, key: &[u8], name: String, mut head: Head) -> store::Re
 impl ListQuery {
     /// The text of a key that a request could name and the answer can hold.
     fn name(&self, key: &[u8]) -> Option<String> {
-        let is_short = (1..=OBJECT_KEY_MAX_BYTES).contains(&key.len());
-        let name = str::from_utf8(key).ok().filter(|name| is_short && self.encoding.can_hold(name));
+        let has_valid_length = (1..=OBJECT_KEY_MAX_BYTES).contains(&key.len());
+        let name = str::from_utf8(key).ok().filter(|name| has_valid_length && self.encoding.can_hold(name));
         name.map(str::to_owned)
     }
 }

@@ -33,7 +33,7 @@ pub const TRIES_MAX: usize = 5;
 /// Keys of one request, as S3 has it.
 const DELETED_MAX: usize = 1_000;
 /// How many of them are deleted at a time.
-const AT_A_TIME: usize = 16;
+const CONCURRENT_DELETES_MAX: usize = 16;
 
 pub async fn put(store: &Handle, request: S3Request<PutObjectInput>) -> Reply<PutObjectOutput> {
     let input = request.input;
@@ -42,9 +42,10 @@ pub async fn put(store: &Handle, request: S3Request<PutObjectInput>) -> Reply<Pu
     let is_signed = request.credentials.is_some();
     let object =
         NewObject { bucket: &input.bucket, name: &input.key, headers, is_signed, size: expected.length };
-    let (md5, sums) = write(store, object, expected, Payload::of(&request.extensions, input.body)).await?;
+    let (md5, response_headers) =
+        write(store, object, expected, Payload::of(&request.extensions, input.body)).await?;
     let output = PutObjectOutput { e_tag: Some(ETag::Strong(md5)), ..Default::default() };
-    Ok(S3Response::with_headers(output, map(&sums)))
+    Ok(S3Response::with_headers(output, map(&response_headers)))
 }
 
 /// An object to be stored by one request.
@@ -76,26 +77,28 @@ pub async fn write(
         && precondition == Precondition::Absent(S3ErrorCode::AccessDenied)
         && store.needs_free_name(&path, content_type.and_then(|given| given.to_str().ok()));
     // Checked before the bytes come, so that none are sent in vain.
-    let condition = match may_rename {
-        true => store.existing(&key).await.map(|_| Condition::Absent).map_err(to_s3)?,
-        false => precondition.condition_for(store, bucket, &key, headers, size).await?,
+    let condition = if may_rename {
+        store.existing(&key).await.map(|_| Condition::Absent).map_err(to_s3)?
+    } else {
+        precondition.condition_for(store, bucket, &key, headers, size).await?
     };
     let upload = store.upload(&key, size).await.map_err(to_s3)?;
-    let (mut uploaded, mut sums) = receive(upload, body, expected).await?;
-    stored_headers.extend(sums.iter().cloned());
+    let (mut uploaded, checksum_headers) = receive(upload, body, expected).await?;
+    stored_headers.extend(checksum_headers.iter().cloned());
     let metadata = Metadata { headers: stored_headers, ..Metadata::written(now()) };
+    let mut response_headers = checksum_headers;
     match store.put(key.clone(), &mut uploaded, condition, metadata.clone()).await {
         Err(store::Error::ConditionFalse(_)) if may_rename && uploaded.size() > 0 => {
             let added = store.add(&path, &mut uploaded, metadata).await.map_err(to_s3)?;
-            sums.push((LOCATION.to_string(), format!("/{}", encoded(&added.key))));
+            response_headers.push((LOCATION.to_string(), format!("/{}", encoded(&added.key))));
         }
         Err(store::Error::ConditionFalse(_)) => {
             precondition.condition(store, bucket, &key).await?;
             return Err(conflict());
         }
-        stored => _ = stored.map_err(to_s3)?,
+        result => _ = result.map_err(to_s3)?,
     }
-    Ok((hex::encode(uploaded.md5()), sums))
+    Ok((hex::encode(uploaded.md5()), response_headers))
 }
 
 /// Deleting an object that does not exist is no error, unless it is demanded to be a certain one.
@@ -125,10 +128,10 @@ pub async fn delete_many(
     };
     let mut tasks = JoinSet::new();
     for object in delete.objects {
-        if tasks.len() == AT_A_TIME
-            && let Some(done) = tasks.join_next().await
+        if tasks.len() == CONCURRENT_DELETES_MAX
+            && let Some(outcome) = tasks.join_next().await
         {
-            record_result(done.map_err(S3Error::internal_error)?);
+            record_result(outcome.map_err(S3Error::internal_error)?);
         }
         let store = store.clone();
         let bucket = bucket.clone();
@@ -137,8 +140,8 @@ pub async fn delete_many(
             (object.key, result)
         });
     }
-    while let Some(done) = tasks.join_next().await {
-        record_result(done.map_err(S3Error::internal_error)?);
+    while let Some(outcome) = tasks.join_next().await {
+        record_result(outcome.map_err(S3Error::internal_error)?);
     }
     let is_quiet = delete.quiet.unwrap_or_default();
     Ok(S3Response::new(DeleteObjectsOutput {

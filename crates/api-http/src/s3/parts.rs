@@ -63,11 +63,11 @@ pub async fn put(store: &Handle, request: S3Request<UploadPartInput>) -> Reply<U
     let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
     let expected = ExpectedChecksums::of(&request.headers, request.trailing_headers.clone())?;
     let part = store.upload_part(&upload, number, expected.length).await.map_err(to_s3)?;
-    let (received, sums) =
+    let (value, checksum_headers) =
         receive(part, Payload::of(&request.extensions, request.input.body), expected).await?;
-    let etag = add(store, &upload, number, received).await?;
+    let etag = add_part(store, &upload, number, value).await?;
     let output = UploadPartOutput { e_tag: Some(etag), ..Default::default() };
-    Ok(S3Response::with_headers(output, map(&sums)))
+    Ok(S3Response::with_headers(output, map(&checksum_headers)))
 }
 
 /// Makes a part of a range of another object. It gets bytes of its own, because it begins and ends anywhere.
@@ -90,8 +90,8 @@ pub async fn copy(store: &Handle, request: S3Request<UploadPartCopyInput>) -> Re
         }
         part.finish(None).await
     };
-    let received = copying.await.map_err(to_s3)?;
-    let etag = add(store, &upload, number, received).await?;
+    let value = copying.await.map_err(to_s3)?;
+    let etag = add_part(store, &upload, number, value).await?;
     let result = CopyPartResult { e_tag: Some(etag), last_modified: Some(date(now())), ..Default::default() };
     Ok(S3Response::new(UploadPartCopyOutput { copy_part_result: Some(result), ..Default::default() }))
 }
@@ -109,14 +109,14 @@ pub async fn abort(
 }
 
 /// Adds a part to an upload, and returns its ETag.
-async fn add(store: &Handle, upload: &Multipart, number: u16, part: UploadedValue) -> S3Result<ETag> {
+async fn add_part(store: &Handle, upload: &Multipart, number: u16, part: UploadedValue) -> S3Result<ETag> {
     let etag = ETag::Strong(hex::encode(part.md5()));
     store.put_part(upload, number, part).await.map(|()| etag).map_err(to_s3)
 }
 
 fn number(number: i32) -> S3Result<u16> {
-    let known = u16::try_from(number).ok().filter(|number| (1..=PARTS_MAX).contains(number));
-    known.ok_or_else(|| {
+    let valid_number = u16::try_from(number).ok().filter(|number| (1..=PARTS_MAX).contains(number));
+    valid_number.ok_or_else(|| {
         s3_error!(InvalidArgument, "the part's number is {number}, but must be from 1 to {PARTS_MAX}")
     })
 }

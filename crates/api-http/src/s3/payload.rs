@@ -25,7 +25,7 @@ use super::{
     errors::{broken_body, sha256_mismatch},
 };
 
-const UPLOADS: [&str; 4] = ["PutObject", "UploadPart", "CopyObject", "UploadPartCopy"];
+const UPLOAD_CALLS: [&str; 4] = ["PutObject", "UploadPart", "CopyObject", "UploadPartCopy"];
 
 pub struct Payload {
     body: Option<StreamingBlob>,
@@ -41,9 +41,11 @@ struct WithheldPayload(Arc<Mutex<Option<Payload>>>);
 pub fn withhold(request: &mut HttpRequest) {
     let headers = request.headers();
     let has_no_length = headers.contains_key(TRANSFER_ENCODING) && !headers.contains_key(CONTENT_LENGTH);
+    if request.method() != Method::PUT || !has_no_length {
+        return;
+    }
     let hashes: Vec<_> = headers.get_all("x-amz-content-sha256").iter().map(|hash| hash.as_bytes()).collect();
     let sha256 = match hashes[..] {
-        _ if request.method() != Method::PUT || !has_no_length => return,
         [b"UNSIGNED-PAYLOAD"] => None,
         [hash] if !hash.starts_with(b"STREAMING-") => {
             Some((Sha256::new(), hex::decode(hash).unwrap_or_default()))
@@ -56,11 +58,11 @@ pub fn withhold(request: &mut HttpRequest) {
 
 /// An error if the call would miss the body that was withheld.
 pub fn check_withheld(request: &mut S3AccessContext<'_>) -> S3Result<()> {
-    let is_upload = UPLOADS.contains(&request.s3_op().name());
-    match request.extensions_mut().get::<WithheldPayload>() {
-        Some(_) if !is_upload => Err(s3_error!(MissingContentLength, "this call needs a Content-Length")),
-        _ => Ok(()),
+    let is_upload = UPLOAD_CALLS.contains(&request.s3_op().name());
+    if !is_upload && request.extensions_mut().get::<WithheldPayload>().is_some() {
+        return Err(s3_error!(MissingContentLength, "this call needs a Content-Length"));
     }
+    Ok(())
 }
 
 impl Payload {
@@ -79,10 +81,13 @@ impl BodySource for Payload {
         if let (Some(bytes), Some((hasher, _))) = (&bytes, &mut self.sha256) {
             hasher.update(bytes);
         }
-        match self.sha256.take_if(|_| bytes.is_none()).map(|(hasher, signed)| signed == hasher.finalize()) {
-            Some(false) => Err(sha256_mismatch()),
-            _ => Ok(bytes),
+        if bytes.is_none()
+            && let Some((hasher, signed_hash)) = self.sha256.take()
+            && signed_hash != hasher.finalize()
+        {
+            return Err(sha256_mismatch());
         }
+        Ok(bytes)
     }
 }
 

@@ -35,22 +35,22 @@ async fn check_host(store: &Store, request: &mut S3AccessContext<'_>) -> S3Resul
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let config = store.node().config();
-    let board = [config.node_name.as_str(), hostname.split('.').next().unwrap_or_default()];
+    let board_names = [config.node_name.as_str(), hostname.split('.').next().unwrap_or_default()];
     let shared = store.node().settings().shared();
-    let is_root = request.s3_op().name() == "ListBuckets";
-    for HostSplit { bucket, is_before_own_name } in splits(host, &board, shared.name.as_deref()) {
-        let is_rejected = match (is_before_own_name, exists(store, &bucket).await?) {
+    let lists_buckets = request.s3_op().name() == "ListBuckets";
+    for HostSplit { bucket, is_before_own_name } in splits(host, &board_names, shared.name.as_deref()) {
+        let is_rejected = match (is_before_own_name, bucket_exists(store, &bucket).await?) {
             (true, true) => true,
             // A mistyped bucket, or an alias of this board.
             (true, false) if check_bucket_name(&bucket).is_ok() => {
-                is_root || changes_buckets(store, request).await?
+                lists_buckets || changes_buckets(store, request).await?
             }
             // A bucket, or a host that has the name of one.
             (false, true) => {
-                is_root && may_be_for_bucket(request.uri()) || changes_buckets(store, request).await?
+                lists_buckets && may_be_for_bucket(request.uri()) || changes_buckets(store, request).await?
             }
             // The listing of a mistyped bucket must not look empty either.
-            (_, false) => is_root && lists_objects(request.uri()),
+            (_, false) => lists_buckets && lists_objects(request.uri()),
         };
         if is_rejected {
             return Err(not_path_style());
@@ -66,12 +66,12 @@ async fn changes_buckets(store: &Store, request: &mut S3AccessContext<'_>) -> S3
     Ok(match request.s3_op().name() {
         "DeleteBucket" => true,
         // Backup programs create their bucket each time.
-        "CreateBucket" => !exists(store, &bucket).await?,
+        "CreateBucket" => !bucket_exists(store, &bucket).await?,
         _ => false,
     })
 }
 
-async fn exists(store: &Store, bucket: &str) -> S3Result<bool> {
+async fn bucket_exists(store: &Store, bucket: &str) -> S3Result<bool> {
     store.local_keyring().has_bucket(bucket).await.map_err(to_s3)
 }
 

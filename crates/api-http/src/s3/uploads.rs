@@ -25,11 +25,11 @@ pub async fn parts(store: &Handle, request: S3Request<ListPartsInput>) -> Reply<
     let key = object_key(&input.bucket, &input.key)?;
     let upload = store.multipart(Access::Read, &input.upload_id, &key).await.map_err(to_s3)?;
     let max = items_max(input.max_parts)?;
-    let after = input.part_number_marker.unwrap_or_default();
-    let first = after.clamp(0, u16::MAX.into()) as u16;
-    let wanted = max as usize + 1;
-    let found = store.parts(&upload, first, wanted).await.map_err(to_s3)?;
-    let parts: Vec<Part> = found
+    let marker = input.part_number_marker.unwrap_or_default();
+    let after = marker.clamp(0, u16::MAX.into()) as u16;
+    let limit = max as usize + 1;
+    let stored_parts = store.parts(&upload, after, limit).await.map_err(to_s3)?;
+    let parts: Vec<Part> = stored_parts
         .iter()
         .take(max as usize)
         .map(|part| Part {
@@ -45,9 +45,9 @@ pub async fn parts(store: &Handle, request: S3Request<ListPartsInput>) -> Reply<
         key: Some(input.key.clone()),
         upload_id: Some(input.upload_id.clone()),
         max_parts: Some(max),
-        part_number_marker: Some(after),
+        part_number_marker: Some(marker),
         next_part_number_marker: parts.last().and_then(|part| part.part_number),
-        is_truncated: Some(max > 0 && found.len() > parts.len()),
+        is_truncated: Some(max > 0 && stored_parts.len() > parts.len()),
         parts: Some(parts),
         owner: Some(owner()),
         ..Default::default()
@@ -62,18 +62,19 @@ pub async fn list(
     let prefix = input.prefix.clone().unwrap_or_default();
     let delimiter = input.delimiter.clone().unwrap_or_default();
     let bucket = format!("{}/", input.bucket);
-    let open = store.multiparts(format!("{bucket}{prefix}")).await.map_err(to_s3)?;
-    let open = open.into_iter().filter_map(|upload| OpenUpload::of(upload, &bucket)).collect();
+    let open_uploads = store.multiparts(format!("{bucket}{prefix}")).await.map_err(to_s3)?;
+    let open_uploads =
+        open_uploads.into_iter().filter_map(|upload| OpenUpload::of(upload, &bucket)).collect();
     let ids = store.upload_ids().await.map_err(to_s3)?;
     let marker = input.key_marker.as_deref().unwrap_or_default();
-    let last = input.upload_id_marker.as_deref().and_then(|id| ids.number(id));
+    let marker_id = input.upload_id_marker.as_deref().and_then(|id| ids.number(id));
     let max = items_max(input.max_uploads)?;
-    let page = page(open, &prefix, &delimiter, (marker, last), max as usize);
+    let page = page(open_uploads, &prefix, &delimiter, (marker, marker_id), max as usize);
     let encoding = KeyEncoding::of(input.encoding_type.as_ref());
     let uploads = page.uploads.into_iter().map(|upload| MultipartUpload {
         key: Some(encoding.encode(upload.key)),
         upload_id: Some(ids.id(upload.id)),
-        initiated: Some(date(upload.began)),
+        initiated: Some(date(upload.initiated_at)),
         owner: Some(owner()),
         ..Default::default()
     });
@@ -104,7 +105,7 @@ pub async fn list(
 struct OpenUpload {
     key: String,
     id: u64,
-    began: WallTime,
+    initiated_at: WallTime,
 }
 
 impl OpenUpload {
@@ -113,7 +114,7 @@ impl OpenUpload {
         Some(OpenUpload {
             key: String::from_utf8(key.to_vec()).ok()?,
             id: upload.id,
-            began: upload.metadata.written,
+            initiated_at: upload.metadata.written,
         })
     }
 }
@@ -129,23 +130,23 @@ struct UploadPage {
 /// One page of uploads, by key and then by age. `after`: the last key of the page before, and the id of the
 /// upload. Without an id, all uploads of that key were shown.
 fn page(
-    mut open: Vec<OpenUpload>,
+    mut open_uploads: Vec<OpenUpload>,
     prefix: &str,
     delimiter: &str,
     after: (&str, Option<u64>),
     max: usize,
 ) -> UploadPage {
-    open.sort_by(|a, b| (&a.key, a.id).cmp(&(&b.key, b.id)));
-    let marker = after.0;
-    let from = resume(after.0, prefix, delimiter);
-    let last_id = after.1.unwrap_or(u64::MAX);
-    let is_next = |upload: &OpenUpload| {
+    open_uploads.sort_by(|a, b| (&a.key, a.id).cmp(&(&b.key, b.id)));
+    let (marker, marker_id) = after;
+    let from = resume(marker, prefix, delimiter);
+    let last_id = marker_id.unwrap_or(u64::MAX);
+    let is_after_marker = |upload: &OpenUpload| {
         upload.key.as_bytes() >= &from[..]
             || !marker.is_empty() && upload.key == marker && upload.id > last_id
     };
     let mut page = UploadPage::default();
     let mut last = None;
-    for upload in open.into_iter().filter(is_next) {
+    for upload in open_uploads.into_iter().filter(is_after_marker) {
         let folder = common_prefix(upload.key.as_bytes(), prefix.as_bytes(), delimiter.as_bytes());
         let folder = folder.map(|folder| upload.key[..folder.len()].to_owned());
         if folder.is_some() && folder.as_ref() == page.folders.last() {
@@ -174,7 +175,8 @@ mod tests {
     use super::*;
 
     fn open() -> Vec<OpenUpload> {
-        let upload = |(key, id): (&str, u64)| OpenUpload { key: key.into(), id, began: WallTime::default() };
+        let upload =
+            |(key, id): (&str, u64)| OpenUpload { key: key.into(), id, initiated_at: WallTime::default() };
         [("b/2", 3), ("a", 9), ("b/1", 4), ("a", 10), ("c", 1)].map(upload).into()
     }
 

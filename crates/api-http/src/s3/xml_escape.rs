@@ -18,15 +18,16 @@ pub enum KeyEncoding {
 
 impl KeyEncoding {
     pub fn of(encoding: Option<&EncodingType>) -> KeyEncoding {
-        match encoding.is_some_and(|encoding| encoding.as_str() == EncodingType::URL) {
-            true => KeyEncoding::Encoded,
-            false => KeyEncoding::Plain,
+        if encoding.is_some_and(|encoding| encoding.as_str() == EncodingType::URL) {
+            KeyEncoding::Encoded
+        } else {
+            KeyEncoding::Plain
         }
     }
 
     /// Whether the client reads this key as it is.
     pub fn can_hold(self, key: &str) -> bool {
-        self == KeyEncoding::Encoded || key.chars().all(is_plain)
+        self == KeyEncoding::Encoded || key.chars().all(is_xml_safe)
     }
 
     /// As in S3, an empty delimiter is none.
@@ -39,17 +40,17 @@ impl KeyEncoding {
         if self == KeyEncoding::Plain {
             return readable(key);
         }
-        const IN_KEYS: &AsciiSet = &ESCAPED.add(b'~');
-        utf8_percent_encode(&key, IN_KEYS).to_string()
+        const ESCAPED_IN_KEYS: &AsciiSet = &ESCAPED.add(b'~');
+        utf8_percent_encode(&key, ESCAPED_IN_KEYS).to_string()
     }
 }
 
 /// The text with U+FFFD for each character that XML cannot hold.
 pub fn readable(text: String) -> String {
-    if text.chars().all(is_plain) { text } else { text.replace(|c: char| !is_plain(c), "\u{fffd}") }
+    if text.chars().all(is_xml_safe) { text } else { text.replace(|c: char| !is_xml_safe(c), "\u{fffd}") }
 }
 
-fn is_plain(c: char) -> bool {
+fn is_xml_safe(c: char) -> bool {
     matches!(c, '\t' | '\n' | ' '..='\u{fffd}' | '\u{10000}'..)
 }
 

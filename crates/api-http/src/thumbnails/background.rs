@@ -19,7 +19,7 @@ use tokio::{
 use super::{ThumbnailId, Thumbnails, decode, decoder::Priority};
 
 /// Uploads have paused once no picture has arrived for this long.
-const QUIET: Duration = Duration::from_millis(250);
+const QUIET_PERIOD: Duration = Duration::from_millis(250);
 /// While pictures keep arriving, one tile is made after this long.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -37,11 +37,11 @@ impl Thumbnails {
                 Err(RecvError::Lagged(_)) => continue,
                 Err(RecvError::Closed) => unreachable!("the node has the sender"),
             };
-            pause_in_uploads(node).await;
+            wait_for_upload_pause(node).await;
             loop {
                 tokio::select! {
                     biased;
-                    () = self.requested.notified() => sleep(QUIET).await,
+                    () = self.decoder_requested.notified() => sleep(QUIET_PERIOD).await,
                     () = self.make_tile(store, &key) => break,
                 }
             }
@@ -57,18 +57,19 @@ impl Thumbnails {
         if !has_space || id.load(node).await.is_some() {
             return;
         }
-        let permit = self.permit.acquire().await.expect("nobody closes it");
-        let made = decode(&store, &object, id.size, Priority::Idle).await;
+        let permit = self.decoder_slot.acquire().await.expect("nobody closes it");
+        let result = decode(&store, &object, id.size, Priority::Idle).await;
         drop(permit);
-        if let Ok(jpeg) = made {
+        if let Ok(jpeg) = result {
             id.save(node, jpeg).await;
         }
     }
 }
 
-async fn pause_in_uploads(node: &Node) {
+async fn wait_for_upload_pause(node: &Node) {
     let deadline = Instant::now() + WAIT_MAX;
-    let end = || node.thumbnails().last_arrival().map(|last| deadline.min(Instant::from_std(last) + QUIET));
+    let end =
+        || node.thumbnails().last_arrival().map(|last| deadline.min(Instant::from_std(last) + QUIET_PERIOD));
     while let Some(end) = end().filter(|end| *end > Instant::now()) {
         sleep_until(end).await;
     }

@@ -16,8 +16,8 @@ use super::{ThumbnailError, ThumbnailResult};
 /// About a thousand thumbnails.
 const CACHE_MAX_BYTES: usize = 16 << 20;
 /// What an entry takes beside its JPEG, roughly.
-const ENTRY_BYTES: usize = 256;
-const ERROR_KEPT: Duration = Duration::from_secs(600);
+const ENTRY_OVERHEAD_BYTES: usize = 256;
+const ERROR_TTL: Duration = Duration::from_secs(600);
 /// Pictures that wait for their turn. A browser asks for about six at a time.
 const WAITING_MAX: usize = 32;
 
@@ -48,48 +48,48 @@ struct CacheEntries {
 
 impl Cache {
     pub fn find(&self, hash: Hash, now: Instant) -> CacheLookup {
-        let mut contents = self.0.lock().unwrap();
-        if let Some((made, since)) = contents.finished.get(&hash) {
-            if made.is_ok() || now.duration_since(*since) < ERROR_KEPT {
-                return CacheLookup::Finished(made.clone());
+        let mut entries = self.0.lock().unwrap();
+        if let Some((result, finished_at)) = entries.finished.get(&hash) {
+            if result.is_ok() || now.duration_since(*finished_at) < ERROR_TTL {
+                return CacheLookup::Finished(result.clone());
             }
-            contents.remove(&hash);
+            entries.remove(&hash);
         }
-        if let Some(sender) = contents.pending.get(&hash) {
+        if let Some(sender) = entries.pending.get(&hash) {
             return CacheLookup::Pending(sender.subscribe());
         }
-        if contents.pending.len() == WAITING_MAX {
+        if entries.pending.len() == WAITING_MAX {
             return CacheLookup::Full;
         }
-        let (sender, awaited) = watch::channel(None);
-        contents.pending.insert(hash, sender);
-        CacheLookup::New(awaited)
+        let (sender, receiver) = watch::channel(None);
+        entries.pending.insert(hash, sender);
+        CacheLookup::New(receiver)
     }
 
     /// Forgets a pending picture if nobody waits for it any more. Returns whether that was so.
     pub fn give_up_if_unwanted(&self, hash: &Hash) -> bool {
-        let mut contents = self.0.lock().unwrap();
-        let is_unwanted = contents.pending.get(hash).is_none_or(watch::Sender::is_closed);
+        let mut entries = self.0.lock().unwrap();
+        let is_unwanted = entries.pending.get(hash).is_none_or(watch::Sender::is_closed);
         if is_unwanted {
-            contents.pending.remove(hash);
+            entries.pending.remove(hash);
         }
         is_unwanted
     }
 
     /// Answers all who wait. What could only not be made now is not remembered.
-    pub fn finish(&self, hash: Hash, made: ThumbnailResult, now: Instant) {
-        let mut contents = self.0.lock().unwrap();
-        if made != Err(ThumbnailError::Busy) {
-            contents.bytes += weight(&made);
-            contents.order.push_back(hash);
-            contents.finished.insert(hash, (made.clone(), now));
-            while contents.bytes > CACHE_MAX_BYTES {
-                let oldest = *contents.order.front().expect("bytes belong to entries");
-                contents.remove(&oldest);
+    pub fn finish(&self, hash: Hash, result: ThumbnailResult, now: Instant) {
+        let mut entries = self.0.lock().unwrap();
+        if result != Err(ThumbnailError::Busy) {
+            entries.bytes += weight(&result);
+            entries.order.push_back(hash);
+            entries.finished.insert(hash, (result.clone(), now));
+            while entries.bytes > CACHE_MAX_BYTES {
+                let oldest = *entries.order.front().expect("bytes belong to entries");
+                entries.remove(&oldest);
             }
         }
-        if let Some(sender) = contents.pending.remove(&hash) {
-            sender.send_replace(Some(made));
+        if let Some(sender) = entries.pending.remove(&hash) {
+            sender.send_replace(Some(result));
         }
     }
 
@@ -101,15 +101,15 @@ impl Cache {
 
 impl CacheEntries {
     fn remove(&mut self, hash: &Hash) {
-        if let Some((made, _)) = self.finished.remove(hash) {
-            self.bytes -= weight(&made);
+        if let Some((result, _)) = self.finished.remove(hash) {
+            self.bytes -= weight(&result);
             self.order.retain(|other| other != hash);
         }
     }
 }
 
-fn weight(made: &ThumbnailResult) -> usize {
-    ENTRY_BYTES + made.as_ref().map_or(0, bytes::Bytes::len)
+fn weight(result: &ThumbnailResult) -> usize {
+    ENTRY_OVERHEAD_BYTES + result.as_ref().map_or(0, bytes::Bytes::len)
 }
 
 #[cfg(test)]
@@ -122,9 +122,9 @@ mod tests {
         *blake3::hash(&number.to_le_bytes()).as_bytes()
     }
 
-    fn asked_first(cache: &Cache, hash: Hash) -> ResultReceiver {
+    fn expect_new(cache: &Cache, hash: Hash) -> ResultReceiver {
         match cache.find(hash, Instant::now()) {
-            CacheLookup::New(awaited) => awaited,
+            CacheLookup::New(receiver) => receiver,
             _ => panic!("nobody has asked before"),
         }
     }
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn all_who_wait_for_a_picture_get_the_same_thumbnail() {
         let cache = Cache::default();
-        let first = asked_first(&cache, hash(1));
+        let first = expect_new(&cache, hash(1));
         let CacheLookup::Pending(second) = cache.find(hash(1), Instant::now()) else {
             panic!("it is pending")
         };
@@ -152,9 +152,9 @@ mod tests {
     fn a_broken_picture_is_remembered_for_a_while() {
         let cache = Cache::default();
         let now = Instant::now();
-        let _awaited = asked_first(&cache, hash(1));
+        let _awaited = expect_new(&cache, hash(1));
         cache.finish(hash(1), Err(thumbnails::Error::Damaged.into()), now);
-        let kept = ERROR_KEPT;
+        let kept = ERROR_TTL;
         assert!(matches!(cache.find(hash(1), now + kept / 2), CacheLookup::Finished(Err(_))));
         assert!(matches!(cache.find(hash(1), now + kept), CacheLookup::New(_)));
     }
@@ -162,21 +162,21 @@ mod tests {
     #[test]
     fn what_could_not_be_made_now_is_tried_again() {
         let cache = Cache::default();
-        let _awaited = asked_first(&cache, hash(1));
+        let _awaited = expect_new(&cache, hash(1));
         cache.finish(hash(1), Err(ThumbnailError::Busy), Instant::now());
-        asked_first(&cache, hash(1));
+        expect_new(&cache, hash(1));
     }
 
     #[test]
     fn only_so_many_pictures_wait_and_those_that_nobody_wants_give_way() {
         let cache = Cache::default();
         let mut waiting: Vec<ResultReceiver> =
-            (0..WAITING_MAX).map(|number| asked_first(&cache, hash(number))).collect();
+            (0..WAITING_MAX).map(|number| expect_new(&cache, hash(number))).collect();
         assert!(matches!(cache.find(hash(WAITING_MAX), Instant::now()), CacheLookup::Full));
         assert!(!cache.give_up_if_unwanted(&hash(0)));
         waiting.remove(0);
         assert!(cache.give_up_if_unwanted(&hash(0)));
-        asked_first(&cache, hash(WAITING_MAX));
+        expect_new(&cache, hash(WAITING_MAX));
     }
 
     #[test]
@@ -184,13 +184,13 @@ mod tests {
         let cache = Cache::default();
         let made = Bytes::from(vec![0; CACHE_MAX_BYTES / 8]);
         for number in 0..20 {
-            let _awaited = asked_first(&cache, hash(number));
+            let _awaited = expect_new(&cache, hash(number));
             cache.finish(hash(number), Ok(made.clone()), Instant::now());
             let contents = cache.0.lock().unwrap();
             assert!(contents.bytes <= CACHE_MAX_BYTES);
             assert_eq!(contents.order.len(), contents.finished.len());
         }
         assert!(matches!(cache.find(hash(19), Instant::now()), CacheLookup::Finished(Ok(_))));
-        asked_first(&cache, hash(0));
+        expect_new(&cache, hash(0));
     }
 }

@@ -38,7 +38,7 @@ pub async fn make(program: Command, picture: impl PictureStream) -> Result<Bytes
 }
 
 async fn make_within(
-    most: Duration,
+    time_limit: Duration,
     program: Command,
     mut picture: impl PictureStream,
 ) -> Result<Bytes, ThumbnailError> {
@@ -47,7 +47,7 @@ async fn make_within(
     if !thumbnails::is_picture(&beginning) {
         return Err(thumbnails::Error::NoPicture.into());
     }
-    timeout(most, decode(program, beginning, picture)).await.unwrap_or_else(|_| {
+    timeout(time_limit, decode(program, beginning, picture)).await.unwrap_or_else(|_| {
         log::info!("a picture took too long to decode; it has no thumbnail for now");
         Err(thumbnails::Error::TooLarge.into())
     })
@@ -58,7 +58,7 @@ async fn decode(
     beginning: Bytes,
     mut picture: impl PictureStream,
 ) -> Result<Bytes, ThumbnailError> {
-    let failed = |error: std::io::Error| {
+    let report_failure = |error: std::io::Error| {
         log::warn!(error:%; "the process that makes thumbnails does not work");
         ThumbnailError::Busy
     };
@@ -70,7 +70,7 @@ async fn decode(
         .stderr(Stdio::null())
         .kill_on_drop(true)
         .spawn()
-        .map_err(failed)?;
+        .map_err(report_failure)?;
     let mut input = process.stdin.take().expect("piped");
     let output = process.stdout.take().expect("piped");
     let feed = async move {
@@ -89,14 +89,14 @@ async fn decode(
     let read = async {
         let mut jpeg = Vec::new();
         let read = output.take(THUMBNAIL_MAX_BYTES).read_to_end(&mut jpeg).await;
-        read.map(|_| jpeg).map_err(failed)
+        read.map(|_| jpeg).map_err(report_failure)
     };
     let ((), jpeg) = tokio::try_join!(feed, read)?;
-    let status = process.wait().await.map_err(failed)?;
+    let status = process.wait().await.map_err(report_failure)?;
     let error = match status.code() {
         Some(0) => return Ok(jpeg.into()),
         // It says nothing of the picture.
-        Some(1) => return Err(failed(std::io::Error::other("it failed"))),
+        Some(1) => return Err(report_failure(std::io::Error::other("it failed"))),
         Some(code) if code == i32::from(decoder::EXIT_NO_SANDBOX) => {
             static WARNING: Once = Once::new();
             WARNING.call_once(|| log::warn!("{}", ThumbnailError::NoSandbox));

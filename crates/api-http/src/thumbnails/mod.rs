@@ -61,19 +61,19 @@ type ThumbnailResult = Result<Bytes, ThumbnailError>;
 pub struct Thumbnails {
     cache: Cache,
     /// Held by the picture that is being decoded.
-    permit: Semaphore,
+    decoder_slot: Semaphore,
     /// Interrupts background work when a request needs the permit.
-    requested: Notify,
-    saves: Semaphore,
+    decoder_requested: Notify,
+    save_slots: Semaphore,
 }
 
 impl Default for Thumbnails {
     fn default() -> Thumbnails {
         Thumbnails {
             cache: Cache::default(),
-            permit: Semaphore::new(1),
-            requested: Notify::new(),
-            saves: Semaphore::new(SAVES_MAX),
+            decoder_slot: Semaphore::new(1),
+            decoder_requested: Notify::new(),
+            save_slots: Semaphore::new(SAVES_MAX),
         }
     }
 }
@@ -92,34 +92,34 @@ impl Thumbnails {
         if let Some(jpeg) = id.load(store.node()).await {
             return Ok(jpeg);
         }
-        let mut made = match self.cache.find(id.hash, Instant::now()) {
-            CacheLookup::Finished(made) => return made,
+        let mut receiver = match self.cache.find(id.hash, Instant::now()) {
+            CacheLookup::Finished(result) => return result,
             CacheLookup::Full => return Err(ThumbnailError::Busy),
-            CacheLookup::Pending(made) => made,
-            CacheLookup::New(made) => {
+            CacheLookup::Pending(receiver) => receiver,
+            CacheLookup::New(receiver) => {
                 tokio::spawn(self.clone().make(store.clone(), object, id));
-                made
+                receiver
             }
         };
-        let finished = timeout(WAIT_TIMEOUT, made.wait_for(Option::is_some)).await;
-        match finished {
-            Ok(Ok(made)) => made.clone().expect("waited for it"),
+        let outcome = timeout(WAIT_TIMEOUT, receiver.wait_for(Option::is_some)).await;
+        match outcome {
+            Ok(Ok(result)) => result.clone().expect("waited for it"),
             _ => Err(ThumbnailError::Busy),
         }
     }
 
     /// Makes the thumbnail when its turn comes, and caches it.
     async fn make(self: Arc<Self>, store: Handle, object: Object, id: ThumbnailId) {
-        self.requested.notify_waiters();
-        let permit = self.permit.acquire().await.expect("nobody closes it");
+        self.decoder_requested.notify_waiters();
+        let permit = self.decoder_slot.acquire().await.expect("nobody closes it");
         if self.cache.give_up_if_unwanted(&id.hash) {
             return;
         }
-        let made = decode(&store, &object, id.size, Priority::Low).await;
+        let result = decode(&store, &object, id.size, Priority::Low).await;
         drop(permit);
         // The response does not wait for the disk, which may hang.
-        self.cache.finish(id.hash, made.clone(), Instant::now());
-        if let (Ok(jpeg), Ok(_permit)) = (made, self.saves.try_acquire())
+        self.cache.finish(id.hash, result.clone(), Instant::now());
+        if let (Ok(jpeg), Ok(_permit)) = (result, self.save_slots.try_acquire())
             && id.save(store.node(), jpeg).await
         {
             self.cache.forget(&id.hash);

@@ -15,7 +15,7 @@ const NICENESS_MAX: i32 = 19;
 const OOM_SCORE_MAX: &str = "1000";
 
 /// All other system calls fail with EPERM.
-const ALLOWED: [libc::c_long; 17] = [
+const ALLOWED_SYSCALLS: [libc::c_long; 17] = [
     libc::SYS_read,
     libc::SYS_write,
     libc::SYS_writev,
@@ -41,15 +41,15 @@ pub fn enter(memory_bytes: usize) -> io::Result<()> {
     // A system that forbids these two still has the limits.
     let _ = setpriority_process(None, NICENESS_MAX);
     let _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE_MAX);
-    for (resource, most) in [
+    for (resource, limit) in [
         (Resource::Data, memory_bytes as u64),
         (Resource::Cpu, CPU_MAX_S),
         (Resource::Nofile, 0),
         (Resource::Fsize, 0),
         (Resource::Core, 0),
     ] {
-        let most = Some(getrlimit(resource).maximum.map_or(most, |lower| lower.min(most)));
-        setrlimit(resource, Rlimit { current: most, maximum: most })?;
+        let limit = Some(getrlimit(resource).maximum.map_or(limit, |hard_limit| hard_limit.min(limit)));
+        setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
     }
     restrict_system_calls().map_err(io::Error::other)
 }
@@ -63,7 +63,7 @@ pub fn use_idle_priority() {
 
 /// Applies to the calling thread.
 fn restrict_system_calls() -> seccompiler::Result<()> {
-    let rules = ALLOWED.into_iter().map(|call| (call, Vec::new())).collect();
+    let rules = ALLOWED_SYSCALLS.into_iter().map(|call| (call, Vec::new())).collect();
     let filter = SeccompFilter::new(
         rules,
         SeccompAction::Errno(libc::EPERM as u32),
