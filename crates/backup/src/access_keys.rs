@@ -52,7 +52,7 @@ impl TableRecord for AccessKey {
         let save = |known: &v1::SecretAccessKey| {
             let key = known.key.clone().unwrap_or_default();
             let (prefix, prefix_b64) = text_of(&key.prefix);
-            let made = key.created.unwrap_or_default();
+            let created = key.created.unwrap_or_default();
             let role = match key.role() {
                 v1::AccessRole::Read => "read",
                 v1::AccessRole::Add => "add",
@@ -66,8 +66,8 @@ impl TableRecord for AccessKey {
                 prefix: prefix.filter(|prefix| !prefix.is_empty()),
                 prefix_b64,
                 allow_http: key.allow_http,
-                made_ms: made.ms,
-                clock_certain: made.certain,
+                made_ms: created.ms,
+                clock_certain: created.certain,
             }
         };
         snapshot.access_keys.iter().map(save).collect()
@@ -88,7 +88,7 @@ impl TableRecord for AccessKey {
 
     async fn restore(table: &RecordTable<AccessKey>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         let present = target.client.list_access_keys().await?;
-        let mut done = 0;
+        let mut restored_count = 0;
         for key in &table.records {
             let is_present = present.iter().any(|known| known.id == key.id);
             // Below feature level 5, the cluster itself does not remember revoked ids.
@@ -96,7 +96,7 @@ impl TableRecord for AccessKey {
                 || target.client.restore_access_keys(vec![key.to_wire()]).await? == [RestoreResult::Kept];
             let why = match (is_refused, is_present) {
                 (false, _) => {
-                    done += u64::from(!is_present);
+                    restored_count += u64::from(!is_present);
                     continue;
                 }
                 (true, true) => "has a different secret or different rights now, and is kept",
@@ -104,6 +104,6 @@ impl TableRecord for AccessKey {
             };
             target.progress.warn(&format!("the access key {} {why}", key.id));
         }
-        Ok(done)
+        Ok(restored_count)
     }
 }

@@ -104,10 +104,12 @@ impl BackupAttempt {
         let mut after = Bytes::new();
         loop {
             let page = snapshot.keys(prefix, &after).await?;
-            let last = page.last().map(|record| record.key.clone());
-            let writing = repository.clone();
-            let added =
-                spawn_blocking(move || attempt.add(&writing, page).map(|missing| (attempt, missing))).await;
+            let last_key = page.last().map(|record| record.key.clone());
+            let task_repository = repository.clone();
+            let added = spawn_blocking(move || {
+                attempt.add_page(&task_repository, page).map(|missing| (attempt, missing))
+            })
+            .await;
             let missing;
             (attempt, missing) =
                 added.expect("writing files does not panic").map_err(SnapshotError::Final)?;
@@ -117,7 +119,7 @@ impl BackupAttempt {
                 let tasks_max = if is_repair { 1 } else { BLOBS_MAX };
                 attempt.record_folder(repository, FileKind::Blob, &hash);
                 while tasks.len() >= tasks_max || attempt.fetching.contains(&hash) {
-                    attempt.finish_one(&mut tasks).await?;
+                    attempt.join_next_fetch(&mut tasks).await?;
                 }
                 if let Some(cause) = attempt.causes.get(&hash).copied() {
                     attempt.add_gap(hash, &record, cause);
@@ -140,11 +142,11 @@ impl BackupAttempt {
                     });
                 }
             }
-            let Some(last) = last else { break };
-            after = last;
+            let Some(last_key) = last_key else { break };
+            after = last_key;
         }
         while !tasks.is_empty() {
-            attempt.finish_one(&mut tasks).await?;
+            attempt.join_next_fetch(&mut tasks).await?;
         }
         attempt.missing_bytes += attempt.overhead_bytes();
         attempt.gaps.sort_by(|one, other| one.key.cmp(&other.key));
@@ -152,7 +154,11 @@ impl BackupAttempt {
     }
 
     /// Writes the files with these keys; an empty page is the end. Returns the values that are to be fetched.
-    fn add(&mut self, repository: &Repository, page: Vec<BackupRecord>) -> Result<Vec<MissingValue>, Error> {
+    fn add_page(
+        &mut self,
+        repository: &Repository,
+        page: Vec<BackupRecord>,
+    ) -> Result<Vec<MissingValue>, Error> {
         self.manifest.keys += page.len() as u64;
         self.manifest.bytes += page.iter().map(size_of).sum::<u64>();
         let mut files: Vec<_> =
@@ -166,7 +172,7 @@ impl BackupAttempt {
                     self.record_disk_full(error, file.len() as u64);
                     blake3::hash(&file)
                 }
-                kept => kept?,
+                result => result?,
             };
             self.record_folder(repository, FileKind::Keys, &hash);
             self.referenced.keys.insert(hash);
@@ -180,12 +186,12 @@ impl BackupAttempt {
         Ok(missing.collect())
     }
 
-    async fn finish_one(
+    async fn join_next_fetch(
         &mut self,
         tasks: &mut JoinSet<(blake3::Hash, BackupRecord, Result<FetchOutcome, SnapshotError>)>,
     ) -> Result<(), SnapshotError> {
-        let Some(ended) = tasks.join_next().await else { return Ok(()) };
-        let (hash, record, fetched) = ended.expect("fetching a blob does not panic");
+        let Some(task_result) = tasks.join_next().await else { return Ok(()) };
+        let (hash, record, fetched) = task_result.expect("fetching a blob does not panic");
         self.fetching.remove(&hash);
         match fetched? {
             FetchOutcome::Saved => {}
@@ -236,7 +242,7 @@ async fn fetch(
     record: &BackupRecord,
     progress: &dyn Progress,
 ) -> Result<FetchOutcome, SnapshotError> {
-    let failed = |error: Error, is_full: bool| {
+    let on_write_error = |error: Error, is_full: bool| {
         let error =
             Error { message: format!("cannot save {}: {}", escape(&record.key), error.message), ..error };
         if is_full { Ok(FetchOutcome::Full(error)) } else { Err(SnapshotError::Final(error)) }
@@ -244,7 +250,7 @@ async fn fetch(
     let mut file_progress = progress.begin(record.size);
     let mut sink = match repository.create_blob(&hash).await {
         Ok(sink) => sink,
-        Err(error) => return failed(error.clone(), is_disk_full(&error)),
+        Err(error) => return on_write_error(error.clone(), is_disk_full(&error)),
     };
     let downloaded = snapshot.download(record, &mut sink, &mut |moved, _| file_progress.moved(moved)).await;
     match (downloaded, sink.failure()) {
@@ -255,17 +261,17 @@ async fn fetch(
         }
         (Err(_), Some(ErrorKind::FileTooLarge)) => return Ok(FetchOutcome::Unsaved(UnsavedReason::TooLarge)),
         (Err(SnapshotError::Final(error)), Some(kind)) => {
-            return failed(error, matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded));
+            return on_write_error(error, matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded));
         }
         (Err(error), _) => return Err(error),
     }
     let size = record.size;
-    let kept = match spawn_blocking(move || repository.add_file(FileKind::Blob, hash, size)).await {
+    let result = match spawn_blocking(move || repository.add_file(FileKind::Blob, hash, size)).await {
         // Another error has ended the command, and the runtime is shutting down.
         Err(error) if error.is_cancelled() => std::future::pending().await,
-        kept => kept.expect("syncing files does not panic"),
+        result => result.expect("syncing files does not panic"),
     };
-    match kept {
+    match result {
         Ok(()) => Ok(FetchOutcome::Saved),
         Err(error) if is_disk_full(&error) => Ok(FetchOutcome::Full(error)),
         Err(error) => Err(SnapshotError::Final(error)),

@@ -39,9 +39,9 @@ struct OnDisk {
 
 impl OnDisk {
     fn with_hash(self) -> OnDisk {
-        let unnamed = OnDisk { hash: String::new(), ..self };
-        let bytes = serde_json::to_vec(&unnamed).expect("our own types are JSON");
-        OnDisk { hash: blake3::hash(&bytes).to_string(), ..unnamed }
+        let without_hash = OnDisk { hash: String::new(), ..self };
+        let bytes = serde_json::to_vec(&without_hash).expect("our own types are JSON");
+        OnDisk { hash: blake3::hash(&bytes).to_string(), ..without_hash }
     }
 }
 

@@ -43,13 +43,13 @@ impl TableRecord for Camera {
         };
         let present: Vec<String> =
             listed.cameras.into_iter().filter_map(|status| Some(status.camera?.name)).collect();
-        let mut done = 0;
+        let mut restored_count = 0;
         for saved in table.records.iter().filter(|saved| !present.contains(&saved.name)) {
             let Camera { name, prefix, key_id, silent_after_s, added_ms, clock_certain } = saved.clone();
             let added = Some(v1::WallTime { ms: added_ms, certain: clock_certain });
             let camera = v1::Camera { name, prefix, key_id, silent_after_s, added };
             if !table.is_removed(saved, target) && target.client.restore_camera(camera).await? {
-                done += 1;
+                restored_count += 1;
             } else {
                 let name = clean(&saved.name);
                 target.progress.warn(&format!(
@@ -57,6 +57,6 @@ impl TableRecord for Camera {
                 ));
             }
         }
-        Ok(done)
+        Ok(restored_count)
     }
 }

@@ -71,7 +71,7 @@ impl Catalog {
 fn compare(repository: &Repository, old: &ManifestName, next: &ManifestName) -> Option<SuccessorDiff> {
     let old = repository.manifest(old).ok()?.ok()?;
     let next = repository.manifest(next).ok()?.ok()?;
-    let deletes = |manifest: &Manifest, folder: &[u8]| {
+    let has_deletion_rule = |manifest: &Manifest, folder: &[u8]| {
         let mut buckets = manifest.buckets.iter();
         buckets.any(|bucket| {
             folder.strip_suffix(b"/") == Some(bucket.name.as_bytes()) && can_delete(&bucket.rules())
@@ -85,23 +85,24 @@ fn compare(repository: &Repository, old: &ManifestName, next: &ManifestName) -> 
     });
     let old_files = old.files.iter().filter_map(|file| repository.records(file));
     // A rule that is new may itself be the mistake.
-    let has_rules = |folder: &[u8]| deletes(&old, folder) && deletes(&next, folder);
+    let has_rules = |folder: &[u8]| has_deletion_rule(&old, folder) && has_deletion_rule(&next, folder);
     let arrived = arrivals(
         unshared_records(repository, &old, &next),
         unshared_records(repository, &next, &old),
-        |folder| deletes(&next, folder),
+        |folder| has_deletion_rule(&next, folder),
     );
     let mut old_counts = KeyCounts::of_same_rules(&old, &next);
     let mut next_counts = old_counts.clone();
     let old_records = old_files.flatten().inspect(|record| old_counts.add(record));
     let next_records = next_files.flatten().inspect(|record| next_counts.add(record));
-    let mut found = losses(old_records, next_records, has_rules, &arrived);
+    let mut folder_losses = losses(old_records, next_records, has_rules, &arrived);
     // On full disks, `delete-oldest` replaces old files by new ones even without a size limit.
-    found.retain(|loss| {
+    folder_losses.retain(|loss| {
         let turns_over = deletes_oldest(&old, &loss.folder) && deletes_oldest(&next, &loss.folder);
         loss.has_shrunk() || loss.is_rewritten() || !turns_over
     });
-    is_intact.then(|| SuccessorDiff { losses: found, under_rules: old_counts.with_next(&next_counts) })
+    is_intact
+        .then(|| SuccessorDiff { losses: folder_losses, under_rules: old_counts.with_next(&next_counts) })
 }
 
 /// The number of keys in some folders.

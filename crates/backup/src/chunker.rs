@@ -3,7 +3,7 @@
 //! A file ends after a key whose hash says so, whatever its neighbours are.
 
 /// One key in so many ends a file.
-const KEYS_PER_FILE: u8 = 255;
+const BOUNDARY_DIVISOR: u8 = 255;
 /// A file ends in any case once it has this size; long values could fill the memory otherwise.
 const FILE_MAX_BYTES: usize = 8 << 20;
 
@@ -16,9 +16,9 @@ impl Chunker {
     /// Takes the line of the next key. Returns a file if it is complete.
     pub fn add(&mut self, key: &[u8], line: &[u8]) -> Option<Vec<u8>> {
         self.lines.extend_from_slice(line);
-        let ends = blake3::hash(key).as_bytes()[0].is_multiple_of(KEYS_PER_FILE)
+        let ends_file = blake3::hash(key).as_bytes()[0].is_multiple_of(BOUNDARY_DIVISOR)
             || self.lines.len() >= FILE_MAX_BYTES;
-        ends.then(|| std::mem::take(&mut self.lines))
+        ends_file.then(|| std::mem::take(&mut self.lines))
     }
 
     /// The last file, if there is anything left.

@@ -57,7 +57,7 @@ impl TableRecord for SavedCors {
             expose_headers,
             max_age_s,
         };
-        let mut done = 0;
+        let mut restored_count = 0;
         for SavedCors { bucket, rules, is_partial } in &table.records {
             let cors =
                 v1::BucketCors { bucket: bucket.clone(), rules: rules.iter().cloned().map(rule).collect() };
@@ -71,9 +71,9 @@ impl TableRecord for SavedCors {
                 Some(RestoreResult::Kept) => target.progress.warn(&format!(
                     "the bucket {bucket} has different CORS rules now; --overwrite replaces them"
                 )),
-                restored => done += u64::from(restored.is_some()),
+                restored => restored_count += u64::from(restored.is_some()),
             }
         }
-        Ok(done)
+        Ok(restored_count)
     }
 }

@@ -30,7 +30,9 @@ impl Restorer<'_> {
                 }
                 let result = match lookup.find(&record.key).await? {
                     None => self.preview_write(record, false, report)?,
-                    Some(there) if has_hash(self.client, &there, content_hash(record).into()).await? => {
+                    Some(existing)
+                        if has_hash(self.client, &existing, content_hash(record).into()).await? =>
+                    {
                         Some(RestoreResult::Unchanged)
                     }
                     Some(_) if self.overwrite => self.preview_write(record, true, report)?,
@@ -48,7 +50,7 @@ impl Restorer<'_> {
     fn preview_write(
         &self,
         record: &BackupRecord,
-        replaced: bool,
+        replaces: bool,
         report: &mut dyn OutcomeSink,
     ) -> Result<Option<RestoreResult>, Error> {
         if hash_of(record).is_some_and(|hash| !self.repository.has_blob(&hash, record.size)) {
@@ -56,7 +58,7 @@ impl Restorer<'_> {
             report.add(RestoreOutcome::Failed(&Error::new(Kind::Verification, message, "")));
             return Ok(None);
         }
-        report.would_write(&record.key, replaced)?;
+        report.would_write(&record.key, replaces)?;
         Ok(Some(RestoreResult::Done))
     }
 }

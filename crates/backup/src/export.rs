@@ -113,7 +113,9 @@ impl<'a> Exporter<'a> {
         {
             return Err(Error::new(Kind::File, "it would be inside the backup", "name another folder"));
         }
-        let Some(path) = mapper.map(&record.key, size_of(record)).map_err(no_file)? else { return Ok(None) };
+        let Some(path) = mapper.map(&record.key, size_of(record)).map_err(destination_error)? else {
+            return Ok(None);
+        };
         match self.existing(record, path.clone()).await? {
             ExistingFile::Same => return Ok(Some(RestoreOutcome::Unchanged(record))),
             ExistingFile::Different if !self.overwrite => return Ok(Some(RestoreOutcome::Kept(record))),
@@ -143,12 +145,12 @@ impl<'a> Exporter<'a> {
         let folder = self.folder.clone();
         let size = size_of(record);
         let hash = content_hash(record).into();
-        let found = spawn_blocking(move || existing(&folder, &path, size, Some(hash))).await;
-        found.expect("reading a file does not panic").map_err(no_file)
+        let result = spawn_blocking(move || existing(&folder, &path, size, Some(hash))).await;
+        result.expect("reading a file does not panic").map_err(destination_error)
     }
 }
 
-fn no_file(why: String) -> Error {
+fn destination_error(why: String) -> Error {
     Error::new(Kind::File, why, "")
 }
 

@@ -26,9 +26,9 @@ pub async fn raise(manifest: &Manifest, target: &RestoreTarget<'_>) -> Result<()
 fn floor(manifest: &Manifest, now_ms: u64) -> u64 {
     let now_ms = if now_ms > CLOCK_MAX_MS { 0 } else { now_ms };
     let age_ms = manifest.time_ms.map_or(0, |time_ms| now_ms.saturating_sub(time_ms).min(AGE_MAX_MS));
-    let known = manifest.revision.saturating_add(manifest.fence_offset);
+    let highest_known = manifest.revision.saturating_add(manifest.fence_offset);
     // The clock alone also covers backups by earlier versions, which do not record the offset.
-    known.saturating_add(JUMP + age_ms * FENCES_PER_MS).max(now_ms * FENCES_PER_MS)
+    highest_known.saturating_add(JUMP + age_ms * FENCES_PER_MS).max(now_ms * FENCES_PER_MS)
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub fn find_older_backups(
     let present: HashSet<u64> = chosen.files.iter().flat_map(|file| key_digests(chosen, file)).collect();
     // Backups share most of their files.
     let mut counts: HashMap<(String, bool), u64> = HashMap::new();
-    let mut found: Vec<OlderBackup> = Vec::new();
+    let mut best_backups: Vec<OlderBackup> = Vec::new();
     for (name, manifest) in older.filter(|(_, manifest)| prefix.starts_with(&manifest.prefix())) {
         let mut keys = 0;
         for file in &manifest.files {
@@ -51,12 +51,12 @@ pub fn find_older_backups(
                 || key_digests(&manifest, file).iter().filter(|key| !present.contains(key)).count() as u64;
             keys += *counts.entry((file.clone(), manifest.is_complete())).or_insert_with(count);
         }
-        if keys > found.last().map_or(0, |most| most.keys) {
-            found.truncate(1);
-            found.push(OlderBackup { number: name.number, time: manifest.time, keys });
+        if keys > best_backups.last().map_or(0, |most| most.keys) {
+            best_backups.truncate(1);
+            best_backups.push(OlderBackup { number: name.number, time: manifest.time, keys });
         }
     }
-    Ok(found)
+    Ok(best_backups)
 }
 
 /// The wanted backups of the same cluster, the newest first.

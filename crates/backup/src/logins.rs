@@ -89,13 +89,13 @@ impl TableRecord for Login {
 
     async fn restore(table: &RecordTable<Login>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         let RestoreTarget { client, progress, .. } = target;
-        let Some(own) = &client.options.login else { return Ok(0) };
+        let Some(own_login) = &client.options.login else { return Ok(0) };
         // The cluster of the backup knows its logins better than any backup does.
         if target.is_same_cluster() {
             return Ok(0);
         }
         // Certificates name the id of the cluster that made the first authority.
-        let has_own_authority = client.cluster() == Some(own.cluster_id);
+        let has_own_authority = client.cluster() == Some(own_login.cluster_id);
         let mut logins: Vec<_> = table.records.iter().map(Login::to_wire).collect();
         logins.sort_by_key(|login| login.revoked.is_none());
         let revoked = logins.iter().filter(|login| login.revoked.is_some()).count() as u64;

@@ -111,12 +111,12 @@ pub(crate) fn losses(
     has_rules: impl Fn(&[u8]) -> bool,
     arrived: &BlobFilter,
 ) -> Vec<FolderLoss> {
-    let mut found = Vec::new();
+    let mut folder_losses = Vec::new();
     let mut record_if_lost = |folder: &[u8], counts: FolderLoss| {
         if (counts.has_shrunk() || counts.is_rewritten() || counts.is_replaced()) && !has_rules(folder) {
-            found.push(FolderLoss { folder: escape(folder), ..counts });
-            found.sort_by_key(|loss| Reverse(loss.bytes));
-            found.truncate(LOSSES_MAX);
+            folder_losses.push(FolderLoss { folder: escape(folder), ..counts });
+            folder_losses.sort_by_key(|loss| Reverse(loss.bytes));
+            folder_losses.truncate(LOSSES_MAX);
         }
     };
     let mut old = old.filter(is_lasting).peekable();
@@ -143,7 +143,7 @@ pub(crate) fn losses(
     if outside.files >= MANY_FILES {
         record_if_lost(b"", outside);
     }
-    found
+    folder_losses
 }
 
 #[cfg(test)]

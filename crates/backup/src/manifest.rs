@@ -104,8 +104,8 @@ pub struct Bucket {
 
 impl Manifest {
     /// From the snapshot's header; keys and files are still missing.
-    pub fn begin(head: &v1::FreezeResponse, cluster_id: String, only: &[u8]) -> Manifest {
-        let (prefix, prefix_b64) = text_of(only);
+    pub fn begin(head: &v1::FreezeResponse, cluster_id: String, key_prefix: &[u8]) -> Manifest {
+        let (prefix, prefix_b64) = text_of(key_prefix);
         let cors = SavedCors::save(head);
         Manifest {
             format: FORMAT,

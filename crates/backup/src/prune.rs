@@ -230,9 +230,11 @@ impl Pruner {
 
     /// The bytes that would still be missing after this plan; `None` if damage forbids it.
     fn shortage(&self, plan: &PrunePlan, pending: &PendingBackup) -> Result<Option<u64>, Error> {
-        let mut gone = plan.expired.clone();
-        gone.extend(plan.trims.iter().map(|trim| trim.name.clone()));
-        let Some(mut referenced) = self.referenced_without(&gone, Some(pending))? else { return Ok(None) };
+        let mut excluded = plan.expired.clone();
+        excluded.extend(plan.trims.iter().map(|trim| trim.name.clone()));
+        let Some(mut referenced) = self.referenced_without(&excluded, Some(pending))? else {
+            return Ok(None);
+        };
         for trim in &plan.trims {
             trim.add_to(&mut referenced, &self.repository)?;
         }
@@ -273,14 +275,14 @@ impl Pruner {
     /// The files of all other backups; `None` if one of them is damaged.
     fn referenced_without(
         &self,
-        gone: &[ManifestName],
+        excluded: &[ManifestName],
         pending: Option<&PendingBackup>,
     ) -> Result<Option<ReferencedFiles>, Error> {
         let repository = &*self.repository;
         // Not yet its keys: `add` would skip those files, and miss their damage.
         let blobs = pending.map(|pending| pending.referenced.blobs.clone()).unwrap_or_default();
         let mut referenced = ReferencedFiles { blobs, ..ReferencedFiles::default() };
-        for name in repository.manifests()?.iter().filter(|name| !gone.contains(name)) {
+        for name in repository.manifests()?.iter().filter(|name| !excluded.contains(name)) {
             if !repository.manifest(name)?.is_ok_and(|manifest| referenced.add(repository, &manifest)) {
                 return Ok(None);
             }

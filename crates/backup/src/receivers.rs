@@ -42,24 +42,25 @@ impl TableRecord for Receiver {
         let Some(present) = target.if_supported(client.list_receivers().await, consequence)? else {
             return Ok(0);
         };
-        let mut done = 0;
+        let mut restored_count = 0;
         for saved in table.records.iter().filter(|saved| present.iter().all(|known| known.url != saved.url)) {
-            let why = match ReceiverFormat::try_from(saved.format) {
-                _ if table.is_removed(saved, target) => {
-                    "it was removed; `rusty-kv notify add` adds it again".into()
+            let why = if table.is_removed(saved, target) {
+                "it was removed; `rusty-kv notify add` adds it again".into()
+            } else {
+                match ReceiverFormat::try_from(saved.format) {
+                    Err(_) => "its format needs a newer version of this program".into(),
+                    Ok(format) => match client.add_receiver(&saved.url, format, Some(saved.after_s)).await {
+                        Ok(_) => {
+                            restored_count += 1;
+                            continue;
+                        }
+                        Err(error) if error.kind == Kind::Rejected || is_unsupported(&error) => error.message,
+                        Err(error) => return Err(error),
+                    },
                 }
-                Err(_) => "its format needs a newer version of this program".into(),
-                Ok(format) => match client.add_receiver(&saved.url, format, Some(saved.after_s)).await {
-                    Ok(_) => {
-                        done += 1;
-                        continue;
-                    }
-                    Err(error) if error.kind == Kind::Rejected || is_unsupported(&error) => error.message,
-                    Err(error) => return Err(error),
-                },
             };
             progress.warn(&format!("receiver {} of the backup was not restored: {why}", saved.id));
         }
-        Ok(done)
+        Ok(restored_count)
     }
 }

@@ -89,26 +89,26 @@ impl Restorer<'_> {
         let wait = |text: &str| self.progress.message(text);
         let buckets = wait_notice::with_notice(self.client.list_buckets(), wait).await?;
         for bucket in self.manifest.buckets.iter().filter(|bucket| bucket.overlaps(self.prefix)) {
-            let known = buckets.iter().find(|known| known.name == bucket.name);
-            if let Some(known) = known
-                && self.is_blank(known).await?
+            let existing = buckets.iter().find(|existing| existing.name == bucket.name);
+            if let Some(existing) = existing
+                && self.is_blank(existing).await?
             {
-                self.finish_bucket(known, bucket).await?;
+                self.finish_bucket(existing, bucket).await?;
                 continue;
             }
-            let had = known.map(|known| known.rules.unwrap_or_default());
+            let current_rules = existing.map(|existing| existing.rules.unwrap_or_default());
             let wanted = bucket.rules();
-            if had.is_none() && self.dry_run {
+            if current_rules.is_none() && self.dry_run {
                 self.progress.message(&format!("would create the bucket {}", bucket.name));
-            } else if had.is_none() {
+            } else if current_rules.is_none() {
                 let created = self.client.create_bucket_with(&bucket.name, bucket.trash_s > 0).await?;
                 // A cluster that does not support a trash has made none.
                 if created.trash_s > 0 {
                     self.client.set_trash(&bucket.name, bucket.trash_s, false).await?;
                 }
             }
-            match had {
-                Some(had) if had == wanted => {}
+            match current_rules {
+                Some(current_rules) if current_rules == wanted => {}
                 // The rules also decide about the files that were not asked for.
                 Some(_) if !bucket.is_within(self.prefix) => {
                     self.progress.message(&format!(
@@ -123,7 +123,7 @@ impl Restorer<'_> {
                     ));
                 }
                 _ => match loss_by(self.client, &buckets, &bucket.name, &wanted).await?.objects {
-                    0 => self.set_rules(bucket, had).await?,
+                    0 => self.set_rules(bucket, current_rules).await?,
                     files => {
                         report.add(RestoreOutcome::RulesSkipped);
                         self.progress.warn(&format!(
@@ -141,13 +141,17 @@ impl Restorer<'_> {
     }
 
     /// Names the rules that it replaces, because nothing else remembers them.
-    async fn set_rules(&self, saved: &manifest::Bucket, had: Option<BucketRules>) -> Result<(), Error> {
-        if let Some(had) = had {
+    async fn set_rules(
+        &self,
+        saved: &manifest::Bucket,
+        current_rules: Option<BucketRules>,
+    ) -> Result<(), Error> {
+        if let Some(current_rules) = current_rules {
             let verb = if self.dry_run { "would replace" } else { "replacing" };
             self.progress.warn(&format!(
                 "{verb} the rules of the bucket {} ({}) with those of the backup ({})",
                 saved.name,
-                describe_rules(had),
+                describe_rules(current_rules),
                 describe_rules(saved.rules())
             ));
         }
@@ -208,12 +212,12 @@ impl Restorer<'_> {
     pub async fn keys(&self, report: &mut dyn OutcomeSink) -> Result<(), Error> {
         let order = self.order().await?;
         for round in 0..ROUNDS {
-            self.round(&order, round, report).await?;
+            self.restore_round(&order, round, report).await?;
         }
         Ok(())
     }
 
-    async fn round(
+    async fn restore_round(
         &self,
         order: &RestoreOrder,
         round: u8,
@@ -236,42 +240,42 @@ impl Restorer<'_> {
                 }
             };
             for (at, record) in records.into_iter().enumerate() {
-                let due = order.round_of(number, at);
-                if due.is_none() && round == 0 {
+                let due_round = order.round_of(number, at);
+                if due_round.is_none() && round == 0 {
                     report.add(RestoreOutcome::TooOld(&record));
                 }
-                if due != Some(round) {
+                if due_round != Some(round) {
                     continue;
                 }
                 if self.overwrite
-                    && let Some(there) = lookup.find(&record.key).await?
-                    && !has_hash(self.client, &there, content_hash(&record).into()).await?
+                    && let Some(existing) = lookup.find(&record.key).await?
+                    && !has_hash(self.client, &existing, content_hash(&record).into()).await?
                 {
                     report.add(RestoreOutcome::Replacing(&record, lookup.now()));
                 }
-                bytes += bytes_of(&record);
+                bytes += request_bytes(&record);
                 if !batch.is_empty() && (batch.len() == BATCH_RECORDS || bytes > BATCH_BYTES) {
-                    bytes = bytes_of(&record);
-                    self.send(std::mem::take(&mut batch), &mut tasks, &mut blobs, report).await?;
+                    bytes = request_bytes(&record);
+                    self.send_batch(std::mem::take(&mut batch), &mut tasks, &mut blobs, report).await?;
                 }
                 batch.push(record);
             }
             if blobs.len() >= ORDERED_MAX {
-                self.blobs(std::mem::take(&mut blobs), report).await?;
+                self.send_blobs(std::mem::take(&mut blobs), report).await?;
             }
         }
-        self.send(batch, &mut tasks, &mut blobs, report).await?;
-        while let Some(answered) = tasks.join_next().await {
-            self.record_batch(answered.expect("a request does not panic"), &mut blobs, report)?;
+        self.send_batch(batch, &mut tasks, &mut blobs, report).await?;
+        while let Some(task_result) = tasks.join_next().await {
+            self.record_batch(task_result.expect("a request does not panic"), &mut blobs, report)?;
         }
-        self.blobs(blobs, report).await
+        self.send_blobs(blobs, report).await
     }
 
     pub(crate) async fn records(&self, file: &str) -> Result<Batch, Error> {
         wanted_records(&self.repository, file, self.prefix).await
     }
 
-    async fn send(
+    async fn send_batch(
         &self,
         batch: Batch,
         tasks: &mut JoinSet<BatchResult>,
@@ -282,8 +286,8 @@ impl Restorer<'_> {
             return Ok(());
         }
         while tasks.len() >= BATCHES_MAX {
-            if let Some(answered) = tasks.join_next().await {
-                self.record_batch(answered.expect("a request does not panic"), blobs, report)?;
+            if let Some(task_result) = tasks.join_next().await {
+                self.record_batch(task_result.expect("a request does not panic"), blobs, report)?;
             }
         }
         let client = self.client.clone();
@@ -312,7 +316,11 @@ impl Restorer<'_> {
     }
 
     /// Sends blobs, the oldest first.
-    async fn blobs(&self, mut blobs: Vec<PendingBlob>, report: &mut dyn OutcomeSink) -> Result<(), Error> {
+    async fn send_blobs(
+        &self,
+        mut blobs: Vec<PendingBlob>,
+        report: &mut dyn OutcomeSink,
+    ) -> Result<(), Error> {
         blobs.sort_by_key(|blob| blob.written_ms);
         let mut tasks: JoinSet<(BackupRecord, Result<RestoreResult, Error>)> = JoinSet::new();
         let mut blobs = blobs.into_iter().map(PendingBlob::into_record);
@@ -344,8 +352,8 @@ impl Restorer<'_> {
                     }
                 });
             }
-            let Some(ended) = tasks.join_next().await else { return Ok(()) };
-            match ended.expect("a request does not panic") {
+            let Some(task_result) = tasks.join_next().await else { return Ok(()) };
+            match task_result.expect("a request does not panic") {
                 (record, Ok(result)) => self.record_result(&record, result, report),
                 (_, Err(error)) if is_fatal(&error) => return Err(error),
                 (record, Err(_)) if hash_of(&record).is_some_and(|hash| self.manifest.lacks(&hash)) => {
@@ -400,10 +408,10 @@ pub(crate) async fn wanted_records(
         let message = format!("the backup refers to an invalid file name: {}", escape(file.as_bytes()));
         Error::new(Kind::Verification, message, "choose another backup with `--number`")
     })?;
-    let reading = repository.clone();
+    let task_repository = repository.clone();
     let prefix = prefix.to_vec();
     let read = spawn_blocking(move || {
-        let records = records_of(&reading.keys(&hash)?).collect::<Option<Batch>>()?;
+        let records = records_of(&task_repository.keys(&hash)?).collect::<Option<Batch>>()?;
         Some(records.into_iter().filter(|record| record.key.starts_with(&prefix)).collect())
     });
     read.await.expect("reading a file does not panic").ok_or_else(|| {
@@ -414,17 +422,16 @@ pub(crate) async fn wanted_records(
 
 /// Why a blob was not accepted. To the node, a damaged file looks like a fault of the transfer.
 async fn explain_rejection(error: Error, repository: Arc<Repository>, hash: blake3::Hash) -> Error {
-    let read = spawn_blocking(move || match repository.is_blob_intact(&hash) {
-        true => error,
-        false => repository.damaged(FileKind::Blob, &hash),
+    let read = spawn_blocking(move || {
+        if repository.is_blob_intact(&hash) { error } else { repository.damaged(FileKind::Blob, &hash) }
     });
     read.await.expect("reading a file does not panic")
 }
 
 /// The size of a record in a request.
-fn bytes_of(record: &BackupRecord) -> usize {
-    const ALL_BUT_BYTES: usize = 128;
+fn request_bytes(record: &BackupRecord) -> usize {
+    const OVERHEAD_BYTES: usize = 128;
     let headers =
         record.headers.iter().map(|header| header.name.len() + header.value.len() + 8).sum::<usize>();
-    record.key.len() + record.value.len() + headers + ALL_BUT_BYTES
+    record.key.len() + record.value.len() + headers + OVERHEAD_BYTES
 }

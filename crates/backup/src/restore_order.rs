@@ -45,8 +45,8 @@ impl RestoreOrder {
                 let Some(bucket) = evicting.bucket_of(&record.key, size_of(record)) else { continue };
                 let bytes = match lookup.find(&record.key).await? {
                     None => size_of(record),
-                    Some(there) if overwrites && there.meta.size < size_of(record) => {
-                        size_of(record) - there.meta.size
+                    Some(existing) if overwrites && existing.meta.size < size_of(record) => {
+                        size_of(record) - existing.meta.size
                     }
                     Some(_) => continue,
                 };
@@ -55,15 +55,16 @@ impl RestoreOrder {
                 rounds[file][at] = None;
             }
         }
-        let skipped = match evicts_newer {
-            true => vec![false; incoming.len()],
-            false => evicting.skipped(&incoming, prefix, time_of).await?,
+        let skipped = if evicts_newer {
+            vec![false; incoming.len()]
+        } else {
+            evicting.skipped(&incoming, prefix, time_of).await?
         };
         let mut by_age: Vec<usize> = (0..incoming.len()).collect();
-        by_age.sort_unstable_by_key(|one| (incoming[*one].file.time_ms, *one));
+        by_age.sort_unstable_by_key(|index| (incoming[*index].file.time_ms, *index));
         let mut due = vec![None; incoming.len()];
-        for (rank, one) in by_age.into_iter().enumerate() {
-            due[one] = (!skipped[one]).then_some((rank * usize::from(ROUNDS) / incoming.len()) as u8);
+        for (rank, index) in by_age.into_iter().enumerate() {
+            due[index] = (!skipped[index]).then_some((rank * usize::from(ROUNDS) / incoming.len()) as u8);
         }
         for (round, due) in rounds.iter_mut().flatten().filter(|round| round.is_none()).zip(due) {
             *round = due;

@@ -54,8 +54,9 @@ impl RestorePlan {
             |other: &&ManifestName| **other > name && !matches!(repository.manifest(other), Ok(Ok(_)));
         let unreadable =
             repository.manifests()?.iter().filter(is_unreadable).map(|other| other.number).collect();
-        let all = || std::iter::once(&manifest).chain(newer.iter().rev().map(|(_, newer)| newer));
-        let mut cameras = RecordTable::new(all().map(|backup| backup.cameras.clone()));
+        let chosen_and_newer =
+            || std::iter::once(&manifest).chain(newer.iter().rev().map(|(_, newer)| newer));
+        let mut cameras = RecordTable::new(chosen_and_newer().map(|backup| backup.cameras.clone()));
         cameras.records.retain(|camera| camera.prefix.as_bytes().starts_with(prefix));
         let cors = manifest.buckets.iter().filter_map(|bucket| bucket.cors(prefix));
         Ok(RestorePlan {
@@ -64,11 +65,11 @@ impl RestorePlan {
             later_stale: stale.first().map(|(name, _)| name.number),
             older: history::find_older_backups(&repository, &name, &manifest, prefix)?,
             known_until: newer.first().map_or(&manifest, |(_, newest)| newest).time.clone(),
-            access_keys: RecordTable::new(all().map(|backup| Some(backup.access_keys.clone()))),
+            access_keys: RecordTable::new(chosen_and_newer().map(|backup| Some(backup.access_keys.clone()))),
             cameras,
             cors: RecordTable::new(std::iter::once(Some(cors.collect()))),
-            logins: RecordTable::new(all().map(|backup| Some(backup.logins.clone()))),
-            receivers: RecordTable::new(all().map(|backup| backup.receivers.clone())),
+            logins: RecordTable::new(chosen_and_newer().map(|backup| Some(backup.logins.clone()))),
+            receivers: RecordTable::new(chosen_and_newer().map(|backup| backup.receivers.clone())),
             repository: Arc::new(repository),
             manifest,
         })
@@ -106,12 +107,12 @@ fn choose(
         }
     }
     if newest.len() > 1 {
-        let each = newest.iter().map(|(name, manifest)| {
+        let choices = newest.iter().map(|(name, manifest)| {
             let keys = counted(manifest.keys, "key");
             let cluster = escape(manifest.cluster.as_bytes());
             format!("--number {} ({keys} of \"{cluster}\" from {})", name.number, manifest.time)
         });
-        let next = format!("choose one: {}", each.collect::<Vec<_>>().join(", or "));
+        let next = format!("choose one: {}", choices.collect::<Vec<_>>().join(", or "));
         return Err(Error::new(Kind::Usage, "these are backups of several clusters", next));
     }
     if let Some(chosen) = newest.pop() {

@@ -184,7 +184,7 @@ impl Policy {
     /// Those buckets only excuse a fall. Otherwise two deleted settings would keep all of the cameras' pictures.
     fn large_fall(&self, backup: &BackupSummary, next_keys: u64) -> Option<u64> {
         let under_rules =
-            self.compared.get(&backup.name.file).map(|known| known.under_rules).unwrap_or_default();
+            self.compared.get(&backup.name.file).map(|comparison| comparison.under_rules).unwrap_or_default();
         let others = backup.keys.saturating_sub(under_rules.keys);
         let next_others = next_keys.saturating_sub(under_rules.next_keys);
         let is_large = next_keys.saturating_mul(2) < backup.keys && next_others.saturating_mul(2) < others;
@@ -205,9 +205,9 @@ impl Policy {
         let name = &backups[at].name;
         let next_keys = successors(backups, at).next().map(|next| next.keys);
         for next in successors(backups, at) {
-            let is_settled = self.compared.get(&name.file).is_some_and(|known| {
-                if known.successor == next.name.file {
-                    known.next_keys.is_some()
+            let is_settled = self.compared.get(&name.file).is_some_and(|comparison| {
+                if comparison.successor == next.name.file {
+                    comparison.next_keys.is_some()
                 } else {
                     self.protects(name)
                 }
@@ -495,8 +495,8 @@ mod tests {
             })
         };
         let has_rules = |folder: &[u8]| folder == b"cams/" && bug != Some(Bug::RulesIgnored);
-        let mut found = losses(records(old), records(next), has_rules, &NO_ARRIVALS);
-        for loss in &mut found {
+        let mut folder_losses = losses(records(old), records(next), has_rules, &NO_ARRIVALS);
+        for loss in &mut folder_losses {
             match bug {
                 Some(Bug::LossesSeemEqual) => loss.renamed = loss.lost_files().saturating_sub(1),
                 Some(Bug::FoldersConfused) => loss.folder.clear(),
@@ -504,7 +504,7 @@ mod tests {
                 _ => {}
             }
         }
-        found
+        folder_losses
     }
 
     /// The complete backups before the oldest, the largest and the newest loss of each folder.

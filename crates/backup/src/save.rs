@@ -66,10 +66,10 @@ pub struct SavedBackup {
 /// What the attempts so far have found.
 #[derive(Default)]
 struct RetryState {
-    failed: u32,
+    failures: u32,
     fruitless: u32,
     /// Nodes on which an attempt made no progress.
-    avoided: Vec<u64>,
+    avoided_nodes: Vec<u64>,
     too_large: HashSet<blake3::Hash>,
 }
 
@@ -106,7 +106,7 @@ impl Saver<'_> {
                 let remedy =
                     spawn_blocking(move || pruner.remedy(&PendingBackup { is_retry: false, ..pending }))
                         .await;
-                return Err(self.disk_full(
+                return Err(self.disk_full_error(
                     &full,
                     missing_bytes,
                     &remedy.expect("reading files does not panic")?,
@@ -120,13 +120,13 @@ impl Saver<'_> {
         loop {
             let wait = |text: &str| self.progress.message(text);
             let snapshot = match self.source {
-                BackupSource::Cluster(client) => {
-                    Arc::new(wait_notice::with_notice(client.freeze_avoiding(&retries.avoided), wait).await?)
-                }
+                BackupSource::Cluster(client) => Arc::new(
+                    wait_notice::with_notice(client.freeze_avoiding(&retries.avoided_nodes), wait).await?,
+                ),
                 BackupSource::Board(snapshot) => snapshot.clone(),
             };
             let node = snapshot.node_id();
-            let before = self.repository.written();
+            let written_before = self.repository.written();
             match BackupAttempt::run(
                 snapshot,
                 &self.repository,
@@ -144,7 +144,7 @@ impl Saver<'_> {
                 Err(SnapshotError::Final(error)) => return Err(error),
                 Err(error) if self.source.cluster().is_none() => return Err(error.into_error()),
                 Err(SnapshotError::Over(error) | SnapshotError::Missing(error)) => {
-                    retries.record_failure(node, self.repository.written() != before, &error)?;
+                    retries.record_failure(node, self.repository.written() != written_before, &error)?;
                     self.pause(&error.message).await;
                 }
             }
@@ -178,7 +178,7 @@ impl Saver<'_> {
         Ok(SavedBackup { name, manifest, written: self.repository.written(), gaps })
     }
 
-    fn disk_full(&self, error: &Error, missing_bytes: u64, remedy: &SpaceRemedy) -> Error {
+    fn disk_full_error(&self, error: &Error, missing_bytes: u64, remedy: &SpaceRemedy) -> Error {
         let rest = size(missing_bytes);
         let dir = self.repository.quoted();
         let fewer = match remedy.keep {
@@ -207,7 +207,7 @@ impl Saver<'_> {
 impl RetryState {
     /// Records an attempt that ended early. Fails if it was the last one.
     fn record_failure(&mut self, node: u64, has_written: bool, error: &Error) -> Result<(), Error> {
-        self.failed += 1;
+        self.failures += 1;
         let is_damaged = error.reason == Reason::Unreadable;
         // A damaged node fails at the same key again, whatever it delivers before.
         if has_written && !is_damaged {
@@ -215,18 +215,19 @@ impl RetryState {
         } else {
             self.fruitless += 1;
             // All nodes have had their turn.
-            if self.avoided.contains(&node) {
-                self.avoided.clear();
+            if self.avoided_nodes.contains(&node) {
+                self.avoided_nodes.clear();
             }
-            self.avoided.push(node);
+            self.avoided_nodes.push(node);
         }
-        if self.fruitless < FRUITLESS_MAX && self.failed < ATTEMPTS_MAX {
+        if self.fruitless < FRUITLESS_MAX && self.failures < ATTEMPTS_MAX {
             return Ok(());
         }
-        let message = format!("giving up after {} attempts: {}", self.failed, error.message);
-        let next = match is_damaged {
-            true => "`rusty-kv scrub` finds and repairs damage; then run the backup again".into(),
-            false => error.next.clone(),
+        let message = format!("giving up after {} attempts: {}", self.failures, error.message);
+        let next = if is_damaged {
+            "`rusty-kv scrub` finds and repairs damage; then run the backup again".into()
+        } else {
+            error.next.clone()
         };
         Err(Error { message, next, ..error.clone() })
     }

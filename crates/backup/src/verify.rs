@@ -26,7 +26,7 @@ use transfer::{
 };
 
 /// Keys that are named for each damaged blob.
-const NAMED_MAX: usize = 3;
+const NAMED_KEYS_MAX: usize = 3;
 /// Blobs in one round, on average.
 const ROUND_BLOBS_MAX: u64 = 100_000;
 
@@ -191,7 +191,7 @@ impl VerifyReport {
                 match damaged.get_mut(&hash) {
                     // Several backups can list the same key.
                     Some(damaged) if damaged.keys.contains(&escape(&record.key)) => {}
-                    Some(damaged) if damaged.keys.len() == NAMED_MAX => damaged.has_more = true,
+                    Some(damaged) if damaged.keys.len() == NAMED_KEYS_MAX => damaged.has_more = true,
                     Some(damaged) => damaged.keys.push(escape(&record.key)),
                     None => {}
                 }

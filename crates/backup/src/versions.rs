@@ -15,8 +15,8 @@ pub enum KeyVersion {
 }
 
 pub fn version_of(repository: &Repository, manifest: &Manifest, key: &[u8]) -> KeyVersion {
-    let found = search(repository, &manifest.files, key);
-    let KeyVersion::Saved(record) = found else { return found };
+    let version = search(repository, &manifest.files, key);
+    let KeyVersion::Saved(record) = version else { return version };
     match hash_of(&record) {
         Some(hash) if manifest.lacks(&hash) => KeyVersion::Unsaved(record),
         Some(hash) if !repository.has_blob(&hash, record.size) => KeyVersion::Damaged,
@@ -30,7 +30,7 @@ fn search(repository: &Repository, files: &[String], key: &[u8]) -> KeyVersion {
     let Some((middle, after)) = rest.split_first() else { return KeyVersion::Absent };
     let Some(mut records) = repository.records(middle) else {
         let mut sides = [before, after].into_iter().map(|side| search(repository, side, key));
-        return sides.find(|found| matches!(found, KeyVersion::Saved(_))).unwrap_or(KeyVersion::Damaged);
+        return sides.find(|version| matches!(version, KeyVersion::Saved(_))).unwrap_or(KeyVersion::Damaged);
     };
     match records.binary_search_by(|record| record.key[..].cmp(key)) {
         Ok(at) => KeyVersion::Saved(records.swap_remove(at)),

@@ -40,8 +40,8 @@ const BLOBS: &str = "images";
 const KEYS: &str = "keys";
 pub const MANIFESTS: &str = "moments";
 /// New files are synced and get their names after so many, or so many bytes.
-const WAITING_MAX: usize = 256;
-const WAITING_MAX_BYTES: u64 = 1 << 30;
+const QUEUED_FILES_MAX: usize = 256;
+const QUEUED_MAX_BYTES: u64 = 1 << 30;
 /// Digits of the hash in the name of a manifest.
 const CHECK_DIGITS: usize = 16;
 
@@ -103,14 +103,14 @@ pub enum OpenMode {
 
 impl Repository {
     pub fn open(dir: &Path, open_mode: OpenMode) -> Result<Repository, Error> {
-        let cannot = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
+        let open_error = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
         match open_mode {
             OpenMode::Read | OpenMode::Verify => check_is_backup(dir)?,
             OpenMode::Write => prepare(dir)?,
         }
-        let pinned = PinnedFolder::open(dir).map_err(cannot)?;
-        let folder = Arc::new(Folder::open(dir).map_err(cannot)?);
-        let lock = File::open(dir).map_err(cannot)?;
+        let pinned = PinnedFolder::open(dir).map_err(open_error)?;
+        let folder = Arc::new(Folder::open(dir).map_err(open_error)?);
+        let lock = File::open(dir).map_err(open_error)?;
         let operation = match open_mode {
             OpenMode::Read | OpenMode::Verify => FlockOperation::NonBlockingLockShared,
             OpenMode::Write => FlockOperation::NonBlockingLockExclusive,
@@ -132,7 +132,7 @@ impl Repository {
             _lock: lock,
         };
         if open_mode == OpenMode::Write {
-            repository.recover_leftovers().map_err(|error| repository.failed("write to", error))?;
+            repository.recover_leftovers().map_err(|error| repository.io_error("write to", error))?;
         }
         Ok(repository)
     }
@@ -164,9 +164,9 @@ impl Repository {
         let has_size =
             |path: PathBuf| fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.len() == size);
         // A blob that is not queued was interrupted between its last byte and `keep`.
-        let waits = || self.unsynced().files.contains(&(FileKind::Blob, *hash));
+        let is_queued = || self.unsynced().files.contains(&(FileKind::Blob, *hash));
         // In this order, because another thread may rename it meanwhile.
-        if has_size(self.new_path(FileKind::Blob, hash)) && waits() {
+        if has_size(self.new_path(FileKind::Blob, hash)) && is_queued() {
             return true;
         }
         has_size(self.path_of(FileKind::Blob, hash)) && (!self.is_suspect(hash) || self.is_blob_intact(hash))
@@ -186,7 +186,7 @@ impl Repository {
     /// Records the result of `--verify` for later backups.
     pub fn record_damage(&self, files: u64, blobs: &[blake3::Hash]) -> Result<(), Error> {
         self.pinned.check()?;
-        damage::write(&self.dir, files, blobs).map_err(|error| self.failed("write to", error))
+        damage::write(&self.dir, files, blobs).map_err(|error| self.io_error("write to", error))
     }
 
     /// Where a new blob is written to. It counts only after [`Repository::add_file`].
@@ -203,26 +203,26 @@ impl Repository {
             let message = format!("the disk of {} does not return what was just written", self.dir.display());
             return Err(Error::new(Kind::Verification, message, "replace its cable, or the disk"));
         }
-        let is_much = {
+        let is_queue_full = {
             let mut unsynced = self.unsynced();
             unsynced.files.push((kind, hash));
             unsynced.bytes += bytes;
             unsynced.written.files += 1;
             unsynced.written.bytes += bytes;
-            unsynced.files.len() >= WAITING_MAX || unsynced.bytes >= WAITING_MAX_BYTES
+            unsynced.files.len() >= QUEUED_FILES_MAX || unsynced.bytes >= QUEUED_MAX_BYTES
         };
         // A repair frees its old file at once, so it needs little space.
-        if is_much || is_repair { self.flush() } else { Ok(()) }
+        if is_queue_full || is_repair { self.flush() } else { Ok(()) }
     }
 
     /// Stores a file with keys, unless it is there and intact. Returns its hash.
     pub fn add_key_file(&self, bytes: &[u8]) -> Result<blake3::Hash, Error> {
         let hash = blake3::hash(bytes);
-        let waits = self.unsynced().files.contains(&(FileKind::Keys, hash));
-        if !waits && self.keys(&hash).is_none() {
+        let is_queued = self.unsynced().files.contains(&(FileKind::Keys, hash));
+        if !is_queued && self.keys(&hash).is_none() {
             self.pinned.check()?;
             self.write(&self.new_path(FileKind::Keys, &hash), bytes)
-                .map_err(|error| self.failed("write to", error))?;
+                .map_err(|error| self.io_error("write to", error))?;
             self.add_file(FileKind::Keys, hash, bytes.len() as u64)?;
         }
         Ok(hash)
@@ -244,26 +244,26 @@ impl Repository {
             return Ok(());
         }
         // Two keys with the same bytes may have been fetched at the same time.
-        let unless_named = |done: io::Result<()>, path: &Path| match done {
+        let ok_if_renamed = |result: io::Result<()>, path: &Path| match result {
             Err(error) if error.kind() == ErrorKind::NotFound && path.is_file() => Ok(()),
-            done => done,
+            result => result,
         };
         let sync = |(kind, hash): &(FileKind, blake3::Hash)| {
             let synced = File::open(self.new_path(*kind, hash)).and_then(|file| file.sync_all());
-            unless_named(synced, &self.path_of(*kind, hash))
+            ok_if_renamed(synced, &self.path_of(*kind, hash))
         };
         if let Err(error) = self.folder.sync().and_then(|()| unsynced.files.iter().try_for_each(sync)) {
             for (kind, hash) in unsynced.files.drain(..) {
                 let _best_effort = fs::remove_file(self.new_path(kind, &hash));
             }
-            return Err(unsynced.failed_sync.insert(self.failed("write to", error)).clone());
+            return Err(unsynced.failed_sync.insert(self.io_error("write to", error)).clone());
         }
         let rename = |(kind, hash): &(FileKind, blake3::Hash)| {
             let path = self.path_of(*kind, hash);
             fs::create_dir_all(path.parent().expect("it has a folder"))?;
-            unless_named(fs::rename(self.new_path(*kind, hash), &path), &path)
+            ok_if_renamed(fs::rename(self.new_path(*kind, hash), &path), &path)
         };
-        unsynced.files.iter().try_for_each(rename).map_err(|error| self.failed("write to", error))?;
+        unsynced.files.iter().try_for_each(rename).map_err(|error| self.io_error("write to", error))?;
         unsynced.files.clear();
         unsynced.bytes = 0;
         Ok(())
@@ -290,7 +290,7 @@ impl Repository {
             }
             self.publish(&name.file, &self.manifest_path(&name), &bytes)
         };
-        write().map_err(|error| self.failed("write to", error))?;
+        write().map_err(|error| self.io_error("write to", error))?;
         self.pinned.check()?;
         Ok(name)
     }
@@ -299,7 +299,7 @@ impl Repository {
     pub fn replace(&self, path: &Path, bytes: &[u8]) -> Result<PathBuf, Error> {
         let path = self.dir.join(path);
         self.pinned.check()?;
-        self.publish("replacement", &path, bytes).map_err(|error| self.failed("write to", error))?;
+        self.publish("replacement", &path, bytes).map_err(|error| self.io_error("write to", error))?;
         Ok(path)
     }
 
@@ -307,7 +307,7 @@ impl Repository {
     pub fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, Error> {
         match self.contents(&self.dir.join(path)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(|error| self.failed("read", error)),
+            read => read.map(Some).map_err(|error| self.io_error("read", error)),
         }
     }
 
@@ -336,13 +336,13 @@ impl Repository {
     /// The full paths of the files in a folder; none if there is no such folder.
     pub fn files_in(&self, folder: &str) -> Result<Vec<PathBuf>, Error> {
         let folder = self.dir.join(folder);
-        let names = names_in(&folder).map_err(|error| self.failed("read", error))?;
+        let names = names_in(&folder).map_err(|error| self.io_error("read", error))?;
         Ok(names.into_iter().map(|name| folder.join(name)).collect())
     }
 
     /// The backups, the oldest first.
     pub fn manifests(&self) -> Result<Vec<ManifestName>, Error> {
-        let files = names_in(&self.dir.join(MANIFESTS)).map_err(|error| self.failed("read", error))?;
+        let files = names_in(&self.dir.join(MANIFESTS)).map_err(|error| self.io_error("read", error))?;
         // A folder that has gone looks like one without backups, in which no file is needed.
         self.pinned.check()?;
         let mut manifests: Vec<ManifestName> = files.into_iter().filter_map(ManifestName::parse).collect();
@@ -353,10 +353,11 @@ impl Repository {
     /// Reads a manifest. The inner error says what is wrong with it.
     pub fn manifest(&self, name: &ManifestName) -> Result<Result<Manifest, String>, Error> {
         let bytes = self.contents(&self.manifest_path(name));
-        let bytes = bytes.map_err(|error| self.failed("read", error))?;
-        Ok(match name.file.contains(&blake3::hash(&bytes).to_hex()[..CHECK_DIGITS]) {
-            true => Manifest::decode(&bytes),
-            false => Err("its contents do not match the hash in its name".into()),
+        let bytes = bytes.map_err(|error| self.io_error("read", error))?;
+        Ok(if name.file.contains(&blake3::hash(&bytes).to_hex()[..CHECK_DIGITS]) {
+            Manifest::decode(&bytes)
+        } else {
+            Err("its contents do not match the hash in its name".into())
         })
     }
 
@@ -387,14 +388,14 @@ impl Repository {
         let removed = names.iter().try_for_each(|name| fs::remove_file(self.manifest_path(name)));
         removed
             .and_then(|()| sync_folder(&self.dir.join(MANIFESTS)))
-            .map_err(|error| self.failed("write to", error))
+            .map_err(|error| self.io_error("write to", error))
     }
 
     /// Deletes the files that are not needed.
     pub fn sweep(&self, is_needed: impl Fn(FileKind, &blake3::Hash) -> bool) -> Result<(), Error> {
         let removed = self.each_unneeded(&is_needed, fs::remove_file);
         self.unsynced().files.retain(|(kind, hash)| is_needed(*kind, hash));
-        removed.map_err(|error| self.failed("write to", error))
+        removed.map_err(|error| self.io_error("write to", error))
     }
 
     /// How much space [`Repository::sweep`] would free.
@@ -403,7 +404,7 @@ impl Repository {
         let counted = self.each_unneeded(is_needed, |path| {
             fs::metadata(path).map(|meta| bytes += meta.len().next_multiple_of(self.block_bytes))
         });
-        counted.map(|()| bytes).map_err(|error| self.failed("read", error))
+        counted.map(|()| bytes).map_err(|error| self.io_error("read", error))
     }
 
     /// How many blobs have their final names, whether needed or not.
@@ -413,7 +414,7 @@ impl Repository {
             count += 1;
             Ok(())
         });
-        counted.map(|()| count).map_err(|error| self.failed("read", error))
+        counted.map(|()| count).map_err(|error| self.io_error("read", error))
     }
 
     fn each_unneeded(
@@ -487,7 +488,7 @@ impl Repository {
         self.unsynced.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn failed(&self, what: &str, error: io::Error) -> Error {
+    fn io_error(&self, what: &str, error: io::Error) -> Error {
         let cause = error.kind();
         let error = Error::file(format!("cannot {what} the backup {}", self.dir.display()), error);
         match cause {
@@ -504,7 +505,7 @@ impl Repository {
 
 /// Reads the file from the disk itself.
 fn has_hash(path: &Path, hash: &blake3::Hash) -> bool {
-    open_uncached(path).and_then(hash_of).is_ok_and(|found| found == *hash.as_bytes())
+    open_uncached(path).and_then(hash_of).is_ok_and(|actual| actual == *hash.as_bytes())
 }
 
 /// Whether an error of a [`Repository`] means that its disk is full.
@@ -581,8 +582,8 @@ mod tests {
     fn files_of_another_user_get_a_next_step() {
         let folder = tempdir().unwrap();
         let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
-        assert!(repository.failed("read", ErrorKind::PermissionDenied.into()).next.contains("sudo"));
-        assert_eq!(repository.failed("read", ErrorKind::UnexpectedEof.into()).next, "");
+        assert!(repository.io_error("read", ErrorKind::PermissionDenied.into()).next.contains("sudo"));
+        assert_eq!(repository.io_error("read", ErrorKind::UnexpectedEof.into()).next, "");
     }
 
     #[test]

@@ -18,10 +18,10 @@ use client::{Error, Kind};
 use transfer::{mounts, quote::quote};
 
 /// What a disk may have in its uppermost folder before anybody has written to it. Hidden files count, too.
-const OF_THE_DISK: [&str; 3] = ["lost+found", "System Volume Information", "$RECYCLE.BIN"];
+const FILE_SYSTEM_FOLDERS: [&str; 3] = ["lost+found", "System Volume Information", "$RECYCLE.BIN"];
 
 pub fn prepare(dir: &Path) -> Result<(), Error> {
-    let cannot = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
+    let open_error = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
     check_disk(dir)?;
     // Only the last folder is made: above it, a disk may be missing that belongs there.
     match fs::create_dir(dir) {
@@ -29,15 +29,15 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
             let message = format!("cannot create {}: its parent folder does not exist", dir.display());
             return Err(Error::new(Kind::File, message, "is the disk plugged in and mounted?"));
         }
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(cannot(error)),
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(open_error(error)),
         _ => {}
     }
     let manifests = dir.join(MANIFESTS);
     if manifests.is_dir() {
         return Ok(());
     }
-    let is_foreign = |name: &String| !name.starts_with('.') && !OF_THE_DISK.contains(&name.as_str());
-    if names_in(dir).map_err(cannot)?.iter().any(is_foreign) {
+    let is_foreign = |name: &String| !name.starts_with('.') && !FILE_SYSTEM_FOLDERS.contains(&name.as_str());
+    if names_in(dir).map_err(open_error)?.iter().any(is_foreign) {
         let message = format!("{} contains other files and is not a backup", dir.display());
         let next = format!(
             "a backup needs a folder of its own: `rusty-kv backup {}`",
@@ -46,11 +46,11 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
         return Err(Error::new(Kind::File, message, next));
     }
     // After a power cut, blobs without `moments` would look like files of somebody else.
-    fs::create_dir(&manifests).and_then(|()| sync_folder(dir)).map_err(cannot)?;
+    fs::create_dir(&manifests).and_then(|()| sync_folder(dir)).map_err(open_error)?;
     match sync_folder(&dir.join("..")) {
         // Then somebody else has made the folder for this user.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
-        synced => synced.map_err(cannot),
+        synced => synced.map_err(open_error),
     }
 }
 
