@@ -1,9 +1,8 @@
-//! How long the node waits for a client that sends or takes bytes slowly.
+//! A timeout for clients that send or read bytes too slowly.
 //!
-//! A time budget runs down while the node waits, and each byte that passes restores some of it. So a client
-//! is given up that pauses for too long, and also one that is slower than the least speed for long. Time in
-//! which the node does not wait for the client, because its disks or another upload keep it busy, does not
-//! count.
+//! A time budget runs down while the node waits for the client, and each transferred byte restores some of
+//! it. So a client times out if it pauses for too long, or stays below the minimum rate for long. Time in
+//! which the node is busy with its disks or another upload does not count.
 
 use std::time::Duration;
 
@@ -11,20 +10,22 @@ use tokio::time::Instant;
 
 #[derive(Debug)]
 pub struct RateTimeout {
+    /// The longest wait for one byte, which is also the largest budget.
     wait_max: Duration,
-    /// As many bytes give back a second.
+    /// The minimum rate in bytes per second: this many bytes restore one second of the budget.
     rate_min: u64,
     budget: Duration,
     waiting_since: Option<Instant>,
 }
 
 impl RateTimeout {
-    /// `wait_max`: the longest wait for one byte. `rate_min`: the least speed, in bytes per second.
+    /// Creates a timeout with the full budget of `wait_max`. `rate_min` is in bytes per second.
     pub fn new(wait_max: Duration, rate_min: u64) -> RateTimeout {
         RateTimeout { wait_max, rate_min, budget: wait_max, waiting_since: None }
     }
 
-    /// Begins to wait, if it has not begun yet. Returns the deadline.
+    /// Begins a wait, and returns its deadline. Returns `None` if a wait is in progress, whose deadline
+    /// stays.
     pub fn begin_wait(&mut self, now: Instant) -> Option<Instant> {
         if self.waiting_since.is_some() {
             return None;
@@ -33,11 +34,12 @@ impl RateTimeout {
         Some(now + self.budget)
     }
 
-    /// Ends the wait, if there is one, because so many bytes were sent or taken.
+    /// Records a transfer: ends the current wait, if any, and credits the bytes to the budget.
     pub fn record_bytes(&mut self, bytes: usize, now: Instant) {
         if let Some(since) = self.waiting_since.take() {
             self.budget = self.budget.saturating_sub(now - since);
         }
+
         let regained = Duration::from_millis(1_000 * bytes as u64 / self.rate_min);
         self.budget = (self.budget + regained).min(self.wait_max);
     }
@@ -49,7 +51,8 @@ mod tests {
 
     const WAIT_MAX: Duration = Duration::from_secs(60);
 
-    /// After how many seconds a client is given up that passes so many bytes at once, every so many seconds.
+    /// Returns after how many seconds a client times out that transfers `bytes` every `every_s` seconds, or
+    /// `None` if it lasts an hour.
     fn given_up_after(rate_min: u64, bytes: usize, every_s: u64) -> Option<u64> {
         let start = Instant::now();
         let mut timeout = RateTimeout::new(WAIT_MAX, rate_min);

@@ -1,7 +1,7 @@
-//! Answers that are made before or beside the calls of S3: one line of plain text for people and cameras, and
-//! what S3 clients understand for them.
+//! Builds the responses that do not come from an S3 handler, and adds security headers and request ids.
+//! Errors are one line of plain text for people and cameras, and XML for S3 clients.
 //!
-//! The lines name no nodes, files or addresses, because nobody may have proven anything yet.
+//! The messages name no nodes, files or addresses, because the client may not be authenticated yet.
 
 use std::net::IpAddr;
 
@@ -11,9 +11,11 @@ use hyper::{
 };
 use s3s::{Body, S3Error};
 
-/// The player that a browser shows for a video or a sound requests the file again. From the opaque origin of a full
-/// sandbox, that request is cross-origin, and fails. WebKit's player is itself a script, which the sandbox has to allow.
-/// `script-src` does not apply to the player, and forbids all other scripts.
+/// The `Content-Security-Policy` for video and audio, which do not play in a full sandbox.
+///
+/// The browser's player requests the file again. From the opaque origin of a full sandbox, that request is
+/// cross-origin, and fails. WebKit's player is itself a script, which the sandbox has to allow. `script-src`
+/// does not apply to the player, and forbids all other scripts.
 const MEDIA_POLICY: &str = "sandbox allow-same-origin allow-scripts; script-src 'none'";
 
 pub fn text_response(status: StatusCode, line: &str) -> Response<Body> {
@@ -23,33 +25,39 @@ pub fn text_response(status: StatusCode, line: &str) -> Response<Body> {
     response
 }
 
-/// Clients that sign their requests read errors as XML. Status 401 makes browsers ask for a password.
+/// Turns an error into a response: XML for a client that signs its requests, or else a line of text.
 pub fn refusal(error: S3Error, is_signed: bool) -> Response<Body> {
     let status = error.status_code().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let line = error.message().unwrap_or_default().to_owned();
     let xml_response = if is_signed { error.to_http_response().ok() } else { None };
     let mut response = xml_response.unwrap_or_else(|| text_response(status, &line));
+
+    // The challenge makes browsers ask for a password.
     if status == StatusCode::UNAUTHORIZED {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"rusty-kv\""));
     }
     response
 }
 
-/// A stored page or SVG must not act with the login of whoever looks at it. So browsers are instructed to trust
-/// the type that is sent, and to run nothing. This looks at the finished response, because a URL can replace the type.
+/// Adds headers that forbid browsers to guess the type or run scripts, unless the response has its own. A
+/// stored page or SVG must not act with its viewer's login.
+///
+/// Call this on the finished response, because a URL parameter can replace the type.
 pub fn harden(response: &mut Response<Body>) {
-    // Its headers would replace those of the cached response, which has the right policy for its type.
+    // The headers of a 304 would replace those of the cached response, which has the right policy for its
+    // type.
     if response.status() == StatusCode::NOT_MODIFIED {
         return;
     }
+
     let headers = response.headers_mut();
     let policy = if is_playable(headers) { MEDIA_POLICY } else { "sandbox" };
     headers.entry(X_CONTENT_TYPE_OPTIONS).or_insert(HeaderValue::from_static("nosniff"));
     headers.entry(CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static(policy));
 }
 
-/// Whether the type is video or audio, and nothing else. Browsers take the last type of a list, and render any type
-/// that ends with `+xml` as a document.
+/// Returns whether the `Content-Type` is video or audio, and nothing else. Browsers use the last type of a
+/// list, and render any type that ends with `+xml` as a document.
 fn is_playable(headers: &HeaderMap) -> bool {
     let is_media = |value: &HeaderValue| {
         let text = value.to_str().unwrap_or_default().to_ascii_lowercase();
@@ -83,6 +91,7 @@ mod tests {
             harden(&mut response);
             response.headers_mut().remove(CONTENT_SECURITY_POLICY)
         };
+
         for media in ["video/mp4", "Audio/Ogg; codecs=opus"] {
             assert_eq!(policy(StatusCode::OK, media).unwrap(), MEDIA_POLICY);
         }

@@ -2,21 +2,22 @@
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-/// Everything but the unreserved characters of RFC 3986 and the slash.
+/// The characters to escape: all but the slash and the unreserved characters of RFC 3986.
 pub const ESCAPED: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
-/// `None` if an escape is malformed, or the result is not UTF-8.
+/// Decodes a URL path. Returns `None` if an escape is malformed, or the result is not UTF-8.
 pub fn decoded(path: &str) -> Option<String> {
     let is_escape =
         |rest: &str| rest.get(..2).is_some_and(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
     if !path.split('%').skip(1).all(is_escape) {
         return None;
     }
+
     Some(percent_decode_str(path).decode_utf8().ok()?.into_owned())
 }
 
-/// The URL path for this text.
+/// Encodes text as a URL path. Slashes are not escaped.
 pub fn encoded(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }

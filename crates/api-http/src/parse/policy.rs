@@ -1,6 +1,7 @@
-//! The fields of a presigned POST: who has signed its policy, and whether the form meets it.
+//! Verifies the signature of a presigned POST, and checks its form against the signed policy.
 //!
-//! The signature covers only the policy. So every field must be named by a condition, and none may occur twice.
+//! The policy is a JSON document with an expiry date and conditions on the form's fields. The signature
+//! covers only the policy. So every field must be named by a condition, and none may occur twice.
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -13,28 +14,34 @@ use s3s::{
     s3_error,
 };
 
-/// By their names in lower case.
+/// The values of a form's fields, by their names in lower case.
 pub type Fields = BTreeMap<String, String>;
 
 /// Fields that no condition needs to name, besides those that begin with `x-ignore-`.
 const EXEMPT_FIELDS: [&str; 4] = ["policy", "x-amz-signature", "awsaccesskeyid", "signature"];
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
+/// The signature that a form carries, of AWS version 2 or 4. It is not verified yet.
 pub struct Signature<'a> {
-    /// Of the access key.
+    /// The id of the access key.
     pub id: &'a str,
-    /// Date, region and service. `None` for version 2, which boto3 uses by default.
+    /// `DATE/REGION/s3/aws4_request`, from which version 4 derives its signing key. `None` for version 2,
+    /// which boto3 uses by default.
     scope: Option<&'a str>,
+    /// The signed text: the policy in base64.
     policy: &'a str,
+    /// The signature itself: hex in version 4, and base64 in version 2.
     value: &'a str,
 }
 
 impl<'a> Signature<'a> {
+    /// Extracts the signature from a form. Only version 2 has a field named `signature`.
     pub fn of(fields: &'a Fields) -> S3Result<Signature<'a>> {
         let policy = field(fields, "policy")?;
         if let Some(value) = fields.get("signature") {
             return Ok(Signature { id: field(fields, "awsaccesskeyid")?, scope: None, policy, value });
         }
+
         let value = field(fields, "x-amz-signature")?;
         if field(fields, "x-amz-algorithm")? != ALGORITHM {
             return Err(s3_error!(InvalidArgument, "x-amz-algorithm must be {ALGORITHM}"));
@@ -47,7 +54,7 @@ impl<'a> Signature<'a> {
         }
     }
 
-    /// The policy, if it was signed with this secret.
+    /// Verifies the signature with the access key's secret, and then parses the policy.
     pub fn verify(&self, secret: &str) -> S3Result<PostPolicy> {
         let (key, signature) = match self.scope {
             Some(scope) => {
@@ -65,22 +72,26 @@ impl<'a> Signature<'a> {
         hmac::verify(&key, self.policy.as_bytes(), &signature.unwrap_or_default()).map_err(|_| {
             s3_error!(SignatureDoesNotMatch, "the secret is wrong, or the policy was changed")
         })?;
+
         PostPolicy::from_base64(self.policy).map_err(|error| {
             s3_error!(InvalidPolicyDocument, "the policy cannot be read: {:?}", error.to_string())
         })
     }
 }
 
+/// Returns the value of a required field.
 pub fn field<'a>(fields: &'a Fields, name: &str) -> S3Result<&'a str> {
     let value = fields.get(name).map(String::as_str);
     value.ok_or_else(|| s3_error!(InvalidArgument, "the form needs the field {name} before its file"))
 }
 
-/// Checks everything but the file, and returns the sizes that it may have. `fields` must include the bucket.
+/// Checks the policy's expiry date and its conditions on the fields, and returns the sizes that it allows for
+/// the file. `fields` must include the bucket.
 pub fn check(policy: &PostPolicy, fields: &Fields, now: &Timestamp) -> S3Result<RangeInclusive<u64>> {
     if *now >= policy.expiration {
         return Err(s3_error!(AccessDenied, "the policy has expired"));
     }
+
     let value_of = |name: &String| fields.get(name).map_or("", String::as_str);
     let mut sizes = 0..=u64::MAX;
     let mut covered_fields = EXEMPT_FIELDS.to_vec();
@@ -91,7 +102,7 @@ pub fn check(policy: &PostPolicy, fields: &Fields, now: &Timestamp) -> S3Result<
                 continue;
             }
             PostPolicyCondition::Eq { field, value } => (field, value_of(field) == value),
-            // Browsers take the last type of a list.
+            // Check every type of a list, because browsers use the last one.
             PostPolicyCondition::StartsWith { field, prefix } if field == "content-type" => {
                 let has_prefix = |media_type: &str| media_type.trim_start().starts_with(prefix.as_str());
                 (field, value_of(field).split(',').all(has_prefix))
@@ -100,6 +111,7 @@ pub fn check(policy: &PostPolicy, fields: &Fields, now: &Timestamp) -> S3Result<
                 (field, value_of(field).starts_with(prefix.as_str()))
             }
         };
+
         if !holds {
             let fault = if fields.contains_key(field) {
                 "does not meet its condition in"
@@ -110,6 +122,7 @@ pub fn check(policy: &PostPolicy, fields: &Fields, now: &Timestamp) -> S3Result<
         }
         covered_fields.push(field);
     }
+
     let is_covered = |name: &str| covered_fields.contains(&name) || name.starts_with("x-ignore-");
     match fields.keys().find(|name| !is_covered(name)) {
         Some(name) => Err(s3_error!(AccessDenied, "the policy has no condition for the field {name:?}")),

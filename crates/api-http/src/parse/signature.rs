@@ -1,8 +1,8 @@
-//! What the signature of an S3 request covers, by what the request says about it. `s3s` checks whether the
-//! signature is right.
+//! Determines which headers the signature of an S3 request claims to cover. `s3s` verifies the signature
+//! itself.
 //!
-//! `s3s` checks the headers that the client has signed and then believes the others as well. So whoever was
-//! given a URL to upload one object could have made it a copy of any other.
+//! `s3s` verifies the headers that the client has signed, and then trusts the unsigned ones too. Without the
+//! checks here, the holder of a presigned upload URL could add `x-amz-copy-source` and copy any object.
 
 use http::{
     HeaderMap, Uri,
@@ -24,8 +24,8 @@ const SIGNATURE_PARAMETERS: [&str; 7] = [
     "x-amz-signature",
     "x-amz-signedheaders",
 ];
-/// CRC32, CRC64, SHA-1 and SHA-256 of no bytes. The AWS SDK for JavaScript puts one into the URL for an upload whose
-/// file it does not know.
+/// The CRC32, CRC64, SHA-1 and SHA-256 of an empty body. They are ignored in a URL, because the AWS SDK for
+/// JavaScript adds one when it presigns an upload without knowing the file.
 const EMPTY_CHECKSUMS: [&str; 4] = [
     "AAAAAA==",
     "AAAAAAAAAAA=",
@@ -33,28 +33,31 @@ const EMPTY_CHECKSUMS: [&str; 4] = [
     "47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=",
 ];
 
-/// Whether the signature covers all headers with a meaning, and ends some time. Version 4 covers what the
-/// client names, the host must be among it. Version 2 always covers such headers, but ends only in an
-/// URL; `aws s3 presign` still makes such URLs.
+/// Returns whether the signature expires, and covers every `x-amz-` header that affects the call.
 ///
-/// What is examined here must be what `s3s` has checked. It decodes the names of parameters, and chooses among
-/// several signatures. No client needs either.
+/// Version 4 covers the headers that the client lists, which must include the host. Version 2 always covers
+/// the `x-amz-` headers, but expires only in a URL; `aws s3 presign` still makes such URLs.
 pub fn is_fully_signed(uri: &Uri, headers: &HeaderMap) -> bool {
+    // This must examine the same signature as `s3s`, which decodes parameter names and chooses among several
+    // signatures. No client needs either, so both are refused.
     let in_url = is_in_url(uri);
     let in_header = headers.get_all(AUTHORIZATION).iter().any(|value| value.as_bytes().starts_with(b"AWS"));
     if in_url == in_header || parameters(uri).any(|(name, _)| name.contains('%')) {
         return false;
     }
+
+    // Only version 2 has this parameter.
     if has_parameter(uri, "Signature") {
         return has_parameter(uri, "Expires");
     }
+
     let Some(signed) = signed_headers(uri, headers) else { return false };
     let is_signed = |name: &str| is_among(&signed, name);
     let must_be_signed = |name: &&str| name.starts_with("x-amz-") && !BODY_FRAMING_HEADERS.contains(name);
     is_signed("host") && headers.keys().map(HeaderName::as_str).filter(must_be_signed).all(is_signed)
 }
 
-/// Whether the URL has a signature, of version 4 or 2.
+/// Returns whether the URL is presigned, with a signature of version 4 or 2.
 pub fn is_in_url(uri: &Uri) -> bool {
     has_parameter(uri, "X-Amz-Signature") || has_parameter(uri, "Signature")
 }
@@ -64,12 +67,14 @@ pub fn is_version_2(uri: &Uri, headers: &HeaderMap) -> bool {
     in_header || has_parameter(uri, "Signature")
 }
 
-/// The `x-amz` headers that a presigned URL has as parameters, unless they were also sent. `None` if one is invalid.
+/// Returns the `x-amz` headers that a presigned URL carries as query parameters ("hoisted" in the AWS SDKs),
+/// except those that are also in `sent`. Returns `None` if one is not a valid header.
 pub fn hoisted_headers(uri: &Uri, sent: &HeaderMap) -> Option<HeaderMap> {
     let mut hoisted = HeaderMap::new();
     if !is_in_url(uri) {
         return Some(hoisted);
     }
+
     for (name, value) in parameters(uri) {
         let name = name.to_ascii_lowercase();
         let is_excluded =
@@ -77,31 +82,34 @@ pub fn hoisted_headers(uri: &Uri, sent: &HeaderMap) -> Option<HeaderMap> {
         if !name.starts_with("x-amz-") || is_excluded || sent.contains_key(&name) {
             continue;
         }
-        // As `s3s` reads it for the signature.
+
+        // Decode the value as `s3s` does when it verifies the signature.
         let value = decoded(&value.replace('+', " "))?;
         if !(name.starts_with("x-amz-checksum-") && EMPTY_CHECKSUMS.contains(&value.as_str())) {
             let value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
             hoisted.try_append(HeaderName::try_from(name).ok()?, value).ok()?;
         }
     }
+
     Some(hoisted)
 }
 
-/// Whether a list of signed headers has this name. `s3s` passes over names in capitals, as if there were no
-/// such header, so they cover nothing.
+/// Returns whether `signed`, a list from `signed_headers`, contains this name. Case matters: `s3s` skips
+/// names with capitals as if there were no such header, so they cover nothing.
 pub fn is_among(signed: &str, name: &str) -> bool {
     signed.split(';').any(|known| known == name)
 }
 
-/// The names of the headers that the client says it has signed, in the URL if that has the signature, or
-/// else in a header. Signatures of version 2 have none.
+/// Returns the names of the headers that the client claims to have signed, separated by semicolons. They come
+/// from the URL if it is presigned, or else from `Authorization`. `None` without a signature of version 4.
 pub fn signed_headers(uri: &Uri, headers: &HeaderMap) -> Option<String> {
     if has_parameter(uri, "X-Amz-Signature") {
         let (_, names) = parameters(uri).find(|(name, _)| *name == "X-Amz-SignedHeaders")?;
         return Some(names.replace("%3B", ";").replace("%3b", ";"));
     }
+
     let authorization = headers.get(AUTHORIZATION)?.to_str().ok()?;
-    // `s3s` takes any word for the algorithm, also one with a list of its own.
+    // Require the exact algorithm: `s3s` accepts any word there, even one that contains `SignedHeaders=`.
     let (_, names) = authorization.strip_prefix("AWS4-HMAC-SHA256 ")?.split_once("SignedHeaders=")?;
     Some(names.split(',').next()?.to_owned())
 }
@@ -110,7 +118,7 @@ fn has_parameter(uri: &Uri, wanted: &str) -> bool {
     parameters(uri).any(|(name, _)| name == wanted)
 }
 
-/// The names and values in the query, still encoded.
+/// Returns the names and values in the query, still percent-encoded. A missing value is empty.
 pub fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
     uri.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }
@@ -133,6 +141,7 @@ mod tests {
             |query: &str| hoisted_headers(&format!("/cams/1?{query}").parse().unwrap(), &HeaderMap::new());
         let signed =
             |query: &str| hoisted(&format!("X-Amz-Date=1&X-Amz-Signature=00&x-id=PutObject&{query}"));
+
         let found = signed("X-Amz-Meta-Owner=ann+b%2B&x-amz-checksum-crc32=AAAAAA%3D%3D").unwrap();
         assert_eq!((found.len(), found["x-amz-meta-owner"].to_str().unwrap()), (1, "ann b+"));
         assert_eq!(signed("x-amz-checksum-crc32=DUoRhQ%3D%3D").unwrap().len(), 1);
@@ -164,6 +173,7 @@ mod tests {
         let by = |algorithm: &str, names: &str| {
             format!("{algorithm} Credential=a/b, SignedHeaders={names}, Signature=00")
         };
+
         let invented = by("AWS4-HMAC-SHA256", "host;x-amz-copy-source");
         for url in [
             "/cams/1.jpg?X-Amz-Signature=00&X%2DAmz-SignedHeaders=host",
@@ -172,6 +182,7 @@ mod tests {
         ] {
             assert!(!is_covered(url, &[("authorization", &invented), source]), "{url}");
         }
+
         for authorization in [
             by("AWS4-HMAC-SHA256", "host;X-Amz-Copy-Source"),
             by("AWS4-SignedHeaders=host;x-amz-copy-source,", "host"),

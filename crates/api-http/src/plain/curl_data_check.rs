@@ -1,7 +1,8 @@
-//! Pictures that `curl -d` has damaged: from a file it takes out all line ends and zero bytes.
+//! Detects pictures that `curl -d` has damaged by stripping all line ends and zero bytes from the file.
 //!
-//! `curl --data-binary` sends a file as it is and names the same type, so only the bytes show it. JPEG, PNG
-//! and GIF have some of these bytes near their beginning, and a picture without them cannot be read.
+//! `curl --data-binary` sends the file intact but with the same `Content-Type`, so only the bytes tell the
+//! two apart. JPEG, PNG and GIF have some of the stripped bytes near their beginning, and cannot be read
+//! without them.
 
 use hyper::{HeaderMap, Request, header::CONTENT_TYPE};
 use rules::media::{CURL_TYPE, sniff};
@@ -9,14 +10,14 @@ use s3s::{S3Error, s3_error};
 
 use crate::body::RequestBody;
 
-/// How much of a picture is looked at. The longest name of a first segment of a JPEG ends after 35 bytes, with a
-/// zero.
+/// How many bytes of a picture are examined. The name of a JPEG's first segment ends with a zero byte, after
+/// at most 35 bytes.
 const BEGINNING_BYTES: usize = 64;
 const STRIPPED_BYTES: [u8; 3] = *b"\0\r\n";
-/// The fourth byte of a JPEG that begins with a comment, in which no such byte is needed.
+/// The fourth byte of a JPEG that begins with a comment, which need not contain any of `STRIPPED_BYTES`.
 const JPEG_COMMENT_MARKER: u8 = 0xfe;
 
-/// An error if the body is such a picture. Nothing is taken from the body.
+/// Fails if the body is a picture that curl has damaged. Peeks at the body without consuming it.
 pub async fn refuse(request: &mut Request<RequestBody>) -> Result<(), S3Error> {
     if !is_from_curl(request.headers()) || !is_damaged(&request.body_mut().peek(BEGINNING_BYTES).await) {
         return Ok(());
@@ -28,6 +29,7 @@ pub async fn refuse(request: &mut Request<RequestBody>) -> Result<(), S3Error> {
     ))
 }
 
+/// Returns whether the request has the `Content-Type` that curl's `--data` options send by default.
 fn is_from_curl(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|given| given.as_bytes().eq_ignore_ascii_case(CURL_TYPE.as_bytes()))
 }
@@ -44,7 +46,7 @@ fn is_damaged(beginning: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    /// The beginnings of pictures, each as long as needed.
+    /// Returns the beginnings of intact pictures, padded so that `BEGINNING_BYTES` remain after stripping.
     fn pictures() -> Vec<Vec<u8>> {
         let beginnings: [&[u8]; 5] = [
             b"\xff\xd8\xff\xe0\x00\x10JFIF\x00\x01\x01",

@@ -1,8 +1,12 @@
 //! Requests with a user name and a password, from cameras, browsers and scripts.
 //!
-//! They read, store and delete single keys as S3 clients do, without signatures. For them alone there are
-//! pictures that get their name here (`post`), and the newest picture of a folder (`latest`). Buckets are
-//! left to signed requests (`paths`), and pictures that curl has damaged are refused (`curl_data_check`).
+//! These plain requests read, store and delete single keys through the S3 handlers, without signatures. They
+//! differ from signed requests in four ways:
+//!
+//! - `post`: a POST stores pictures under names that the node chooses;
+//! - `latest`: one URL always shows the newest picture of a folder;
+//! - `paths`: buckets cannot be created or deleted;
+//! - `curl_data_check`: pictures that curl has damaged are refused.
 
 mod curl_data_check;
 mod latest;
@@ -42,19 +46,24 @@ pub async fn respond(
             ));
         }
     };
+
+    // The handle tells the S3 service that the request needs no signature.
     request.extensions_mut().insert(store);
     let Some(picture) = latest else { return s3::call(s3, request).await.map(with_new_name) };
+
+    // Serve the newest picture as if the client had requested it by name.
     let path = format!("/{}", encoded(&picture));
     *request.uri_mut() = Uri::try_from(path.as_str()).expect("an encoded path is a URL");
     let mut response = s3::call(s3, request).await?;
-    // Another picture will soon be there.
+
+    // The same URL will soon show another picture.
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     let location = HeaderValue::try_from(path).expect("an encoded path is ASCII");
     response.headers_mut().insert(CONTENT_LOCATION, location);
     Ok(response)
 }
 
-/// Names the file in the body too, as for a POST, if a PUT has stored it under another name.
+/// If a PUT has stored the file under another name, repeats its `Location` in the body, as for a POST.
 fn with_new_name(response: Response<Body>) -> Response<Body> {
     let Some(Ok(path)) = response.headers().get(LOCATION).map(HeaderValue::to_str) else { return response };
     let mut with_body = text_response(response.status(), &format!("stored as {path}"));

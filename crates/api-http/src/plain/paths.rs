@@ -1,8 +1,7 @@
-//! URLs that name no file but a bucket or a folder.
+//! Explains the mistake when a plain request names a bucket or a folder instead of a file.
 //!
-//! To S3, a request to store or delete what such a URL names creates or deletes a bucket. Whoever sends
-//! a password has only forgotten the rest of the URL, so nothing happens and the answer says what to
-//! write.
+//! In S3, a PUT or DELETE of a bucket's URL creates or deletes the bucket. A client with a password has only
+//! forgotten the rest of the URL, so nothing is changed, and the error shows the correct form.
 
 use hyper::{Method, Uri};
 use s3s::{S3Error, s3_error};
@@ -10,11 +9,12 @@ use store::{Handle, Key, visible};
 
 use crate::{errors::to_s3, parse::percent::decoded};
 
-/// An error if the request would create or delete a bucket.
+/// Fails if the request would create or delete a bucket.
 pub fn reject_bucket_url(method: &Method, uri: &Uri) -> Result<(), S3Error> {
     if !path(uri).is_some_and(|path| names_bucket(&path)) {
         return Ok(());
     }
+
     match *method {
         Method::PUT => Err(s3_error!(
             InvalidRequest,
@@ -30,12 +30,13 @@ pub fn reject_bucket_url(method: &Method, uri: &Uri) -> Result<(), S3Error> {
     }
 }
 
-/// An error that says so if the URL is that of a folder with something in it, and not of a file.
+/// Fails with a hint at `latest` if the URL names a folder that contains keys, and is not a key itself.
 pub async fn explain_folder(store: &Handle, uri: &Uri) -> Result<(), S3Error> {
     let folder = path(uri).filter(|path| path.ends_with('/') && !names_bucket(path));
     let Some(folder) = folder else { return Ok(()) };
     let Ok(key) = Key::new(folder.as_str()) else { return Ok(()) };
-    // Reading the file reports a denial or a missing bucket.
+
+    // A denial or a missing bucket is ignored here, because the read that follows reports it.
     let is_folder = store.view(move |view| {
         Ok(visible(view.head(&key))?.is_none() && visible(view.first(key.as_bytes()))?.flatten().is_some())
     });
@@ -49,11 +50,12 @@ pub async fn explain_folder(store: &Handle, uri: &Uri) -> Result<(), S3Error> {
     Ok(())
 }
 
-/// The text after the first slash of a URL.
+/// Returns the URL's decoded path without its leading slash, or `None` if it is malformed.
 fn path(uri: &Uri) -> Option<String> {
     decoded(uri.path().strip_prefix('/')?)
 }
 
+/// Returns whether the path is just `BUCKET` or `BUCKET/`.
 fn names_bucket(path: &str) -> bool {
     match path.split_once('/') {
         None => !path.is_empty(),

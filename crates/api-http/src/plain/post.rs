@@ -1,5 +1,7 @@
 //! `POST /BUCKET/PATH/`: stores a picture, or all files of a form, under their time of arrival.
 //!
+//! A key consists of the *stem* (the folder and the time), a number if needed, and an extension.
+//!
 //! Invariants:
 //! - nothing is stored before the whole request has arrived;
 //! - success means that every file is stored, also the event that some cameras send with their pictures;
@@ -36,27 +38,34 @@ use crate::{
 
 /// How many pictures can have the same time in one folder.
 const SAME_TIME_MAX: usize = 100;
-/// In one form. Small ones stay in memory until it ends.
+/// The most files in one form. Small files stay in memory until the form ends.
 const FILES_MAX: usize = 16;
+/// The longest `Content-Type` that is stored. A longer one is dropped.
 const TYPE_MAX_BYTES: usize = 100;
-/// Assumed for all of a form but its files.
+/// The bytes that a form is assumed to have besides its files, when estimating their size.
 const FORM_EXTRA_BYTES: u64 = 1 << 20;
 /// Longest name of a picture in its folder.
 const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100.".len() + EXTENSION_MAX_BYTES;
 
+/// Handles a POST. The response lists the new keys, and its `Location` is the first picture, or else the
+/// first file.
 pub async fn store(store: &Handle, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
     let arrived_at = now();
     let folder = folder(request.uri().path())?;
     let stem = format!("{folder}{}", stem(arrived_at.ms));
     let stem_key = key(&stem)?;
+
     // The bucket is checked before the picture is received, and again when it is stored.
     store.existing(&stem_key).await.map_err(to_s3)?;
     curl_data_check::refuse(&mut request).await?;
+
     let (head, body) = request.into_parts();
     let files = receive(store, &stem_key, &head.headers, body).await?;
     let is_picture_file =
         |file: &ReceivedFile| is_picture(&format!(".{}", file.extension), file.content_type.as_deref());
     let first_picture = files.iter().position(is_picture_file).unwrap_or(0);
+
+    // Files with the same extension compete for the same names, so each extension has a counter.
     let mut names = Vec::new();
     let mut last_numbers = BTreeMap::new();
     for file in files {
@@ -66,6 +75,7 @@ pub async fn store(store: &Handle, mut request: Request<RequestBody>) -> Result<
             .map_err(|error| with_stored_names(&names, error))?;
         names.push(name);
     }
+
     let mut response = text_response(StatusCode::CREATED, &stored_message(&names));
     let url = HeaderValue::try_from(format!("/{}", encoded(&names[first_picture])));
     response.headers_mut().insert(LOCATION, url.expect("an encoded path is ASCII"));
@@ -76,7 +86,7 @@ fn stored_message(names: &[String]) -> String {
     names.iter().map(|name| format!("stored as /{name}")).collect::<Vec<_>>().join("\n")
 }
 
-/// The error for a file of a form, with the files before it, which stay.
+/// Adds to an error the names of the form's earlier files, which remain stored.
 fn with_stored_names(names: &[String], mut error: S3Error) -> S3Error {
     if !names.is_empty() {
         let message = format!(
@@ -89,8 +99,8 @@ fn with_stored_names(names: &[String], mut error: S3Error) -> S3Error {
     error
 }
 
-/// The beginning of the keys in the folder that a URL names. An error if nobody could read them, because
-/// they are too long.
+/// Returns the key prefix `BUCKET/PATH/` of the folder that a URL path names. Fails if the new keys could be
+/// too long for a request to read them.
 fn folder(path: &str) -> Result<String, S3Error> {
     let folder = decoded(path.strip_prefix('/').unwrap_or(path)).filter(|folder| folder.ends_with('/'));
     let folder = folder.filter(|folder| !folder.starts_with('/')).ok_or_else(|| {
@@ -100,6 +110,7 @@ fn folder(path: &str) -> Result<String, S3Error> {
              PUT stores it by name"
         )
     })?;
+
     let (_, path) = folder.split_once('/').expect("it ends with a slash");
     if path.len() + NAME_MAX_BYTES > OBJECT_KEY_MAX_BYTES {
         return Err(s3_error!(KeyTooLongError, "the path of this folder is too long; nothing was stored"));
@@ -114,14 +125,14 @@ struct ReceivedFile {
     uploaded: UploadedValue,
 }
 
-/// A body that is one file, or a form.
+/// The files in a request's body, which is either one bare file or a multipart form.
 enum FileSource {
     Bare { head: Option<PartHead>, body: RequestBody },
     Form(FormReader),
 }
 
 impl FileSource {
-    /// Skips to the next file.
+    /// Skips to the next file, and returns its head, or `None` after the last file.
     async fn next_file(&mut self) -> Result<Option<PartHead>, S3Error> {
         match self {
             FileSource::Bare { head, .. } => Ok(head.take()),
@@ -134,7 +145,7 @@ impl FileSource {
         }
     }
 
-    /// The next bytes; `None` at the end of a complete file.
+    /// Returns the next bytes of the current file, or `None` once it is complete.
     async fn bytes(&mut self) -> Result<Option<Bytes>, S3Error> {
         match self {
             FileSource::Form(form) => form.bytes().await,
@@ -164,7 +175,9 @@ async fn receive(
             (FileSource::Bare { head: Some(head), body }, 0)
         }
     };
-    // Of all files together, so that a form that can never fit is rejected at once.
+
+    // The first upload announces the size of all files together, so that a form that can never fit is
+    // rejected at once.
     let mut min_size =
         text(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok()?.checked_sub(extra_bytes));
     let mut files = Vec::new();
@@ -177,6 +190,7 @@ async fn receive(
                 "too many files: a form must have at most {FILES_MAX}; nothing was stored"
             ));
         }
+
         let extension = extension(content_type.as_deref(), file_name.as_deref(), &first_chunk);
         let mut upload = store.upload(stem, min_size.take()).await.map_err(to_s3)?;
         let mut next = Some(first_chunk);
@@ -190,6 +204,7 @@ async fn receive(
             uploaded: upload.finish(None).await.map_err(to_s3)?,
         });
     }
+
     if !files.is_empty() {
         return Ok(files);
     }
@@ -213,7 +228,8 @@ fn new_metadata(arrived_at: WallTime, content_type: Option<&str>) -> Metadata {
     Metadata { headers: headers.into_iter().collect(), ..Metadata::written(arrived_at) }
 }
 
-/// Writes the file under the first free name after `number`, and returns it.
+/// Stores the file under the first free name with a number above `number`, and returns that name. Advances
+/// `number` to the one that was used.
 async fn store_under_free_name(
     store: &Handle,
     stem: &str,
@@ -223,6 +239,7 @@ async fn store_under_free_name(
 ) -> Result<String, S3Error> {
     let ReceivedFile { extension, content_type, mut uploaded } = file;
     let metadata = new_metadata(arrived_at, content_type.as_deref());
+
     while *number < SAME_TIME_MAX {
         *number += 1;
         let name = numbered(stem, *number, &extension);
@@ -232,6 +249,7 @@ async fn store_under_free_name(
             Err(error) => return Err(to_s3(error)),
         }
     }
+
     Err(s3_error!(SlowDown, "too many pictures came at the same time; send it again"))
 }
 

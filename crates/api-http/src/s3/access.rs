@@ -1,9 +1,9 @@
-//! Who asks over S3: signatures, and what they cover.
+//! Authenticates S3 requests, and runs the checks that precede every call.
 //!
 //! Invariants:
-//! - nobody comes in without an access key of the state, as it was when the request came;
+//! - every request needs an access key that was in the replicated state when the request arrived;
 //! - every header that S3 gives a meaning is covered by the signature (`crate::parse::signature`);
-//! - a header that demands a promise which this store does not keep is rejected, not ignored.
+//! - a header that demands a guarantee which this store does not give is rejected, not ignored.
 
 use hyper::{HeaderMap, header::HeaderName};
 use s3s::{
@@ -32,7 +32,8 @@ const REJECTED_HEADERS: [&str; 6] = [
     "x-amz-if-match-",
 ];
 
-/// The access keys in the state, as `s3s` asks for them.
+/// The two hooks that `s3s` calls before a handler: `S3Auth` supplies the secret to verify a signature with,
+/// and `S3Access` then admits or rejects the request.
 pub struct Authenticator(pub Store);
 
 pub async fn find_key(keyring: &Keyring, id: &str) -> S3Result<AccessKey> {
@@ -51,6 +52,7 @@ impl S3Auth for Authenticator {
 #[async_trait::async_trait]
 impl S3Access for Authenticator {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
+        // Credentials mean that `s3s` has verified a signature. Exchange the keyring for the key's handle.
         if let Some(id) = request.credentials().map(|credentials| credentials.access_key.clone()) {
             if !matches!(request.extensions_mut().get(), Some(FullySigned(true))) {
                 return Err(s3_error!(
@@ -66,9 +68,12 @@ impl S3Access for Authenticator {
                 request.extensions_mut().insert(keyring.handle(key));
             }
         }
+
+        // A request with a password has arrived with its handle.
         if request.extensions_mut().get::<Handle>().is_none() {
             return Err(s3_error!(AccessDenied, "an access key is needed"));
         }
+
         routing::check(&self.0, request).await?;
         lifecycle::check_inspected(request)?;
         payload::check_withheld(request)?;
@@ -83,12 +88,13 @@ impl S3Access for Authenticator {
     }
 }
 
-/// Whether the signature covers the request as it came, if it is right.
+/// A request extension: whether the signature claims to cover the request as it arrived, before parameters
+/// were turned into headers.
 #[derive(Clone)]
 struct FullySigned(bool);
 
-/// Records what the signature covers, and then turns the parameters of a presigned URL that stand for headers into
-/// headers. Version 4 covers them as parameters, and version 2 as headers.
+/// Records whether the signature covers the request, and then turns the `x-amz` parameters of a presigned URL
+/// into headers. Version 4 covers them as parameters, and version 2 as headers.
 pub fn prepare_signed(request: &mut HttpRequest) -> S3Result<()> {
     if is_version_2(request.uri(), request.headers()) && !is_in_url(request.uri()) {
         return Err(s3_error!(
@@ -96,8 +102,10 @@ pub fn prepare_signed(request: &mut HttpRequest) -> S3Result<()> {
             "signatures of version 2 are supported only in URLs; set the client to version 4 (AWS4-HMAC-SHA256)"
         ));
     }
+
     let is_covered = is_fully_signed(request.uri(), request.headers());
     request.extensions_mut().insert(FullySigned(is_covered));
+
     let hoisted = hoisted_headers(request.uri(), request.headers()).ok_or_else(|| {
         s3_error!(InvalidArgument, "an x-amz parameter of the URL is not valid as a header")
     })?;
@@ -105,7 +113,7 @@ pub fn prepare_signed(request: &mut HttpRequest) -> S3Result<()> {
     Ok(())
 }
 
-/// An error if a header asks for something that this store does not do.
+/// Fails if a header asks for a checksum or a feature that this store does not support.
 pub fn check_headers(headers: &HeaderMap) -> S3Result<()> {
     if let Some(name) = uncheckable(headers) {
         return Err(s3_error!(
@@ -113,6 +121,7 @@ pub fn check_headers(headers: &HeaderMap) -> S3Result<()> {
             "{name} cannot be checked here; use CRC32, CRC32C, CRC64NVME, SHA1 or SHA256"
         ));
     }
+
     let is_rejected =
         |name: &&HeaderName| REJECTED_HEADERS.iter().any(|prefix| name.as_str().starts_with(prefix));
     match headers.keys().find(is_rejected) {

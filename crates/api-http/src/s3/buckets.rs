@@ -1,4 +1,4 @@
-//! Calls for buckets.
+//! The S3 calls that list, create, delete and describe buckets.
 
 use s3s::{
     S3Request, S3Response, S3Result,
@@ -17,12 +17,12 @@ use crate::errors::to_s3;
 /// Clients may name any region; responses name this one.
 const REGION: &str = "us-east-1";
 
-/// Whom everything belongs to, as S3 wants to name somebody.
+/// Returns the fixed owner of all buckets and objects, for the responses in which S3 requires one.
 pub fn owner() -> Owner {
     Owner { display_name: Some("rusty-kv".into()), id: Some("rusty-kv".into()) }
 }
 
-/// All buckets that the caller may know of. There are too few of them to show them in pages.
+/// Handles `ListBuckets`: returns the buckets that the caller may see. There are too few to need pages.
 pub async fn list(store: &Handle, request: S3Request<ListBucketsInput>) -> Reply<ListBucketsOutput> {
     let buckets = store.buckets().await.map_err(to_s3)?;
     let prefix = request.input.prefix.clone().unwrap_or_default();
@@ -32,6 +32,7 @@ pub async fn list(store: &Handle, request: S3Request<ListBucketsInput>) -> Reply
         creation_date: Some(date(bucket.made)),
         ..Default::default()
     });
+
     Ok(S3Response::new(ListBucketsOutput {
         buckets: Some(entries.collect()),
         owner: Some(owner()),
@@ -45,14 +46,15 @@ pub async fn head(store: &Handle, request: S3Request<HeadBucketInput>) -> Reply<
     Ok(S3Response::new(HeadBucketOutput { bucket_region: Some(REGION.into()), ..Default::default() }))
 }
 
-/// Creating a bucket that exists changes nothing. Backup programs do it each time, also with access keys that
-/// may not create any.
+/// Handles `CreateBucket`, which succeeds without a change if the bucket exists. Backup programs call it on
+/// every run, even with access keys that may not create buckets.
 pub async fn create(store: &Handle, request: S3Request<CreateBucketInput>) -> Reply<CreateBucketOutput> {
     let name = request.input.bucket.clone();
     let response = S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")) });
     if require_bucket(store, &name).await.is_ok() {
         return Ok(response);
     }
+
     match store.create_bucket(&name).await {
         Ok(_) => Ok(response),
         Err(Error::TooMany) => {
@@ -62,13 +64,13 @@ pub async fn create(store: &Handle, request: S3Request<CreateBucketInput>) -> Re
     }
 }
 
-/// Deletes a bucket that has no keys, also none that S3 does not show.
+/// Handles `DeleteBucket`. The bucket must have no keys, not even keys that S3 listings omit.
 pub async fn delete(store: &Handle, request: S3Request<DeleteBucketInput>) -> Reply<DeleteBucketOutput> {
     store.delete_bucket(&request.input.bucket).await.map_err(to_s3)?;
     Ok(S3Response::new(DeleteBucketOutput::default()))
 }
 
-/// The default region is reported as an empty location.
+/// Handles `GetBucketLocation`. The empty location means the default region.
 pub async fn location(
     store: &Handle,
     request: S3Request<GetBucketLocationInput>,
@@ -77,7 +79,7 @@ pub async fn location(
     Ok(S3Response::new(GetBucketLocationOutput::default()))
 }
 
-/// A bucket without a status never had versions.
+/// Handles `GetBucketVersioning`. The missing status means that versioning was never enabled.
 pub async fn versioning(
     store: &Handle,
     request: S3Request<GetBucketVersioningInput>,
@@ -86,7 +88,7 @@ pub async fn versioning(
     Ok(S3Response::new(GetBucketVersioningOutput::default()))
 }
 
-/// An error unless the bucket exists and the caller may know it.
+/// Returns the bucket. Fails if it does not exist, or if the caller may not see it.
 pub async fn require_bucket(store: &Handle, name: &str) -> S3Result<Bucket> {
     store.bucket(name).await.map_err(to_s3)
 }

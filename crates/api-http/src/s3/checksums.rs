@@ -1,5 +1,6 @@
-//! Takes in the body of a request and compares it with what the client has said about it: its length, its MD5
-//! and checksums, which come before the body or after it.
+//! Receives the body of an upload, and verifies its announced length, MD5 and checksums.
+//!
+//! A checksum comes in a header, or in a *trailer*: a header after the body, which `x-amz-trailer` announces.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -13,9 +14,12 @@ use store::{Upload, UploadedValue};
 use super::headers::CHECKSUM;
 use crate::errors::to_s3;
 
+/// A supported checksum algorithm.
 struct Algorithm {
     header: &'static str,
+    /// Makes a hasher compute this checksum.
     enable: fn(&mut ChecksumHasher),
+    /// Picks this checksum, in base64, from the hasher's results.
     sum: fn(&Checksum) -> Option<&String>,
 }
 
@@ -47,18 +51,19 @@ static ALGORITHMS: [Algorithm; 5] = [
     },
 ];
 
-/// Headers that begin like those of checksums and have none.
+/// Headers that have the prefix of checksums, but carry none.
 const CHECKSUM_OPTION_HEADERS: [&str; 3] =
     ["x-amz-checksum-algorithm", "x-amz-checksum-mode", "x-amz-checksum-type"];
-/// What a client says of a body that comes in chunks.
+/// The prefix of `x-amz-content-sha256` for a body in S3's own chunks (`aws-chunked`).
 const STREAMING_PREFIX: &str = "STREAMING-";
 
-/// A checksum that was sent or announced, and that nothing here can compute. A client that sends one relies
-/// on it being compared.
+/// Returns the name of the first checksum header or announced trailer that cannot be verified here. It must
+/// not be ignored, because a client that sends a checksum relies on its verification.
 pub fn uncheckable(headers: &HeaderMap) -> Option<String> {
     let header_names = headers.keys().map(HeaderName::as_str);
     let header_names =
         header_names.filter(|name| name.starts_with(CHECKSUM) && !CHECKSUM_OPTION_HEADERS.contains(name));
+
     let trailer_names = headers.get_all("x-amz-trailer").into_iter();
     let trailer_names: Vec<_> =
         trailer_names.map(|names| String::from_utf8_lossy(names.as_bytes())).collect();
@@ -67,14 +72,15 @@ pub fn uncheckable(headers: &HeaderMap) -> Option<String> {
         .flat_map(|names| names.split(','))
         .map(str::trim)
         .filter(|name| !name.is_empty());
+
     let is_known = |name: &str| ALGORITHMS.iter().any(|known| known.header.eq_ignore_ascii_case(name));
     header_names.chain(trailer_names).find(|name| !is_known(name)).map(str::to_owned)
 }
 
-/// Checksums that a client has sent or will send, as a hash over the bytes that they are of.
+/// Computes the checksums that a client has sent or announced, and compares them at the end of the body.
 pub struct ChecksumVerifier {
     hasher: ChecksumHasher,
-    /// Each with its value, unless that comes after the body.
+    /// Each algorithm with its expected value, or with `None` if the value comes in a trailer.
     announced: Vec<(&'static Algorithm, Option<String>)>,
 }
 
@@ -82,6 +88,7 @@ impl ChecksumVerifier {
     pub fn of(headers: &HeaderMap) -> ChecksumVerifier {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         let trailer_names = text("x-amz-trailer").unwrap_or_default();
+
         let mut verifier = ChecksumVerifier { hasher: ChecksumHasher::default(), announced: Vec::new() };
         for algorithm in &ALGORITHMS {
             let value = text(algorithm.header);
@@ -95,6 +102,7 @@ impl ChecksumVerifier {
         verifier
     }
 
+    /// Returns whether there is no checksum to verify.
     pub fn is_empty(&self) -> bool {
         self.announced.is_empty()
     }
@@ -103,7 +111,8 @@ impl ChecksumVerifier {
         self.hasher.update(bytes);
     }
 
-    /// The checksums as headers, if all are right. `trailers`: the headers that came after the body.
+    /// Verifies all checksums, and returns them as headers. Fails if one is wrong, or is missing from
+    /// `trailers`.
     pub fn check(self, trailers: Option<&HeaderMap>) -> S3Result<Vec<(String, String)>> {
         let computed_sums = self.hasher.finalize();
         let mut checksum_headers = Vec::new();
@@ -117,6 +126,7 @@ impl ChecksumVerifier {
             }
             checksum_headers.push(((*header).to_owned(), sent));
         }
+
         if !checksum_headers.is_empty() {
             checksum_headers.push(("x-amz-checksum-type".into(), "FULL_OBJECT".into()));
         }
@@ -124,7 +134,7 @@ impl ChecksumVerifier {
     }
 }
 
-/// What a client has said about the body that it sends.
+/// The length, MD5 and checksums that a client has announced for its body.
 pub struct ExpectedChecksums {
     pub length: Option<u64>,
     md5: Option<[u8; 16]>,
@@ -133,10 +143,11 @@ pub struct ExpectedChecksums {
 }
 
 impl ExpectedChecksums {
-    /// `trailers`: present if the body comes in chunks. Then the length of the request is not that of the
-    /// value.
+    /// Reads the expectations from a request's headers. `trailers` is present if `s3s` decodes the body from
+    /// chunks; `Content-Length` is then not the value's length.
     ///
-    /// An error if the body is not the whole value, or not the value as it is. It would replace one that is.
+    /// Fails if the body is missing, partial or still in chunks, because storing it could replace an intact
+    /// value.
     pub fn of(headers: &HeaderMap, trailers: Option<TrailingHeaders>) -> S3Result<ExpectedChecksums> {
         if headers.contains_key(CONTENT_RANGE) {
             return Err(s3_error!(
@@ -144,6 +155,7 @@ impl ExpectedChecksums {
                 "an upload cannot be resumed (Content-Range): send the whole file; with curl, leave out -C"
             ));
         }
+
         let payload = headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes).unwrap_or_default();
         if trailers.is_none() && payload.starts_with(STREAMING_PREFIX.as_bytes()) {
             return Err(s3_error!(
@@ -151,12 +163,14 @@ impl ExpectedChecksums {
                 "a chunked body (x-amz-content-sha256: STREAMING-...) must be signed; send it whole"
             ));
         }
+
         if !headers.contains_key(CONTENT_LENGTH) && !headers.contains_key(TRANSFER_ENCODING) {
             return Err(s3_error!(
                 MissingContentLength,
                 "the request has no file in it; with curl, use -T FILE. An empty file needs Content-Length: 0"
             ));
         }
+
         let length = match trailers {
             Some(_) => headers.get("x-amz-decoded-content-length"),
             None => headers.get(CONTENT_LENGTH),
@@ -165,7 +179,8 @@ impl ExpectedChecksums {
         Ok(ExpectedChecksums { length, trailers, ..ExpectedChecksums::of_form(headers)? })
     }
 
-    /// For a file whose length is not announced. `headers`: the form's fields.
+    /// Reads the expectations for a form's file, whose length is not announced. `headers` are the form's
+    /// fields.
     pub fn of_form(headers: &HeaderMap) -> S3Result<ExpectedChecksums> {
         let md5 = headers.get("content-md5").map(|sent| {
             let md5 = STANDARD.decode(sent.as_bytes()).ok().and_then(|md5| <[u8; 16]>::try_from(md5).ok());
@@ -182,11 +197,12 @@ impl ExpectedChecksums {
 
 /// The bytes of an upload.
 pub trait BodySource: Send {
-    /// `None` once all have arrived intact.
+    /// Returns the next bytes, or `None` once all have arrived intact.
     fn bytes(&mut self) -> impl Future<Output = S3Result<Option<Bytes>>> + Send;
 }
 
-/// Takes in a body of any length. Returns also the checksums that it was compared with, as headers.
+/// Streams the body into `upload`, and verifies it. Returns the value, which has no key yet, and the verified
+/// checksums as headers.
 pub async fn receive(
     mut upload: Upload,
     mut body: impl BodySource,
@@ -196,12 +212,14 @@ pub async fn receive(
         expected.verifier.update(&bytes);
         upload.write(bytes).await.map_err(to_s3)?;
     }
+
     let size = upload.size();
     if expected.length.is_some_and(|length| length != size) {
         return Err(s3_error!(IncompleteBody, "{size} bytes came, and not as many as announced"));
     }
     let trailers = expected.trailers.and_then(|trailers| trailers.take());
     let checksum_headers = expected.verifier.check(trailers.as_ref())?;
+
     let value = upload.finish(None).await.map_err(to_s3)?;
     if expected.md5.is_some_and(|sent| sent != value.md5()) {
         return Err(s3_error!(BadDigest, "the bytes received do not have the MD5 sent"));
@@ -261,6 +279,7 @@ mod tests {
             let later = format!("X-Amz-Checksum-CRC32, {name}");
             assert_eq!(uncheckable(&map(&[("x-amz-trailer", &later)])), Some(name));
         }
+
         let known = [
             ("x-amz-checksum-sha256", "AA=="),
             ("x-amz-checksum-algorithm", "SHA256"),
@@ -276,6 +295,7 @@ mod tests {
         let refusal = |headers: &[(&'static str, &str)], trailers| {
             ExpectedChecksums::of(&map(headers), trailers).err().map(|error| error.code().clone())
         };
+
         assert_eq!(refusal(&[("content-length", "0")], None), None);
         assert_eq!(refusal(&[("transfer-encoding", "chunked")], None), None);
         assert_eq!(refusal(&[], None), Some(S3ErrorCode::MissingContentLength));

@@ -1,10 +1,9 @@
-//! Completes an upload in parts.
+//! `CompleteMultipartUpload`: joins the uploaded parts into an object.
 //!
 //! Released clients check a large value against the hash of the whole, so the parts are read once to compute
-//! it. Then one entry of the log makes them the value of the key, if the upload is still as it was read.
+//! it. Then one log entry makes them the value of the key, unless the upload has changed meanwhile.
 //!
-//! This may take minutes. It goes on if the client disconnects, and a client that asks again hears how it
-//! ended.
+//! This may take minutes. It continues if the client disconnects, and a client that retries gets the result.
 
 use std::time::Duration;
 
@@ -30,10 +29,10 @@ use super::{
 };
 use crate::errors::to_s3;
 
-/// All parts but the last are at least this large, as S3 has it.
+/// S3's minimum size for all parts but the last.
 const PART_MIN_BYTES: u64 = 5 << 20;
-/// After this time the answer begins, with a status of success and white space, so that the client keeps
-/// waiting. An error can then only be reported in the body, which not all clients read.
+/// How long to wait for the result before the response begins anyway, with a success status and white space
+/// that keeps the client waiting. An error can then only be reported in the body, which not all clients read.
 const ANSWER_AFTER: Duration = Duration::from_secs(20);
 
 pub async fn complete(
@@ -56,6 +55,8 @@ pub async fn complete(
         expected_size: input.mpu_object_size,
         checksum_headers: if has_full_checksum { request.headers.clone() } else { HeaderMap::new() },
     };
+
+    // A task of its own survives the client's disconnection.
     let mut task = tokio::spawn(async move { completion.run().await });
     match timeout(ANSWER_AFTER, &mut task).await {
         Ok(result) => Ok(S3Response::new(result.map_err(S3Error::internal_error)??)),
@@ -67,27 +68,32 @@ pub async fn complete(
     }
 }
 
+/// One request to complete an upload.
 struct Completion {
     store: Handle,
     bucket: String,
+    /// The object's key without the bucket.
     name: String,
     url: Option<String>,
     key: Key,
+    /// The upload's id, as the client sent it.
     id: String,
     precondition: Precondition,
     /// The parts that the client lists.
     listed_parts: Vec<CompletedPart>,
     expected_size: Option<i64>,
-    /// Those of the request, if they have a checksum of the whole. By default it is one of the parts'
-    /// checksums, and the parts were checked when they came.
+    /// The request's headers if its checksum is of the whole object, or else empty. By default it is a
+    /// checksum of the parts' checksums, and each part was verified when it arrived.
     checksum_headers: HeaderMap,
 }
 
 impl Completion {
+    /// Completes the upload, and retries if the upload or the object changes meanwhile. A retry with the same
+    /// parts does not hash them again.
     async fn run(&self) -> S3Result<CompleteMultipartUploadOutput> {
         let mut cached_hash: Option<(Vec<Part>, [u8; 32])> = None;
         for _ in 0..TRIES_MAX {
-            // The upload is read before its parts: if one of them changes in between, the upload shows it.
+            // Read the upload before its parts, so that the commit detects a part that changes in between.
             let upload = match self.store.multipart(Access::Add, &self.id, &self.key).await {
                 Err(Error::NoUpload) => return self.earlier_result().await.map_err(to_s3),
                 upload => upload.map_err(to_s3)?,
@@ -98,11 +104,13 @@ impl Completion {
             if self.expected_size.is_some_and(|expected| expected as u64 != size) {
                 return Err(s3_error!(InvalidRequest, "the parts have {size} bytes together"));
             }
+
             let condition = self.precondition.condition(&self.store, &self.bucket, &self.key).await?;
             let hash = match cached_hash.take() {
                 Some((hashed_parts, hash)) if hashed_parts == parts => hash,
                 _ => self.hash(&upload, &parts).await?,
             };
+
             let etag = etag_of(&parts);
             match self.store.complete_multipart(&upload, &parts, hash, etag, condition).await {
                 Ok(_) => {
@@ -114,6 +122,7 @@ impl Completion {
                 Err(error) => return Err(to_s3(error)),
             }
         }
+
         Err(conflict())
     }
 
@@ -127,7 +136,8 @@ impl Completion {
         }
     }
 
-    /// After a lost answer, a client completes the upload again. It is gone by then, and the object names it.
+    /// Returns the result for a client that retries after a lost response. The upload is gone by then, but
+    /// the object records its number. Fails with `NoUpload` unless the object came from this upload.
     async fn earlier_result(&self) -> store::Result<CompleteMultipartUploadOutput> {
         let upload = self.store.upload_ids().await?.number(&self.id).ok_or(Error::NoUpload)?;
         let head = self.store.existing(&self.key).await?;
@@ -136,7 +146,8 @@ impl Completion {
         head.as_ref().and_then(listed_etag).map(|etag| self.output(etag)).ok_or(Error::NoUpload)
     }
 
-    /// The hash of these parts together. That of a single one is known.
+    /// Returns the BLAKE3 hash of the joined parts, and verifies the client's checksum of the whole, if any.
+    /// A single part is read only for that checksum, because its hash is known.
     async fn hash(&self, upload: &Multipart, parts: &[Part]) -> S3Result<[u8; 32]> {
         let mut verifier = ChecksumVerifier::of(&self.checksum_headers);
         if let [only] = parts
@@ -144,6 +155,7 @@ impl Completion {
         {
             return Ok(only.hash);
         }
+
         let mut chunks = self.store.download_parts(upload, parts).await.map_err(to_s3)?;
         let mut hasher = blake3::Hasher::new();
         while let Some(chunk) = chunks.next().await {
@@ -151,6 +163,7 @@ impl Completion {
             hasher.update(&chunk);
             verifier.update(&chunk);
         }
+
         verifier.check(None)?;
         Ok(hasher.finalize().into())
     }
@@ -160,7 +173,8 @@ fn is_from_upload(value: &Value, upload: u64) -> bool {
     matches!(value, Value::Parts { list, .. } if *list == upload)
 }
 
-/// The parts that the client lists, if they are those that were uploaded.
+/// Returns the uploaded parts that the client lists. Fails unless there is at least one, they are in
+/// ascending order, their ETags match, and all but the last are large enough.
 fn select_parts(listed_parts: &[CompletedPart], uploaded: &[Part]) -> S3Result<Vec<Part>> {
     let mut chosen: Vec<Part> = Vec::with_capacity(listed_parts.len());
     for part in listed_parts {
@@ -168,6 +182,7 @@ fn select_parts(listed_parts: &[CompletedPart], uploaded: &[Part]) -> S3Result<V
         if chosen.last().is_some_and(|last| i32::from(last.number) >= number) {
             return Err(s3_error!(InvalidPartOrder, "the parts are not in the order of their numbers"));
         }
+
         let has_same_etag = |stored_part: &&Part| {
             part.e_tag
                 .as_ref()
@@ -181,6 +196,7 @@ fn select_parts(listed_parts: &[CompletedPart], uploaded: &[Part]) -> S3Result<V
             }
         }
     }
+
     match chosen.split_last() {
         None => Err(s3_error!(InvalidRequest, "no part is listed: an upload must have at least one")),
         Some((_, others)) if others.iter().any(|part| part.size < PART_MIN_BYTES) => Err(s3_error!(
@@ -191,6 +207,7 @@ fn select_parts(listed_parts: &[CompletedPart], uploaded: &[Part]) -> S3Result<V
     }
 }
 
+/// Returns the MD5 of the parts' MD5s. The object's ETag consists of this and the number of parts.
 fn etag_of(parts: &[Part]) -> [u8; 16] {
     let mut md5 = Md5::new();
     parts.iter().for_each(|part| md5.update(part.md5));

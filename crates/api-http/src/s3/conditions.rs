@@ -1,9 +1,9 @@
-//! How clients recognize an object, and the conditions that they set: by its ETag, and by its date.
+//! The ETags and dates of objects, and the conditional requests that compare them.
 //!
-//! - The ETag of an object is its MD5, or that of the MD5s of its parts with their number. Clients take 32
-//!   hex digits for an MD5, so a value of which none is known has 64: its BLAKE3 hash.
-//! - Dates come from the clocks of boards, synchronized or not. An object from a board whose clock was never set
-//!   counts as changed for every date but its own, and one without a date for all.
+//! - The ETag of an object is its MD5, or the MD5 of its parts' MD5s followed by the number of parts. If no
+//!   MD5 is known, it is the BLAKE3 hash, whose 64 hex digits no client mistakes for the 32 of an MD5.
+//! - Dates come from the clocks of boards, synchronized or not. An object from a board whose clock was never
+//!   set counts as modified since every date but its own. An object without a date always counts as modified.
 
 use std::time::{Duration, SystemTime};
 
@@ -22,14 +22,14 @@ use store::{
 use super::keys::may;
 use crate::errors::to_s3;
 
-/// The last millisecond that dates of four digits can show.
+/// The last millisecond of the year 9999. HTTP dates have four digits for the year.
 const DATE_MAX_MS: u64 = 253_402_300_799_999;
 
 pub fn etag(record: &Record) -> ETag {
     stored_etag(record.metadata.as_ref()).unwrap_or_else(|| etag_of_value(&record.value))
 }
 
-/// `None` if it depends on the value, which was not read.
+/// Returns the ETag from a record's head, or `None` if it must be computed from a separately stored value.
 pub fn listed_etag(head: &Head) -> Option<ETag> {
     stored_etag(head.metadata.as_ref()).or_else(|| match &head.value {
         HeadValue::Whole(value) => Some(etag_of_value(value)),
@@ -37,6 +37,7 @@ pub fn listed_etag(head: &Head) -> Option<ETag> {
     })
 }
 
+/// Returns the ETag recorded in the metadata, or `None` if it is derived from the value.
 fn stored_etag(metadata: Option<&Metadata>) -> Option<ETag> {
     match metadata?.etag {
         Etag::OfValue => None,
@@ -52,17 +53,17 @@ fn etag_of_value(value: &Value) -> ETag {
     })
 }
 
-/// When the value was written. Of one that was written below feature level 1, nothing is known, and it is
-/// shown as of 1970.
+/// Returns when a value was written. A value from below feature level 1 has no metadata, and is dated 1970.
 pub fn written(metadata: Option<&Metadata>) -> WallTime {
     metadata.map_or(WallTime::default(), |metadata| metadata.written)
 }
 
+/// Converts a time to an S3 timestamp, saturating at the year 9999.
 pub fn date(time: WallTime) -> Timestamp {
     (SystemTime::UNIX_EPOCH + Duration::from_millis(time.ms.min(DATE_MAX_MS))).into()
 }
 
-/// What a client that reads has set as conditions.
+/// The conditional headers of a read, or of the source of a copy.
 #[derive(Debug, Default)]
 pub struct ReadConditions {
     if_match: Option<Vec<ETagCondition>>,
@@ -73,21 +74,24 @@ pub struct ReadConditions {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConditionResult {
+    /// All conditions hold.
     Fine,
     /// The client has the object already.
     NotModified,
+    /// `If-Match` or `If-Unmodified-Since` does not hold.
     Failed,
 }
 
 impl ReadConditions {
-    /// Those of a request. An unreadable date is ignored (RFC 9110, section 13.1.3). The headers of a copy have a
-    /// prefix.
+    /// Parses the conditional headers. `prefix` is `x-amz-copy-source-` for a copy, or else empty. An
+    /// unreadable date is ignored (RFC 9110, section 13.1.3).
     pub fn of(headers: &HeaderMap, prefix: &str) -> S3Result<ReadConditions> {
         let date = |name| {
             let value = headers.get(format!("{prefix}{name}"))?.to_str().ok()?;
             let obsolete = || httpdate::parse_http_date(value).ok().map(Timestamp::from);
             Timestamp::parse(TimestampFormat::HttpDate, value).ok().or_else(obsolete)
         };
+
         Ok(ReadConditions {
             if_match: etags(headers, &format!("{prefix}if-match"))?,
             if_none_match: etags(headers, &format!("{prefix}if-none-match"))?,
@@ -96,9 +100,10 @@ impl ReadConditions {
         })
     }
 
-    /// An ETag decides alone, whatever the date next to it says.
+    /// Evaluates the conditions for an object. A condition on the ETag overrides its counterpart on the date.
     pub fn evaluate(&self, etag: &ETag, written: WallTime) -> ConditionResult {
         let is_newer = |than: &Timestamp| {
+            // HTTP dates have whole seconds.
             let second = WallTime { ms: written.ms / 1_000 * 1_000, ..written };
             if is_plausible(written) {
                 date(second) > *than
@@ -106,6 +111,7 @@ impl ReadConditions {
                 written.ms == 0 || date(second) != *than
             }
         };
+
         let precondition_holds = match (&self.if_match, &self.if_unmodified_since) {
             (Some(wanted), _) => matches_any(wanted, etag),
             (None, Some(since)) => !is_newer(since),
@@ -116,6 +122,7 @@ impl ReadConditions {
             (None, Some(since)) => is_newer(since),
             (None, None) => true,
         };
+
         match (precondition_holds, is_modified) {
             (false, _) => ConditionResult::Failed,
             (true, false) => ConditionResult::NotModified,
@@ -124,10 +131,12 @@ impl ReadConditions {
     }
 }
 
-/// What the headers of this name list: ETags, or a star for any. `None` if there is no such header.
+/// Parses the headers of this name as a list of ETags, in which `*` matches any. Returns `None` if there is
+/// no such header.
 pub fn etags(headers: &HeaderMap, name: &str) -> S3Result<Option<Vec<ETagCondition>>> {
     let mut listed = Vec::new();
     for value in headers.get_all(name) {
+        // A comma within quotes is part of an ETag.
         let mut is_quoted = false;
         let items = value.as_bytes().split(|byte| {
             is_quoted ^= *byte == b'"';
@@ -139,6 +148,7 @@ pub fn etags(headers: &HeaderMap, name: &str) -> S3Result<Option<Vec<ETagConditi
             listed.push(item);
         }
     }
+
     Ok(headers.contains_key(name).then_some(listed))
 }
 
@@ -146,23 +156,26 @@ fn matches_any(listed: &[ETagCondition], etag: &ETag) -> bool {
     listed.iter().any(|item| item.as_etag().is_none_or(|named| named.value() == etag.value()))
 }
 
-/// What must hold of an object that is written.
+/// The requirement that a write or a deletion places on the key's current object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Precondition {
     Nothing,
-    /// There is none of this key. Holds what is said otherwise.
+    /// The key must have no object. Otherwise the request fails with this code.
     Absent(S3ErrorCode),
-    /// It still has one of these ETags.
+    /// The object must have one of these ETags.
     Same(Vec<ETagCondition>),
 }
 
+/// The header in which rclone sends a file's modification time.
 const MTIME: &str = "x-amz-meta-mtime";
 
 impl Precondition {
-    /// What the client demands, and what its access key does: some may only store new objects.
+    /// Derives the precondition from the request's headers and its access key. An access key that may only
+    /// add objects implies `Absent`.
     pub fn of(headers: &HeaderMap, store: &Handle, key: &Key) -> S3Result<Precondition> {
         may(store, Access::Add, key)?;
         let may_change = may(store, Access::Change, key);
+
         match (etags(headers, "if-match")?, etags(headers, "if-none-match")?) {
             (None, None) if may_change.is_ok() => Ok(Precondition::Nothing),
             (None, None) => Ok(Precondition::Absent(S3ErrorCode::AccessDenied)),
@@ -174,16 +187,18 @@ impl Precondition {
         }
     }
 
-    /// The condition under which a write meets the precondition, given the object as it is now.
+    /// Checks the precondition against the current object, and returns the condition to attach to the write.
     ///
-    /// The state evaluates it when the write is applied. A check here alone would let two clients both see the old
-    /// object and both replace it.
+    /// The state machine evaluates that condition when it applies the write. A check here alone would let two
+    /// clients both see the old object and both replace it.
     pub async fn condition(&self, store: &Handle, bucket: &str, key: &Key) -> S3Result<Condition> {
         self.condition_for(store, bucket, key, &HeaderMap::new(), None).await
     }
 
-    /// With what the request says of the new object. rclone cannot read with the role `add`, so a refusal tells it
-    /// whether the object that is there has the same modification time and size, which is how it compares files.
+    /// Like `condition`, but takes the new object's headers and size to explain a refusal.
+    ///
+    /// rclone cannot read with the role `add`. So the refusal says whether the existing object has the same
+    /// modification time and size, which is how rclone compares files.
     pub async fn condition_for(
         &self,
         store: &Handle,
@@ -253,6 +268,7 @@ mod tests {
         let empty = "d41d8cd98f00b204e9800998ecf8427e";
         let blob = Value::Blob { hash: HASH, size: 1 << 20 };
         let parts = Etag::Parts { md5: [1; 16], count: 3 };
+
         assert_eq!(etag(&record(Value::Inline(vec![]), None)).value(), empty);
         assert_eq!(etag(&record(Value::Inline(vec![]), Some(Etag::OfValue))).value(), empty);
         assert_eq!(etag(&record(blob.clone(), Some(Etag::Md5([1; 16])))).value(), "01".repeat(16));
@@ -297,7 +313,7 @@ mod tests {
         assert_eq!(evaluate(&[("if-match", r#""x,abc", "abd""#)], true), ConditionResult::Failed);
         assert_eq!(evaluate(&[("if-match", "*")], true), ConditionResult::Fine);
         assert_eq!(evaluate(&[("if-none-match", "*")], true), ConditionResult::NotModified);
-        // What cannot be read is no condition that holds.
+        // An empty or malformed condition never counts as met.
         assert_eq!(evaluate(&[("if-match", "")], true), ConditionResult::Failed);
         assert!(ReadConditions::of(&headers(&[("if-match", r#""abc", "abd"#)]), "").is_err());
     }
@@ -332,6 +348,7 @@ mod tests {
             let conditions = ReadConditions::of(&headers(&[("if-modified-since", since)]), "").unwrap();
             conditions.evaluate(&ETag::Strong("abc".into()), WallTime { ms, is_certain: false })
         };
+
         assert_eq!(evaluate("Sun, 20 Dec 2026 13:00:00 GMT", 60_500), ConditionResult::Fine);
         assert_eq!(evaluate("Thu, 01 Jan 1970 00:01:00 GMT", 60_500), ConditionResult::NotModified);
         assert_eq!(evaluate("Thu, 01 Jan 1970 00:00:00 GMT", 0), ConditionResult::Fine);

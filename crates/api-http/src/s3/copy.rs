@@ -1,7 +1,7 @@
-//! Copies of objects. No byte is moved: the copy refers to the same blobs.
+//! `CopyObject`. No bytes are moved: the copy refers to the same blobs as its source.
 //!
-//! Which value is copied is decided when the copy is applied, by the revision of its source. So a copy is
-//! never half old and half new, and no collection comes between.
+//! The source's revision is checked when the copy is applied. So a copy is never half old and half new, and
+//! its blobs cannot be garbage-collected in between.
 
 use s3s::{
     S3Request, S3Response, S3Result,
@@ -20,18 +20,21 @@ use super::{
 };
 use crate::errors::to_s3;
 
-/// A copy onto the object itself only changes its headers; so programs set the time of a file.
+/// Copies an object, and retries if the source or the target changes meanwhile. A copy onto itself changes
+/// only the metadata, which is how programs set a file's time.
 pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<CopyObjectOutput> {
     let input = &request.input;
     let headers = &request.headers;
     let key = object_key(&input.bucket, &input.key)?;
     let precondition = Precondition::of(headers, store, &key)?;
     let from = source_key(store, &input.copy_source)?;
+
     let replaces_headers =
         input.metadata_directive.as_ref().map(MetadataDirective::as_str) == Some(MetadataDirective::REPLACE);
     let new_headers =
         if replaces_headers { Some(kept(headers, request.credentials.is_some())?) } else { None };
     let conditions = ReadConditions::of(headers, "x-amz-copy-source-")?;
+
     for _ in 0..TRIES_MAX {
         let condition = precondition.condition(store, &input.bucket, &key).await?;
         let source = source(store, &from, &key, &conditions).await?;
@@ -41,6 +44,7 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
             last_modified: Some(date(metadata.written)),
             ..Default::default()
         };
+
         match store.copy(&source, key.clone(), condition, metadata).await {
             Ok(_) => {
                 let output = CopyObjectOutput { copy_object_result: Some(result), ..Default::default() };
@@ -50,11 +54,12 @@ pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<
             Err(error) => return Err(to_s3(error)),
         }
     }
+
     Err(conflict())
 }
 
-/// What is known of a copy: the same as of its source, or what the client says instead. The bytes are
-/// the same, and so are their checksum and ETag.
+/// Returns the metadata for a copy, with the source's headers unless `new_headers` replaces them. The
+/// checksum and the ETag always stay, because the bytes are the same.
 fn metadata_of_copy(source: &Record, new_headers: Option<&Vec<(String, String)>>) -> Metadata {
     let old = source.metadata.clone().unwrap_or_default();
     let headers = match new_headers {
@@ -64,7 +69,7 @@ fn metadata_of_copy(source: &Record, new_headers: Option<&Vec<(String, String)>>
     Metadata { written: now(), etag: old.etag, headers }
 }
 
-/// The key of the object to copy. Fails if the client may not read it.
+/// Returns the key of the object to copy. Fails if the client may not read it.
 pub fn source_key(store: &Handle, source: &CopySource) -> S3Result<Key> {
     let CopySource::Bucket { bucket, key, version_id } = source else {
         return Err(s3_error!(NotImplemented, "this source is not supported: it must be a bucket and a key"));
@@ -74,7 +79,7 @@ pub fn source_key(store: &Handle, source: &CopySource) -> S3Result<Key> {
     may(store, Access::Read, &key).map(|()| key)
 }
 
-/// The source of a copy as it is now, if it meets the conditions.
+/// Looks up the object to copy. Fails if it does not exist, or does not meet the conditions.
 pub async fn source(store: &Handle, from: &Key, to: &Key, conditions: &ReadConditions) -> S3Result<Object> {
     let source = optional(store.copy_source(from, to).await).map_err(to_s3)?;
     let source = source.ok_or_else(|| s3_error!(NoSuchKey, "there is no object to copy"))?;
@@ -105,6 +110,7 @@ mod tests {
             ordinal: 0,
         };
         assert_eq!(metadata_of_copy(&source, None).headers, known.headers);
+
         let new = vec![pair("x-amz-meta-mtime", "1.5")];
         let copy = metadata_of_copy(&source, Some(&new));
         assert_eq!(copy.headers, [new[0].clone(), known.headers[1].clone()]);

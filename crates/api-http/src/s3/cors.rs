@@ -1,4 +1,4 @@
-//! Calls for the CORS rules of a bucket. `crate::cors` applies them.
+//! The S3 calls that get, set and delete a bucket's CORS rules. `crate::cors` applies the rules.
 
 use s3s::{
     S3Request, S3Response, S3Result,
@@ -28,6 +28,7 @@ pub async fn put(store: &Handle, request: S3Request<PutBucketCorsInput>) -> Repl
         return Err(s3_error!(MalformedXML, "the configuration is empty: it must have at least one rule"));
     }
     check_cors(&rules).map_err(|invalid| s3_error!(InvalidRequest, "{invalid}. Nothing was changed"))?;
+
     store.set_cors(&bucket, rules).await.map_err(to_s3)?;
     Ok(S3Response::new(PutBucketCorsOutput::default()))
 }

@@ -1,7 +1,8 @@
-//! Answers that begin before it is known how the request ends.
+//! Repairs the XML of responses that begin before the result is known, as in a slow
+//! `CompleteMultipartUpload`.
 //!
-//! They begin with the declaration of XML. If an error follows, `s3s` declares it once more, and strict
-//! parsers refuse such an answer.
+//! Such a response begins with the XML declaration. If an error follows, `s3s` writes the declaration again,
+//! which strict parsers refuse.
 
 use std::{
     pin::Pin,
@@ -13,14 +14,16 @@ use hyper::header::TRANSFER_ENCODING;
 use s3s::{Body, HttpResponse, StdError, dto::StreamingBlob, stream::ByteStream};
 use tokio_stream::Stream;
 
-/// The answer with one declaration. Only answers of this kind have the header: objects have a length.
+/// Removes the repeated XML declaration from an early response. Other responses are returned unchanged.
 pub fn declared_once(response: HttpResponse) -> HttpResponse {
+    // Only early responses have this header. Objects are sent with a length.
     if !response.headers().contains_key(TRANSFER_ENCODING) {
         return response;
     }
     response.map(|body| StreamingBlob::new(StripXmlDeclaration { body, is_declared: false }).into())
 }
 
+/// A body that strips a leading XML declaration from every chunk but the first.
 struct StripXmlDeclaration {
     body: Body,
     is_declared: bool,
@@ -62,6 +65,7 @@ mod tests {
         if let Some(encoding) = encoding {
             response.headers_mut().insert(TRANSFER_ENCODING, encoding.parse().unwrap());
         }
+
         let parts: Vec<_> = declared_once(response).into_body().collect().await;
         String::from_utf8(parts.into_iter().flat_map(Result::unwrap).collect()).unwrap()
     }
@@ -72,6 +76,7 @@ mod tests {
         let error = String::from_utf8(error.into_body().bytes().unwrap().to_vec()).unwrap();
         let (declaration, rest) = error.split_at(error.find("<Error>").unwrap());
         assert!(declaration.starts_with("<?xml"));
+
         let parts = [declaration, " ", " ", &error];
         assert_eq!(text(&parts, Some("chunked")).await, format!("{declaration}  {rest}"));
         assert_eq!(text(&parts, None).await, parts.concat(), "an object is sent as it is");

@@ -1,4 +1,4 @@
-//! The URLs of objects, as the client of a request reaches them.
+//! Builds the URLs of objects from the scheme and host by which the client has reached this node.
 
 use hyper::{HeaderMap, header::HOST};
 

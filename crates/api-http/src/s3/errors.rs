@@ -5,9 +5,9 @@ use s3s::{Body, HttpResponse, S3Error, StdError, s3_error};
 
 use crate::errors::with_status;
 
-/// The XML of an error is shorter. Anything longer is left as it is.
+/// The longest error body that is examined. The XML of an error is shorter.
 const ERROR_MAX_BYTES: usize = 4 << 10;
-/// What the errors mean that `s3s` makes without a message.
+/// Messages, by error code, for the errors that `s3s` returns without one.
 const DEFAULT_MESSAGES: [(&str, &str); 11] = [
     ("SignatureDoesNotMatch", "the secret is wrong, or the request was changed on its way"),
     ("InvalidRange", "the range is outside the object"),
@@ -24,11 +24,12 @@ const DEFAULT_MESSAGES: [(&str, &str); 11] = [
     ("MaxMessageLengthExceeded", "the body is too long for this call"),
     ("InternalError", "the request may or may not have taken effect, and may still do so"),
 ];
-/// Clients disagree about what a signature of version 2 covers, so the secret may be right.
+/// The message for a wrong signature of version 2. Clients disagree about what that version covers, so the
+/// secret may be right.
 const VERSION_2_MISMATCH: &str =
     "the signature of version 2 does not match; set the client to version 4, and then check the secret";
 
-/// Gives an error a message if it has none: `aws` and others would call it unknown.
+/// Adds a message to an error response that has none, which `aws` and others would show as unknown.
 pub fn add_message(mut response: HttpResponse, is_version_2: bool) -> HttpResponse {
     let is_error = response.status().is_client_error() || response.status().is_server_error();
     if !is_error {
@@ -41,10 +42,12 @@ pub fn add_message(mut response: HttpResponse, is_version_2: bool) -> HttpRespon
     response
 }
 
+/// Inserts a message into the XML of an error. Returns `None` if it has a message already, or has no code.
 fn with_message(xml: &str, is_version_2: bool) -> Option<String> {
     if xml.contains("<Message>") {
         return None;
     }
+
     let (before, after) = xml.split_once("</Code>")?;
     let (_, code) = before.split_once("<Code>")?;
     let meaning = DEFAULT_MESSAGES.iter().find(|(known, _)| *known == code);
@@ -55,14 +58,14 @@ fn with_message(xml: &str, is_version_2: bool) -> Option<String> {
     Some(format!("{before}</Code><Message>{meaning}</Message>{after}"))
 }
 
-/// An object whose revision changed and whose ETag did not, or a key that came and went. S3 has this code for
-/// it, after which clients look again.
+/// Returns the error for a write that has lost a race, after which clients read the object again. For
+/// example, the object's revision changed but its ETag did not, or the key was created and deleted again.
 pub fn conflict() -> S3Error {
     s3_error!(ConditionalRequestConflict, "the object changed meanwhile; look at it and try again")
 }
 
-/// The body of a request did not arrive as the client announced it. `s3s` keeps the types of these errors to
-/// itself, so they are recognized by their text.
+/// Converts an error from reading a request's body. The error types of `s3s` are private, so they are
+/// recognized by their text.
 pub fn broken_body(error: &StdError) -> S3Error {
     let text = error.to_string();
     if text.contains("Sha256Mismatch") {
@@ -92,6 +95,7 @@ mod tests {
             let response = add_message(error.to_http_response().unwrap(), false);
             String::from_utf8(response.into_body().bytes().unwrap().to_vec()).unwrap()
         };
+
         let wrong = text(s3_error!(SignatureDoesNotMatch));
         assert!(wrong.contains("<Code>SignatureDoesNotMatch</Code><Message>the secret is wrong"), "{wrong}");
         assert!(wrong.ends_with("</Message></Error>"), "{wrong}");

@@ -1,7 +1,7 @@
 //! Presigned POST: an upload in a form whose fields carry a signed policy (`crate::parse::policy`).
 //!
-//! `s3s` would read the whole file into memory. Here only the fields are read before the signature is checked, and
-//! the file is streamed. The form can do no more than the access key that has signed it.
+//! `s3s` would read the whole file into memory. Here only the fields are read before the signature is
+//! checked, and the file is streamed. The form can do no more than the access key that has signed it.
 
 use std::ops::RangeInclusive;
 
@@ -34,20 +34,22 @@ use crate::{
     },
 };
 
-/// Names and values of the fields before the file, as in S3.
+/// The limit for the names and values of all fields before the file, as in S3.
 const FIELDS_MAX_BYTES: usize = 20 << 10;
-/// What may come before the file, and again after it, with boundaries and heads.
+/// The limit for the bytes before the file, and again for those after it, including boundaries and part
+/// headers.
 const MARGIN_MAX_BYTES: u64 = 64 << 10;
+/// The placeholder in a field's value that stands for the uploaded file's name.
 const FILE_NAME: &str = "${filename}";
 
-/// Whether the request posts a form to a bucket, and not to a folder in one.
+/// Returns whether the request posts a form to a bucket, and not to a folder in one.
 pub fn is_form<B>(request: &Request<B>) -> bool {
     request.method() == Method::POST
         && !request.uri().path().trim_matches('/').contains('/')
         && boundary_of(request.headers()).is_some()
 }
 
-/// A form that is read up to its file. Nothing in it is proven yet.
+/// A form that has been read up to its file. Its signature is not verified yet.
 pub struct SignedForm {
     bucket: String,
     fields: Fields,
@@ -57,29 +59,36 @@ pub struct SignedForm {
 }
 
 impl SignedForm {
-    /// `None` if the form has no policy, such as that of a camera that waits to be asked for its password.
+    /// Reads the fields before the file. Returns `None` if the form has no policy, such as that of a camera
+    /// that waits to be asked for its password.
     pub async fn read(request: Request<RequestBody>) -> S3Result<Option<SignedForm>> {
         let (head, body) = request.into_parts();
         let Some(boundary) = boundary_of(&head.headers) else { return Ok(None) };
+
         let mut reader = FormReader::new(boundary, body);
         let mut fields = Fields::new();
         reader.limit(MARGIN_MAX_BYTES);
         let file_name = read_fields(&mut reader, &mut fields).await;
+        // Errors in the fields count only if the form has a policy.
         if !fields.contains_key("policy") {
             return Ok(None);
         }
         insert_file_name(&mut fields, &file_name?)?;
+
+        // The policy treats the URL's bucket as a field.
         let bucket = decoded(head.uri.path().trim_matches('/')).filter(|bucket| !bucket.contains('/'));
         let bucket = bucket.filter(|bucket| !bucket.is_empty()).ok_or_else(not_path_style)?;
         if fields.insert("bucket".into(), bucket.clone()).is_some_and(|sent| sent != bucket) {
             return Err(s3_error!(AccessDenied, "the form is for another bucket than its URL"));
         }
+
         let content_length =
             head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
         let endpoint = head.extensions.get::<Endpoint>().cloned().unwrap_or_default();
         Ok(Some(SignedForm { bucket, fields, endpoint, content_length, reader }))
     }
 
+    /// Verifies the signature and the policy, and then receives and stores the file.
     pub async fn store(self, keyring: &Keyring, uploader: &Uploader) -> S3Result<Response<Body>> {
         let SignedForm { bucket, fields, endpoint, content_length, mut reader } = self;
         let signature = Signature::of(&fields)?;
@@ -87,16 +96,20 @@ impl SignedForm {
         let signed_policy = signature.verify(&key.secret)?;
         uploader.identify(&key);
         let allowed_sizes = policy::check(&signed_policy, &fields, &date(now()))?;
-        // The store takes a small announced size for exact, and then applies no limit while it receives.
+
+        // Announce a lower bound of the file's size, but only a large one: the store treats a small announced
+        // size as exact, and then applies no limit while it receives.
         let min_size = content_length.map(|length| length.saturating_sub(2 * MARGIN_MAX_BYTES));
         let min_size = min_size.filter(|size| *size > MARGIN_MAX_BYTES);
         if min_size.is_some_and(|size| size > *allowed_sizes.end()) {
             return Err(too_large(&allowed_sizes));
         }
+
         let name = field(&fields, "key")?;
         let headers = headers_of(&fields)?;
         check_headers(&headers)?;
         let object = NewObject { bucket: &bucket, name, headers: &headers, is_signed: true, size: min_size };
+
         reader.limit(u64::MAX);
         let file = FormFile { reader, allowed_sizes, received_bytes: 0 };
         let (md5, _) =
@@ -114,6 +127,7 @@ async fn read_fields(reader: &mut FormReader, fields: &mut Fields) -> S3Result<S
             let path = part.file_name.unwrap_or_default();
             return Ok(path.rsplit(['/', '\\']).next().unwrap_or_default().to_owned());
         }
+
         let mut value = Vec::new();
         total_bytes += name.len();
         while total_bytes + value.len() <= FIELDS_MAX_BYTES
@@ -125,15 +139,17 @@ async fn read_fields(reader: &mut FormReader, fields: &mut Fields) -> S3Result<S
         if total_bytes > FIELDS_MAX_BYTES {
             return Err(fields_too_large());
         }
+
         let value = String::from_utf8(value).map_err(|_| invalid_field(&name))?;
         if fields.insert(name.clone(), value).is_some() {
             return Err(s3_error!(InvalidArgument, "the form has the field {name:?} twice"));
         }
     }
+
     Err(not_one_file())
 }
 
-/// As in S3, the policy is checked against the result.
+/// Replaces `${filename}` in all fields. As in S3, the policy is checked against the result.
 fn insert_file_name(fields: &mut Fields, file_name: &str) -> S3Result<()> {
     let count: usize = fields.values().map(|value| value.matches(FILE_NAME).count()).sum();
     if count * file_name.len() > FIELDS_MAX_BYTES {
@@ -143,7 +159,7 @@ fn insert_file_name(fields: &mut Fields, file_name: &str) -> S3Result<()> {
     Ok(())
 }
 
-/// The fields that stand for the headers of an upload.
+/// Converts to headers the fields that a PUT would send as headers.
 fn headers_of(fields: &Fields) -> S3Result<HeaderMap> {
     let is_header = |name: &str| is_kept(name) || name.starts_with("x-amz-") || name == "content-md5";
     let header = |(name, value): (&String, &String)| {
@@ -170,6 +186,7 @@ impl BodySource for FormFile {
                 Ok(Some(bytes))
             };
         }
+
         if self.received_bytes < *self.allowed_sizes.start() {
             let least = self.allowed_sizes.start();
             return Err(s3_error!(
@@ -177,6 +194,7 @@ impl BodySource for FormFile {
                 "the policy requires at least {least} bytes; nothing was stored"
             ));
         }
+
         // S3 ignores the fields after the file, such as the form's button.
         self.reader.limit(MARGIN_MAX_BYTES);
         while let Some(part) = self.reader.part().await? {
@@ -188,7 +206,7 @@ impl BodySource for FormFile {
     }
 }
 
-/// The response that the form asks for. As in S3, an invalid redirect or status is ignored.
+/// Builds the success response that the form asks for. As in S3, an invalid redirect or status is ignored.
 fn respond(fields: &Fields, url: &str, bucket: &str, name: &str, etag: &str) -> S3Result<Response<Body>> {
     let target = fields.get("success_action_redirect").or_else(|| fields.get("redirect"));
     let redirect =
@@ -202,6 +220,7 @@ fn respond(fields: &Fields, url: &str, bucket: &str, name: &str, etag: &str) -> 
             _ => StatusCode::NO_CONTENT,
         }
     };
+
     let location = redirect.as_deref().unwrap_or(url);
     let mut response = Response::builder().status(status).header(ETAG, etag).header(LOCATION, location);
     let mut xml = Vec::new();
@@ -220,12 +239,13 @@ fn respond(fields: &Fields, url: &str, bucket: &str, name: &str, etag: &str) -> 
     response.body(Body::from(xml)).map_err(S3Error::internal_error)
 }
 
-/// The target with these parameters added; `None` if it is not a URL.
+/// Adds the parameters to the query of `target`. Returns `None` if it is not an http or https URL.
 fn redirect(target: &str, parameters: [(&str, &str); 3]) -> Option<String> {
     let is_web = target.starts_with("http://") || target.starts_with("https://");
     if !is_web || target.contains(char::is_control) {
         return None;
     }
+
     let (url, fragment) = target.split_at(target.find('#').unwrap_or(target.len()));
     let query =
         parameters.map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)));

@@ -1,4 +1,5 @@
-//! Bodies that clients send in chunks of their own, made small on their way to `s3s` (`crate::parse::chunks`).
+//! Limits the chunks of `aws-chunked` bodies, because `s3s` holds each chunk in memory
+//! (`crate::parse::chunks`).
 
 use std::{
     collections::VecDeque,
@@ -11,7 +12,8 @@ use bytes::Bytes;
 use s3s::{Body, HttpRequest, StdError, dto::StreamingBlob, stream::ByteStream};
 use tokio_stream::Stream;
 
-/// The request, with a body that needs little memory.
+/// Wraps an `aws-chunked` body so that unsigned chunks are split, and oversized signed ones fail. Other
+/// requests are returned unchanged.
 pub fn in_small_chunks(request: HttpRequest) -> HttpRequest {
     let payload = request.headers().get("x-amz-content-sha256").and_then(|value| value.to_str().ok());
     let is_signed = match payload {
@@ -19,6 +21,7 @@ pub fn in_small_chunks(request: HttpRequest) -> HttpRequest {
         Some(payload) if payload.starts_with("STREAMING-") => true,
         _ => return request,
     };
+
     let rechunked =
         |body| RechunkedBody { body, chunks: ChunkParser::new(is_signed), ready: VecDeque::new() };
     request.map(|body| StreamingBlob::new(rechunked(body)).into())
@@ -27,6 +30,7 @@ pub fn in_small_chunks(request: HttpRequest) -> HttpRequest {
 struct RechunkedBody {
     body: Body,
     chunks: ChunkParser,
+    /// The parser's output that has not been passed on yet.
     ready: VecDeque<Bytes>,
 }
 

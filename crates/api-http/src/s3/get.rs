@@ -1,4 +1,4 @@
-//! Calls that read an object.
+//! The S3 calls that read an object: all of it, a range, one part, or only its headers.
 
 use std::{
     pin::Pin,
@@ -31,7 +31,8 @@ use super::{
 };
 use crate::errors::to_s3;
 
-/// The fields that the outputs of GET and HEAD share. `s3s` has two unrelated types for them.
+/// Builds the output of a GET or a HEAD from a `Selection`. This is a macro because `s3s` has two unrelated
+/// types with the same fields.
 macro_rules! output {
     ($output:ident, $selection:ident) => {
         $output {
@@ -53,6 +54,7 @@ pub async fn get(store: &Handle, request: S3Request<GetObjectInput>) -> Reply<Ge
     let options =
         ReadOptions { part: input.part_number, range: range(&request.headers), headers: &request.headers };
     let selection = select(store, &input.bucket, &input.key, options).await?;
+
     let body = match selection.span.length {
         0 => None,
         length => Some(open(store, &selection.object, selection.span.start, length).await?),
@@ -65,13 +67,13 @@ pub async fn get(store: &Handle, request: S3Request<GetObjectInput>) -> Reply<Ge
 pub async fn head(store: &Handle, request: S3Request<HeadObjectInput>) -> Reply<HeadObjectOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
-    // A range is of what is sent, and here nothing is.
+    // A range applies only to a body, and a HEAD gets none.
     let options = ReadOptions { part: input.part_number, range: None, headers: &request.headers };
     let selection = select(store, &input.bucket, &input.key, options).await?;
     Ok(S3Response::with_headers(output!(HeadObjectOutput, selection), selection.headers))
 }
 
-/// Objects have no tags. `aws` asks for them before it copies a large object.
+/// Handles `GetObjectTagging`. Objects have no tags, but `aws` asks for them before it copies a large object.
 pub async fn tags(
     store: &Handle,
     request: S3Request<GetObjectTaggingInput>,
@@ -83,7 +85,8 @@ pub async fn tags(
     Ok(S3Response::new(GetObjectTaggingOutput::default()))
 }
 
-/// Headers that the URL replaces (`response-content-type` and others) are left to `s3s`.
+/// Removes the headers that the URL overrides (`response-content-type` and others), so that `s3s` can set
+/// them.
 fn without_replaced(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
     for pair in uri.query().unwrap_or_default().split('&') {
         let name = pair.strip_prefix("response-").and_then(|pair| pair.split_once('='));
@@ -94,20 +97,21 @@ fn without_replaced(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
     headers
 }
 
-/// What a client wants of an object.
+/// The part or range that a client requests, and the headers with its conditions.
 struct ReadOptions<'a> {
     part: Option<i32>,
     range: Option<Range>,
     headers: &'a HeaderMap,
 }
 
+/// An object, the span of it to send, and the headers of the response.
 struct Selection {
     object: Object,
     etag: ETag,
     date: Timestamp,
     expiration: Option<String>,
     span: ByteSpan,
-    /// How many parts the object has, if one of them was asked for.
+    /// The number of parts, if the client has asked for one part of a multipart object.
     parts: Option<i32>,
     headers: HeaderMap,
 }
@@ -117,24 +121,26 @@ struct Selection {
 struct ByteSpan {
     start: u64,
     length: u64,
-    /// Size of the whole value, if the client has asked for a part of it.
+    /// The size of the whole value, for `Content-Range`. `None` unless a non-empty range or part is sent.
     total_size: Option<u64>,
 }
 
 impl ByteSpan {
+    /// Returns the value of `Content-Range`, if the response needs one.
     fn header(&self) -> Option<String> {
         let ByteSpan { start, length, total_size } = *self;
         total_size.map(|size| format!("bytes {start}-{}/{size}", start + length - 1))
     }
 }
 
-/// The range that a client asks for. HTTP lets a server ignore those that it does not know; here these are
-/// several at once, other units than bytes, and what cannot be read. Then the client gets the whole object.
+/// Parses the `Range` header. Returns `None`, which means the whole object, also for several ranges, other
+/// units than bytes, and malformed headers. HTTP lets a server ignore those.
 fn range(headers: &HeaderMap) -> Option<Range> {
     Range::parse(headers.get(RANGE)?.to_str().ok()?).ok()
 }
 
-/// An empty value has no range. Its last bytes are all that there is of it.
+/// Resolves a range within a value of `size` bytes. A suffix of an empty value is the whole value, because
+/// `Content-Range` cannot express an empty range.
 fn span(range: Option<Range>, size: u64) -> S3Result<ByteSpan> {
     let whole = ByteSpan { start: 0, length: size, total_size: None };
     match range.map(|range| range.check(size)).transpose()? {
@@ -145,8 +151,8 @@ fn span(range: Option<Range>, size: u64) -> S3Result<ByteSpan> {
     }
 }
 
-/// Part `number` of a value whose parts have these sizes. They are counted from 1, whatever numbers they had
-/// when they were uploaded.
+/// Returns the span of part `number` in a value whose parts have these sizes. Parts are counted from 1,
+/// whatever numbers they had when they were uploaded.
 fn part(number: i32, sizes: &[u64]) -> S3Result<ByteSpan> {
     let index = usize::try_from(number).ok().and_then(|number| number.checked_sub(1));
     let Some((index, length)) = index.and_then(|index| Some((index, *sizes.get(index)?))) else {
@@ -156,11 +162,13 @@ fn part(number: i32, sizes: &[u64]) -> S3Result<ByteSpan> {
     Ok(ByteSpan { start: sizes[..index].iter().sum(), length, total_size: (length > 0).then_some(size) })
 }
 
+/// Looks up an object, checks the request's conditions, and determines the bytes and headers to send.
 async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'_>) -> S3Result<Selection> {
     let object = store.get(&object_key(bucket, name)?).await.map_err(to_s3)?;
     let record = &object.record;
     let etag = etag(record);
     let written = written(record.metadata.as_ref());
+
     match ReadConditions::of(options.headers, "")?.evaluate(&etag, written) {
         ConditionResult::Fine => {}
         ConditionResult::NotModified => return Err(not_modified(&etag)),
@@ -168,6 +176,7 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
             return Err(s3_error!(PreconditionFailed, "the object does not meet the precondition"));
         }
     }
+
     let range = if if_range_matches(options.headers, &etag) { options.range } else { None };
     let (span, parts) = match options.part {
         Some(_) if options.range.is_some() => {
@@ -181,7 +190,8 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
         }
         None => (span(range, record.meta().size)?, None),
     };
-    // A checksum is one of the whole value, and clients compare it with what they get.
+
+    // The checksum covers the whole value, so a client would find it wrong for a range or a part.
     let mode = options.headers.get("x-amz-checksum-mode").map(HeaderValue::as_bytes);
     let with_checksum =
         span.total_size.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
@@ -190,15 +200,15 @@ async fn select(store: &Handle, bucket: &str, name: &str, options: ReadOptions<'
     Ok(Selection { etag, date: date(written), expiration, span, parts, headers, object })
 }
 
-/// Begins to read a value. It waits for the first bytes, because an error before them can still be reported.
+/// Begins a download, and waits for its first bytes, while an error can still become the response's status.
 async fn open(store: &Handle, object: &Object, start: u64, length: u64) -> S3Result<DownloadBody> {
     let mut rest = store.download(object, start, length).await.map_err(to_s3)?;
     let first = rest.next().await.transpose().map_err(to_s3)?;
     Ok(DownloadBody { first, rest })
 }
 
-/// With `If-Range`, a client goes on with a download. If the object is another one by now, it gets all of it.
-/// A date is not exact enough for that.
+/// Returns whether the range applies: `If-Range` is absent, or has the object's ETag. Otherwise a client that
+/// resumes a download gets the whole object. A date never matches, because it is not exact enough.
 fn if_range_matches(headers: &HeaderMap, etag: &ETag) -> bool {
     let client_etag = headers.get(IF_RANGE).map(|value| ETag::parse_http_header(value.as_bytes()).ok());
     client_etag.is_none_or(|client_etag| client_etag.as_ref() == Some(etag))
@@ -210,8 +220,8 @@ fn not_modified(etag: &ETag) -> s3s::S3Error {
     error
 }
 
-/// The bytes of a value on their way to a client. If they end too early, the connection is aborted: what came
-/// must not look complete.
+/// The body of a GET response. If the download fails midway, the connection is aborted, so that the client
+/// cannot take a truncated value for a complete one.
 struct DownloadBody {
     first: Option<Bytes>,
     rest: Download,

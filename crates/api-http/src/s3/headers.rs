@@ -10,11 +10,13 @@ use store::{HEADERS_MAX_BYTES, Metadata};
 
 pub use crate::parse::headers::{KEPT, is_kept, map};
 
-/// Space for the checksum that is kept with the headers of the client.
+/// The share of `HEADERS_MAX_BYTES` that is reserved for the checksum, which is stored with the client's
+/// headers.
 const CHECKSUM_MAX_BYTES: usize = 256;
-/// Beginning of the headers with checksums.
+/// The prefix of the headers that carry checksums.
 pub const CHECKSUM: &str = "x-amz-checksum-";
-/// Types by the extension of a key, for objects that came without one and are no pictures or videos.
+/// Content types by extension, for objects that were stored without one. `rules::media` has those of pictures
+/// and videos.
 const TYPES: [(&str, &str); 16] = [
     ("css", "text/css"),
     ("csv", "text/csv"),
@@ -34,10 +36,12 @@ const TYPES: [(&str, &str); 16] = [
     ("zip", "application/zip"),
 ];
 
-/// The headers of a request that belong to the object which it stores, as they came.
+/// Returns the request's headers that are to be stored with the object. Fails if they are too large or not
+/// UTF-8.
 pub fn kept(headers: &HeaderMap, is_signed: bool) -> S3Result<Vec<(String, String)>> {
     let kept = crate::parse::headers::kept(headers, is_signed)
         .map_err(|error| S3Error::with_message(S3ErrorCode::InvalidArgument, error.to_string()))?;
+
     let bytes: usize = kept.iter().map(|(name, value)| name.len() + value.len()).sum();
     if bytes + CHECKSUM_MAX_BYTES > HEADERS_MAX_BYTES {
         return Err(s3_error!(MetadataTooLarge, "the headers of this object have {bytes} bytes, too many"));
@@ -45,10 +49,12 @@ pub fn kept(headers: &HeaderMap, is_signed: bool) -> S3Result<Vec<(String, Strin
     Ok(kept)
 }
 
-/// The headers to send with an object. The listener adds those that protect its viewer.
+/// Returns the headers to send with an object. Without a stored type, the key's extension decides. The
+/// listener adds the security headers (`crate::responses::harden`).
 pub fn served(metadata: Option<&Metadata>, key: &str, with_checksum: bool) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(type_of(key)));
+
     let stored = metadata.into_iter().flat_map(|metadata| &metadata.headers);
     // Filter again, because a backup that was tampered with may contain any header.
     let is_served = |name: &str| if name.starts_with(CHECKSUM) { with_checksum } else { is_kept(name) };
@@ -56,7 +62,7 @@ pub fn served(metadata: Option<&Metadata>, key: &str, with_checksum: bool) -> He
     headers
 }
 
-/// The checksum among the headers of an object.
+/// Returns an object's stored checksum headers.
 pub fn checksum(metadata: &Metadata) -> impl Iterator<Item = &(String, String)> {
     metadata.headers.iter().filter(|(name, _)| name.starts_with(CHECKSUM))
 }
@@ -97,6 +103,7 @@ mod tests {
             Metadata { headers: pairs(&[("x-amz-checksum-crc32", "AAAAAA==")]), ..Metadata::default() };
         let headers = served(Some(&metadata), "a.svg", false);
         assert!(!headers.contains_key("x-amz-checksum-crc32"));
+
         let forged = [("content-security-policy", "default-src *"), ("set-cookie", "a=b")];
         let forged = Metadata { headers: pairs(&forged), ..Metadata::default() };
         let forged = served(Some(&forged), "a.svg", false);

@@ -1,11 +1,11 @@
-//! The key that a request names, and whether the caller may use it.
+//! Maps a bucket and an object's name to a key of the store, and checks the caller's access to it.
 
 use s3s::{S3Result, s3_error};
 use store::{Access, Handle, Key, keys::OBJECT_KEY_MAX_BYTES};
 
 use crate::errors::to_s3;
 
-/// The key of an object. Whatever its name contains is plain text, `../` and empty segments too.
+/// Returns the key `BUCKET/NAME`. The name is not normalized: `../` and empty segments are ordinary text.
 pub fn object_key(bucket: &str, name: &str) -> S3Result<Key> {
     if name.is_empty() {
         return Err(s3_error!(InvalidArgument, "the key of an object must not be empty"));
@@ -16,14 +16,17 @@ pub fn object_key(bucket: &str, name: &str) -> S3Result<Key> {
             "the key is too long: it must have at most {OBJECT_KEY_MAX_BYTES} bytes"
         ));
     }
+
     Key::new(format!("{bucket}/{name}")).map_err(|_| s3_error!(KeyTooLongError))
 }
 
+/// Fails unless the caller has this access to the key.
 pub fn may(store: &Handle, access: Access, key: &Key) -> S3Result<()> {
     store.principal().check(access, key.as_bytes()).map_err(to_s3)
 }
 
-/// There are no versions. The word "null" names the object of a bucket that never had any.
+/// Fails if the request names a version, because versioning is not supported. `null` is accepted: in S3 it
+/// names the object in a bucket that never had versions.
 pub fn no_version(id: Option<&str>) -> S3Result<()> {
     match id {
         None | Some("" | "null") => Ok(()),

@@ -1,8 +1,9 @@
-//! Headers that HTTP allows and `s3s` refuses: lists of ETags, obsolete or unreadable dates, several ranges, and
-//! ranges that are not of bytes.
+//! Accepts headers that HTTP allows and `s3s` refuses: lists of ETags, obsolete or unreadable dates, several
+//! ranges, and ranges in other units than bytes.
 //!
-//! They are hidden from `s3s` and restored for the calls, which read them as they came. What a signature
-//! covers has to stay where it is. Programs that sign these headers send one ETag and one range.
+//! They are hidden from `s3s` and restored for the handlers, which parse them on their own. A signed header
+//! has to stay, so that `s3s` can verify the signature. Programs that sign these headers send one ETag and
+//! one range.
 
 use crate::parse::signature::{is_among, signed_headers};
 use hyper::{HeaderMap, header::Entry};
@@ -14,6 +15,7 @@ const LENIENT_HEADERS: [&str; 5] =
 #[derive(Clone)]
 struct HiddenHeaders(HeaderMap);
 
+/// Moves those of `LENIENT_HEADERS` that are not signed into the request's extensions.
 pub fn hide(request: &mut HttpRequest) {
     let signed = signed_headers(request.uri(), request.headers()).unwrap_or_default();
     let mut hidden = HeaderMap::new();
@@ -26,6 +28,7 @@ pub fn hide(request: &mut HttpRequest) {
     request.extensions_mut().insert(HiddenHeaders(hidden));
 }
 
+/// Puts back the headers that `hide` has removed.
 pub fn restore<T>(request: &mut S3Request<T>) {
     if let Some(HiddenHeaders(headers)) = request.extensions.remove() {
         request.headers.extend(headers);
@@ -39,7 +42,7 @@ mod tests {
 
     use super::*;
 
-    /// Which of the headers `s3s` sees, and which the call sees.
+    /// Returns the names of the lenient headers that `s3s` sees, and of those that the handler sees.
     fn visible_headers(uri: &str, authorization: &str) -> (Vec<String>, Vec<String>) {
         let mut request = Request::get(uri)
             .header("authorization", authorization)
@@ -54,9 +57,11 @@ mod tests {
             names.sort();
             names
         };
+
         hide(&mut request);
         let (head, _) = request.into_parts();
         let by_parser = names(&head.headers);
+
         let mut request = S3Request {
             input: (),
             method: head.method,
@@ -77,6 +82,7 @@ mod tests {
         let all = ["if-none-match", "if-none-match", "range"];
         let signed = "AWS4-HMAC-SHA256 Credential=a/b, SignedHeaders=host;range, Signature=00";
         let none: &[&str] = &[];
+
         for (uri, authorization, by_parser) in [
             ("/cams/1.jpg", "", none),
             ("/cams/1.jpg?X-Amz-Signature=00&X-Amz-SignedHeaders=host", "", none),

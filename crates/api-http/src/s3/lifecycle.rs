@@ -1,7 +1,7 @@
-//! Calls for the time that a bucket keeps its objects. S3 counts it in days, and has many other rules, which
-//! are refused: whoever sets one relies on it.
+//! The S3 lifecycle calls, which get and set how long a bucket keeps its objects. Only an expiration in days
+//! for a whole bucket is supported. Other rules are refused, because a client that sets one relies on it.
 //!
-//! The size of a bucket is a rule that S3 does not know. These calls leave it as it is.
+//! S3 has no rule for a bucket's size, so these calls leave that limit unchanged.
 //!
 //! A configuration replaces the one before, so one that is not understood in full is rejected.
 
@@ -28,20 +28,22 @@ use crate::errors::to_s3;
 
 const DAY_S: u64 = 86_400;
 const RULE_ID: &str = "keep";
-/// A configuration is read before its sender is known, so it must be short. One rule is enough here.
+/// The longest configuration. It is read before its sender is authenticated, and needs only one rule.
 const XML_MAX_BYTES: usize = 64 << 10;
 
-/// What is wrong with the XML of a configuration, if anything.
+/// A request extension with the result of `inspect`.
 #[derive(Clone)]
 struct XmlCheck(Result<(), String>);
 
-/// Checks the XML of a configuration before `s3s` has parsed it (`crate::parse::lifecycle`).
+/// If the request sets a configuration, checks its XML before `s3s` parses it (`crate::parse::lifecycle`).
+/// `check_inspected` reports the result once the request is authenticated.
 pub async fn inspect(request: &mut HttpRequest) {
     let mut names = request.uri().query().unwrap_or_default().split(['&', '=']);
     let is_for_bucket = !request.uri().path().trim_matches('/').contains('/');
     if request.method() != Method::PUT || !is_for_bucket || !names.any(|name| name == "lifecycle") {
         return;
     }
+
     let result = match request.body_mut().store_all_limited(XML_MAX_BYTES).await {
         Ok(xml) => {
             crate::parse::lifecycle::check(&String::from_utf8_lossy(&xml)).map_err(|error| error.to_string())
@@ -51,7 +53,7 @@ pub async fn inspect(request: &mut HttpRequest) {
     request.extensions_mut().insert(XmlCheck(result));
 }
 
-/// An error if [`inspect`] has found a fault, or has missed a configuration.
+/// Fails if [`inspect`] has found a fault, or did not recognize the request as a configuration.
 pub fn check_inspected(request: &mut S3AccessContext<'_>) -> S3Result<()> {
     let is_configuration = request.s3_op().name() == "PutBucketLifecycleConfiguration";
     match request.extensions_mut().get() {
@@ -72,6 +74,7 @@ pub async fn get(
             "this bucket keeps its objects until somebody deletes them"
         ));
     };
+
     let rules = Some(vec![rule(keep_s)]);
     Ok(S3Response::new(GetBucketLifecycleConfigurationOutput { rules, ..Default::default() }))
 }
@@ -82,10 +85,12 @@ pub async fn put(
 ) -> Reply<PutBucketLifecycleConfigurationOutput> {
     let name = request.input.bucket.clone();
     store.check_bucket_owner(&name).map_err(to_s3)?;
+
     let requested = request.input.lifecycle_configuration.unwrap_or_default().rules;
     if requested.is_empty() {
         return Err(s3_error!(MalformedXML, "the configuration is empty: it must have at least one rule"));
     }
+
     store.set_retention(&name, shortest_keep_s(&requested)?).await.map_err(to_s3)?;
     Ok(S3Response::new(PutBucketLifecycleConfigurationOutput::default()))
 }
@@ -98,15 +103,17 @@ pub async fn delete(
     Ok(S3Response::new(DeleteBucketLifecycleOutput::default()))
 }
 
-/// What `x-amz-expiration` says of an object: the date before which no rule deletes it. `None` if there is no
-/// such date, or if nobody knows it: a bucket that loses its oldest objects when it is full may lose this one
-/// any time.
+/// Returns an object's `x-amz-expiration` header: the date before which no rule deletes it.
+///
+/// Returns `None` if the bucket has no retention time, or the date is unknown: the object's time is
+/// uncertain, it has an expiry of its own, or the bucket evicts its oldest objects when it is full.
 pub fn expiration(rules: &BucketRules, record: &Record) -> Option<String> {
     let written = written(record.metadata.as_ref());
     let may_be_deleted_earlier = rules.when_full == WhenFull::DeleteOldest || record.expires.is_some();
     if !written.is_certain || may_be_deleted_earlier {
         return None;
     }
+
     let keep_s = rules.keep_s?;
     let ms = written.ms.saturating_add(keep_s.saturating_mul(1_000));
     let mut end = Vec::new();
@@ -114,7 +121,7 @@ pub fn expiration(rules: &BucketRules, record: &Record) -> Option<String> {
     Some(format!("expiry-date=\"{}\", rule-id=\"{RULE_ID}\"", String::from_utf8(end).ok()?))
 }
 
-/// The rule as S3 shows it. A part of a day counts as a whole one.
+/// Converts a retention time to an S3 rule, rounding up to whole days.
 fn rule(keep_s: u64) -> LifecycleRule {
     let days = i32::try_from(keep_s.div_ceil(DAY_S)).unwrap_or(i32::MAX);
     LifecycleRule {
@@ -130,8 +137,9 @@ fn rule(keep_s: u64) -> LifecycleRule {
     }
 }
 
-/// The shortest time that the rules name; `None` if they expire nothing. Uploads in parts that nobody
-/// completes end after a week anyway, so a rule for them needs nothing.
+/// Validates the enabled rules, and returns their shortest retention time, or `None` if they expire nothing.
+/// A rule for incomplete multipart uploads is accepted without effect, because those expire after a week
+/// anyway.
 fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
     let mut shortest = None;
     for rule in rules {
@@ -146,6 +154,7 @@ fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
                 "rules for {what} are not supported, only an expiration in days for a whole bucket"
             ));
         }
+
         let days = rule.expiration.as_ref().and_then(|expiration| expiration.days);
         if days.is_none() && rule.abort_incomplete_multipart_upload.is_none() {
             return Err(s3_error!(
@@ -153,16 +162,18 @@ fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
                 "a rule needs an Expiration with Days; DeleteBucketLifecycle removes the rule"
             ));
         }
+
         let keep_s = days.map(|days| match u64::try_from(days) {
             Ok(days @ 1..) => Ok(days * DAY_S),
             _ => Err(s3_error!(InvalidArgument, "Days is {days}, but must be at least 1")),
         });
         shortest = shortest.into_iter().chain(keep_s.transpose()?).min();
     }
+
     Ok(shortest)
 }
 
-/// What the rule has that would be ignored.
+/// Returns the first unsupported feature that the rule uses, in words for the error message.
 fn unsupported(rule: &LifecycleRule) -> Option<&'static str> {
     let has_text = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
     let filter = rule.filter.clone().unwrap_or_default();
@@ -170,6 +181,7 @@ fn unsupported(rule: &LifecycleRule) -> Option<&'static str> {
     let has_versions = rule.noncurrent_version_expiration.is_some()
         || rule.noncurrent_version_transitions.is_some()
         || expiration.expired_object_delete_marker == Some(true);
+
     [
         (has_text(&rule.prefix) || has_text(&filter.prefix) || filter.and.is_some(), "a part of a bucket"),
         (filter.tag.is_some(), "tags"),
@@ -207,6 +219,7 @@ mod tests {
         let off = LifecycleRule { status: disabled, ..days(1) };
         let rules = [days(30), off, days(7)];
         assert_eq!(shortest_keep_s(&rules).unwrap(), Some(7 * DAY_S));
+
         let uploads = LifecycleRule {
             expiration: None,
             abort_incomplete_multipart_upload: Some(AbortIncompleteMultipartUpload::default()),
@@ -246,6 +259,7 @@ mod tests {
             metadata: Some(Metadata::written(WallTime { ms: 1_797_768_000_500, is_certain })),
             ordinal: 0,
         };
+
         let text = "expiry-date=\"Tue, 22 Dec 2026 12:00:00 GMT\", rule-id=\"keep\"";
         assert_eq!(expiration(&rules, &record(true)).as_deref(), Some(text));
         assert_eq!(expiration(&rules, &record(false)), None, "the clock was not synchronized");

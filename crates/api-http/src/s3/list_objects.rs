@@ -1,4 +1,5 @@
-//! The two calls that show what is in a bucket. They differ in how a client asks for the next page.
+//! `ListObjects` and `ListObjectsV2`. They differ in how a client asks for the next page: with the last key
+//! that it has received (the marker), or with a continuation token, which is the next position in base64.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use s3s::{
@@ -20,7 +21,7 @@ use super::{
 };
 use crate::errors::to_s3;
 
-/// Entries of one page, of whatever S3 lists.
+/// The most entries on one page of objects, uploads or parts.
 pub const PAGE_ITEMS_MAX: i32 = 1_000;
 
 pub async fn list_objects_v1(
@@ -41,10 +42,12 @@ pub async fn list_objects_v1(
         delimiter,
         encoding,
     };
+
     let listing = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
     let is_truncated = listing.next.is_some();
     let next_marker = next_marker(&listing, input.delimiter.as_deref());
     let (contents, common_prefixes) = page_to_s3(listing, encoding, true);
+
     Ok(S3Response::new(ListObjectsOutput {
         name: Some(input.bucket.clone()),
         prefix: Some(encoding.encode(input.prefix.clone().unwrap_or_default())),
@@ -73,14 +76,17 @@ pub async fn list_objects_v2(
             .map_err(|_| s3_error!(InvalidArgument, "the continuation token is not one of this store"))?,
         None => resume(input.start_after.as_deref().unwrap_or_default(), &prefix, &delimiter),
     };
+
     let bucket = format!("{}/", input.bucket);
     let max = items_max(input.max_keys)?;
     let encoding = KeyEncoding::of(input.encoding_type.as_ref());
     let query = ListQuery { max: max as usize, bucket, prefix, delimiter, from, encoding };
+
     let listing = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
     let count = listing.entries.len();
     let next = listing.next.as_ref().map(|next| URL_SAFE_NO_PAD.encode(next));
     let (contents, common_prefixes) = page_to_s3(listing, encoding, input.fetch_owner.unwrap_or_default());
+
     Ok(S3Response::new(ListObjectsV2Output {
         name: Some(input.bucket.clone()),
         prefix: Some(encoding.encode(input.prefix.clone().unwrap_or_default())),
@@ -98,7 +104,7 @@ pub async fn list_objects_v2(
     }))
 }
 
-/// How many entries a page has, by what the client asks for.
+/// Returns the page size for a request. `PAGE_ITEMS_MAX` is both the default and the limit.
 pub fn items_max(requested: Option<i32>) -> S3Result<i32> {
     match requested.unwrap_or(PAGE_ITEMS_MAX) {
         requested @ 0.. => Ok(requested.min(PAGE_ITEMS_MAX)),
@@ -106,8 +112,8 @@ pub fn items_max(requested: Option<i32>) -> S3Result<i32> {
     }
 }
 
-/// Where the next page of the first version begins. As in S3, it is only sent with a delimiter. Otherwise it
-/// is the last key of the page, and clients know how to read that one.
+/// Returns the `NextMarker` of `ListObjects`: the last entry of a truncated page. As in S3, it is only sent
+/// with a delimiter. Without one, clients continue after the page's last key.
 fn next_marker(page: &ObjectPage, delimiter: Option<&str>) -> Option<String> {
     let is_sent = page.next.is_some() && delimiter.is_some_and(|delimiter| !delimiter.is_empty());
     if !is_sent {
@@ -116,6 +122,7 @@ fn next_marker(page: &ObjectPage, delimiter: Option<&str>) -> Option<String> {
     page.entries.last().map(|(Entry::Object { key, .. } | Entry::Folder(key))| key.clone())
 }
 
+/// Splits a page into S3's objects and common prefixes (folders).
 fn page_to_s3(page: ObjectPage, encoding: KeyEncoding, with_owner: bool) -> (Vec<Object>, Vec<CommonPrefix>) {
     let mut objects = Vec::new();
     let mut folders = Vec::new();

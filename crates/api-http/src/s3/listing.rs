@@ -1,9 +1,10 @@
-//! One page of a bucket, as S3 shows it: objects, and the folders that a delimiter makes of their keys.
+//! Reads one page of a bucket's listing: objects, and the folders into which a delimiter groups their keys.
 //!
-//! - A folder is shown once, and what is in it is jumped over: a folder of 100,000 pictures is one step.
-//! - Keys that no request could name are left out: those that are not UTF-8, and those that are longer than
-//!   S3 allows. Other clients may have written them. So are keys that the answer could not hold: a wrong name
-//!   would be worse than none, and clients go on from the last one that they received.
+//! - A folder is listed once, and its contents are skipped: a folder of 100,000 pictures is one step.
+//! - Keys that no S3 request could name are omitted: those that are not UTF-8, or longer than S3 allows.
+//!   Clients of other protocols may have written them.
+//! - Keys that the response's XML cannot represent are omitted too. A wrong name would be worse than none,
+//!   because clients continue after the last name that they received.
 
 use s3s::dto::ETag;
 use store::{
@@ -19,17 +20,17 @@ use super::{
 
 #[derive(Debug)]
 pub struct ListQuery {
-    /// The keys of the bucket begin with it: its name and a slash.
+    /// The bucket's key prefix: its name and a slash.
     pub bucket: String,
-    /// Beginning of the keys that are asked for, without the bucket.
+    /// The prefix of the requested keys, without the bucket.
     pub prefix: String,
-    /// Empty: no folders.
+    /// The text that ends a folder's name. If it is empty, there are no folders.
     pub delimiter: String,
-
     /// The first key to look at, without the bucket.
     pub from: Vec<u8>,
+    /// The most entries on the page, objects and folders together.
     pub max: usize,
-    /// How the answer shows keys.
+    /// How the response encodes keys.
     pub encoding: KeyEncoding,
 }
 
@@ -51,6 +52,7 @@ pub fn page(view: View<'_>, query: &ListQuery) -> store::Result<ObjectPage> {
     let prefix = format!("{bucket}{prefix}");
     let from = [bucket.as_bytes(), &query.from].concat();
     let mut dir = view.list_dir(prefix.as_bytes(), delimiter.as_bytes())?.starting_at(&from);
+
     let mut entries = Vec::new();
     while *max > 0
         && let position = dir.position()[bucket.len()..].to_vec()
@@ -63,16 +65,19 @@ pub fn page(view: View<'_>, query: &ListQuery) -> store::Result<ObjectPage> {
             }
             name => name.map(Entry::Folder),
         };
+
+        // End a full page only when another entry follows, so that the next page is not empty.
         if entry.is_some() && entries.len() == *max {
             return Ok(ObjectPage { entries, next: Some(position) });
         }
         entries.extend(entry);
     }
+
     Ok(ObjectPage { entries, next: None })
 }
 
-/// Where a listing goes on after a key or a folder that the client names. What is in a folder counts as
-/// listed with it.
+/// Returns the position at which a listing continues after this key or folder. If `after` is in a folder, the
+/// whole folder counts as listed.
 pub fn resume(after: &str, prefix: &str, delimiter: &str) -> Vec<u8> {
     match common_prefix(after.as_bytes(), prefix.as_bytes(), delimiter.as_bytes()) {
         Some(folder) => prefix_end(folder),
@@ -81,7 +86,8 @@ pub fn resume(after: &str, prefix: &str, delimiter: &str) -> Vec<u8> {
     }
 }
 
-/// `name`: the key as it is shown. `None` if the object was deleted meanwhile.
+/// Builds the entry for `key`, which is listed as `name`. Reads the value if the ETag must be computed from
+/// it. Returns `None` if the object was deleted meanwhile.
 fn object_entry(view: View<'_>, key: &[u8], name: String, mut head: Head) -> store::Result<Option<Entry>> {
     let mut etag = listed_etag(&head);
     if etag.is_none()
@@ -91,13 +97,14 @@ fn object_entry(view: View<'_>, key: &[u8], name: String, mut head: Head) -> sto
         head = record.into();
         etag = listed_etag(&head);
     }
+
     let size = head.meta.size;
     let written = written(head.metadata.as_ref());
     Ok(etag.map(|etag| Entry::Object { key: name, size, etag, written }))
 }
 
 impl ListQuery {
-    /// The text of a key that a request could name and the answer can hold.
+    /// Returns the name under which a key is listed, or `None` if it is omitted. `key` is without the bucket.
     fn name(&self, key: &[u8]) -> Option<String> {
         let has_valid_length = (1..=OBJECT_KEY_MAX_BYTES).contains(&key.len());
         let name = str::from_utf8(key).ok().filter(|name| has_valid_length && self.encoding.can_hold(name));
@@ -120,14 +127,13 @@ mod tests {
             bucket: "cams/".into(),
             prefix: prefix.into(),
             delimiter: delimiter.into(),
-
             from: Vec::new(),
             max,
             encoding: KeyEncoding::Encoded,
         }
     }
 
-    /// All pages of a listing, each as the names that it shows.
+    /// Returns all pages of a listing, each as the names of its entries.
     fn pages(store: &Fixture, mut query: ListQuery) -> Vec<Vec<String>> {
         let mut pages = Vec::new();
         loop {
@@ -212,7 +218,8 @@ mod tests {
         assert_eq!(pages(&keys, plain(1)), [["a"], ["c"], ["e"]]);
         assert_eq!(pages(&keys, plain(3)), [["a", "c", "e"]]);
         assert_eq!(pages(&keys, query("", "/", 1_000))[0].len(), 6);
-        // A client of the first version goes on from the last key that it received.
+
+        // A client of `ListObjects` continues after the last key that it received.
         let from = resume("a", "", "/");
         assert_eq!(pages(&keys, ListQuery { from, ..plain(1) }), [["c"], ["e"]]);
     }

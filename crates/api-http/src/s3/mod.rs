@@ -1,16 +1,27 @@
 //! The S3 API: the calls that backup tools, `aws` and the S3 libraries make.
 //!
-//! The object `PATH` of the bucket `NAME` is the key `NAME/PATH`. `s3s` parses requests, checks signatures and
-//! writes responses; calls that are not here are answered with `NotImplemented`.
+//! The object `PATH` of the bucket `NAME` is the key `NAME/PATH`. The crate `s3s` parses requests, checks
+//! signatures and writes responses. It answers calls that have no handler here with `NotImplemented`.
 //!
-//! - `access`: authentication; `lenient_headers`: headers that `s3s` would reject; `framing`, `payload`: chunked bodies;
-//!   `checksums`: whether a body arrived as it was sent; `early_response`: responses that begin early;
-//! - `routing`: requests that were meant as another call; `keys`: the key that a request names;
-//! - `buckets`, `objects`, `get`, `copy`: calls for buckets and objects; `lifecycle`: expiration rules;
-//! - `cors`: CORS rules; `form`: presigned POST; `endpoint`: the URLs of objects;
-//! - `listing`: one page of a bucket; `list_objects`: the calls that show it; `xml_escape`: keys in XML;
-//! - `parts`, `uploads`, `complete`: multipart uploads;
-//! - `headers`, `conditions`: an object's metadata, and conditional requests; `errors`.
+//! Before a handler runs:
+//!
+//! - `access` authenticates the request, and `routing` rejects it if it was meant as another call;
+//! - `lenient_headers`, `framing` and `payload` adapt headers and bodies that `s3s` would reject or buffer.
+//!
+//! The handlers:
+//!
+//! - `buckets`, `lifecycle` and `cors`: buckets, and their expiration and CORS rules;
+//! - `get`, `objects` and `copy`: reading, storing, deleting and copying objects;
+//! - `list_objects`: listings, whose pages `listing` reads;
+//! - `parts`, `complete` and `uploads`: multipart uploads;
+//! - `form`: presigned POST, which bypasses the `s3s` service.
+//!
+//! Shared code:
+//!
+//! - `keys` and `endpoint`: an object's key and URL;
+//! - `headers` and `conditions`: an object's metadata, and conditional requests;
+//! - `checksums`: verification of uploaded bodies;
+//! - `errors`, `xml_escape` and `early_response`: error messages and well-formed XML.
 
 mod access;
 mod buckets;
@@ -62,10 +73,10 @@ const XML_MAX_BYTES: usize = 2 << 20;
 /// How far the date of a signature may be from this board's clock.
 const SKEW_MAX_S: u32 = 900;
 
-/// What a call returns.
+/// The result of a handler.
 type Reply<T> = S3Result<S3Response<T>>;
 
-/// The service for [`call`].
+/// Builds the `s3s` service to pass to [`call`].
 pub fn service(store: &Store) -> S3Service {
     let mut service = S3ServiceBuilder::new(S3Handlers);
     service.set_auth(Authenticator(store.clone()));
@@ -74,8 +85,8 @@ pub fn service(store: &Store) -> S3Service {
     service.build()
 }
 
-/// Handles a request. Its extensions have a [`Handle`] if it is authenticated, or a [`store::Keyring`] to check
-/// its signature with.
+/// Handles a request. Its extensions must have a [`Handle`] if it is authenticated already, or else a
+/// [`store::Keyring`] to check its signature with.
 pub async fn call(service: &S3Service, request: Request<RequestBody>) -> S3Result<HttpResponse> {
     let mut request = request.map(Body::http_body_unsync);
     if request.extensions().get::<Handle>().is_some() {
@@ -85,9 +96,11 @@ pub async fn call(service: &S3Service, request: Request<RequestBody>) -> S3Resul
         access::prepare_signed(&mut request)?;
         payload::withhold(&mut request);
     }
+
     let is_version_2 = is_version_2(request.uri(), request.headers());
     lenient_headers::hide(&mut request);
     lifecycle::inspect(&mut request).await;
+
     let response = service.call(framing::in_small_chunks(request)).await;
     let response = response.map_err(|_| s3_error!(InternalError, "the response could not be written"))?;
     Ok(early_response::declared_once(add_message(response, is_version_2)))
@@ -106,7 +119,7 @@ impl Default for Settings {
             let mut config = S3Config::default();
             config.xml_max_body_size = XML_MAX_BYTES;
             config.presigned_url_max_skew_time_secs = seconds;
-            // The forms that reach `s3s` are rejected, and these keep them from being read first.
+            // Forms that reach `s3s` are rejected anyway. These limits keep it from buffering them first.
             config.post_object_max_file_size = 0;
             config.form_max_field_size = 1 << 10;
             config.form_max_fields_size = 8 << 10;
@@ -125,7 +138,7 @@ impl S3ConfigProvider for Settings {
 
 struct S3Handlers;
 
-/// Implements each call by the function of the same meaning in one of the modules.
+/// Implements the trait `S3` by forwarding each call to a handler, with the caller's authenticated `Handle`.
 macro_rules! calls {
     ($($name:ident($input:ident) -> $output:ident = $function:path;)*) => {
         #[async_trait::async_trait]

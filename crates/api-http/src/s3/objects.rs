@@ -1,4 +1,4 @@
-//! Calls that store and delete objects.
+//! The S3 calls that store and delete objects. Presigned POST shares `write` with `PutObject`.
 
 use hyper::{
     HeaderMap,
@@ -28,11 +28,10 @@ use super::{
 };
 use crate::{errors::to_s3, parse::percent::encoded};
 
-/// How often a write is tried whose object changes all the time.
+/// The most attempts at a write whose object keeps changing concurrently.
 pub const TRIES_MAX: usize = 5;
-/// Keys of one request, as S3 has it.
+/// S3's limit for the keys in one `DeleteObjects` request.
 const DELETED_MAX: usize = 1_000;
-/// How many of them are deleted at a time.
 const CONCURRENT_DELETES_MAX: usize = 16;
 
 pub async fn put(store: &Handle, request: S3Request<PutObjectInput>) -> Reply<PutObjectOutput> {
@@ -42,6 +41,7 @@ pub async fn put(store: &Handle, request: S3Request<PutObjectInput>) -> Reply<Pu
     let is_signed = request.credentials.is_some();
     let object =
         NewObject { bucket: &input.bucket, name: &input.key, headers, is_signed, size: expected.length };
+
     let (md5, response_headers) =
         write(store, object, expected, Payload::of(&request.extensions, input.body)).await?;
     let output = PutObjectOutput { e_tag: Some(ETag::Strong(md5)), ..Default::default() };
@@ -51,15 +51,17 @@ pub async fn put(store: &Handle, request: S3Request<PutObjectInput>) -> Reply<Pu
 /// An object to be stored by one request.
 pub struct NewObject<'a> {
     pub bucket: &'a str,
+    /// The object's key without the bucket.
     pub name: &'a str,
     pub headers: &'a HeaderMap,
+    /// False for a plain request, which has a password instead of a signature.
     pub is_signed: bool,
-    /// It has at least this many bytes.
+    /// A lower bound of the size in bytes, if one is known. It is exact for a PUT.
     pub size: Option<u64>,
 }
 
-/// Receives and stores an object. Returns its MD5 in hex, and the headers of the response: the checksums that it was
-/// compared with, and its location if it got another name.
+/// Receives and stores an object. Returns its MD5 in hex, and headers for the response: the verified
+/// checksums, and `Location` if the object was stored under another name.
 pub async fn write(
     store: &Handle,
     object: NewObject<'_>,
@@ -70,22 +72,27 @@ pub async fn write(
     let key = object_key(bucket, name)?;
     let precondition = Precondition::of(headers, store, &key)?;
     let mut stored_headers = kept(headers, is_signed)?;
-    // A camera cannot choose another name, and would lose the picture.
+
+    // A camera that may only add files cannot choose another name if this one is taken, and would lose the
+    // picture. So the node chooses one.
     let path = format!("{bucket}/{name}");
     let content_type = headers.get(CONTENT_TYPE);
     let may_rename = !is_signed
         && precondition == Precondition::Absent(S3ErrorCode::AccessDenied)
         && store.needs_free_name(&path, content_type.and_then(|given| given.to_str().ok()));
-    // Checked before the bytes come, so that none are sent in vain.
+
+    // Check before receiving the body, so that the client does not send it in vain.
     let condition = if may_rename {
         store.existing(&key).await.map(|_| Condition::Absent).map_err(to_s3)?
     } else {
         precondition.condition_for(store, bucket, &key, headers, size).await?
     };
+
     let upload = store.upload(&key, size).await.map_err(to_s3)?;
     let (mut uploaded, checksum_headers) = receive(upload, body, expected).await?;
     stored_headers.extend(checksum_headers.iter().cloned());
     let metadata = Metadata { headers: stored_headers, ..Metadata::written(now()) };
+
     let mut response_headers = checksum_headers;
     match store.put(key.clone(), &mut uploaded, condition, metadata.clone()).await {
         Err(store::Error::ConditionFalse(_)) if may_rename && uploaded.size() > 0 => {
@@ -93,15 +100,17 @@ pub async fn write(
             response_headers.push((LOCATION.to_string(), format!("/{}", encoded(&added.key))));
         }
         Err(store::Error::ConditionFalse(_)) => {
+            // Report the precondition's own error if it no longer holds.
             precondition.condition(store, bucket, &key).await?;
             return Err(conflict());
         }
         result => _ = result.map_err(to_s3)?,
     }
+
     Ok((hex::encode(uploaded.md5()), response_headers))
 }
 
-/// Deleting an object that does not exist is no error, unless it is demanded to be a certain one.
+/// Handles `DeleteObject`. A missing object is no error, unless the request has `If-Match`.
 pub async fn delete(store: &Handle, request: S3Request<DeleteObjectInput>) -> Reply<DeleteObjectOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
@@ -111,6 +120,7 @@ pub async fn delete(store: &Handle, request: S3Request<DeleteObjectInput>) -> Re
     Ok(S3Response::new(DeleteObjectOutput::default()))
 }
 
+/// Handles `DeleteObjects`. Each key is deleted on its own, and the response lists those that failed.
 pub async fn delete_many(
     store: &Handle,
     request: S3Request<DeleteObjectsInput>,
@@ -120,12 +130,14 @@ pub async fn delete_many(
         return Err(s3_error!(MalformedXML, "too many objects: a request must name at most {DELETED_MAX}"));
     }
     require_bucket(store, &bucket).await?;
+
     let mut deleted = Vec::new();
     let mut errors = Vec::new();
     let mut record_result = |(key, result): (String, S3Result)| match result {
         Ok(()) => deleted.push(DeletedObject { key: Some(readable(key)), ..Default::default() }),
         Err(error) => errors.push(delete_error(key, &error)),
     };
+
     let mut tasks = JoinSet::new();
     for object in delete.objects {
         if tasks.len() == CONCURRENT_DELETES_MAX
@@ -143,6 +155,7 @@ pub async fn delete_many(
     while let Some(outcome) = tasks.join_next().await {
         record_result(outcome.map_err(S3Error::internal_error)?);
     }
+
     let is_quiet = delete.quiet.unwrap_or_default();
     Ok(S3Response::new(DeleteObjectsOutput {
         deleted: Some(if is_quiet { Vec::new() } else { deleted }),
@@ -151,12 +164,13 @@ pub async fn delete_many(
     }))
 }
 
-/// Deletes one of many, whose bucket exists.
+/// Deletes one object of a `DeleteObjects` request. The caller has checked that the bucket exists.
 async fn delete_one(store: &Handle, bucket: &str, object: &ObjectIdentifier) -> S3Result {
     no_version(object.version_id.as_deref())?;
     if object.size.is_some() || object.last_modified_time.is_some() {
         return Err(s3_error!(NotImplemented, "only an ETag can be a condition"));
     }
+
     let key = object_key(bucket, &object.key)?;
     let precondition = object
         .e_tag
@@ -165,8 +179,10 @@ async fn delete_one(store: &Handle, bucket: &str, object: &ObjectIdentifier) -> 
     remove(store, bucket, key, &precondition).await
 }
 
+/// Deletes a key if it meets the precondition, and retries if the object changes after the check.
 async fn remove(store: &Handle, bucket: &str, key: Key, precondition: &Precondition) -> S3Result {
     may(store, Access::Change, &key)?;
+
     for _ in 0..TRIES_MAX {
         let condition = match precondition {
             Precondition::Nothing => Condition::Always,
@@ -178,6 +194,7 @@ async fn remove(store: &Handle, bucket: &str, key: Key, precondition: &Precondit
             Err(error) => return Err(to_s3(error)),
         }
     }
+
     Err(conflict())
 }
 

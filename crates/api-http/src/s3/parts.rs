@@ -1,7 +1,7 @@
-//! Calls that begin an upload in parts, add parts to it, or give it up.
+//! The S3 calls that begin a multipart upload, add parts to it, or abort it. `super::complete` completes it.
 //!
-//! Access keys that only store new objects may do all of this, for keys that do not exist. What they cannot
-//! do is to complete an upload over an object.
+//! An access key that may only add objects can make all of these calls for a key that does not exist. It
+//! cannot complete an upload that would replace an object.
 
 use s3s::{
     S3Request, S3Response, S3Result,
@@ -32,16 +32,19 @@ pub async fn begin(
     request: S3Request<CreateMultipartUploadInput>,
 ) -> Reply<CreateMultipartUploadOutput> {
     let input = &request.input;
-    // The answers to this call and to the last one have the key in them.
+    // The responses to this call and to `CompleteMultipartUpload` contain the key in XML, without URL
+    // encoding.
     if !KeyEncoding::Plain.can_hold(&input.key) {
         return Err(s3_error!(
             InvalidArgument,
             "a key with control characters cannot be uploaded in parts; upload it in one request, or rename it"
         ));
     }
+
     let key = object_key(&input.bucket, &input.key)?;
     let precondition = Precondition::of(&request.headers, store, &key)?;
     let headers = kept(&request.headers, request.credentials.is_some())?;
+    // Fail before any part is sent. The completion checks its own precondition.
     precondition.condition_for(store, &input.bucket, &key, &request.headers, None).await?;
 
     let metadata = Metadata { headers, ..Metadata::written(now()) };
@@ -57,31 +60,34 @@ pub async fn begin(
 pub async fn put(store: &Handle, request: S3Request<UploadPartInput>) -> Reply<UploadPartOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
-
     may(store, Access::Add, &key)?;
     let number = number(input.part_number)?;
     let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
+
     let expected = ExpectedChecksums::of(&request.headers, request.trailing_headers.clone())?;
     let part = store.upload_part(&upload, number, expected.length).await.map_err(to_s3)?;
     let (value, checksum_headers) =
         receive(part, Payload::of(&request.extensions, request.input.body), expected).await?;
+
     let etag = add_part(store, &upload, number, value).await?;
     let output = UploadPartOutput { e_tag: Some(etag), ..Default::default() };
     Ok(S3Response::with_headers(output, map(&checksum_headers)))
 }
 
-/// Makes a part of a range of another object. It gets bytes of its own, because it begins and ends anywhere.
+/// Handles `UploadPartCopy`: makes a part from a range of an object. Unlike `CopyObject`, it copies the
+/// bytes, because the range need not align with the source's blobs.
 pub async fn copy(store: &Handle, request: S3Request<UploadPartCopyInput>) -> Reply<UploadPartCopyOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
-
     may(store, Access::Add, &key)?;
     let number = number(input.part_number)?;
     let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
+
     let from = source_key(store, &input.copy_source)?;
     let conditions = ReadConditions::of(&request.headers, "x-amz-copy-source-")?;
     let source = source(store, &from, &key, &conditions).await?;
     let (start, length) = copy_range(input.copy_source_range.as_deref(), source.record.value.size())?;
+
     let copying = async {
         let mut part = store.upload_part(&upload, number, Some(length)).await?;
         let mut chunks = store.download(&source, start, length).await?;
@@ -91,6 +97,7 @@ pub async fn copy(store: &Handle, request: S3Request<UploadPartCopyInput>) -> Re
         part.finish(None).await
     };
     let value = copying.await.map_err(to_s3)?;
+
     let etag = add_part(store, &upload, number, value).await?;
     let result = CopyPartResult { e_tag: Some(etag), last_modified: Some(date(now())), ..Default::default() };
     Ok(S3Response::new(UploadPartCopyOutput { copy_part_result: Some(result), ..Default::default() }))
@@ -114,6 +121,7 @@ async fn add_part(store: &Handle, upload: &Multipart, number: u16, part: Uploade
     store.put_part(upload, number, part).await.map(|()| etag).map_err(to_s3)
 }
 
+/// Validates a part's number.
 fn number(number: i32) -> S3Result<u16> {
     let valid_number = u16::try_from(number).ok().filter(|number| (1..=PARTS_MAX).contains(number));
     valid_number.ok_or_else(|| {
@@ -121,7 +129,8 @@ fn number(number: i32) -> S3Result<u16> {
     })
 }
 
-/// First byte and length of what is copied. Unlike the range of a download, this one must lie in the object.
+/// Returns the offset and the length to copy. Unlike the range of a download, this one must lie entirely
+/// within the object.
 fn copy_range(range: Option<&str>, size: u64) -> S3Result<(u64, u64)> {
     match range.map(Range::parse) {
         None => Ok((0, size)),

@@ -1,7 +1,7 @@
 //! The body of an upload, which may come without a length (`Transfer-Encoding: chunked`).
 //!
-//! `s3s` checks the SHA-256 that a signature covers only if it knows the length, and rejects other bodies. So those
-//! are kept from it, and checked here.
+//! `s3s` verifies a body's signed SHA-256 only if it knows the length, and rejects other bodies. So a body
+//! without a length is *withheld*: it passes `s3s` in the request's extensions, and is verified here.
 
 use std::sync::{Arc, Mutex};
 
@@ -25,38 +25,45 @@ use super::{
     errors::{broken_body, sha256_mismatch},
 };
 
+/// The calls that may come without a length. The copies among them ignore their body.
 const UPLOAD_CALLS: [&str; 4] = ["PutObject", "UploadPart", "CopyObject", "UploadPartCopy"];
 
+/// The body of a `PutObject` or an `UploadPart`.
 pub struct Payload {
     body: Option<StreamingBlob>,
-    /// With the hash that the client has signed, unless `s3s` checks it.
+    /// The running hash, and the hash that the client has signed. `None` if `s3s` verifies the body, or if
+    /// the body is unsigned.
     sha256: Option<(Sha256, Vec<u8>)>,
 }
 
-/// Extensions of a request must be `Clone`.
+/// The request extension that carries a withheld body. It is shared because extensions must be `Clone`.
 #[derive(Clone)]
 struct WithheldPayload(Arc<Mutex<Option<Payload>>>);
 
-/// Takes the body out of a signed upload that has no length.
+/// Moves the body of a signed PUT that has no length into the request's extensions. An `aws-chunked` body
+/// stays, for `s3s` to decode.
 pub fn withhold(request: &mut HttpRequest) {
     let headers = request.headers();
     let has_no_length = headers.contains_key(TRANSFER_ENCODING) && !headers.contains_key(CONTENT_LENGTH);
     if request.method() != Method::PUT || !has_no_length {
         return;
     }
+
     let hashes: Vec<_> = headers.get_all("x-amz-content-sha256").iter().map(|hash| hash.as_bytes()).collect();
     let sha256 = match hashes[..] {
         [b"UNSIGNED-PAYLOAD"] => None,
         [hash] if !hash.starts_with(b"STREAMING-") => {
+            // A malformed hash becomes an empty one, which no body matches.
             Some((Sha256::new(), hex::decode(hash).unwrap_or_default()))
         }
         _ => return,
     };
+
     let body = Some(std::mem::take(request.body_mut()).into());
     request.extensions_mut().insert(WithheldPayload(Arc::new(Mutex::new(Some(Payload { body, sha256 })))));
 }
 
-/// An error if the call would miss the body that was withheld.
+/// Fails if the body was withheld from a call that is not an upload, and would see an empty body.
 pub fn check_withheld(request: &mut S3AccessContext<'_>) -> S3Result<()> {
     let is_upload = UPLOAD_CALLS.contains(&request.s3_op().name());
     if !is_upload && request.extensions_mut().get::<WithheldPayload>().is_some() {
@@ -66,7 +73,7 @@ pub fn check_withheld(request: &mut S3AccessContext<'_>) -> S3Result<()> {
 }
 
 impl Payload {
-    /// `body`: the one that `s3s` has passed to the call.
+    /// Takes the withheld body if there is one, or else uses `body`, which `s3s` has passed to the handler.
     pub fn of(extensions: &Extensions, body: Option<StreamingBlob>) -> Payload {
         let withheld =
             extensions.get::<WithheldPayload>().and_then(|withheld| withheld.0.lock().unwrap().take());
@@ -81,6 +88,7 @@ impl BodySource for Payload {
         if let (Some(bytes), Some((hasher, _))) = (&bytes, &mut self.sha256) {
             hasher.update(bytes);
         }
+
         if bytes.is_none()
             && let Some((hasher, signed_hash)) = self.sha256.take()
             && signed_hash != hasher.finalize()

@@ -16,12 +16,14 @@ use crate::{
     },
 };
 
+/// Fails if the request seems to have its bucket in the host name, or has a parameter of another call.
 pub async fn check(store: &Store, request: &mut S3AccessContext<'_>) -> S3Result<()> {
-    // Whoever sends a password has written the URL by hand.
+    // A URL with a password was written by hand, so no S3 library has moved its bucket into the host name.
     let is_signed = request.credentials().is_some();
     if is_signed {
         check_host(store, request).await?;
     }
+
     let call = request.s3_op().name();
     match unexpected(call, request.uri(), is_signed) {
         Some(name) => {
@@ -31,6 +33,8 @@ pub async fn check(store: &Store, request: &mut S3AccessContext<'_>) -> S3Result
     }
 }
 
+/// Fails if the host name seems to begin with a bucket. Where that is uncertain, only calls that would return
+/// a misleading listing, or create or delete a bucket, are rejected.
 async fn check_host(store: &Store, request: &mut S3AccessContext<'_>) -> S3Result<()> {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
@@ -38,8 +42,10 @@ async fn check_host(store: &Store, request: &mut S3AccessContext<'_>) -> S3Resul
     let board_names = [config.node_name.as_str(), hostname.split('.').next().unwrap_or_default()];
     let shared = store.node().settings().shared();
     let lists_buckets = request.s3_op().name() == "ListBuckets";
+
     for HostSplit { bucket, is_before_own_name } in splits(host, &board_names, shared.name.as_deref()) {
         let is_rejected = match (is_before_own_name, bucket_exists(store, &bucket).await?) {
+            // An existing bucket before one of the cluster's own names or an address.
             (true, true) => true,
             // A mistyped bucket, or an alias of this board.
             (true, false) if check_bucket_name(&bucket).is_ok() => {
@@ -56,11 +62,13 @@ async fn check_host(store: &Store, request: &mut S3AccessContext<'_>) -> S3Resul
             return Err(not_path_style());
         }
     }
+
     Ok(())
 }
 
-/// Whether the call would create or delete a bucket, as one for an object at the top of a bucket would. Calls for other
-/// objects fail unless their path begins with a bucket.
+/// Returns whether the call would create or delete a bucket. With the bucket in the host name, a PUT or
+/// DELETE of a top-level object looks like that. Calls for other objects fail unless their path begins with a
+/// bucket.
 async fn changes_buckets(store: &Store, request: &mut S3AccessContext<'_>) -> S3Result<bool> {
     let bucket = request.s3_path().get_bucket_name().unwrap_or_default().to_owned();
     Ok(match request.s3_op().name() {

@@ -1,4 +1,4 @@
-//! Calls that show uploads which are not completed, and their parts.
+//! The S3 calls that list incomplete multipart uploads and their parts.
 
 use s3s::{
     S3Request, S3Response,
@@ -20,15 +20,19 @@ use super::{
 };
 use crate::errors::to_s3;
 
+/// Handles `ListParts`.
 pub async fn parts(store: &Handle, request: S3Request<ListPartsInput>) -> Reply<ListPartsOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
     let upload = store.multipart(Access::Read, &input.upload_id, &key).await.map_err(to_s3)?;
+
     let max = items_max(input.max_parts)?;
     let marker = input.part_number_marker.unwrap_or_default();
     let after = marker.clamp(0, u16::MAX.into()) as u16;
+    // One extra part shows whether another page follows.
     let limit = max as usize + 1;
     let stored_parts = store.parts(&upload, after, limit).await.map_err(to_s3)?;
+
     let parts: Vec<Part> = stored_parts
         .iter()
         .take(max as usize)
@@ -54,6 +58,7 @@ pub async fn parts(store: &Handle, request: S3Request<ListPartsInput>) -> Reply<
     }))
 }
 
+/// Handles `ListMultipartUploads`. It reads all uploads with the prefix, and selects the page in memory.
 pub async fn list(
     store: &Handle,
     request: S3Request<ListMultipartUploadsInput>,
@@ -65,11 +70,13 @@ pub async fn list(
     let open_uploads = store.multiparts(format!("{bucket}{prefix}")).await.map_err(to_s3)?;
     let open_uploads =
         open_uploads.into_iter().filter_map(|upload| OpenUpload::of(upload, &bucket)).collect();
+
     let ids = store.upload_ids().await.map_err(to_s3)?;
     let marker = input.key_marker.as_deref().unwrap_or_default();
     let marker_id = input.upload_id_marker.as_deref().and_then(|id| ids.number(id));
     let max = items_max(input.max_uploads)?;
     let page = page(open_uploads, &prefix, &delimiter, (marker, marker_id), max as usize);
+
     let encoding = KeyEncoding::of(input.encoding_type.as_ref());
     let uploads = page.uploads.into_iter().map(|upload| MultipartUpload {
         key: Some(encoding.encode(upload.key)),
@@ -83,6 +90,7 @@ pub async fn list(
     let (next_key, next) = page.next.unzip();
     // After a folder there is no id, and some clients expect one all the same.
     let next_id = next.map(|next| next.map_or_else(String::new, |upload| ids.id(upload)));
+
     Ok(S3Response::new(ListMultipartUploadsOutput {
         bucket: Some(input.bucket.clone()),
         prefix: Some(encoding.encode(prefix)),
@@ -100,7 +108,7 @@ pub async fn list(
     }))
 }
 
-/// An open upload in a bucket.
+/// A multipart upload that is neither completed nor aborted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct OpenUpload {
     key: String,
@@ -109,6 +117,8 @@ struct OpenUpload {
 }
 
 impl OpenUpload {
+    /// Strips `bucket`, which ends with a slash, from the upload's key. Returns `None` if the key is in
+    /// another bucket, or is not UTF-8.
     fn of(upload: Multipart, bucket: &str) -> Option<OpenUpload> {
         let key = upload.key.as_bytes().strip_prefix(bucket.as_bytes())?;
         Some(OpenUpload {
@@ -123,12 +133,13 @@ impl OpenUpload {
 struct UploadPage {
     uploads: Vec<OpenUpload>,
     folders: Vec<String>,
-    /// Key and id of the last upload that is shown, or the last folder, if there are more.
+    /// The markers for the next page: the key and id of this page's last entry, without an id for a folder.
+    /// `None` on the last page.
     next: Option<(String, Option<u64>)>,
 }
 
-/// One page of uploads, by key and then by age. `after`: the last key of the page before, and the id of the
-/// upload. Without an id, all uploads of that key were shown.
+/// Selects one page of uploads, ordered by key and then by age. `after` has the key and the upload id at
+/// which the previous page ended. Without an id, all uploads of that key are skipped.
 fn page(
     mut open_uploads: Vec<OpenUpload>,
     prefix: &str,
@@ -144,6 +155,7 @@ fn page(
         upload.key.as_bytes() >= &from[..]
             || !marker.is_empty() && upload.key == marker && upload.id > last_id
     };
+
     let mut page = UploadPage::default();
     let mut last = None;
     for upload in open_uploads.into_iter().filter(is_after_marker) {
@@ -156,6 +168,7 @@ fn page(
             page.next = last;
             break;
         }
+
         match folder {
             Some(folder) => {
                 last = Some((folder.clone(), None));
@@ -167,6 +180,7 @@ fn page(
             }
         }
     }
+
     page
 }
 
@@ -180,7 +194,7 @@ mod tests {
         [("b/2", 3), ("a", 9), ("b/1", 4), ("a", 10), ("c", 1)].map(upload).into()
     }
 
-    /// All pages, each as the keys with their ids.
+    /// Returns all pages, each as its uploads (`KEY ID`) followed by its folders.
     fn pages(delimiter: &str, max: usize) -> Vec<Vec<String>> {
         let mut pages = Vec::new();
         let mut after = (String::new(), None);

@@ -1,18 +1,18 @@
-//! Keys and other text of clients in the XML of answers.
+//! Makes keys and other text from clients safe for the XML of responses.
 //!
-//! XML 1.0 can hold most control characters in no form. One of them makes the whole answer unreadable, and a
-//! carriage return arrives as a line feed. So most clients want keys encoded.
+//! XML 1.0 cannot represent most control characters, not even escaped. One of them makes the whole response
+//! unreadable, and a carriage return arrives as a line feed. So most clients ask for URL-encoded keys.
 
 use percent_encoding::{AsciiSet, utf8_percent_encode};
 use s3s::dto::EncodingType;
 
 use crate::parse::percent::ESCAPED;
 
-/// How the keys of one answer are written.
+/// How a response encodes keys, as requested with the parameter `encoding-type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyEncoding {
     Plain,
-    /// As in a URL.
+    /// Percent-encoded, as in a URL.
     Encoded,
 }
 
@@ -25,27 +25,29 @@ impl KeyEncoding {
         }
     }
 
-    /// Whether the client reads this key as it is.
+    /// Returns whether this encoding delivers the key to the client unchanged.
     pub fn can_hold(self, key: &str) -> bool {
         self == KeyEncoding::Encoded || key.chars().all(is_xml_safe)
     }
 
-    /// As in S3, an empty delimiter is none.
+    /// Encodes the request's delimiter for the response. As in S3, an empty delimiter is omitted.
     pub fn delimiter(self, sent: Option<String>) -> Option<String> {
         sent.filter(|sent| !sent.is_empty()).map(|sent| self.encode(sent))
     }
 
-    /// A space becomes `%20`, which every client reads; `+` would be another character to some.
+    /// Encodes a key for the response. In URL encoding a space becomes `%20`, because some clients would take
+    /// `+` literally.
     pub fn encode(self, key: String) -> String {
         if self == KeyEncoding::Plain {
             return readable(key);
         }
+
         const ESCAPED_IN_KEYS: &AsciiSet = &ESCAPED.add(b'~');
         utf8_percent_encode(&key, ESCAPED_IN_KEYS).to_string()
     }
 }
 
-/// The text with U+FFFD for each character that XML cannot hold.
+/// Replaces each character that would not survive in XML with U+FFFD.
 pub fn readable(text: String) -> String {
     if text.chars().all(is_xml_safe) { text } else { text.replace(|c: char| !is_xml_safe(c), "\u{fffd}") }
 }
@@ -73,6 +75,7 @@ mod tests {
             assert!(plain.can_hold(fine));
             assert_eq!(plain.encode(fine.into()), fine);
         }
+
         for c in ['\0', '\u{1}', '\u{b}', '\r', '\u{1b}', '\u{1f}', '\u{fffe}', '\u{ffff}'] {
             let key = format!("a{c}b");
             assert!(!plain.can_hold(&key), "{key:?}");

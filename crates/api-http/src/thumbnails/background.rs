@@ -1,7 +1,8 @@
-//! Makes the tile of each picture that a camera has stored through this board.
+//! Makes the tile (the smallest thumbnail, for lists) of each picture that a camera has stored through this
+//! board.
 //!
-//! This work gives way to everything else: it waits for a pause in the uploads, decodes at idle priority, and is
-//! interrupted when a request needs the decoder. What it skips or fails at is made at its first view.
+//! This work yields to everything else: it waits for a pause in the uploads, decodes at idle priority, and is
+//! interrupted when a request needs the decoder. A tile that is skipped or fails is made on its first view.
 
 use std::time::Duration;
 
@@ -24,12 +25,14 @@ const QUIET_PERIOD: Duration = Duration::from_millis(250);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
 impl Thumbnails {
-    /// Runs until it is dropped, unless it is turned off.
+    /// Makes tiles until the future is dropped. Returns at once if background thumbnails or the disk cache
+    /// are off.
     pub async fn make_in_background(&self, store: &Store) {
         let node = store.node();
         if !node.config().storage.background_thumbnails || !node.thumbnails().is_enabled() {
             return;
         }
+
         let mut arrivals = node.thumbnails().arrivals();
         loop {
             let key = match arrivals.recv().await {
@@ -38,6 +41,8 @@ impl Thumbnails {
                 Err(RecvError::Closed) => unreachable!("the node has the sender"),
             };
             wait_for_upload_pause(node).await;
+
+            // A request cancels `make_tile`, which kills its decoder. The tile is then started again.
             loop {
                 tokio::select! {
                     biased;
@@ -48,6 +53,8 @@ impl Thumbnails {
         }
     }
 
+    /// Makes a picture's tile and saves it to the disk cache, unless the cache has the tile already or has no
+    /// space. Errors are ignored.
     async fn make_tile(&self, store: &Store, key: &Key) {
         let store = store.handle(Caller { remote: None, proven: ProvenIdentity::Local });
         let Ok(object) = store.find(key).await else { return };
@@ -57,6 +64,7 @@ impl Thumbnails {
         if !has_space || id.load(node).await.is_some() {
             return;
         }
+
         let permit = self.decoder_slot.acquire().await.expect("nobody closes it");
         let result = decode(&store, &object, id.size, Priority::Idle).await;
         drop(permit);
@@ -66,6 +74,7 @@ impl Thumbnails {
     }
 }
 
+/// Waits until no picture has arrived for `QUIET_PERIOD`, but at most for `WAIT_MAX`.
 async fn wait_for_upload_pause(node: &Node) {
     let deadline = Instant::now() + WAIT_MAX;
     let end =

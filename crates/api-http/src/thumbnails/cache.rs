@@ -1,4 +1,4 @@
-//! Thumbnails in progress, and finished ones that are not on the disk.
+//! The memory cache: thumbnails in progress, and finished ones that are not in the disk cache.
 //!
 //! The cache is bounded in bytes, and evicts its oldest entry first. An error is remembered for a while, so
 //! that a broken picture in a grid of many is not decoded each time that somebody looks.
@@ -13,24 +13,26 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{ThumbnailError, ThumbnailResult};
 
-/// About a thousand thumbnails.
+/// The cache's capacity, enough for about a thousand thumbnails.
 const CACHE_MAX_BYTES: usize = 16 << 20;
-/// What an entry takes beside its JPEG, roughly.
+/// The approximate size of an entry without its JPEG.
 const ENTRY_OVERHEAD_BYTES: usize = 256;
 const ERROR_TTL: Duration = Duration::from_secs(600);
-/// Pictures that wait for their turn. A browser asks for about six at a time.
+/// The most thumbnails that may be pending. A browser asks for about six at a time.
 const WAITING_MAX: usize = 32;
 
-/// Of the picture and the size.
+/// The cache key: a hash of the picture's contents and the thumbnail's size.
 pub type Hash = [u8; 32];
+/// Receives the result of a pending thumbnail. Its value is `None` until then.
 type ResultReceiver = watch::Receiver<Option<ThumbnailResult>>;
 
 pub enum CacheLookup {
     Finished(ThumbnailResult),
+    /// An earlier request has started the thumbnail.
     Pending(ResultReceiver),
-    /// Nobody has asked for it yet. The caller has it made.
+    /// The lookup has registered the thumbnail as pending, and the caller must make it.
     New(ResultReceiver),
-    /// Too many pictures wait.
+    /// Too many thumbnails are pending to add another.
     Full,
 }
 
@@ -39,14 +41,18 @@ pub struct Cache(Mutex<CacheEntries>);
 
 #[derive(Default)]
 struct CacheEntries {
+    /// Each result with the time at which it was finished.
     finished: HashMap<Hash, (ThumbnailResult, Instant)>,
-    /// The oldest is in front.
+    /// The keys of `finished`, oldest first.
     order: VecDeque<Hash>,
+    /// The total `weight` of the results in `finished`.
     bytes: usize,
     pending: HashMap<Hash, watch::Sender<Option<ThumbnailResult>>>,
 }
 
 impl Cache {
+    /// Looks up a thumbnail. If it is unknown or its error has expired, registers it as pending, room
+    /// permitting.
     pub fn find(&self, hash: Hash, now: Instant) -> CacheLookup {
         let mut entries = self.0.lock().unwrap();
         if let Some((result, finished_at)) = entries.finished.get(&hash) {
@@ -55,9 +61,11 @@ impl Cache {
             }
             entries.remove(&hash);
         }
+
         if let Some(sender) = entries.pending.get(&hash) {
             return CacheLookup::Pending(sender.subscribe());
         }
+
         if entries.pending.len() == WAITING_MAX {
             return CacheLookup::Full;
         }
@@ -66,7 +74,7 @@ impl Cache {
         CacheLookup::New(receiver)
     }
 
-    /// Forgets a pending picture if nobody waits for it any more. Returns whether that was so.
+    /// Removes a pending thumbnail if no request waits for it any more. Returns true if it need not be made.
     pub fn give_up_if_unwanted(&self, hash: &Hash) -> bool {
         let mut entries = self.0.lock().unwrap();
         let is_unwanted = entries.pending.get(hash).is_none_or(watch::Sender::is_closed);
@@ -76,7 +84,7 @@ impl Cache {
         is_unwanted
     }
 
-    /// Answers all who wait. What could only not be made now is not remembered.
+    /// Sends the result to all waiting requests, and caches it, unless it is the transient error `Busy`.
     pub fn finish(&self, hash: Hash, result: ThumbnailResult, now: Instant) {
         let mut entries = self.0.lock().unwrap();
         if result != Err(ThumbnailError::Busy) {
@@ -88,12 +96,13 @@ impl Cache {
                 entries.remove(&oldest);
             }
         }
+
         if let Some(sender) = entries.pending.remove(&hash) {
             sender.send_replace(Some(result));
         }
     }
 
-    /// For a thumbnail that the disk has now.
+    /// Removes a finished thumbnail, once the disk cache has it.
     pub fn forget(&self, hash: &Hash) {
         self.0.lock().unwrap().remove(hash);
     }
@@ -108,6 +117,7 @@ impl CacheEntries {
     }
 }
 
+/// Returns the bytes that a result counts towards `CACHE_MAX_BYTES`.
 fn weight(result: &ThumbnailResult) -> usize {
     ENTRY_OVERHEAD_BYTES + result.as_ref().map_or(0, bytes::Bytes::len)
 }
@@ -136,12 +146,14 @@ mod tests {
         let CacheLookup::Pending(second) = cache.find(hash(1), Instant::now()) else {
             panic!("it is pending")
         };
+
         let made = Ok(Bytes::from_static(b"small"));
         cache.finish(hash(1), made.clone(), Instant::now());
         assert_eq!(
             (first.borrow().clone(), second.borrow().clone()),
             (Some(made.clone()), Some(made.clone()))
         );
+
         let CacheLookup::Finished(found) = cache.find(hash(1), Instant::now()) else {
             panic!("it is finished")
         };
@@ -173,6 +185,7 @@ mod tests {
         let mut waiting: Vec<ResultReceiver> =
             (0..WAITING_MAX).map(|number| expect_new(&cache, hash(number))).collect();
         assert!(matches!(cache.find(hash(WAITING_MAX), Instant::now()), CacheLookup::Full));
+
         assert!(!cache.give_up_if_unwanted(&hash(0)));
         waiting.remove(0);
         assert!(cache.give_up_if_unwanted(&hash(0)));
@@ -190,6 +203,7 @@ mod tests {
             assert!(contents.bytes <= CACHE_MAX_BYTES);
             assert_eq!(contents.order.len(), contents.finished.len());
         }
+
         assert!(matches!(cache.find(hash(19), Instant::now()), CacheLookup::Finished(Ok(_))));
         expect_new(&cache, hash(0));
     }

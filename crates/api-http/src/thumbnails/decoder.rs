@@ -1,4 +1,4 @@
-//! The process that decodes one picture: `rusty-kvd` with a flag that no manual shows.
+//! The process that decodes one picture: `rusty-kvd` with an undocumented flag. `decoder_client` starts it.
 //!
 //! It enters its `sandbox`, reads the picture from stdin, and writes a JPEG to stdout.
 
@@ -12,36 +12,40 @@ use thumbnails::{Error, Size};
 
 use super::sandbox;
 
-/// The first argument. The longer side in pixels may follow, and then `idle`.
+/// The first argument, which makes `rusty-kvd` a decoder. The thumbnail's longer side in pixels may follow,
+/// and then `idle`.
 pub const FLAG: &str = "--make-thumbnail";
 const IDLE: &str = "idle";
 
 /// Memory for the program itself, in addition to the decoders' and the file's.
 const PROGRAM_BYTES: usize = 16 << 20;
 
+/// The CPU priority of the decoder process.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Priority {
-    /// Somebody waits for the result.
+    /// The highest niceness, for a thumbnail that a request waits for.
     Low,
+    /// `SCHED_IDLE`, for background work.
     Idle,
 }
 
+/// Returns the command-line arguments that `main` parses.
 pub(super) fn arguments(size: Size, priority: Priority) -> impl Iterator<Item = String> {
     [FLAG.into(), size.side().to_string()]
         .into_iter()
         .chain((priority == Priority::Idle).then(|| IDLE.into()))
 }
 
-/// Numbers that no panic, signal or shell uses.
+/// The exit codes for errors in the picture. No panic, signal or shell uses these numbers.
 const EXIT_CODES: [(i32, Error); 3] = [(10, Error::NoPicture), (11, Error::Damaged), (12, Error::TooLarge)];
 pub(super) const EXIT_NO_SANDBOX: u8 = 13;
 
-/// What an exit code says of the picture.
+/// Returns the error in the picture that an exit code stands for, or `None` for any other code.
 pub fn error_of(exit_code: i32) -> Option<Error> {
     EXIT_CODES.into_iter().find_map(|(code, error)| (code == exit_code).then_some(error))
 }
 
-/// The exit code that says so.
+/// Returns the exit code that reports this error.
 pub fn exit_code_of(error: &Error) -> u8 {
     let known = EXIT_CODES.iter().find(|(_, other)| other == error);
     known.expect("each error has a code").0 as u8
@@ -54,10 +58,12 @@ pub fn main() -> ExitCode {
     if arguments.next().is_some_and(|priority| priority == IDLE) {
         sandbox::use_idle_priority();
     }
+
     let memory_bytes = thumbnails::memory_max_bytes(size) + thumbnails::FILE_MAX_BYTES + PROGRAM_BYTES;
     if sandbox::enter(memory_bytes).is_err() {
         return ExitCode::from(EXIT_NO_SANDBOX);
     }
+
     match decode(size) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) => ExitCode::from(exit_code_of(&error)),
@@ -68,10 +74,13 @@ pub fn main() -> ExitCode {
     }
 }
 
+/// Reads the picture from stdin, and writes its thumbnail to stdout. The outer error is about the pipes, and
+/// the inner one about the picture.
 fn decode(size: Size) -> io::Result<Result<(), Error>> {
     // Unused capacity costs nothing, and growing would briefly take twice the memory.
     let mut picture = Vec::with_capacity(thumbnails::FILE_MAX_BYTES + 1);
     io::stdin().lock().take(thumbnails::FILE_MAX_BYTES as u64 + 1).read_to_end(&mut picture)?;
+
     match thumbnails::thumbnail(&picture, size) {
         Ok(jpeg) => {
             let mut output = io::stdout().lock();

@@ -1,4 +1,5 @@
-//! The node's end of the process that decodes a picture.
+//! Runs the decoder process (`super::decoder`): streams a picture to it, and collects the thumbnail or the
+//! error.
 
 use std::{process::Stdio, sync::Once, time::Duration};
 
@@ -16,23 +17,26 @@ use super::{
     decoder::{self, Priority},
 };
 
+/// The bytes of a stored picture, in chunks.
 pub trait PictureStream: Stream<Item = store::Result<Bytes>> + Unpin {}
 
 impl<T: Stream<Item = store::Result<Bytes>> + Unpin> PictureStream for T {}
 
-/// From the start of the process to its end. The picture may come from another board meanwhile.
+/// How long the process may run, including the time to fetch the picture from another board.
 const DECODE_TIMEOUT: Duration = Duration::from_secs(30);
-/// No thumbnail is as large as this.
+/// The most output that is read from the process. No thumbnail is this large.
 const THUMBNAIL_MAX_BYTES: u64 = 4 << 20;
 
-/// The program that runs here, also after an upgrade has replaced its file.
+/// Returns the command that starts this program as a decoder. `/proc/self/exe` is the running version, even
+/// after an upgrade has replaced its file.
 pub fn own_program(size: Size, priority: Priority) -> Command {
     let mut program = Command::new("/proc/self/exe");
     program.arg0("rusty-kvd").args(decoder::arguments(size, priority));
     program
 }
 
-/// Has a picture decoded by the program, which is ended if it takes too long.
+/// Runs `program` on the picture, and returns the thumbnail. After `DECODE_TIMEOUT` the process is killed,
+/// and the picture counts as too large.
 pub async fn make(program: Command, picture: impl PictureStream) -> Result<Bytes, ThumbnailError> {
     make_within(DECODE_TIMEOUT, program, picture).await
 }
@@ -43,16 +47,18 @@ async fn make_within(
     mut picture: impl PictureStream,
 ) -> Result<Bytes, ThumbnailError> {
     let Some(Ok(beginning)) = picture.next().await else { return Err(ThumbnailError::Busy) };
-    // Most files that are no pictures need neither be read to their end nor cost a process.
+    // The first bytes rule out most other files, without reading the rest or starting a process.
     if !thumbnails::is_picture(&beginning) {
         return Err(thumbnails::Error::NoPicture.into());
     }
+
     timeout(time_limit, decode(program, beginning, picture)).await.unwrap_or_else(|_| {
         log::info!("a picture took too long to decode; it has no thumbnail for now");
         Err(thumbnails::Error::TooLarge.into())
     })
 }
 
+/// Pipes `beginning` and the rest of the picture through the process. Dropping the future kills the process.
 async fn decode(
     mut program: Command,
     beginning: Bytes,
@@ -62,7 +68,8 @@ async fn decode(
         log::warn!(error:%; "the process that makes thumbnails does not work");
         ThumbnailError::Busy
     };
-    // It inherits no file or socket: each of the node's is closed when a program starts.
+
+    // The process inherits no files or sockets, because the node opens all of them with close-on-exec.
     let mut process = program
         .env_clear()
         .stdin(Stdio::piped())
@@ -73,10 +80,12 @@ async fn decode(
         .map_err(report_failure)?;
     let mut input = process.stdin.take().expect("piped");
     let output = process.stdout.take().expect("piped");
+
+    // Write and read concurrently, so that a full pipe cannot block both processes.
     let feed = async move {
         let mut next = Some(Ok(beginning));
         while let Some(chunk) = next {
-            // A picture that cannot be read to its end must not look like one that was cut short.
+            // A failed read from the store must not look like a truncated picture.
             let chunk = chunk.map_err(|_| ThumbnailError::Busy)?;
             // A process that has seen enough closes its end, and its exit code says why.
             if input.write_all(&chunk).await.is_err() {
@@ -92,10 +101,11 @@ async fn decode(
         read.map(|_| jpeg).map_err(report_failure)
     };
     let ((), jpeg) = tokio::try_join!(feed, read)?;
+
     let status = process.wait().await.map_err(report_failure)?;
     let error = match status.code() {
         Some(0) => return Ok(jpeg.into()),
-        // It says nothing of the picture.
+        // An I/O error in the process says nothing about the picture.
         Some(1) => return Err(report_failure(std::io::Error::other("it failed"))),
         Some(code) if code == i32::from(decoder::EXIT_NO_SANDBOX) => {
             static WARNING: Once = Once::new();
@@ -103,7 +113,7 @@ async fn decode(
             return Err(ThumbnailError::NoSandbox);
         }
         Some(code) => decoder::error_of(code).unwrap_or(thumbnails::Error::Damaged),
-        // It was ended at one of its limits.
+        // A signal has killed the process, normally at one of its resource limits.
         None => thumbnails::Error::TooLarge,
     };
     log::debug!(status:%, error:%; "no thumbnail");
@@ -144,7 +154,7 @@ mod tests {
     async fn exit_codes_map_to_errors() {
         for error in [Error::NoPicture, Error::Damaged, Error::TooLarge] {
             let code = decoder::exit_code_of(&error);
-            // It may end before it has read everything.
+            // The process may exit before it has read everything.
             assert_eq!(make(shell(&format!("exit {code}")), intact()).await, Err(error.into()));
         }
         assert_eq!(make(shell("exit 101"), intact()).await, Err(Error::Damaged.into()), "a panic");
@@ -158,8 +168,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mark = dir.path().join("pid");
         let script = format!("echo $$ > {}; exec sleep 1000", mark.display());
+
         let mut limit = Duration::from_millis(500);
-        // On a busy machine it may be ended before it has written its id.
+        // On a busy machine the process may be killed before it has written its id.
         let process = loop {
             assert_eq!(make_within(limit, shell(&script), intact()).await, Err(Error::TooLarge.into()));
             match std::fs::read_to_string(&mark) {

@@ -1,14 +1,16 @@
 //! Thumbnails of stored pictures, in several sizes.
 //!
-//! - A picture is decoded by a process of its own, [`decoder`], because it may be made to break decoders. That
-//!   costs an error and never the node.
-//! - One picture is decoded at a time, and reaches the other process in chunks. So thumbnails take next to
-//!   no memory here, whatever the pictures are.
-//! - Finished ones go to the node's cache on the disk. `cache` keeps in memory what that does not take, and errors.
-//! - Both are keyed by a picture's contents, and are asked only for an [`Object`], which the caller has just been
-//!   allowed to read. So they never show a deleted or forbidden picture.
-//! - Requests for the same picture share one run. Requests that nobody waits for any more are left out.
-//! - `background` makes the tiles of the cameras' pictures before anybody asks.
+//! - Each picture is decoded in a separate process, [`decoder`], because it may be crafted to break decoders.
+//!   Such a picture causes an error, and never crashes the node.
+//! - One picture is decoded at a time, and is streamed to that process. So decoding takes almost no memory in
+//!   the node, however large the pictures are.
+//! - Finished thumbnails go to the node's disk cache. `cache` keeps errors in memory, and the thumbnails that
+//!   the disk cache does not take.
+//! - Both caches are keyed by a picture's contents, and a lookup needs an [`Object`], which the caller has
+//!   just been allowed to read. So they never serve a deleted or forbidden picture.
+//! - Requests for the same thumbnail share one run of the decoder, which is skipped if none of them still
+//!   waits.
+//! - `background` makes the smallest thumbnails of the cameras' pictures before anybody asks.
 
 pub mod decoder;
 
@@ -35,34 +37,37 @@ use self::decoder::Priority;
 
 /// How long a request waits for its thumbnail. After that the client has to retry.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// Each blocks a thread while the disk stalls. Further thumbnails stay in memory.
+/// The most concurrent writes to the disk cache for requests. Each blocks a thread while the disk stalls.
+/// Further thumbnails stay in memory.
 const SAVES_MAX: usize = 16;
 /// Part of each cache key. Change it when thumbnails that are cached should be made again.
 const VERSION: u8 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ThumbnailError {
-    /// There will never be a thumbnail of this value.
+    /// The value is not a picture, is damaged, or exceeds the decoder's limits, including its timeout.
     #[error(transparent)]
     Picture(#[from] thumbnails::Error),
-    /// Retrying does not help, so the page loads the original instead.
+    /// The decoder cannot enter its sandbox. Retrying does not help, so the web page loads the original
+    /// instead.
     #[error(
         "this board makes no thumbnails, because it cannot sandbox the decoder; allow rusty-kvd the system call seccomp"
     )]
     NoSandbox,
-    /// Too many pictures wait, or the value cannot be read at present.
+    /// A transient failure: too many pictures wait, the value cannot be read at present, or the process
+    /// cannot run.
     #[error("this board cannot make the thumbnail now; try again")]
     Busy,
 }
 
 type ThumbnailResult = Result<Bytes, ThumbnailError>;
 
-/// A node's thumbnails.
+/// Makes and caches a node's thumbnails.
 pub struct Thumbnails {
     cache: Cache,
-    /// Held by the picture that is being decoded.
+    /// Has a single permit, which is held while a picture is decoded.
     decoder_slot: Semaphore,
-    /// Interrupts background work when a request needs the permit.
+    /// Interrupts background work when a request needs `decoder_slot`.
     decoder_requested: Notify,
     save_slots: Semaphore,
 }
@@ -78,7 +83,7 @@ impl Default for Thumbnails {
     }
 }
 
-/// One size of one picture.
+/// Identifies the thumbnail of one picture in one size.
 #[derive(Clone, Copy)]
 struct ThumbnailId {
     hash: Hash,
@@ -86,12 +91,13 @@ struct ThumbnailId {
 }
 
 impl Thumbnails {
-    /// A smaller JPEG of a stored picture.
+    /// Returns a stored picture's thumbnail as a JPEG, and makes it if neither cache has it.
     pub async fn get(self: &Arc<Self>, store: &Handle, object: Object, size: Size) -> ThumbnailResult {
         let id = ThumbnailId::of(&object, size);
         if let Some(jpeg) = id.load(store.node()).await {
             return Ok(jpeg);
         }
+
         let mut receiver = match self.cache.find(id.hash, Instant::now()) {
             CacheLookup::Finished(result) => return result,
             CacheLookup::Full => return Err(ThumbnailError::Busy),
@@ -101,6 +107,7 @@ impl Thumbnails {
                 receiver
             }
         };
+
         let outcome = timeout(WAIT_TIMEOUT, receiver.wait_for(Option::is_some)).await;
         match outcome {
             Ok(Ok(result)) => result.clone().expect("waited for it"),
@@ -115,9 +122,11 @@ impl Thumbnails {
         if self.cache.give_up_if_unwanted(&id.hash) {
             return;
         }
+
         let result = decode(&store, &object, id.size, Priority::Low).await;
         drop(permit);
-        // The response does not wait for the disk, which may hang.
+
+        // Respond before saving, because the disk may hang.
         self.cache.finish(id.hash, result.clone(), Instant::now());
         if let (Ok(jpeg), Ok(_permit)) = (result, self.save_slots.try_acquire())
             && id.save(store.node(), jpeg).await
@@ -127,6 +136,7 @@ impl Thumbnails {
     }
 }
 
+/// Makes a thumbnail in a decoder process. The caller must hold the permit of `decoder_slot`.
 async fn decode(store: &Handle, object: &Object, size: Size, priority: Priority) -> ThumbnailResult {
     match object.record.value.size() {
         0 => Err(thumbnails::Error::NoPicture.into()),
@@ -147,12 +157,13 @@ impl ThumbnailId {
         }
     }
 
+    /// Reads the thumbnail from the disk cache.
     async fn load(self, node: &Arc<Node>) -> Option<Bytes> {
         let node = node.clone();
         spawn_blocking(move || node.thumbnails().get(&self.hash, self.size)).await.ok()?.map(Bytes::from)
     }
 
-    /// Returns whether it is on the disk now.
+    /// Writes the thumbnail to the disk cache. Returns whether it is on the disk now.
     async fn save(self, node: &Arc<Node>, jpeg: Bytes) -> bool {
         let growth_bytes = retention::cache_growth_bytes(node);
         let node = node.clone();

@@ -1,20 +1,21 @@
-//! What the decoder process gives up, for good, before it reads a picture.
+//! The sandbox that the decoder process enters, irreversibly, before it reads a picture.
 //!
-//! A seccomp filter leaves it its pipes and its memory: it cannot touch files, sockets or other processes. It cannot take
-//! more memory or time than the largest picture needs, or leave a core dump. When memory is short, the system ends it first.
+//! A seccomp filter leaves the process its pipes and its memory: it cannot touch files, sockets or other
+//! processes. Resource limits bound its memory and CPU time by the needs of the largest picture, and forbid
+//! core dumps. When memory is short, the kernel kills this process first.
 
 use std::{env::consts::ARCH, fs, io};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setpriority_process, setrlimit};
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
 
-/// Several times what the largest pictures take on a PC.
+/// The limit on CPU time: several times what the largest pictures take on a PC.
 const CPU_MAX_S: u64 = 20;
 const NICENESS_MAX: i32 = 19;
-/// Of all processes, this one is to go first.
+/// The `oom_score_adj` that makes the OOM killer choose this process first.
 const OOM_SCORE_MAX: &str = "1000";
 
-/// All other system calls fail with EPERM.
+/// The system calls that the decoder may make. All others fail with `EPERM`.
 const ALLOWED_SYSCALLS: [libc::c_long; 17] = [
     libc::SYS_read,
     libc::SYS_write,
@@ -36,11 +37,12 @@ const ALLOWED_SYSCALLS: [libc::c_long; 17] = [
     libc::SYS_exit_group,
 ];
 
-/// The process must have one thread. After an error it must not decode anything.
+/// Sandboxes this process, which must have only one thread. After an error, it must not decode anything.
 pub fn enter(memory_bytes: usize) -> io::Result<()> {
-    // A system that forbids these two still has the limits.
+    // These two may fail: on a system that forbids them, the limits below still apply.
     let _ = setpriority_process(None, NICENESS_MAX);
     let _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE_MAX);
+
     for (resource, limit) in [
         (Resource::Data, memory_bytes as u64),
         (Resource::Cpu, CPU_MAX_S),
@@ -51,17 +53,20 @@ pub fn enter(memory_bytes: usize) -> io::Result<()> {
         let limit = Some(getrlimit(resource).maximum.map_or(limit, |hard_limit| hard_limit.min(limit)));
         setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
     }
+
+    // The filter comes last, because it forbids the calls above.
     restrict_system_calls().map_err(io::Error::other)
 }
 
-/// From now on, the process runs only when a core has nothing else to do. Where that is forbidden, it is merely nice.
+/// Lets the process run only when a core has nothing else to do. Where that is forbidden, it has only the
+/// niceness from `enter`. Call this before `enter`, whose filter would block it.
 #[allow(unsafe_code)]
 pub fn use_idle_priority() {
     // SAFETY: the parameters are valid during the call, and may be all zero.
     unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &std::mem::zeroed()) };
 }
 
-/// Applies to the calling thread.
+/// Installs the seccomp filter on the calling thread.
 fn restrict_system_calls() -> seccompiler::Result<()> {
     let rules = ALLOWED_SYSCALLS.into_iter().map(|call| (call, Vec::new())).collect();
     let filter = SeccompFilter::new(
@@ -94,6 +99,7 @@ mod tests {
                 test_kill_process(process).is_ok(),
             ]
         };
+
         let restricted = || restrict_system_calls().map(|()| attempts()).unwrap();
         assert_eq!(thread::scope(|scope| scope.spawn(restricted).join().unwrap()), [false; 5]);
         assert_eq!(attempts(), [true; 5]);
