@@ -17,12 +17,15 @@ pub struct AccessKey {
     pub name: String,
     /// `read`, `add` or `write`.
     pub role: String,
+    /// The prefix that the key is limited to. It is in `prefix_b64` instead if it is not valid UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     prefix: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     prefix_b64: Option<String>,
     pub allow_http: bool,
+    /// When the key was created, in milliseconds since 1970.
     pub made_ms: u64,
+    /// Whether `made_ms` comes from a synchronized clock.
     pub clock_certain: bool,
 }
 
@@ -35,6 +38,7 @@ impl AccessKey {
             // The node refuses it.
             _ => v1::AccessRole::Unspecified,
         };
+
         let key = v1::AccessKey {
             id: self.id.clone(),
             name: self.name.clone(),
@@ -58,6 +62,7 @@ impl TableRecord for AccessKey {
                 v1::AccessRole::Add => "add",
                 v1::AccessRole::Write | v1::AccessRole::Unspecified => "write",
             };
+
             AccessKey {
                 role: role.into(),
                 id: key.id,
@@ -70,6 +75,7 @@ impl TableRecord for AccessKey {
                 clock_certain: created.certain,
             }
         };
+
         snapshot.access_keys.iter().map(save).collect()
     }
 
@@ -77,7 +83,7 @@ impl TableRecord for AccessKey {
         self.id.clone()
     }
 
-    /// So that a restore on new boards undoes no rotation.
+    /// Takes each key's secret from the newer backup, so that a restore on new boards undoes no rotation.
     fn update(records: &mut Vec<AccessKey>, newer: &[AccessKey]) {
         for key in records {
             if let Some(newer) = newer.iter().find(|newer| newer.id == key.id) {
@@ -88,12 +94,14 @@ impl TableRecord for AccessKey {
 
     async fn restore(table: &RecordTable<AccessKey>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         let present = target.client.list_access_keys().await?;
+
         let mut restored_count = 0;
         for key in &table.records {
             let is_present = present.iter().any(|known| known.id == key.id);
             // Below feature level 5, the cluster itself does not remember revoked ids.
             let is_refused = !is_present && table.is_removed(key, target)
                 || target.client.restore_access_keys(vec![key.to_wire()]).await? == [RestoreResult::Kept];
+
             let why = match (is_refused, is_present) {
                 (false, _) => {
                     restored_count += u64::from(!is_present);

@@ -1,4 +1,5 @@
-//! Tells the cluster of damage and of large protected losses, because nobody reads the output of a nightly backup.
+//! Reports damaged files, and backups that are protected after a large loss, to the cluster. It raises alerts
+//! for them, because nobody reads the output of a nightly backup.
 
 use client::Client;
 use proto::v1::{ProtectedBackup, ReportProtectedRequest};
@@ -11,12 +12,14 @@ use crate::{
     repository::Repository,
 };
 
-/// Raises or ends the alerts `backup-protected` and `backup-damaged` for this directory. A failure is only a warning: every run reports again.
+/// Raises or ends the alerts `backup-protected` and `backup-damaged` for this directory. A failure is only a
+/// warning, because every run reports again.
 pub async fn report(client: &Client, repository: &Repository, pruned: &PruneReport, progress: &dyn Progress) {
     // Without the policy, an empty list does not mean that nothing is protected.
     if pruned.blocker == Some(PruneBlocker::DamagedPolicy) {
         return;
     }
+
     let mut request = ReportProtectedRequest {
         directory: clean(&resolve(repository.dir()).to_string_lossy()),
         damaged_files: repository.damaged_files(),
@@ -31,6 +34,7 @@ pub async fn report(client: &Client, repository: &Repository, pruned: &PruneRepo
         let folders = losses.map(|loss| if loss.folder.is_empty() { "the top level" } else { &loss.folder });
         request.folders.push(clean(&Vec::from_iter(folders).join(", ")));
     }
+
     let has_losses = !request.backups.is_empty();
     match client.report_protected(request).await {
         Ok(false) if has_losses => {

@@ -26,25 +26,29 @@ use crate::{
 use client::{Error, SnapshotError};
 use transfer::escape::escape;
 
-/// Blobs that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
+/// Limit on concurrent blob downloads: enough to saturate Wi-Fi, and few enough for a slow disk.
 const BLOBS_MAX: usize = 8;
-/// For the policy, and for folders that grow.
+/// Disk blocks that the estimate of space adds for the retention policy, and for folders that grow.
 const SPARE_BLOCKS: u64 = 4;
 
+/// The state of an attempt, and in the end its result. Writing the manifest is left to the caller.
 pub struct BackupAttempt {
     pub manifest: Manifest,
+    /// The files that this backup needs, which pruning must spare.
     pub referenced: ReferencedFiles,
-    /// Keys without their values.
+    /// The keys whose values could not be saved.
     pub gaps: Vec<UnsavedKey>,
-    /// The first write that found the disk full, and the space that the backup still needs.
+    /// The error of the first write that found the disk full, if any.
     pub full: Option<Error>,
+    /// An estimate of the disk space that the backup still needs.
     pub missing_bytes: u64,
     block_bytes: u64,
-    /// The folders that get new files; at most 512.
+    /// The folders that may get new files; at most 512.
     folders: HashSet<PathBuf>,
     chunker: Chunker,
+    /// The blobs that are being downloaded.
     fetching: HashSet<blake3::Hash>,
-    /// Of the values in `gaps`.
+    /// Why each value in `gaps` was not saved, so that it is not tried again for another key.
     causes: HashMap<blake3::Hash, UnsavedReason>,
 }
 
@@ -75,11 +79,13 @@ pub enum UnsavedReason {
 enum FetchOutcome {
     Saved,
     Unsaved(UnsavedReason),
+    /// The backup's disk is full.
     Full(Error),
 }
 
 impl BackupAttempt {
-    /// `too_large`: values that an earlier attempt could not save.
+    /// Saves the snapshot's keys that begin with `prefix`, and their values. Skips the values in `too_large`,
+    /// which an earlier attempt found too large for the file system.
     pub async fn run(
         snapshot: Arc<client::Snapshot>,
         repository: &Arc<Repository>,
@@ -100,6 +106,7 @@ impl BackupAttempt {
             fetching: HashSet::new(),
             causes: HashMap::new(),
         };
+
         let mut tasks = JoinSet::new();
         let mut after = Bytes::new();
         loop {
@@ -113,14 +120,16 @@ impl BackupAttempt {
             let missing;
             (attempt, missing) =
                 added.expect("writing files does not panic").map_err(SnapshotError::Final)?;
+
             for MissingValue { hash, record, may_repeat } in missing {
-                // One at a time, repairs need only the space of one file.
+                // Damaged blobs are replaced one at a time, which needs only the space of one file.
                 let is_repair = repository.is_suspect(&hash);
                 let tasks_max = if is_repair { 1 } else { BLOBS_MAX };
                 attempt.record_folder(repository, FileKind::Blob, &hash);
                 while tasks.len() >= tasks_max || attempt.fetching.contains(&hash) {
                     attempt.join_next_fetch(&mut tasks).await?;
                 }
+
                 if let Some(cause) = attempt.causes.get(&hash).copied() {
                     attempt.add_gap(hash, &record, cause);
                 } else if too_large.contains(&hash) || record.size > repository.file_max_bytes {
@@ -142,18 +151,22 @@ impl BackupAttempt {
                     });
                 }
             }
+
             let Some(last_key) = last_key else { break };
             after = last_key;
         }
+
         while !tasks.is_empty() {
             attempt.join_next_fetch(&mut tasks).await?;
         }
+
         attempt.missing_bytes += attempt.overhead_bytes();
         attempt.gaps.sort_by(|one, other| one.key.cmp(&other.key));
         Ok(attempt)
     }
 
-    /// Writes the files with these keys; an empty page is the end. Returns the values that are to be fetched.
+    /// Adds a page of keys, and writes the key files that it completes. An empty page marks the end of the
+    /// keys. Returns the values that the directory lacks.
     fn add_page(
         &mut self,
         repository: &Repository,
@@ -161,6 +174,7 @@ impl BackupAttempt {
     ) -> Result<Vec<MissingValue>, Error> {
         self.manifest.keys += page.len() as u64;
         self.manifest.bytes += page.iter().map(size_of).sum::<u64>();
+
         let mut files: Vec<_> =
             page.iter().filter_map(|record| self.chunker.add(&record.key, &line_of(record))).collect();
         if page.is_empty() {
@@ -178,6 +192,7 @@ impl BackupAttempt {
             self.referenced.keys.insert(hash);
             self.manifest.files.push(hash.to_hex().to_string());
         }
+
         let missing = page.into_iter().filter_map(|record| {
             let hash = hash_of(&record)?;
             let may_repeat = !self.referenced.blobs.insert(&hash);
@@ -186,6 +201,7 @@ impl BackupAttempt {
         Ok(missing.collect())
     }
 
+    /// Waits for one download to end, if any is running, and records its outcome.
     async fn join_next_fetch(
         &mut self,
         tasks: &mut JoinSet<(blake3::Hash, BackupRecord, Result<FetchOutcome, SnapshotError>)>,
@@ -201,6 +217,7 @@ impl BackupAttempt {
         Ok(())
     }
 
+    /// Records a key whose value was not saved, both in `gaps` and in the manifest.
     fn add_gap(&mut self, hash: blake3::Hash, record: &BackupRecord, cause: UnsavedReason) {
         // The record's own key would keep its whole page in memory.
         self.gaps.push(UnsavedKey {
@@ -210,6 +227,7 @@ impl BackupAttempt {
             cause,
         });
         self.causes.insert(hash, cause);
+
         let list =
             if cause == UnsavedReason::Lost { &mut self.manifest.lost } else { &mut self.manifest.unsaved };
         list.insert(hash.to_hex().to_string());
@@ -219,7 +237,8 @@ impl BackupAttempt {
         self.folders.extend(repository.path_of(kind, hash).parent().map(PathBuf::from));
     }
 
-    /// What the backup needs beside its files. Without it, old backups would be deleted for one that then just fails.
+    /// Estimates the space for the manifest, the policy and new folders. If that were ignored, old backups
+    /// could be deleted for a new one that still does not fit.
     fn overhead_bytes(&self) -> u64 {
         let new_folders = self.folders.iter().filter(|folder| !folder.exists()).count() as u64;
         (new_folders + SPARE_BLOCKS) * self.block_bytes + self.manifest.encode().len() as u64
@@ -235,6 +254,8 @@ async fn has_blob(repository: Arc<Repository>, hash: blake3::Hash, size: u64) ->
     spawn_blocking(move || repository.has_blob(&hash, size)).await.expect("looking for a file does not panic")
 }
 
+/// Downloads a blob into the repository. A lost blob, one that is too large and a full disk are outcomes
+/// rather than errors, because the attempt continues after them.
 async fn fetch(
     snapshot: &client::Snapshot,
     repository: Arc<Repository>,
@@ -247,6 +268,7 @@ async fn fetch(
             Error { message: format!("cannot save {}: {}", escape(&record.key), error.message), ..error };
         if is_full { Ok(FetchOutcome::Full(error)) } else { Err(SnapshotError::Final(error)) }
     };
+
     let mut file_progress = progress.begin(record.size);
     let mut sink = match repository.create_blob(&hash).await {
         Ok(sink) => sink,
@@ -265,6 +287,7 @@ async fn fetch(
         }
         (Err(error), _) => return Err(error),
     }
+
     let size = record.size;
     let result = match spawn_blocking(move || repository.add_file(FileKind::Blob, hash, size)).await {
         // Another error has ended the command, and the runtime is shutting down.

@@ -1,5 +1,5 @@
-//! The private keys of a closed cluster's authorities, in a file of their own. Only `--authority` writes it, because
-//! whoever has it can enter the cluster.
+//! The private keys of a closed cluster's certificate authorities, in a file of their own. Only `--authority`
+//! writes it, because whoever has it can enter the cluster.
 
 use std::{
     fs,
@@ -15,22 +15,24 @@ use crate::{logins::Login, manifest::FORMAT, repository::Repository};
 use client::{ClusterId, Error, Kind};
 
 pub const FOLDER: &str = "authorities";
-/// Of a file with logins. Programs that would drop their revocations refuse it.
+/// The format number of a file with logins. Older programs, which would drop the revocations, refuse it.
 const FORMAT_LOGINS: u32 = 2;
 
+/// The JSON form of a saved authority.
 #[derive(Clone, Serialize, Deserialize)]
 struct OnDisk {
     format: u32,
     cluster: String,
     /// Cluster time, in seconds since 1970.
     time_s: u64,
-    /// X.509, DER, and the key as PKCS#8, both in base64.
+    /// The authority's certificate (X.509, DER), in base64.
     certificate: String,
+    /// The authority's private key (PKCS#8), in base64.
     key: String,
-    /// The same of the authority for https; empty if there was none. Its certificates end with the root.
+    /// The certificates of the HTTPS authority, ending with the root; empty if there was no such authority.
     https_certificate: String,
     https_key: String,
-    /// Including the revoked ones.
+    /// The cluster's logins, including the revoked ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     logins: Vec<Login>,
     /// BLAKE3 of this object with an empty hash. One wrong digit in the time could end all logins.
@@ -45,7 +47,7 @@ impl OnDisk {
     }
 }
 
-/// The path in the folder of the backup. The id is the one in the cluster's certificates.
+/// Returns the file's path relative to the backup's folder. `id` is the cluster id in the certificates.
 fn path(id: &[u8]) -> PathBuf {
     Path::new(FOLDER).join(format!("{}.json", hex::encode(id)))
 }
@@ -57,6 +59,7 @@ pub fn write(repository: &Repository, saved: &SavedAuthority) -> Result<PathBuf,
             Error::new(Kind::Verification, format!("the node returned an invalid authority: {why}"), "")
         })?
         .cluster_id();
+
     let disk = OnDisk {
         format: if saved.logins.is_empty() { FORMAT } else { FORMAT_LOGINS },
         cluster: saved.cluster_name.clone(),
@@ -72,20 +75,22 @@ pub fn write(repository: &Repository, saved: &SavedAuthority) -> Result<PathBuf,
     repository.replace(&path(&id), &bytes)
 }
 
-/// The file of this cluster, if the authority in it does not meet `is_in_use`.
+/// Returns the path of this cluster's file if the authority in it has been replaced; `None` if that is still
+/// in use, or cannot be read. `is_in_use` gets the hash of the saved certificate.
 pub fn outdated(dir: &Path, id: ClusterId, is_in_use: impl Fn(&[u8]) -> bool) -> Option<PathBuf> {
     let file = dir.join(path(&id.0));
     let saved = decode(&fs::read(&file).ok()?).ok()?;
     (!is_in_use(&trust::hash_of(&saved.certificate))).then_some(file)
 }
 
-/// The intact files in the folder of the backup that have an authority for https.
+/// Returns the path and contents of each intact file that has an HTTPS authority.
 pub fn with_https(dir: &Path) -> Vec<(PathBuf, SavedAuthority)> {
     let files = fs::read_dir(dir.join(FOLDER)).into_iter().flatten().flatten().map(|entry| entry.path());
     let saved = files.filter_map(|file| read(&file).ok().map(|saved| (file, saved)));
     saved.filter(|(_, saved)| !saved.https_key.is_empty()).collect()
 }
 
+/// Reads a saved authority, and verifies its hash.
 pub fn read(file: &Path) -> Result<SavedAuthority, Error> {
     let bytes =
         fs::read(file).map_err(|error| Error::file(format!("cannot read {}", file.display()), error))?;
@@ -103,6 +108,7 @@ fn decode(bytes: &[u8]) -> Result<SavedAuthority, String> {
     if disk.clone().with_hash().hash != disk.hash {
         return Err("it is damaged".into());
     }
+
     let bytes = |text: &String| STANDARD.decode(text).map_err(|error| error.to_string());
     Ok(SavedAuthority {
         time_s: disk.time_s,
@@ -133,6 +139,7 @@ mod tests {
             hash: String::new(),
         };
         let text = serde_json::to_string_pretty(&disk.with_hash()).unwrap();
+
         let saved = decode(text.as_bytes()).unwrap();
         assert_eq!(
             (&saved.cluster_name[..], saved.time_s, &saved.key[..]),

@@ -22,7 +22,7 @@ impl BlobFilter {
         BlobFilter { bits: vec![0; bytes], seed: RandomState::new() }
     }
 
-    /// Returns true only if the blob is new.
+    /// Adds a blob. Returns true if it is certainly new, and false if it may have been added before.
     pub fn insert(&mut self, hash: &blake3::Hash) -> bool {
         let mut is_new = false;
         for (byte, mask) in self.positions(hash) {
@@ -36,6 +36,7 @@ impl BlobFilter {
         self.positions(hash).all(|(byte, mask)| self.bits[byte] & mask != 0)
     }
 
+    /// Returns the blob's bits, each as the index of a byte and a mask. They are derived by double hashing.
     fn positions(&self, hash: &blake3::Hash) -> impl Iterator<Item = (usize, u8)> + use<> {
         let mixed = self.seed.hash_one(hash.as_bytes());
         let bits = 8 * self.bits.len() as u64;
@@ -57,6 +58,7 @@ mod tests {
         let blob = |number: u32| blake3::hash(&number.to_le_bytes());
         let referenced: Vec<_> = (0..250).map(blob).collect();
         let mut unneeded: Vec<_> = (250..1_250).map(blob).collect();
+
         // Each run keeps about a seventh.
         for run in 0..30 {
             let mut filter = BlobFilter::new(128);

@@ -12,10 +12,12 @@ use transfer::text::clean;
 pub struct Camera {
     pub name: String,
     pub prefix: String,
+    /// The id of the camera's access key.
     pub key_id: String,
-    /// 0: not set.
+    /// How long the camera may send no picture before it counts as silent; 0 lets the cluster choose.
     pub silent_after_s: u64,
     pub added_ms: u64,
+    /// Whether `added_ms` comes from a synchronized clock.
     pub clock_certain: bool,
 }
 
@@ -37,12 +39,14 @@ impl TableRecord for Camera {
         if table.records.is_empty() {
             return Ok(0);
         }
+
         let listed = target.client.list_cameras().await;
         let Some(listed) = target.if_supported(listed, "the list of cameras was not restored")? else {
             return Ok(0);
         };
         let present: Vec<String> =
             listed.cameras.into_iter().filter_map(|status| Some(status.camera?.name)).collect();
+
         let mut restored_count = 0;
         for saved in table.records.iter().filter(|saved| !present.contains(&saved.name)) {
             let Camera { name, prefix, key_id, silent_after_s, added_ms, clock_certain } = saved.clone();

@@ -1,4 +1,7 @@
-//! What a backup directory has: its backups, and the retention policy that it remembers in `retention.json`.
+//! Lists the backups in a directory, and loads and saves its retention policy in `retention.json`.
+//!
+//! The modules `retention` and `loss` do no I/O. This one reads the keys for them, to compare each backup
+//! (`old`) with its successor (`next`).
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -19,7 +22,7 @@ use transfer::bucket_rules::can_delete;
 pub const POLICY_FILE: &str = "retention.json";
 
 pub struct Catalog {
-    /// The oldest first.
+    /// The readable backups, oldest first.
     pub backups: Vec<BackupSummary>,
     /// Backups that cannot be read, with the reasons.
     pub damaged: Vec<(ManifestName, String)>,
@@ -37,12 +40,13 @@ impl Catalog {
         Ok(catalog)
     }
 
+    /// Returns the names of all backups: first the readable ones, then the damaged ones.
     pub fn names(&self) -> Vec<ManifestName> {
         let readable = self.backups.iter().map(|backup| &backup.name);
         readable.chain(self.damaged.iter().map(|(name, _)| name)).cloned().collect()
     }
 
-    /// The directory's policy, with all protection that its backups call for; `None` if its file is damaged.
+    /// Returns the stored policy, updated to protect the backups that need it; `None` if its file is damaged.
     pub fn policy(&self, repository: &Repository) -> Result<Option<Policy>, Error> {
         let mut policy = self.stored_policy(repository)?;
         if let Some(policy) = &mut policy {
@@ -51,7 +55,8 @@ impl Catalog {
         Ok(policy)
     }
 
-    /// The policy as it was last written; `None` if its file is damaged.
+    /// Returns the policy as it was last written, or the initial one if there is no file; `None` if the file
+    /// is damaged.
     pub fn stored_policy(&self, repository: &Repository) -> Result<Option<Policy>, Error> {
         Ok(match repository.read(Path::new(POLICY_FILE))? {
             Some(bytes) => {
@@ -61,13 +66,14 @@ impl Catalog {
         })
     }
 
-    /// Reads the keys of the backups that the policy has not compared yet.
+    /// Updates which backups the policy protects. This reads the keys of those that it has not compared yet.
     pub fn update(&self, repository: &Repository, policy: &mut Policy) {
         policy.update(&self.backups, &self.names(), |old, next| compare(repository, old, next));
     }
 }
 
-/// What `next` has lost; `None` if it is damaged. Keys that cannot be read in `old` have no copy to protect.
+/// Returns what was lost between `old` and `next`; `None` if either manifest, or a key file of `next`, is
+/// damaged. Damaged key files of `old` are skipped, because they hold no copy to protect.
 fn compare(repository: &Repository, old: &ManifestName, next: &ManifestName) -> Option<SuccessorDiff> {
     let old = repository.manifest(old).ok()?.ok()?;
     let next = repository.manifest(next).ok()?.ok()?;
@@ -77,6 +83,7 @@ fn compare(repository: &Repository, old: &ManifestName, next: &ManifestName) -> 
             folder.strip_suffix(b"/") == Some(bucket.name.as_bytes()) && can_delete(&bucket.rules())
         })
     };
+
     let mut is_intact = true;
     let next_files = next.files.iter().map_while(|file| {
         let records = repository.records(file);
@@ -84,32 +91,37 @@ fn compare(repository: &Repository, old: &ManifestName, next: &ManifestName) -> 
         records
     });
     let old_files = old.files.iter().filter_map(|file| repository.records(file));
-    // A rule that is new may itself be the mistake.
+
+    // A rule excuses a loss only if both backups have one, because a new rule may itself be the mistake.
     let has_rules = |folder: &[u8]| has_deletion_rule(&old, folder) && has_deletion_rule(&next, folder);
     let arrived = arrivals(
         unshared_records(repository, &old, &next),
         unshared_records(repository, &next, &old),
         |folder| has_deletion_rule(&next, folder),
     );
+
     let mut old_counts = KeyCounts::of_same_rules(&old, &next);
     let mut next_counts = old_counts.clone();
     let old_records = old_files.flatten().inspect(|record| old_counts.add(record));
     let next_records = next_files.flatten().inspect(|record| next_counts.add(record));
     let mut folder_losses = losses(old_records, next_records, has_rules, &arrived);
+
     // On full disks, `delete-oldest` replaces old files by new ones even without a size limit.
     folder_losses.retain(|loss| {
         let turns_over = deletes_oldest(&old, &loss.folder) && deletes_oldest(&next, &loss.folder);
         loss.has_shrunk() || loss.is_rewritten() || !turns_over
     });
+
     is_intact
         .then(|| SuccessorDiff { losses: folder_losses, under_rules: old_counts.with_next(&next_counts) })
 }
 
-/// The number of keys in some folders.
+/// The number of keys in selected buckets, by the bucket's name with a trailing slash.
 #[derive(Clone)]
 struct KeyCounts(BTreeMap<Vec<u8>, u64>);
 
 impl KeyCounts {
+    /// Starts a count at 0 for each bucket that has the same deletion rule in both backups.
     fn of_same_rules(old: &Manifest, next: &Manifest) -> KeyCounts {
         let buckets =
             old.buckets.iter().filter(|old| next.buckets.iter().any(|next| has_same_rule(old, next)));
@@ -122,12 +134,14 @@ impl KeyCounts {
         }
     }
 
+    /// Sums these counts and those of the next backup. Buckets that have become empty are left out.
     fn with_next(&self, next: &KeyCounts) -> UnderRules {
         let not_emptied = self.0.iter().filter(|(folder, _)| next.0[*folder] > 0);
         UnderRules { keys: not_emptied.map(|(_, keys)| keys).sum(), next_keys: next.0.values().sum() }
     }
 }
 
+/// Returns whether both are the same bucket, and delete files at the same age or at the same size limit.
 fn has_same_rule(old: &Bucket, next: &Bucket) -> bool {
     let has_same_keep = old.keep_s > 0 && old.keep_s == next.keep_s;
     let has_same_max = old.max_bytes > 0 && old.max_bytes == next.max_bytes;
@@ -141,7 +155,7 @@ fn deletes_oldest(backup: &Manifest, folder: &str) -> bool {
         .any(|bucket| bucket.deletes_oldest && folder.strip_suffix('/') == Some(bucket.name.as_str()))
 }
 
-/// The keys in those files of a backup that the other one lacks.
+/// Returns the records in those key files of `backup` that `other` does not share. Skips damaged files.
 fn unshared_records(
     repository: &Repository,
     backup: &Manifest,
@@ -174,7 +188,7 @@ mod tests {
     use super::*;
     use crate::repository::{FileKind, OpenMode};
 
-    /// A backup with one key that never changes, and this one. Returns the file with the latter.
+    /// Saves a backup with `key` and one key that never changes. Returns the hash of the file that has `key`.
     fn save(repository: &Repository, key: &str, rules: BucketRules) -> blake3::Hash {
         let buckets = vec![Bucket { name: "cams".into(), rules: Some(rules), ..Default::default() }];
         let mut manifest =
@@ -187,6 +201,7 @@ mod tests {
         files[1]
     }
 
+    /// Updates and saves the policy, and returns the numbers of the protected backups.
     fn protected(repository: &Repository) -> Vec<u64> {
         let catalog = Catalog::read(repository).unwrap();
         let policy = catalog.policy(repository).unwrap().unwrap();
@@ -216,6 +231,7 @@ mod tests {
             let rules = BucketRules { when_full: when_full.into(), ..Default::default() };
             let buckets = vec![Bucket { name: "cams".into(), rules: Some(rules), ..Default::default() }];
             let head = FreezeResponse { buckets, ..Default::default() };
+
             for pictures in [10..30, 30..50] {
                 let lines: Vec<_> =
                     pictures.map(|n| format!(r#"{{"key":"cams/{n}","value":"{n}{n}"}}"#)).collect();
@@ -224,6 +240,7 @@ mod tests {
                 manifest.files.push(file.to_hex().to_string());
                 repository.complete(&manifest).unwrap();
             }
+
             assert_eq!(protected(&repository).len(), count, "{when_full:?}");
         }
     }
@@ -236,6 +253,7 @@ mod tests {
         let file = save(&repository, "cams/2", BucketRules::default());
         std::fs::remove_file(repository.path_of(FileKind::Keys, &file)).unwrap();
         assert!(protected(&repository).is_empty());
+
         save(&repository, "z", BucketRules::default());
         assert_eq!(protected(&repository), [1]);
     }
@@ -247,6 +265,7 @@ mod tests {
         save(&repository, "cams/1", BucketRules::default());
         save(&repository, "cams/2", BucketRules::default());
         assert!(protected(&repository).is_empty());
+
         repository.delete_manifests(&repository.manifests().unwrap()[1..]).unwrap();
         save(&repository, "z", BucketRules::default());
         assert_eq!(protected(&repository), [1]);
@@ -256,6 +275,7 @@ mod tests {
     fn the_same_rule_explains_a_fall_of_all_keys_unless_none_is_left() {
         let keep = |keep_s| BucketRules { keep_s, ..Default::default() };
         let max = |max_bytes| BucketRules { max_bytes, when_full: WhenFull::DeleteOldest.into(), keep_s: 0 };
+
         for (old, next, left, count) in [
             (keep(60), keep(60), 5, 0),
             (max(60), max(60), 5, 0),
@@ -278,6 +298,7 @@ mod tests {
                 }
                 repository.complete(&manifest).unwrap();
             }
+
             assert_eq!(protected(&repository).len(), count, "{old:?} {next:?} {left}");
         }
     }

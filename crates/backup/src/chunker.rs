@@ -1,8 +1,10 @@
 //! Splits the keys of a backup into files, so that a new key changes one file and not all that follow.
 //!
-//! A file ends after a key whose hash says so, whatever its neighbours are.
+//! This is content-defined chunking: a key's hash decides whether a file ends after it, whatever its
+//! neighbours are.
 
-/// One key in so many ends a file.
+/// A key ends a file if the first byte of its hash is a multiple of this. That holds for 0 and 255, and so
+/// for one key in 128.
 const BOUNDARY_DIVISOR: u8 = 255;
 /// A file ends in any case once it has this size; long values could fill the memory otherwise.
 const FILE_MAX_BYTES: usize = 8 << 20;
@@ -13,7 +15,7 @@ pub struct Chunker {
 }
 
 impl Chunker {
-    /// Takes the line of the next key. Returns a file if it is complete.
+    /// Appends the line of the next key. Returns the contents of the file if this key completes it.
     pub fn add(&mut self, key: &[u8], line: &[u8]) -> Option<Vec<u8>> {
         self.lines.extend_from_slice(line);
         let ends_file = blake3::hash(key).as_bytes()[0].is_multiple_of(BOUNDARY_DIVISOR)
@@ -21,7 +23,7 @@ impl Chunker {
         ends_file.then(|| std::mem::take(&mut self.lines))
     }
 
-    /// The last file, if there is anything left.
+    /// Returns the contents of the last file; `None` if no lines are left.
     pub fn finish(self) -> Option<Vec<u8>> {
         (!self.lines.is_empty()).then_some(self.lines)
     }

@@ -1,5 +1,5 @@
-//! CORS rules in a backup, and their restore. Other rules that a bucket has by now stay, unless the user overwrites
-//! all of the bucket.
+//! CORS rules in a backup, and their restore. A bucket that has different rules by now keeps them, unless the
+//! user overwrites the whole bucket.
 
 use proto::v1::{self, RestoreResult};
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::table::{RecordTable, RestoreTarget, TableRecord};
 use client::Error;
 
-/// The manifest has the rules with their bucket.
+/// The CORS rules of one bucket. The manifest stores them in the bucket's entry, not in this form.
 #[derive(Clone)]
 pub struct SavedCors {
     pub bucket: String,
@@ -41,6 +41,7 @@ impl TableRecord for SavedCors {
             rules: rules.into_iter().map(rule).collect(),
             is_partial: false,
         };
+
         snapshot.cors.iter().cloned().map(save).collect()
     }
 
@@ -57,6 +58,7 @@ impl TableRecord for SavedCors {
             expose_headers,
             max_age_s,
         };
+
         let mut restored_count = 0;
         for SavedCors { bucket, rules, is_partial } in &table.records {
             let cors =

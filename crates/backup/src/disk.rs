@@ -8,10 +8,10 @@ use std::{
 
 use rustix::fs::{Advice, fadvise, statfs, statvfs};
 
-/// `MSDOS_SUPER_MAGIC`, and the largest file on FAT32.
+/// The file system type that `statfs` reports for FAT (`MSDOS_SUPER_MAGIC`).
 const FAT: u32 = 0x4d44;
 const FAT_FILE_MAX_BYTES: u64 = u32::MAX as u64;
-/// ext4 reports these blocks as free, but keeps them even from root.
+/// ext4 keeps one block in 50, up to the maximum below, even from root, but reports them as free.
 const EXT4_RESERVE_DIVISOR: u64 = 50;
 const EXT4_RESERVE_MAX_BLOCKS: u64 = 4_096;
 
@@ -43,12 +43,13 @@ pub fn free_bytes(dir: &Path) -> Option<u64> {
     Some(blocks.saturating_mul(disk.f_frsize))
 }
 
-/// Each file takes a multiple of this, which is 128 KiB on a large disk with exFAT.
+/// Returns the block size, or 1 if it is unknown. Each file takes a multiple of it, which matters on a large
+/// disk with exFAT, where it is 128 KiB.
 pub fn block_bytes(dir: &Path) -> u64 {
     statvfs(dir).map_or(1, |disk| disk.f_frsize.max(1))
 }
 
-/// No larger file fits, even if the disk is empty.
+/// Returns a size above which no file fits, even if the disk is empty; `u64::MAX` if no limit is known.
 pub fn file_max_bytes(dir: &Path) -> u64 {
     let capacity = statvfs(dir).ok().map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize));
     let capacity = capacity.filter(|bytes| *bytes > 0).unwrap_or(u64::MAX);

@@ -20,6 +20,7 @@ impl Restorer<'_> {
     pub async fn preview(&self, report: &mut dyn OutcomeSink) -> Result<(), Error> {
         let order = self.order().await?;
         let mut lookup = RemoteLookup::new(self.client.clone(), self.prefix);
+
         for (number, file) in self.manifest.files.iter().enumerate() {
             let records =
                 self.records(file).await.inspect_err(|error| report.add(RestoreOutcome::Failed(error)));
@@ -28,6 +29,7 @@ impl Restorer<'_> {
                     report.add(RestoreOutcome::TooOld(record));
                     continue;
                 }
+
                 let result = match lookup.find(&record.key).await? {
                     None => self.preview_write(record, false, report)?,
                     Some(existing)
@@ -46,7 +48,8 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// `None` if it would fail.
+    /// Reports that a key would be written. If the backup lacks the value, reports a failure instead and
+    /// returns `None`.
     fn preview_write(
         &self,
         record: &BackupRecord,
@@ -58,6 +61,7 @@ impl Restorer<'_> {
             report.add(RestoreOutcome::Failed(&Error::new(Kind::Verification, message, "")));
             return Ok(None);
         }
+
         report.would_write(&record.key, replaces)?;
         Ok(Some(RestoreResult::Done))
     }

@@ -2,8 +2,8 @@
 //!
 //! - A file gets its name only after its bytes were verified, and all files are durable at the end.
 //! - Nothing is written outside of the folder, or into the backup.
-//! - A file with other contents stays, unless the user wants to replace it. One with the same contents is skipped, so the
-//!   same command resumes.
+//! - A file with other contents stays, unless the user wants to replace it. One with the same contents is
+//!   skipped, so the same command resumes.
 //! - Only a full disk stops the work. Any other failure is reported for its key.
 
 use std::{
@@ -31,19 +31,21 @@ use crate::{
     restore_plan::RestorePlan,
 };
 
+/// Writes the keys that begin with `prefix` into the destination folder at `path`.
 pub struct Exporter<'a> {
     plan: &'a RestorePlan,
     prefix: &'a [u8],
     overwrite: bool,
     path: &'a Path,
     folder: Arc<Folder>,
+    /// Detects at the end whether the folder has gone meanwhile, as when its disk was unplugged.
     pinned: PinnedFolder,
     /// The backup's directory relative to the folder, if it is in there.
     backup_inside: Option<PathBuf>,
 }
 
 impl<'a> Exporter<'a> {
-    /// Creates the folder if it is missing.
+    /// Opens the destination folder, and creates it if it is missing. Refuses a folder inside the backup.
     pub fn open(
         plan: &'a RestorePlan,
         prefix: &'a [u8],
@@ -57,12 +59,14 @@ impl<'a> Exporter<'a> {
             let message = format!("{} is part of the backup", path.display());
             return Err(Error::new(Kind::Usage, message, "name a folder outside of it"));
         }
+
         let folder = Arc::new(Folder::open(path).map_err(|error| file_error("open", path, error))?);
         let pinned = PinnedFolder::open(path).map_err(|error| file_error("open", path, error))?;
         let backup_inside = backup.strip_prefix(resolved).ok().map(PathBuf::from);
         Ok(Exporter { plan, prefix, overwrite, path, folder, pinned, backup_inside })
     }
 
+    /// Writes the files, reports their outcomes, and syncs the folder.
     pub async fn write(&self, progress: &dyn Progress, outcomes: &mut dyn OutcomeSink) -> Result<(), Error> {
         let mut mapper = PathMapper::new(self.folder.clone());
         for file in &self.plan.manifest.files {
@@ -81,6 +85,7 @@ impl<'a> Exporter<'a> {
                 }
             }
         }
+
         let folder = self.folder.clone();
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
         synced.map_err(|error| file_error("sync", self.path, error))?;
@@ -101,7 +106,7 @@ impl<'a> Exporter<'a> {
         Ok(())
     }
 
-    /// `None` if the key only stands for a folder.
+    /// Exports one key, and returns the outcome; `None` if the key only stands for a folder.
     async fn write_key<'r>(
         &self,
         record: &'r BackupRecord,
@@ -113,6 +118,7 @@ impl<'a> Exporter<'a> {
         {
             return Err(Error::new(Kind::File, "it would be inside the backup", "name another folder"));
         }
+
         let Some(path) = mapper.map(&record.key, size_of(record)).map_err(destination_error)? else {
             return Ok(None);
         };
@@ -121,6 +127,7 @@ impl<'a> Exporter<'a> {
             ExistingFile::Different if !self.overwrite => return Ok(Some(RestoreOutcome::Kept(record))),
             ExistingFile::Different | ExistingFile::Nothing => {}
         }
+
         let blob = self.open_blob(record).await?;
         let written = record.written.map(|time| WallTime { ms: time.ms, is_certain: time.certain });
         let mut sink = self.folder.sink(&path, written).await?.with_mtime();
@@ -131,7 +138,8 @@ impl<'a> Exporter<'a> {
         result.map(|()| Some(RestoreOutcome::Written(record)))
     }
 
-    /// `None` if the value is small, or missing.
+    /// Opens the record's blob in the backup; `None` if the value is inside the record, or the blob is
+    /// missing.
     async fn open_blob(&self, record: &BackupRecord) -> Result<Option<File>, Error> {
         let Some(hash) = hash_of(record) else { return Ok(None) };
         let path = self.plan.repository.path_of(FileKind::Blob, &hash);
@@ -141,6 +149,7 @@ impl<'a> Exporter<'a> {
         }
     }
 
+    /// Compares the file at `path`, if there is one, with the record's value.
     async fn existing(&self, record: &BackupRecord, path: PathBuf) -> Result<ExistingFile, Error> {
         let folder = self.folder.clone();
         let size = size_of(record);

@@ -1,14 +1,16 @@
-//! Where the fencing numbers of locks continue after a restore into another cluster.
+//! Keeps the fencing numbers (*fences*) of locks growing after a restore into another cluster, by setting a
+//! *floor* that all later ones exceed.
 //!
-//! Locks were also taken after the backup: in the old cluster, and in any other that was restored from it. So the
-//! floor is far above what the backup knows, and grows with time faster than any cluster writes.
+//! Locks were also taken after the backup: in the old cluster, and in any other that was restored from it. So
+//! the floor is far above what the backup knows, and grows with time faster than any cluster writes.
 
 use std::time::UNIX_EPOCH;
 
 use crate::{manifest::Manifest, table::RestoreTarget};
 use client::Error;
 
-/// Covers two years of 1,000 writes a second, even if the clock is wrong.
+/// The least distance from the backup's highest fence to the floor. It covers two years of 1,000 writes a
+/// second, even if the clock is wrong.
 const JUMP: u64 = 1 << 36;
 const FENCES_PER_MS: u64 = 1_000;
 /// A wrong clock must not use up the numbers below 2^53: times after the year 2112 are ignored, and a backup's
@@ -16,13 +18,14 @@ const FENCES_PER_MS: u64 = 1_000;
 const CLOCK_MAX_MS: u64 = (1 << 52) / FENCES_PER_MS;
 const AGE_MAX_MS: u64 = 365 * 86_400_000;
 
-/// Moves the fences of another cluster beyond all that the cluster of the backup has given out.
+/// Moves the target's fences beyond all that the backup's cluster has given out. Does nothing if the target
+/// is that same cluster.
 pub async fn raise(manifest: &Manifest, target: &RestoreTarget<'_>) -> Result<(), Error> {
     let now_ms = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
     if target.is_same_cluster() { Ok(()) } else { target.client.raise_fence(floor(manifest, now_ms)).await }
 }
 
-/// `now_ms`: since 1970.
+/// Returns the floor for a restore at `now_ms`, in milliseconds since 1970.
 fn floor(manifest: &Manifest, now_ms: u64) -> u64 {
     let now_ms = if now_ms > CLOCK_MAX_MS { 0 } else { now_ms };
     let age_ms = manifest.time_ms.map_or(0, |time_ms| now_ms.saturating_sub(time_ms).min(AGE_MAX_MS));

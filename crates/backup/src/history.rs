@@ -1,4 +1,4 @@
-//! Older backups that have keys which the restored one lacks. Backups that cannot be read are skipped.
+//! Finds older backups that have keys which the restored one lacks. Backups that cannot be read are skipped.
 
 use std::collections::{HashMap, HashSet};
 
@@ -20,8 +20,8 @@ pub struct OlderBackup {
     pub keys: u64,
 }
 
-/// The newest backup with keys that `chosen` lacks, followed by the one with the most such keys if that is
-/// another. Only keys with this prefix count.
+/// Among the backups before `chosen`, returns the newest one with keys that `chosen` lacks, followed by the
+/// one with the most such keys if that is another. Only keys with this prefix and a saved value count.
 pub fn find_older_backups(
     repository: &Repository,
     name: &ManifestName,
@@ -32,6 +32,7 @@ pub fn find_older_backups(
     if older.peek().is_none() {
         return Ok(Vec::new());
     }
+
     let key_digests = |manifest: &Manifest, file: &str| -> Vec<u64> {
         let lines =
             blake3::Hash::from_hex(file).ok().and_then(|hash| repository.keys(&hash)).unwrap_or_default();
@@ -41,7 +42,8 @@ pub fn find_older_backups(
         records.map(|record| digest(&record.key)).collect()
     };
     let present: HashSet<u64> = chosen.files.iter().flat_map(|file| key_digests(chosen, file)).collect();
-    // Backups share most of their files.
+
+    // Backups share most of their key files, so the count of each file is cached.
     let mut counts: HashMap<(String, bool), u64> = HashMap::new();
     let mut best_backups: Vec<OlderBackup> = Vec::new();
     for (name, manifest) in older.filter(|(_, manifest)| prefix.starts_with(&manifest.prefix())) {
@@ -51,6 +53,7 @@ pub fn find_older_backups(
                 || key_digests(&manifest, file).iter().filter(|key| !present.contains(key)).count() as u64;
             keys += *counts.entry((file.clone(), manifest.is_complete())).or_insert_with(count);
         }
+
         if keys > best_backups.last().map_or(0, |most| most.keys) {
             best_backups.truncate(1);
             best_backups.push(OlderBackup { number: name.number, time: manifest.time, keys });
@@ -59,7 +62,7 @@ pub fn find_older_backups(
     Ok(best_backups)
 }
 
-/// The wanted backups of the same cluster, the newest first.
+/// Returns the readable backups of `chosen`'s cluster that `is_wanted` accepts, newest first.
 pub fn backups_of_same_cluster(
     repository: &Repository,
     chosen: &Manifest,
@@ -71,7 +74,7 @@ pub fn backups_of_same_cluster(
     Ok(manifests.filter(move |(_, manifest)| manifest.cluster_id == chosen.cluster_id))
 }
 
-/// Stands for a key, so that millions fit into memory. A collision only makes a count too low.
+/// Hashes a key to 64 bits, so that millions fit into memory. A collision only makes a count too low.
 fn digest(key: &[u8]) -> u64 {
     u64::from_le_bytes(*blake3::hash(key).as_bytes().first_chunk().expect("a hash has 32 bytes"))
 }

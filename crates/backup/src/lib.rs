@@ -1,20 +1,21 @@
-//! Backups in a folder: `save` writes them, `verify` checks them, and `restore` restores them.
-//! `export` writes one out as plain files. Nothing here prints: the caller implements the traits of [`progress`].
+//! Backups in a folder: `save` writes them, `verify` checks them, and `restore` restores them. `export`
+//! writes one out as plain files. Nothing here prints: the caller implements the traits of [`progress`].
 //!
 //! | name in the folder | contents |
 //! |---|---|
-//! | `images/ab/ab…` | a value above 64 KiB; the name is its BLAKE3 hash |
-//! | `keys/cd/cd…` | some hundred keys in order, one JSON object a line ([`record`]); the name is the hash of the file |
-//! | `moments/000012-DATE-HASH.json` | a backup ([`manifest`]): buckets, access keys, cameras, receivers, logins, and the hashes of its files in `keys` |
+//! | `images/ab/ab…` | a *blob*: a value above 64 KiB; the name is its BLAKE3 hash |
+//! | `keys/cd/cd…` | a *key file*: about 128 keys in order, one JSON object a line ([`record`]); the name is the hash of the file |
+//! | `moments/000012-DATE-HASH.json` | the [`manifest`] of a backup: buckets, access keys, cameras, receivers, logins, and the hashes of its key files |
 //! | `authorities/ID.json` | only with `--authority`: the private keys of the cluster's authorities ([`authority`]) |
 //! | `retention.json` | how many backups stay, which ones are protected, and why ([`retention`]) |
 //! | `damaged` | what the last `--verify` has found, if anything |
-//! | `new/` | blobs being downloaded; what an interrupted backup left there is used by the next one |
+//! | `new/` | files that are not durable yet; the next backup reuses the intact blobs of an interrupted one |
 //!
 //! Promises:
-//! - Files never change, except damaged ones, `retention.json` and those in `authorities`, and what has not changed in the
-//!   cluster has the same files. So the next backup writes only what is new, and `rsync` and `restic` copy only
-//!   that. A backup that is trimmed on a full disk gets a new manifest with the same number.
+//! - Files never change, except damaged ones, `retention.json` and those in `authorities`, and what has not
+//!   changed in the cluster has the same files. So the next backup writes only what is new, and `rsync` and
+//!   `restic` copy only that. A backup that is trimmed on a full disk gets a new manifest with the same
+//!   number.
 //! - A manifest gets its name last, once everything that it names is on the disk. So a disk that is pulled in
 //!   the middle still has all earlier backups.
 //! - Nothing but files with such names is ever deleted, and only once no manifest needs them. Backups of

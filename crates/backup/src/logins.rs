@@ -1,5 +1,5 @@
-//! Logins and their revocations in a backup or a saved authority, and their restore. They contain no secret, and
-//! matter only in a cluster that was created with the same authority.
+//! Logins and their revocations in a backup or a saved authority, and their restore. They contain no secret,
+//! and matter only in a cluster that was created with the same authority.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::{
 use client::Error;
 use transfer::text::counted;
 
-/// As `Login` of the protocol, with bytes in hex.
+/// The JSON form of the protocol's `Login`. `token_id` and `authority` are in hex.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
     pub id: u64,
@@ -87,6 +87,7 @@ impl TableRecord for Login {
         records.extend(logins.into_values());
     }
 
+    /// Restores the logins, the revoked ones first. The returned count includes only the revoked ones.
     async fn restore(table: &RecordTable<Login>, target: &RestoreTarget<'_>) -> Result<u64, Error> {
         let RestoreTarget { client, progress, .. } = target;
         let Some(own_login) = &client.options.login else { return Ok(0) };
@@ -94,11 +95,13 @@ impl TableRecord for Login {
         if target.is_same_cluster() {
             return Ok(0);
         }
+
         // Certificates name the id of the cluster that made the first authority.
         let has_own_authority = client.cluster() == Some(own_login.cluster_id);
         let mut logins: Vec<_> = table.records.iter().map(Login::to_wire).collect();
         logins.sort_by_key(|login| login.revoked.is_none());
         let revoked = logins.iter().filter(|login| login.revoked.is_some()).count() as u64;
+
         match client.restore_logins(&logins).await {
             Err(error) if error.reason == Reason::ProtocolVersion => {
                 if revoked > 0 && !has_own_authority {

@@ -1,4 +1,4 @@
-//! Finds the top-level folders that lost much between two backups. No input or output.
+//! Finds the top-level folders that lost much between two backups. Does no I/O.
 //!
 //! It needs only the keys, which backups of every version have, and reads them in constant memory. What the
 //! user asked to have deleted is no loss: keys with a time to live, and folders with deletion rules.
@@ -14,22 +14,24 @@ use crate::{
 };
 use transfer::escape::escape;
 
-/// Fewer files with other contents are ordinary edits, and fewer keys outside any folder are settings.
+/// The least number of changed or replaced files that is a loss; fewer are ordinary edits. Also the least
+/// number of keys outside any folder that count as a folder; fewer are settings.
 const MANY_FILES: u64 = 20;
-/// Of one comparison. Those of the largest folders are kept.
+/// Limit on the losses from one comparison. Those of the largest folders are kept.
 const LOSSES_MAX: usize = 100;
 
-/// A folder in one backup, and in the next.
+/// Compares a folder in one backup (`files`, `bytes`) with the same folder in the next backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FolderLoss {
-    /// With its slash, escaped as in messages; empty for the keys outside any folder.
+    /// The folder's name with its slash, escaped as in messages; empty for the keys outside any folder.
     pub folder: String,
     pub files: u64,
     pub bytes: u64,
     pub next_files: u64,
     pub next_bytes: u64,
-    /// Files that are in both, with other contents and with the same.
+    /// Files that are in both backups, with different contents.
     pub changed: u64,
+    /// Files that are in both backups, with the same contents.
     pub unchanged: u64,
     /// Deleted or changed files whose contents have appeared under another key.
     #[serde(default)]
@@ -42,20 +44,24 @@ impl FolderLoss {
         self.files.saturating_sub(self.unchanged).saturating_sub(self.renamed)
     }
 
+    /// Returns whether the folder has fallen below half of its files, or half of its bytes.
     pub fn has_shrunk(&self) -> bool {
         self.next_files.saturating_mul(2) < self.files || self.next_bytes.saturating_mul(2) < self.bytes
     }
 
-    /// Deleted files count towards the half, so that a mix of both mistakes does not hide either.
+    /// Returns whether many files have changed, and fewer than half are unchanged. Deleted files count
+    /// towards that half, so that a mix of both mistakes does not hide either.
     pub fn is_rewritten(&self) -> bool {
         self.changed >= MANY_FILES && 2 * self.unchanged < self.files
     }
 
-    /// Ransomware that turns `a.jpg` into `a.jpg.locked` changes no file, and the folder keeps its size.
+    /// Returns whether many files, and more than half, were lost, however many are new. This catches
+    /// ransomware that turns `a.jpg` into `a.jpg.locked`: it changes no file, and the folder keeps its size.
     fn is_replaced(&self) -> bool {
         self.lost_files() >= MANY_FILES && 2 * self.lost_files() > self.files
     }
 
+    /// Counts one key, given its record in each backup that has it.
     fn count(&mut self, old: Option<&BackupRecord>, next: Option<&BackupRecord>, arrived: &BlobFilter) {
         if let Some(old) = old {
             self.files += 1;
@@ -65,6 +71,7 @@ impl FolderLoss {
             self.next_files += 1;
             self.next_bytes += size_of(next);
         }
+
         let Some(hash) = old.map(content_hash) else { return };
         if next.map(content_hash) == Some(hash) {
             self.unchanged += 1;
@@ -75,8 +82,8 @@ impl FolderLoss {
     }
 }
 
-/// The contents of the keys that are new or changed in `next`. Those in a folder with deletion rules do not count,
-/// because they will be deleted unnoticed.
+/// Returns the content hashes of the keys that are new or changed in `next`, to recognize renamed files. Keys
+/// with a time to live, or in a folder with deletion rules, do not count: they will be deleted unnoticed.
 pub(crate) fn arrivals(
     old: impl Iterator<Item = BackupRecord>,
     next: impl Iterator<Item = BackupRecord>,
@@ -99,12 +106,15 @@ pub fn folder_of(key: &[u8]) -> &[u8] {
     &key[..key.iter().position(|byte| *byte == b'/').map_or(0, |slash| slash + 1)]
 }
 
+/// Returns whether the key has no time to live.
 fn is_lasting(record: &BackupRecord) -> bool {
     record.expires == 0
 }
 
-/// The losses, those of the largest folders first. Both lists of keys are in byte order. `has_rules` gets a
-/// folder with its slash.
+/// Compares the keys of two backups, and returns the losses, those of the largest folders first.
+///
+/// Both lists must be in byte order. `has_rules` says whether a folder, named with its slash, has deletion
+/// rules. `arrived` is the result of `arrivals`.
 pub(crate) fn losses(
     old: impl Iterator<Item = BackupRecord>,
     next: impl Iterator<Item = BackupRecord>,
@@ -119,6 +129,7 @@ pub(crate) fn losses(
             folder_losses.truncate(LOSSES_MAX);
         }
     };
+
     let mut old = old.filter(is_lasting).peekable();
     let mut next = next.filter(is_lasting).peekable();
     // The keys of a folder are adjacent. Those outside any folder lie between the folders.
@@ -139,6 +150,7 @@ pub(crate) fn losses(
         let has_key = |record: &BackupRecord| record.key == key;
         counts.count(old.next_if(has_key).as_ref(), next.next_if(has_key).as_ref(), arrived);
     }
+
     record_if_lost(&folder, inside);
     if outside.files >= MANY_FILES {
         record_if_lost(b"", outside);
@@ -161,6 +173,7 @@ mod tests {
         numbers.map(record).collect()
     }
 
+    /// Returns the names of the folders that have a loss, without regard to rules or renames.
     fn lost(old: &[Vec<BackupRecord>], next: &[Vec<BackupRecord>]) -> Vec<String> {
         let sorted = |parts: &[Vec<BackupRecord>]| {
             let mut records = parts.concat();
@@ -187,7 +200,7 @@ mod tests {
 
     #[test]
     fn thresholds() {
-        // Of so many files, some stay as they are, and some get another value. The rest is deleted.
+        // Of `all` files, `unchanged` stay as they are, and `changed` get `value`. The rest are deleted.
         for (all, unchanged, changed, value, is_loss) in [
             (4, 2, 0, "", false),
             (5, 2, 0, "", true),

@@ -1,4 +1,7 @@
 //! The manifest of a backup: the snapshot's metadata, and the files that hold its keys.
+//!
+//! A backup is *incomplete* if it has keys without their values, and *stale* if it was read from one board,
+//! without a quorum.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +20,13 @@ use crate::{
 };
 use transfer::text::timestamp;
 
-/// Of this file and of the files in `keys`. A later format has another number, and old programs refuse it.
+/// The format number of an ordinary manifest and its key files. Programs refuse numbers that they do not
+/// know.
 pub const FORMAT: u32 = 1;
-/// Of a backup with `unsaved` values. Programs that do not know that field must not take it for complete. They
-/// refuse to restore it, and delete nothing in its directory.
+/// The format number of a backup with `unsaved` values. Programs that do not know that field must not take
+/// the backup for complete. They refuse to restore it, and delete nothing in its directory.
 const FORMAT_UNSAVED: u32 = 2;
-/// Of a `stale` backup, which such programs must not take for the newest.
+/// The format number of a stale backup, which programs that do not know `stale` must not take for the newest.
 const FORMAT_STALE: u32 = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,24 +36,26 @@ pub struct Manifest {
     pub cluster: String,
     #[serde(default)]
     pub cluster_id: String,
-    /// By the clock of the node that took the snapshot. If it is `stale`: when its last value was written.
+    /// When the snapshot was taken, by its node's clock. For a stale backup, when its last value was written.
     pub time: String,
     /// The same in milliseconds since 1970; earlier versions did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_ms: Option<u64>,
+    /// The last log index that the snapshot includes.
     pub revision: u64,
     /// No lock had a fence above `revision` plus this.
     #[serde(default)]
     pub fence_offset: u64,
-    /// Only keys that begin with this; empty: all.
+    /// The backup has only keys with this prefix, which is in `prefix_b64` instead if it is not valid UTF-8.
+    /// If both are `None`, it has all keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     prefix: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     prefix_b64: Option<String>,
     pub keys: u64,
-    /// Total size of their values.
+    /// The total size of the values.
     pub bytes: u64,
-    /// What `expires` of a key is compared with, in seconds.
+    /// The cluster's expiry clock at the snapshot, in seconds. A key's `expires` refers to this clock.
     pub expiry_time: u64,
     pub buckets: Vec<Bucket>,
     pub access_keys: Vec<AccessKey>,
@@ -59,7 +65,7 @@ pub struct Manifest {
     /// `None` if the program that made the backup did not know notifications.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub receivers: Option<Vec<Receiver>>,
-    /// Including the revoked ones.
+    /// The cluster's logins, including the revoked ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub logins: Vec<Login>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,14 +78,15 @@ pub struct Manifest {
     /// Hashes of values that were too large for the disk.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unsaved: BTreeSet<String>,
-    /// Set if it was read from one board, without a quorum.
+    /// Set if the backup was read from one board, without a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<Staleness>,
-    /// The buckets whose keys it gave up when the disk was full.
+    /// The buckets whose keys were later removed from this backup, because the disk was full.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trimmed: Vec<String>,
 }
 
+/// The origin of a stale backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Staleness {
     pub board: String,
@@ -87,15 +94,17 @@ pub struct Staleness {
     pub committed_revision: u64,
 }
 
+/// A bucket's name and rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bucket {
     pub name: String,
-    /// 0: for ever.
+    /// The age at which files are deleted; 0 keeps them for ever.
     pub keep_s: u64,
-    /// 0: no limit.
+    /// The bucket's size limit; 0 if it has none.
     pub max_bytes: u64,
+    /// Whether the bucket deletes its oldest files when it is full, rather than refusing new ones.
     pub deletes_oldest: bool,
-    /// How long its trash keeps files, which are not in the backup; 0: it has none.
+    /// How long the bucket's trash keeps files; 0 if it has no trash. Files in the trash are not backed up.
     #[serde(default)]
     pub trash_s: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -103,7 +112,7 @@ pub struct Bucket {
 }
 
 impl Manifest {
-    /// From the snapshot's header; keys and files are still missing.
+    /// Creates a manifest from the snapshot's header. The caller adds the key files and the totals.
     pub fn begin(head: &v1::FreezeResponse, cluster_id: String, key_prefix: &[u8]) -> Manifest {
         let (prefix, prefix_b64) = text_of(key_prefix);
         let cors = SavedCors::save(head);
@@ -137,7 +146,7 @@ impl Manifest {
         }
     }
 
-    /// Whether it has the values of all its keys.
+    /// Returns whether the backup has the values of all its keys.
     pub fn is_complete(&self) -> bool {
         self.lost.is_empty() && self.unsaved.is_empty()
     }
@@ -148,11 +157,12 @@ impl Manifest {
         self.lost.contains(&hash[..]) || self.unsaved.contains(&hash[..])
     }
 
-    /// Only keys that begin with this are in it.
+    /// Returns the prefix that the backup is limited to; empty if it has all keys.
     pub fn prefix(&self) -> Vec<u8> {
         bytes_of(self.prefix.clone(), self.prefix_b64.clone()).unwrap_or_default().into()
     }
 
+    /// Returns the manifest as JSON, with the lowest format number that its contents allow.
     pub fn encode(&self) -> Vec<u8> {
         let format = match self.stale {
             Some(_) => FORMAT_STALE,
@@ -165,12 +175,13 @@ impl Manifest {
         bytes
     }
 
-    /// An error says why the file cannot be used.
+    /// Parses a manifest. The error says why the file cannot be used.
     pub fn decode(bytes: &[u8]) -> Result<Manifest, String> {
         #[derive(Deserialize)]
         struct Version {
             format: u32,
         }
+
         let version: Version = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if ![FORMAT, FORMAT_UNSAVED, FORMAT_STALE].contains(&version.format) {
             return Err(format!("it has format {}, which requires a newer version", version.format));
@@ -180,7 +191,7 @@ impl Manifest {
 }
 
 impl Bucket {
-    /// `cors`: of all buckets.
+    /// Converts a bucket of a snapshot. `cors` has the CORS rules of all buckets.
     fn new(bucket: &v1::Bucket, cors: &[SavedCors]) -> Bucket {
         let cors = cors
             .iter()
@@ -189,6 +200,7 @@ impl Bucket {
             .collect();
         let rules = bucket.rules.unwrap_or_default();
         let deletes_oldest = rules.when_full() == WhenFull::DeleteOldest;
+
         Bucket {
             name: bucket.name.clone(),
             keep_s: rules.keep_s,
@@ -199,8 +211,8 @@ impl Bucket {
         }
     }
 
-    /// Its CORS rules, for a restore of the keys with this prefix.
-    /// `None` if it has no such rules, or cannot have such keys.
+    /// Returns the bucket's CORS rules, for a restore of the keys with this prefix; `None` if the bucket has
+    /// no such rules, or cannot have such keys.
     pub fn cors(&self, prefix: &[u8]) -> Option<SavedCors> {
         let is_partial = !self.is_within(prefix);
         (self.overlaps(prefix) && !self.cors.is_empty()).then(|| SavedCors {
@@ -210,12 +222,12 @@ impl Bucket {
         })
     }
 
-    /// Whether it can have keys with this prefix.
+    /// Returns whether the bucket can have keys with this prefix.
     pub fn overlaps(&self, prefix: &[u8]) -> bool {
         self.is_within(prefix) || prefix.starts_with(format!("{}/", self.name).as_bytes())
     }
 
-    /// Whether all its keys have this prefix.
+    /// Returns whether all keys of the bucket have this prefix.
     pub fn is_within(&self, prefix: &[u8]) -> bool {
         format!("{}/", self.name).as_bytes().starts_with(prefix)
     }
@@ -253,6 +265,7 @@ mod tests {
             access_keys: vec![secret.clone()],
             ..Default::default()
         };
+
         let made = Manifest::begin(&head, "c1".into(), b"cams/");
         let read = Manifest::decode(&made.encode()).unwrap();
         assert_eq!(read, made);

@@ -5,19 +5,19 @@ use proto::v1::BackupRecord;
 
 /// Follows a backup, a verification or a restore. Several tasks call it at the same time.
 pub trait Progress: Send + Sync {
-    /// Something that the user may like to know.
+    /// Reports something that the user may like to know.
     fn message(&self, text: &str);
 
-    /// Something that the user must know.
+    /// Reports something that the user must know.
     fn warn(&self, text: &str);
 
-    /// Work on a value of this size begins.
+    /// Reports that work on a value of `size` bytes begins.
     fn begin(&self, size: u64) -> Box<dyn FileProgress>;
 }
 
 /// Follows one value.
 pub trait FileProgress: Send {
-    /// `bytes` counts from the beginning of the value, so it falls if the transfer begins again.
+    /// Reports how many bytes of the value have been transferred. The count falls if the transfer restarts.
     fn moved(&mut self, bytes: u64);
 
     fn end(self: Box<Self>);
@@ -31,15 +31,17 @@ pub trait OutcomeSink {
     fn would_write(&mut self, key: &[u8], replaces: bool) -> Result<(), Error>;
 }
 
+/// What a restore or an export did with a key, or with a bucket's rules.
 pub enum RestoreOutcome<'a> {
-    /// The key had other contents at this time, and is about to be written. Another outcome follows.
+    /// The key has other contents, and is about to be overwritten. The time is a node's, from when the key
+    /// was listed. Another outcome follows.
     Replacing(&'a BackupRecord, Option<WallTime>),
     Written(&'a BackupRecord),
-    /// It is there with the same contents.
+    /// The key already exists with the same contents.
     Unchanged(&'a BackupRecord),
-    /// It is there with other contents, which stay.
+    /// The key exists with other contents, which are kept.
     Kept(&'a BackupRecord),
-    /// It was skipped because it would evict newer files.
+    /// The key was skipped because it would evict newer files.
     TooOld(&'a BackupRecord),
     /// A bucket did not get its rules, because they would delete files.
     RulesSkipped,

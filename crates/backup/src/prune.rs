@@ -1,7 +1,9 @@
-//! Deletes the backups that have expired ([`retention`](super::retention)), and the files that no other one needs.
-//! On a full disk it also trims protected backups, the oldest first, and no more than the new backup requires.
+//! Deletes the backups that have expired ([`retention`](super::retention)), and the files that no other one
+//! needs. On a full disk it also trims protected backups, the oldest first, and no more than the new backup
+//! requires. To *trim* a backup is to remove its buckets with deletion rules.
 //!
-//! Nothing is deleted while a backup or the policy cannot be read, because nobody knows then what has to stay.
+//! Nothing is deleted while a backup or the policy cannot be read, because nobody knows then what has to
+//! stay.
 
 use std::sync::{Arc, Mutex};
 
@@ -16,13 +18,14 @@ use crate::{
 };
 use client::{Error, Kind};
 
+/// Applies the retention policy to one directory. Clones share the policy.
 #[derive(Clone)]
 pub struct Pruner {
     repository: Arc<Repository>,
-    /// This command's `--keep`, with its prefix. A smaller number is remembered only with a new backup, so that a run
-    /// that fails does not make the next one delete.
+    /// This command's `--keep`, with its prefix. A smaller number is remembered only with a new backup, so
+    /// that a failed run does not make the next one delete backups.
     requested_keep: Option<(u32, Vec<u8>)>,
-    /// `None` if its file is damaged.
+    /// The directory's retention policy; `None` if its file is damaged.
     policy: Option<Arc<Mutex<Policy>>>,
 }
 
@@ -30,18 +33,18 @@ pub struct Pruner {
 pub struct PendingBackup {
     pub manifest: Manifest,
     pub referenced: ReferencedFiles,
-    /// The size of its files that are not there yet.
+    /// An estimate of the disk space that the backup still needs.
     pub missing_bytes: u64,
-    /// Space was freed for it before, and was not enough.
+    /// Whether this run has already tried to free space for the backup.
     pub is_retry: bool,
 }
 
 #[derive(Default)]
 pub struct PruneReport {
     pub deleted: Vec<BackupSummary>,
-    /// Protected backups that have given up buckets in this run.
+    /// The protected backups that this run has trimmed.
     pub trimmed: Vec<BackupSummary>,
-    /// Only those of this cluster.
+    /// The protected backups of this cluster.
     pub protected: Vec<ProtectedBackup>,
     /// How many backups are of other clusters.
     pub others: u64,
@@ -60,6 +63,7 @@ pub struct ProtectedBackup {
 pub enum PruneBlocker {
     DamagedBackup,
     DamagedPolicy,
+    /// The directory does not record how many backups to keep; see `Policy::initial`.
     UnknownKeep,
 }
 
@@ -68,10 +72,11 @@ pub enum PruneBlocker {
 pub struct SpaceRemedy {
     /// The largest `--keep` that frees enough, if any does.
     pub keep: Option<u32>,
-    /// The further free space that it needs with the present `--keep`.
+    /// The additional free space that the backup needs with the present `--keep`.
     pub bytes: u64,
 }
 
+/// The backups to delete, and those to trim.
 #[derive(Default)]
 struct PrunePlan {
     expired: Vec<ManifestName>,
@@ -79,7 +84,8 @@ struct PrunePlan {
 }
 
 impl Pruner {
-    /// Adds what the user asks for to the directory's policy. Must be called before a backup is added.
+    /// Loads the directory's policy, and applies `--release`, and `--keep` if it raises the number. Must be
+    /// called before a backup is added.
     pub fn open(
         repository: Arc<Repository>,
         keep: Option<u32>,
@@ -89,12 +95,14 @@ impl Pruner {
         let catalog = Catalog::read(&repository)?;
         let mut policy = catalog.policy(&repository)?;
         let names = catalog.names();
+
         if let Some(policy) = &mut policy {
             if let Some(keep) = keep
                 && policy.keep_for(prefix).is_some_and(|before| before < keep)
             {
                 policy.set_keep(keep, prefix);
             }
+
             for number in release {
                 // An interrupted trim leaves two manifests with one number.
                 let mut is_released = false;
@@ -110,22 +118,26 @@ impl Pruner {
                     ));
                 }
             }
+
             ignore_disk_full(save_policy(&repository, policy))?;
         }
+
         let requested_keep = keep.map(|keep| (keep, prefix.to_vec()));
         Ok(Pruner { repository, requested_keep, policy: policy.map(|policy| Arc::new(Mutex::new(policy))) })
     }
 
-    /// After a backup of this cluster.
+    /// Deletes this cluster's expired backups. Call it after a new backup has been written.
     pub fn prune(&self, cluster_id: &str) -> Result<PruneReport, Error> {
         self.run(cluster_id, None)
     }
 
-    /// Deletes now what would be deleted after the pending backup, except for the last complete one.
+    /// Makes space for the pending backup. Deletes now the backups that would expire after it, except for the
+    /// last complete one, and trims protected ones if that is not enough.
     pub fn free_space(&self, pending: &PendingBackup) -> Result<PruneReport, Error> {
         self.run(&pending.manifest.cluster_id, Some(pending))
     }
 
+    /// Works out what the user could do to make the pending backup fit. Deletes nothing.
     pub fn remedy(&self, pending: &PendingBackup) -> Result<SpaceRemedy, Error> {
         let Some(policy) = &self.policy else {
             return Ok(SpaceRemedy { keep: None, bytes: pending.missing_bytes });
@@ -133,7 +145,8 @@ impl Pruner {
         let mut policy = self.with_requested_keep(&policy.lock().expect("pruning does not panic"));
         let catalog = Catalog::read(&self.repository)?;
         let bytes = self.shortage(&PrunePlan::without_trims(&policy, &catalog, pending), pending)?;
-        // Each trial reads all keys, so the search is binary.
+
+        // Find the largest `keep` that frees enough. Each trial reads all keys, so the search is binary.
         let mut fitting = 0;
         let mut too_many = catalog.backups.len() as u32 + 1;
         while fitting + 1 < too_many {
@@ -146,25 +159,29 @@ impl Pruner {
                 fitting = keep;
             }
         }
+
         Ok(SpaceRemedy {
             keep: (fitting > 0).then_some(fitting),
             bytes: bytes.unwrap_or(pending.missing_bytes),
         })
     }
 
+    /// Implements `free_space` if there is a pending backup, and `prune` otherwise.
     fn run(&self, cluster_id: &str, pending: Option<&PendingBackup>) -> Result<PruneReport, Error> {
         let repository = &*self.repository;
         let Some(policy) = &self.policy else {
             return Ok(PruneReport { blocker: Some(PruneBlocker::DamagedPolicy), ..PruneReport::default() });
         };
+
         let mut policy = policy.lock().expect("pruning does not panic");
         let catalog = Catalog::read(repository)?;
         catalog.update(repository, &mut policy);
         if pending.is_none() {
             *policy = self.with_requested_keep(&policy);
         }
-        // On a full disk it is written after the deletions.
+        // If the disk is full, the policy is written after the deletions instead.
         ignore_disk_full(save_policy(repository, &policy))?;
+
         let PrunePlan { expired, trims } = match pending {
             Some(pending) => self.plan(&self.with_requested_keep(&policy), &catalog, pending)?,
             None => PrunePlan {
@@ -172,6 +189,7 @@ impl Pruner {
                 ..PrunePlan::default()
             },
         };
+
         let mut pruned = PruneReport::default();
         if self.delete(&expired, pending)? {
             pruned.deleted =
@@ -185,6 +203,7 @@ impl Pruner {
         } else {
             pruned.blocker = Some(PruneBlocker::DamagedBackup);
         }
+
         for backup in Catalog::read(repository)?.backups {
             if backup.cluster_id != cluster_id {
                 pruned.others += 1;
@@ -208,12 +227,14 @@ impl Pruner {
         policy
     }
 
-    /// The least that makes the pending backup fit. Nothing is deleted for one that would not fit anyway.
+    /// Plans to delete the expired backups, and adds trims until the pending backup fits. The plan is empty
+    /// if the backup would not fit anyway.
     fn plan(&self, policy: &Policy, catalog: &Catalog, pending: &PendingBackup) -> Result<PrunePlan, Error> {
         let mut plan = PrunePlan::without_trims(policy, catalog, pending);
         if !pending.is_retry && self.fits(&plan, pending)? {
             return Ok(plan);
         }
+
         for name in policy.trimmable(&catalog.backups, &pending.summary()) {
             let Some(trim) = TrimPlan::plan(&self.repository, &name, policy.losses(&name)) else { continue };
             plan.trims.push(trim);
@@ -221,6 +242,7 @@ impl Pruner {
                 return Ok(plan);
             }
         }
+
         Ok(PrunePlan::default())
     }
 
@@ -228,7 +250,8 @@ impl Pruner {
         Ok(self.shortage(plan, pending)? == Some(0))
     }
 
-    /// The bytes that would still be missing after this plan; `None` if damage forbids it.
+    /// Returns the bytes that would still be missing after this plan; `None` if a backup that stays is
+    /// damaged.
     fn shortage(&self, plan: &PrunePlan, pending: &PendingBackup) -> Result<Option<u64>, Error> {
         let mut excluded = plan.expired.clone();
         excluded.extend(plan.trims.iter().map(|trim| trim.name.clone()));
@@ -238,12 +261,14 @@ impl Pruner {
         for trim in &plan.trims {
             trim.add_to(&mut referenced, &self.repository)?;
         }
+
         let freed = self.repository.unneeded_bytes(|kind, hash| referenced.has(kind, hash))?;
         let free = self.repository.free_bytes().unwrap_or(u64::MAX);
         Ok(Some(pending.missing_bytes.saturating_sub(free).saturating_sub(freed)))
     }
 
-    /// `None` if there is no space even for the new manifest.
+    /// Trims a backup, and deletes the files that this frees. Returns the trimmed backup; `None` if there is
+    /// no space even for its new manifest.
     fn trim(
         &self,
         trim: &TrimPlan,
@@ -252,10 +277,11 @@ impl Pruner {
     ) -> Result<Option<BackupSummary>, Error> {
         let mut trimmed = trim.apply(&self.repository, policy);
         if trimmed.as_ref().is_err_and(is_disk_full) {
-            // The files of the pending backup can be fetched again.
+            // Make space by deleting the files of the pending backup, which can be fetched again.
             self.delete(&[], None)?;
             trimmed = trim.apply(&self.repository, policy);
         }
+
         match trimmed {
             Ok(backup) => self.delete(&[], pending).map(|_| Some(backup)),
             Err(error) if is_disk_full(&error) => Ok(None),
@@ -263,7 +289,8 @@ impl Pruner {
         }
     }
 
-    /// Deletes these backups, and all unneeded files. Returns false, and deletes nothing, if another one is damaged.
+    /// Deletes these backups, and all unneeded files. Returns false, and deletes nothing, if another backup
+    /// is damaged.
     fn delete(&self, expired: &[ManifestName], pending: Option<&PendingBackup>) -> Result<bool, Error> {
         let Some(referenced) = self.referenced_without(expired, pending)? else { return Ok(false) };
         // A manifest is deleted before its files, so that no manifest refers to a missing file.
@@ -272,21 +299,24 @@ impl Pruner {
         Ok(true)
     }
 
-    /// The files of all other backups; `None` if one of them is damaged.
+    /// Returns the files needed by the pending backup and by all stored ones except `excluded`; `None` if one
+    /// of those stored backups is damaged.
     fn referenced_without(
         &self,
         excluded: &[ManifestName],
         pending: Option<&PendingBackup>,
     ) -> Result<Option<ReferencedFiles>, Error> {
         let repository = &*self.repository;
-        // Not yet its keys: `add` would skip those files, and miss their damage.
+        // The pending backup's key files are added last: `add` would skip them, and miss their damage.
         let blobs = pending.map(|pending| pending.referenced.blobs.clone()).unwrap_or_default();
         let mut referenced = ReferencedFiles { blobs, ..ReferencedFiles::default() };
+
         for name in repository.manifests()?.iter().filter(|name| !excluded.contains(name)) {
             if !repository.manifest(name)?.is_ok_and(|manifest| referenced.add(repository, &manifest)) {
                 return Ok(None);
             }
         }
+
         if let Some(pending) = pending {
             referenced.keys.extend(&pending.referenced.keys);
         }
@@ -295,6 +325,7 @@ impl Pruner {
 }
 
 impl PendingBackup {
+    /// Returns a summary with a placeholder name, because the backup has none yet.
     fn summary(&self) -> BackupSummary {
         BackupSummary::of(ManifestName { number: 0, file: String::new() }, &self.manifest)
     }
@@ -344,10 +375,12 @@ mod tests {
             repository.complete(&manifest).unwrap();
             file
         };
+
         let first = save("old", "a");
         let second = save("old", "b");
         let third = save("new", "c");
         let fourth = save("new", "d");
+
         assert_eq!(pruner.prune("new").unwrap().others, 2);
         let numbers: Vec<u64> = repository.manifests().unwrap().iter().map(|name| name.number).collect();
         assert_eq!(numbers, [1, 2, 4]);
@@ -371,12 +404,14 @@ mod tests {
                 Pruner::open(repository.clone(), Some(keep), b"", &[]).unwrap().free_space(&pending).unwrap();
             pruned.deleted.into_iter().map(|backup| backup.name).collect::<Vec<_>>()
         };
+
         assert_eq!(free_space(3, 0), []);
         assert_eq!(free_space(2, u64::MAX), []);
         assert_eq!(free_space(1, u64::MAX), []);
         assert_eq!(Catalog::read(&repository).unwrap().policy(&repository).unwrap().unwrap().keep, Some(7));
         assert_eq!(free_space(2, 0), [first]);
         assert_eq!(free_space(1, 0), [], "the last complete backup stays");
+
         repository.flush().unwrap();
         assert_eq!([fetched, orphan].map(|file| repository.keys(&file).is_some()), [true, false]);
     }

@@ -1,5 +1,5 @@
-//! Receivers of notifications in a backup, and their restore. One that is known to be removed stays removed, and one
-//! that exists stays as it is. Undelivered notifications are not saved.
+//! Receivers of notifications in a backup, and their restore. One that is known to be removed stays removed,
+//! and one that exists stays as it is. Undelivered notifications are not saved.
 
 use proto::v1::{self, ReceiverFormat};
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use client::{Error, Kind};
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receiver {
     pub id: u64,
-    /// May contain secrets.
+    /// The receiver's URL. It may contain secrets, so `Debug` omits it.
     pub url: String,
     /// As in `ReceiverFormat` of the protocol.
     format: i32,
@@ -37,11 +37,13 @@ impl TableRecord for Receiver {
         if table.records.is_empty() {
             return Ok(0);
         }
+
         let RestoreTarget { client, progress, .. } = target;
         let consequence = "the receivers of notifications were not restored";
         let Some(present) = target.if_supported(client.list_receivers().await, consequence)? else {
             return Ok(0);
         };
+
         let mut restored_count = 0;
         for saved in table.records.iter().filter(|saved| present.iter().all(|known| known.url != saved.url)) {
             let why = if table.is_removed(saved, target) {

@@ -1,7 +1,7 @@
 //! A key in a backup: one JSON object on a line.
 //!
-//! Bytes are text if they are valid UTF-8, else base64 under the same name followed by `_b64`. A field that has
-//! nothing to say is absent. The same key always gives the same line.
+//! Bytes are text if they are valid UTF-8, else base64 under the same name followed by `_b64`. Unused fields
+//! are omitted. The same record always gives the same line, so backups can share key files.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -20,7 +20,7 @@ struct Line {
     value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_b64: Option<String>,
-    /// Of a larger value, which is the file `images/` with this name.
+    /// The BLAKE3 hash of a large value, in hex. It is the name of the value's file in `images/`.
     #[serde(skip_serializing_if = "Option::is_none")]
     hash: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -34,18 +34,18 @@ struct Line {
     /// Names and values of the headers that HTTP clients get.
     #[serde(skip_serializing_if = "is_default")]
     headers: Vec<(String, String)>,
-    /// What HTTP clients know the value by, if that does not follow from it.
+    /// The MD5 in the value's HTTP ETag, in hex; absent if it follows from the value.
     #[serde(skip_serializing_if = "Option::is_none")]
     md5: Option<String>,
-    /// `md5` is that of the MD5s of so many parts.
+    /// The number of parts, if `md5` is the MD5 of the parts' MD5s, as after a multipart upload; otherwise 0.
     #[serde(skip_serializing_if = "is_default")]
     parts: u32,
-    /// When the key is deleted, by the same time as the manifest's `expiry_time`.
+    /// When the key expires, on the same clock as the manifest's `expiry_time`; 0 means never.
     #[serde(skip_serializing_if = "is_default")]
     expires: u64,
 }
 
-/// The line of a key, with its end.
+/// Encodes a record as a line, including the newline.
 pub fn line_of(record: &v1::BackupRecord) -> Vec<u8> {
     let (key, key_b64) = text_of(&record.key);
     let is_large = !record.hash.is_empty();
@@ -64,12 +64,13 @@ pub fn line_of(record: &v1::BackupRecord) -> Vec<u8> {
         parts: record.parts,
         expires: record.expires,
     };
+
     let mut bytes = serde_json::to_vec(&line).expect("our own types are JSON");
     bytes.push(b'\n');
     bytes
 }
 
-/// The keys in a file of `keys`; `None` for each line that is damaged.
+/// Parses a key file. Yields `None` for each line that is damaged.
 pub fn records_of(file: &[u8]) -> impl Iterator<Item = Option<v1::BackupRecord>> {
     file.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).map(record_of)
 }
@@ -79,6 +80,7 @@ fn record_of(line: &[u8]) -> Option<v1::BackupRecord> {
     let line: Line = serde_json::from_slice(line).ok()?;
     let is_large = line.hash.is_some();
     let value = if is_large { Bytes::new() } else { bytes_of(line.value, line.value_b64)? };
+
     Some(v1::BackupRecord {
         key: bytes_of(line.key, line.key_b64)?,
         value,
@@ -93,7 +95,7 @@ fn record_of(line: &[u8]) -> Option<v1::BackupRecord> {
     })
 }
 
-/// The hash of a large value.
+/// Returns the hash of the record's blob; `None` if the value is small, and so is inside the record.
 pub fn hash_of(record: &v1::BackupRecord) -> Option<blake3::Hash> {
     record.hash[..].try_into().ok().map(blake3::Hash::from_bytes)
 }
@@ -103,11 +105,12 @@ pub fn content_hash(record: &v1::BackupRecord) -> blake3::Hash {
     hash_of(record).unwrap_or_else(|| blake3::hash(&record.value))
 }
 
+/// Returns the size of the record's value in bytes.
 pub fn size_of(record: &v1::BackupRecord) -> u64 {
     if record.hash.is_empty() { record.value.len() as u64 } else { record.size }
 }
 
-/// Text, or else base64.
+/// Encodes bytes for the pair of fields `NAME` and `NAME_b64`: as text if they are UTF-8, else as base64.
 pub fn text_of(bytes: &[u8]) -> (Option<String>, Option<String>) {
     match std::str::from_utf8(bytes) {
         Ok(text) => (Some(text.into()), None),
@@ -115,6 +118,7 @@ pub fn text_of(bytes: &[u8]) -> (Option<String>, Option<String>) {
     }
 }
 
+/// Reverses `text_of`. Returns `None` unless exactly one of the fields is set and valid.
 pub fn bytes_of(text: Option<String>, base64: Option<String>) -> Option<Bytes> {
     match (text, base64) {
         (Some(text), None) => Some(text.into()),
@@ -155,6 +159,7 @@ mod tests {
             ..Default::default()
         };
         let bytes = v1::BackupRecord { value: vec![0x80; 3].into(), ..small.clone() };
+
         for record in [small, large, bytes] {
             let line = line_of(&record);
             assert_eq!(line.iter().filter(|byte| **byte == b'\n').count(), 1);

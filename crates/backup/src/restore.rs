@@ -1,10 +1,10 @@
 //! Restores a backup into a cluster, new or running.
 //!
-//! - Buckets come first, with their rules. So the age of what they get counts from now.
-//!   A rule that would delete files that are there is not set.
-//!   An empty bucket that never had rules gets them too, because an interrupted restore leaves such a bucket.
-//! - Small values follow in the order of their keys, and then blobs, the oldest first. Buckets that delete their
-//!   oldest files get all of them by age, and none that would evict newer ones (`restore_order`).
+//! - Buckets come first, with their rules. The age of restored files therefore counts from now. A rule that
+//!   would delete existing files is not set. An empty bucket that never had rules gets them too, because an
+//!   interrupted restore leaves such a bucket.
+//! - Small values follow in the order of their keys, and then blobs, the oldest first. Buckets that delete
+//!   their oldest files get all of them by age, and none that would evict newer ones (`restore_order`).
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
 
 use std::sync::Arc;
@@ -34,22 +34,29 @@ use transfer::{
     wait_notice,
 };
 
-/// Records of one request, and the bytes of their keys, headers and small values.
+/// Limit on the records in one request.
 const BATCH_RECORDS: usize = 64;
+/// Limit on the size of one request, as `request_bytes` estimates it.
 const BATCH_BYTES: usize = 256 << 10;
+/// Limit on the batches in flight.
 const BATCHES_MAX: usize = 4;
+/// Limit on concurrent blob uploads.
 const BLOBS_MAX: usize = 4;
-/// Blobs that are put in order at a time. Each takes about 200 bytes of memory.
+/// Once this many blobs are pending, they are sorted by age and sent. Each takes about 200 bytes of memory.
 const ORDERED_MAX: usize = 200_000;
 
+/// Restores the buckets and keys of one backup. Call `buckets` first, and then `keys` or `preview`.
 pub struct Restorer<'a> {
     pub client: &'a Client,
     pub repository: Arc<Repository>,
     pub manifest: &'a Manifest,
+    /// Only keys that begin with this are restored.
     pub prefix: &'a [u8],
+    /// Whether to replace values and bucket rules that differ from the backup's.
     pub overwrite: bool,
+    /// Whether to restore old files even if a full bucket then deletes newer ones.
     pub evicts_newer: bool,
-    /// Report what would happen, and write nothing.
+    /// Makes `buckets` only report what it would do. `keys` ignores this: a dry run calls `preview` instead.
     pub dry_run: bool,
     pub progress: Arc<dyn Progress>,
 }
@@ -84,10 +91,12 @@ fn describe_rules(rules: BucketRules) -> String {
 }
 
 impl Restorer<'_> {
-    /// Creates the buckets that are missing.
+    /// Creates the buckets that are missing, and restores the rules of new and blank ones. Any other bucket
+    /// gets its saved rules only if all of it is overwritten.
     pub async fn buckets(&self, report: &mut dyn OutcomeSink) -> Result<(), Error> {
         let wait = |text: &str| self.progress.message(text);
         let buckets = wait_notice::with_notice(self.client.list_buckets(), wait).await?;
+
         for bucket in self.manifest.buckets.iter().filter(|bucket| bucket.overlaps(self.prefix)) {
             let existing = buckets.iter().find(|existing| existing.name == bucket.name);
             if let Some(existing) = existing
@@ -96,6 +105,7 @@ impl Restorer<'_> {
                 self.finish_bucket(existing, bucket).await?;
                 continue;
             }
+
             let current_rules = existing.map(|existing| existing.rules.unwrap_or_default());
             let wanted = bucket.rules();
             if current_rules.is_none() && self.dry_run {
@@ -107,9 +117,10 @@ impl Restorer<'_> {
                     self.client.set_trash(&bucket.name, bucket.trash_s, false).await?;
                 }
             }
+
             match current_rules {
                 Some(current_rules) if current_rules == wanted => {}
-                // The rules also decide about the files that were not asked for.
+                // The rules would also apply to the files outside the prefix.
                 Some(_) if !bucket.is_within(self.prefix) => {
                     self.progress.message(&format!(
                         "the bucket {} has different rules now, and keeps them, because only a part of it is restored",
@@ -140,7 +151,8 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Names the rules that it replaces, because nothing else remembers them.
+    /// Gives a bucket its saved rules. A warning names the replaced rules, because nothing else remembers
+    /// them. `current_rules` is `None` for a new bucket.
     async fn set_rules(
         &self,
         saved: &manifest::Bucket,
@@ -155,13 +167,15 @@ impl Restorer<'_> {
                 describe_rules(saved.rules())
             ));
         }
+
         if !self.dry_run {
             self.client.set_bucket(&saved.name, saved.rules()).await?;
         }
         Ok(())
     }
 
-    /// Whether the bucket is empty and never had rules. One whose rules were removed still reports its usage.
+    /// Returns whether the bucket is empty and never had rules. One whose rules were removed is recognized
+    /// because it still reports its usage.
     async fn is_blank(&self, bucket: &Bucket) -> Result<bool, Error> {
         if bucket.usage.is_some() || bucket.rules.unwrap_or_default() != BucketRules::default() {
             return Ok(false);
@@ -170,7 +184,8 @@ impl Restorer<'_> {
         Ok(listing.next_page().await?.is_none_or(|page| page.is_empty()))
     }
 
-    /// The user may have made this bucket instead, so the rules are announced first, and its trash is never shortened.
+    /// Gives a blank bucket, as an interrupted restore leaves it, its saved rules and trash time. The user
+    /// may have made this bucket instead, so the rules are announced first, and its trash is never shortened.
     async fn finish_bucket(&self, blank: &Bucket, saved: &manifest::Bucket) -> Result<(), Error> {
         let name = &saved.name;
         let has_rules = saved.rules() != BucketRules::default();
@@ -185,6 +200,7 @@ impl Restorer<'_> {
         if self.dry_run {
             return Ok(());
         }
+
         if blank.trash_s == TRASH_DEFAULT_S && saved.trash_s > blank.trash_s {
             self.client.set_trash(name, saved.trash_s, true).await?;
         }
@@ -194,6 +210,7 @@ impl Restorer<'_> {
         Ok(())
     }
 
+    /// Plans in which round each key is restored, and which keys are skipped.
     pub(crate) async fn order(&self) -> Result<RestoreOrder, Error> {
         let files = &self.manifest.files;
         // The first round reports a damaged file.
@@ -209,6 +226,7 @@ impl Restorer<'_> {
         .await
     }
 
+    /// Restores the keys with their values, and reports the outcome of each.
     pub async fn keys(&self, report: &mut dyn OutcomeSink) -> Result<(), Error> {
         let order = self.order().await?;
         for round in 0..ROUNDS {
@@ -217,6 +235,8 @@ impl Restorer<'_> {
         Ok(())
     }
 
+    /// Restores the keys that are due in one round. Their records are sent in batches, and the responses say
+    /// which blobs the node needs.
     async fn restore_round(
         &self,
         order: &RestoreOrder,
@@ -228,6 +248,7 @@ impl Restorer<'_> {
         let mut batch = Batch::new();
         let mut bytes = 0;
         let mut lookup = RemoteLookup::new(self.client.clone(), self.prefix);
+
         for (number, file) in
             self.manifest.files.iter().enumerate().filter(|(number, _)| order.reads(*number, round))
         {
@@ -239,6 +260,7 @@ impl Restorer<'_> {
                     continue;
                 }
             };
+
             for (at, record) in records.into_iter().enumerate() {
                 let due_round = order.round_of(number, at);
                 if due_round.is_none() && round == 0 {
@@ -247,12 +269,14 @@ impl Restorer<'_> {
                 if due_round != Some(round) {
                     continue;
                 }
+
                 if self.overwrite
                     && let Some(existing) = lookup.find(&record.key).await?
                     && !has_hash(self.client, &existing, content_hash(&record).into()).await?
                 {
                     report.add(RestoreOutcome::Replacing(&record, lookup.now()));
                 }
+
                 bytes += request_bytes(&record);
                 if !batch.is_empty() && (batch.len() == BATCH_RECORDS || bytes > BATCH_BYTES) {
                     bytes = request_bytes(&record);
@@ -260,10 +284,12 @@ impl Restorer<'_> {
                 }
                 batch.push(record);
             }
+
             if blobs.len() >= ORDERED_MAX {
                 self.send_blobs(std::mem::take(&mut blobs), report).await?;
             }
         }
+
         self.send_batch(batch, &mut tasks, &mut blobs, report).await?;
         while let Some(task_result) = tasks.join_next().await {
             self.record_batch(task_result.expect("a request does not panic"), &mut blobs, report)?;
@@ -275,6 +301,8 @@ impl Restorer<'_> {
         wanted_records(&self.repository, file, self.prefix).await
     }
 
+    /// Sends a batch in a new task. If `BATCHES_MAX` are in flight, first waits for one and records its
+    /// results.
     async fn send_batch(
         &self,
         batch: Batch,
@@ -285,11 +313,13 @@ impl Restorer<'_> {
         if batch.is_empty() {
             return Ok(());
         }
+
         while tasks.len() >= BATCHES_MAX {
             if let Some(task_result) = tasks.join_next().await {
                 self.record_batch(task_result.expect("a request does not panic"), blobs, report)?;
             }
         }
+
         let client = self.client.clone();
         let expiry_time = self.manifest.expiry_time;
         let overwrite = self.overwrite;
@@ -300,6 +330,7 @@ impl Restorer<'_> {
         Ok(())
     }
 
+    /// Reports the results of a batch. Records whose bytes the node asks for are added to `blobs` instead.
     fn record_batch(
         &self,
         (batch, results): BatchResult,
@@ -324,6 +355,7 @@ impl Restorer<'_> {
         blobs.sort_by_key(|blob| blob.written_ms);
         let mut tasks: JoinSet<(BackupRecord, Result<RestoreResult, Error>)> = JoinSet::new();
         let mut blobs = blobs.into_iter().map(PendingBlob::into_record);
+
         loop {
             while tasks.len() < BLOBS_MAX
                 && let Some(record) = blobs.next()
@@ -337,6 +369,7 @@ impl Restorer<'_> {
                     expiry_time: self.manifest.expiry_time,
                     overwrite: self.overwrite,
                 };
+
                 tasks.spawn(async move {
                     let mut file_progress = progress.begin(record.size);
                     let hash = hash.expect("only large values are blobs");
@@ -352,6 +385,7 @@ impl Restorer<'_> {
                     }
                 });
             }
+
             let Some(task_result) = tasks.join_next().await else { return Ok(()) };
             match task_result.expect("a request does not panic") {
                 (record, Ok(result)) => self.record_result(&record, result, report),
@@ -369,6 +403,7 @@ impl Restorer<'_> {
         }
     }
 
+    /// Reports the node's final result for a key as an outcome.
     pub(crate) fn record_result(
         &self,
         record: &BackupRecord,
@@ -398,7 +433,7 @@ impl Restorer<'_> {
     }
 }
 
-/// The keys with this prefix in one file of a backup.
+/// Reads one key file, and returns the records whose keys begin with `prefix`.
 pub(crate) async fn wanted_records(
     repository: &Arc<Repository>,
     file: &str,
@@ -408,6 +443,7 @@ pub(crate) async fn wanted_records(
         let message = format!("the backup refers to an invalid file name: {}", escape(file.as_bytes()));
         Error::new(Kind::Verification, message, "choose another backup with `--number`")
     })?;
+
     let task_repository = repository.clone();
     let prefix = prefix.to_vec();
     let read = spawn_blocking(move || {
@@ -420,7 +456,8 @@ pub(crate) async fn wanted_records(
     })
 }
 
-/// Why a blob was not accepted. To the node, a damaged file looks like a fault of the transfer.
+/// Returns why a blob was not accepted: that its file is damaged or missing, if so, and else `error`. To the
+/// node, a damaged file looks like a fault of the transfer.
 async fn explain_rejection(error: Error, repository: Arc<Repository>, hash: blake3::Hash) -> Error {
     let read = spawn_blocking(move || {
         if repository.is_blob_intact(&hash) { error } else { repository.damaged(FileKind::Blob, &hash) }
@@ -428,7 +465,7 @@ async fn explain_rejection(error: Error, repository: Arc<Repository>, hash: blak
     read.await.expect("reading a file does not panic")
 }
 
-/// The size of a record in a request.
+/// Estimates the size of a record in a request.
 fn request_bytes(record: &BackupRecord) -> usize {
     const OVERHEAD_BYTES: usize = 128;
     let headers =

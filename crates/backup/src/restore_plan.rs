@@ -1,4 +1,8 @@
-//! Reads from a directory what a restore needs: the chosen backup, and what the others of its cluster add to it.
+//! Reads from a directory what a restore needs: the chosen backup, and what the others of its cluster add to
+//! it.
+//!
+//! Newer backups show what was revoked or removed since, and older ones may have keys that the chosen one
+//! lacks. A *stale* backup was read from one board without a quorum; all others are *regular*.
 
 use std::{path::Path, sync::Arc};
 
@@ -18,14 +22,16 @@ use transfer::{escape::escape, quote::quote, text::counted};
 
 pub struct RestorePlan {
     pub repository: Arc<Repository>,
+    /// The number of the chosen backup.
     pub number: u64,
     pub manifest: Manifest,
+    /// Up to two older backups with keys that the chosen one lacks.
     pub older: Vec<OlderBackup>,
     /// The numbers of newer backups that cannot be read, and so cannot show what was revoked.
     pub unreadable: Vec<u64>,
     /// The number of the last stale backup that was made after the chosen one.
     pub later_stale: Option<u64>,
-    /// The time of the cluster's newest backup.
+    /// The time of the newest backup that the tables below draw on. Later revocations are unknown.
     pub known_until: String,
     pub access_keys: RecordTable<AccessKey>,
     pub cameras: RecordTable<Camera>,
@@ -35,11 +41,14 @@ pub struct RestorePlan {
 }
 
 impl RestorePlan {
-    /// For the keys with this prefix, and for their buckets and cameras.
+    /// Plans the restore of the keys with this prefix, and of their buckets and cameras. Without a `number`,
+    /// it chooses the newest regular backup that covers the prefix.
     pub fn read(dir: &Path, number: Option<u64>, prefix: &[u8]) -> Result<RestorePlan, Error> {
         let repository = Repository::open(dir, OpenMode::Read)?;
         let (name, manifest) = choose(&repository, number, prefix)?;
-        // A board that lagged may know less than a regular backup that was made before its own.
+
+        // Find the newer backups. A stale backup's board may have lagged, so an earlier regular backup also
+        // counts as newer if it goes beyond that board's committed revision.
         let committed = manifest.stale.as_ref().map(|stale| stale.committed_revision);
         let (stale, newer): (Vec<_>, Vec<_>) =
             history::backups_of_same_cluster(&repository, &manifest, |other| {
@@ -50,15 +59,18 @@ impl RestorePlan {
                     || backup.stale.is_none() && committed.is_some_and(|known| backup.revision > known)
             })
             .partition(|(_, backup)| backup.stale.is_some());
+
         let is_unreadable =
             |other: &&ManifestName| **other > name && !matches!(repository.manifest(other), Ok(Ok(_)));
         let unreadable =
             repository.manifests()?.iter().filter(is_unreadable).map(|other| other.number).collect();
+
         let chosen_and_newer =
             || std::iter::once(&manifest).chain(newer.iter().rev().map(|(_, newer)| newer));
         let mut cameras = RecordTable::new(chosen_and_newer().map(|backup| backup.cameras.clone()));
         cameras.records.retain(|camera| camera.prefix.as_bytes().starts_with(prefix));
         let cors = manifest.buckets.iter().filter_map(|bucket| bucket.cors(prefix));
+
         Ok(RestorePlan {
             number: name.number,
             unreadable,
@@ -76,8 +88,9 @@ impl RestorePlan {
     }
 }
 
-/// The newest regular backup that has all keys with this prefix, or the one with this number. If there are several
-/// clusters, the user has to choose: the newest backup may be that of a new cluster that is still empty.
+/// Returns the backup with this number, or else the newest regular one that covers the prefix. If there are
+/// several clusters, the user has to choose: the newest backup may be that of a new cluster that is still
+/// empty.
 fn choose(
     repository: &Repository,
     number: Option<u64>,
@@ -85,6 +98,7 @@ fn choose(
 ) -> Result<(ManifestName, Manifest), Error> {
     let mut narrower = None;
     let mut stale = None;
+    // The newest suitable backup of each cluster.
     let mut newest = Vec::<(ManifestName, Manifest)>::new();
     for name in
         repository.manifests()?.into_iter().rev().filter(|name| number.is_none_or(|n| n == name.number))
@@ -98,6 +112,7 @@ fn choose(
                 return Err(Error::new(Kind::Verification, message, next));
             }
         };
+
         if manifest.stale.is_some() && number.is_none() {
             stale.get_or_insert(name.number);
         } else if !prefix.starts_with(&manifest.prefix()) {
@@ -106,6 +121,7 @@ fn choose(
             newest.push((name, manifest));
         }
     }
+
     if newest.len() > 1 {
         let choices = newest.iter().map(|(name, manifest)| {
             let keys = counted(manifest.keys, "key");
@@ -118,6 +134,8 @@ fn choose(
     if let Some(chosen) = newest.pop() {
         return Ok(chosen);
     }
+
+    // No backup is suitable, so tell the user why.
     if let Some(stale) = stale {
         let message = format!("backup {stale} is stale: it has only what one board had");
         return Err(Error::new(Kind::Usage, message, format!("to restore it, add --number {stale}")));
@@ -138,7 +156,7 @@ fn choose(
     })
 }
 
-/// Lists the backups whose manifests can be read, the oldest first.
+/// Returns the hint for an error: the numbers of the backups whose manifests can be read, oldest first.
 fn offer_readable(repository: &Repository, introduction: &str) -> Result<String, Error> {
     let mut names = repository.manifests()?;
     names.retain(|name| matches!(repository.manifest(name), Ok(Ok(_))));
@@ -156,7 +174,8 @@ mod tests {
 
     use super::*;
 
-    /// Each backup with its revision, the committed one if it is stale, and the secret of its one access key.
+    /// Creates a directory of backups. Each is given by its revision, its committed revision if it is stale,
+    /// and the secret of its one access key.
     fn directory(backups: &[(u64, Option<u64>, &str)]) -> TempDir {
         let folder = tempdir().unwrap();
         let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();

@@ -1,14 +1,18 @@
-//! Decides which backups may be deleted. No input or output.
+//! Decides which backups may be deleted. Does no I/O.
 //!
-//! A *series* is the backups of one cluster with one prefix. Promises:
+//! A *series* is the backups of one cluster with one prefix. A backup is *incomplete* if it lacks some
+//! values, and *stale* if it was read from one board without a quorum. Its *successors* are the newer backups
+//! of its series that can displace it; "the successor" is the first of them.
+//!
+//! Promises:
 //! - a backup expires only when its series has `keep` newer ones, and `keep` is what the user last asked for;
 //! - an incomplete backup never displaces a complete one, so the last complete one always stays;
 //! - a stale backup displaces none, not even another stale one, whose board may have had more;
-//! - a backup whose successor has less than half its keys is *protected*: it stays until the user releases it.
-//!   That does not hold if the rules of buckets explain the fall;
-//! - so is one whose successor has [lost much of a folder](super::loss), if that is the folder's oldest loss. Its
-//!   largest and its newest loss protect a backup until another one takes that place. So a folder that changes every
-//!   day does not fill the disk, and a trifle does not use up its protection;
+//! - a backup whose successor has less than half its keys is *protected*: it stays until the user releases
+//!   it. That does not hold if the rules of buckets explain the fall;
+//! - so is one whose successor has [lost much of a folder](super::loss), if that is the folder's oldest loss.
+//!   Its largest and its newest loss protect a backup until another one takes that place. So a folder that
+//!   changes every day does not fill the disk, and a trifle does not use up its protection;
 //! - backups of other clusters never expire: one of them may be all that is left of its cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,30 +35,34 @@ pub struct BackupSummary {
     pub bytes: u64,
     pub is_complete: bool,
     pub is_stale: bool,
-    /// The buckets that it has given up.
+    /// The buckets that were removed from the backup because the disk was full.
     pub trimmed: Vec<String>,
 }
 
-/// What a directory remembers. Backups are named by their files, because a number can be used again.
+/// The contents of `retention.json`. Backups are identified by the file names of their manifests, because a
+/// number can be used again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// `None`: not known, so all backups stay.
+    /// How many backups of each series to keep; `None` if that is not known, so that all stay.
     pub keep: Option<u32>,
-    /// Where the user asked for another number together with a prefix, by that prefix as it is printed.
+    /// Overrides `keep` for the series with a prefix. The map's key is the prefix with ASCII escapes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     keep_by_prefix: BTreeMap<String, u32>,
-    /// Stored because the successor that is the reason expires.
+    /// The protected backups. They are stored because the successor that showed the loss will expire.
     protected: BTreeSet<String>,
-    /// Those of `protected` that only the largest or the newest loss of a folder protects. Version 0.4 drops this, and
-    /// they then stay until they are released.
+    /// Those of `protected` that only the largest or the newest loss of a folder protects. Version 0.4 drops
+    /// this field, and they then stay until they are released.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     replaceable: BTreeSet<String>,
+    /// The backups that the user has released. They are never protected again.
     released: BTreeSet<String>,
-    /// Also stored because a comparison reads all keys. Version 0.3 drops this, and still honours `protected`.
+    /// Each backup's comparison with its successor. It is stored because the successor will expire, and
+    /// because comparing reads all keys. Version 0.3 drops this field, and still honours `protected`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     compared: BTreeMap<String, Comparison>,
 }
 
+/// The stored result of comparing a backup with its first readable successor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Comparison {
     successor: String,
@@ -83,7 +91,9 @@ pub struct UnderRules {
 /// How long a loss protects a backup.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Protection {
+    /// Until a larger or newer loss of the same folder takes this one's place.
     UntilReplaced,
+    /// Until the user releases the backup.
     UntilReleased,
 }
 
@@ -113,15 +123,15 @@ impl BackupSummary {
 
 /// All lists of backups begin with the oldest.
 impl Policy {
-    /// For a directory that remembers nothing. If it has more backups than the default, somebody asked an earlier
-    /// version for more, and only they know for how many.
+    /// Returns the policy for a directory that has none. If a series has more backups than the default,
+    /// `keep` is unknown: somebody asked an earlier version for more, and only they know for how many.
     pub fn initial(backups: &[BackupSummary]) -> Policy {
         let has_more = (0..backups.len()).any(|at| successors(backups, at).count() >= KEEP_DEFAULT as usize);
         Policy { keep: (!has_more).then_some(KEEP_DEFAULT), ..Policy::default() }
     }
 
-    /// Protects the backups from before a loss, and forgets those that are gone. `compare` returns what the second
-    /// backup has lost, or `None` if it cannot be read.
+    /// Protects the backups from before a loss, and forgets those that are not in `present`, which also lists
+    /// the damaged ones. `compare` returns what the second backup has lost, or `None` if it cannot be read.
     pub fn update(
         &mut self,
         backups: &[BackupSummary],
@@ -133,6 +143,9 @@ impl Policy {
         for &at in &unreleased {
             self.compare_with_successor(backups, at, &mut compare);
         }
+
+        // Replaceable protection is decided afresh each time. It depends on later losses, so all comparisons
+        // come first.
         for at in unreleased {
             let file = &backups[at].name.file;
             if self.replaceable.remove(file) {
@@ -143,6 +156,7 @@ impl Policy {
                 self.replaceable.insert(file.clone());
             }
         }
+
         let is_present = |file: &String| present.iter().any(|name| name.file == *file);
         self.protected.retain(is_present);
         self.replaceable.retain(is_present);
@@ -150,6 +164,7 @@ impl Policy {
         self.compared.retain(|file, _| is_present(file));
     }
 
+    /// Returns the strongest protection that `backups[at]` calls for; `None` if it needs none.
     fn protection(&self, backups: &[BackupSummary], at: usize) -> Option<Protection> {
         let backup = &backups[at];
         let next_keys = self.next_keys(&backup.name).or_else(|| Some(successors(backups, at).next()?.keys));
@@ -159,6 +174,8 @@ impl Policy {
         self.losses(&backup.name).iter().filter_map(|loss| self.protection_by(loss, backups, at)).max()
     }
 
+    /// Returns the protection that the loss of one folder gives `backups[at]`; `None` unless it is the
+    /// folder's oldest, largest or newest loss.
     fn protection_by(&self, loss: &FolderLoss, backups: &[BackupSummary], at: usize) -> Option<Protection> {
         let largest_in = |others: &[BackupSummary]| {
             others
@@ -171,6 +188,7 @@ impl Policy {
                 .map(FolderLoss::lost_files)
                 .max()
         };
+
         let Some(earlier) = largest_in(&backups[..at]) else { return Some(Protection::UntilReleased) };
         let later = largest_in(&backups[at + 1..]).unwrap_or(0);
         let own = loss.lost_files();
@@ -180,8 +198,11 @@ impl Policy {
         (is_largest || is_newest).then_some(Protection::UntilReplaced)
     }
 
-    /// How many keys were lost, if that is over half of them, both with and without the buckets that rules delete from.
-    /// Those buckets only excuse a fall. Otherwise two deleted settings would keep all of the cameras' pictures.
+    /// Returns how many keys were lost outside the buckets that rules delete from; `None` unless over half of
+    /// the keys were lost, counted both with and without those buckets.
+    ///
+    /// Those buckets can only excuse a fall. Otherwise two deleted settings would keep all of the cameras'
+    /// pictures.
     fn large_fall(&self, backup: &BackupSummary, next_keys: u64) -> Option<u64> {
         let under_rules =
             self.compared.get(&backup.name.file).map(|comparison| comparison.under_rules).unwrap_or_default();
@@ -191,11 +212,13 @@ impl Policy {
         is_large.then(|| others - next_others)
     }
 
+    /// Returns how many keys the backup's first successor had; `None` if that was not recorded.
     fn next_keys(&self, name: &ManifestName) -> Option<u64> {
         self.compared.get(&name.file)?.next_keys
     }
 
-    /// With the first successor that can be read. A protected backup outlives that one, and keeps its result.
+    /// Compares `backups[at]` with its first readable successor, unless the result is stored already. A
+    /// protected backup outlives that successor, and keeps the result.
     fn compare_with_successor(
         &mut self,
         backups: &[BackupSummary],
@@ -204,6 +227,7 @@ impl Policy {
     ) {
         let name = &backups[at].name;
         let next_keys = successors(backups, at).next().map(|next| next.keys);
+
         for next in successors(backups, at) {
             let is_settled = self.compared.get(&name.file).is_some_and(|comparison| {
                 if comparison.successor == next.name.file {
@@ -215,6 +239,7 @@ impl Policy {
             if is_settled {
                 return;
             }
+
             if let Some(SuccessorDiff { losses, under_rules }) = compare(name, &next.name) {
                 let comparison =
                     Comparison { successor: next.name.file.clone(), losses, next_keys, under_rules };
@@ -224,19 +249,20 @@ impl Policy {
         }
     }
 
-    /// What the successor of a backup has lost.
+    /// Returns the folder losses between a backup and its successor; empty if the two were not compared.
     pub fn losses(&self, name: &ManifestName) -> &[FolderLoss] {
         self.compared.get(&name.file).map_or(&[], |compared| &compared.losses)
     }
 
-    /// How many files those losses add up to, or the fall in the count of all keys if that is a larger loss.
+    /// Returns how many files the successor has lost: the sum of the folder losses, or a large fall in the
+    /// count of all keys, whichever is greater.
     pub fn lost_files(&self, backup: &BackupSummary) -> u64 {
         let in_folders: u64 = self.losses(&backup.name).iter().map(FolderLoss::lost_files).sum();
         let fall = self.next_keys(&backup.name).and_then(|keys| self.large_fall(backup, keys));
         in_folders.max(fall.unwrap_or(0))
     }
 
-    /// A number that comes with a prefix says nothing about other backups.
+    /// Sets how many backups with this prefix are kept. An empty prefix sets the default for all series.
     pub fn set_keep(&mut self, keep: u32, prefix: &[u8]) {
         match prefix {
             [] => self.keep = Some(keep),
@@ -244,7 +270,7 @@ impl Policy {
         }
     }
 
-    /// `None` if all backups stay.
+    /// Returns how many backups with this prefix are kept; `None` if all stay.
     pub fn keep_for(&self, prefix: &[u8]) -> Option<u32> {
         self.keep_by_prefix.get(&prefix.escape_ascii().to_string()).copied().or(self.keep)
     }
@@ -253,7 +279,7 @@ impl Policy {
         self.protected.contains(&name.file)
     }
 
-    /// Returns false if the backup was never protected.
+    /// Ends a backup's protection for good. Returns false if it is neither protected nor already released.
     pub fn release(&mut self, name: &ManifestName) -> bool {
         if self.protected.remove(&name.file) {
             self.released.insert(name.file.clone());
@@ -261,8 +287,8 @@ impl Policy {
         self.released.contains(&name.file)
     }
 
-    /// The backups that may be deleted. `pending`: a backup that still needs space. It counts as a successor, but
-    /// never as the only one.
+    /// Returns the backups that may be deleted. `pending` is a new backup that still needs space. It counts
+    /// as a successor, but never as the only one.
     pub fn expired(
         &self,
         backups: &[BackupSummary],
@@ -273,8 +299,9 @@ impl Policy {
         surplus.map(|backup| backup.name.clone()).filter(|name| !self.protects(name)).collect()
     }
 
-    /// The backups that stay only for the loss of a folder, and so may give up other folders for the pending one. One
-    /// that is protected by the count of all keys stays whole, and so does one for which that is not known.
+    /// Returns the backups that stay only for the loss of a folder, and so may give up other folders for the
+    /// pending one. One that is protected by the count of all keys stays whole, and so does one for which
+    /// that is not known.
     pub fn trimmable(&self, backups: &[BackupSummary], pending: &BackupSummary) -> Vec<ManifestName> {
         self.beyond_keep(backups, &pending.cluster_id, Some(pending))
             .into_iter()
@@ -298,6 +325,7 @@ impl Policy {
         }
     }
 
+    /// Returns this cluster's backups that have at least `keep` successors, including the protected backups.
     fn beyond_keep<'a>(
         &self,
         backups: &'a [BackupSummary],
@@ -314,6 +342,7 @@ impl Policy {
     }
 }
 
+/// Returns the newer, untrimmed backups that can stand in for `backups[at]`, oldest first.
 fn successors(backups: &[BackupSummary], at: usize) -> impl Iterator<Item = &BackupSummary> {
     backups[at + 1..]
         .iter()
@@ -348,6 +377,7 @@ mod tests {
         prune_comparing(policy, backups, pending, |_, _| Some(Vec::new()));
     }
 
+    /// Updates the policy with the losses that `compare` returns, and removes the expired backups.
     fn prune_comparing(
         policy: &mut Policy,
         backups: &mut Vec<BackupSummary>,
@@ -374,6 +404,7 @@ mod tests {
         prune_comparing(&mut policy, &mut backups, None, |old, _| {
             Some(vec![FolderLoss { folder: old.file.clone(), files: 1, ..FolderLoss::default() }])
         });
+
         // The count protects 1, version 0.4 has compared 2, and 4 is among those to keep.
         policy.compared.get_mut("2").unwrap().next_keys = None;
         assert_eq!(policy.trimmable(&backups, &backup(6, 40, true)), [backups[2].name.clone()]);
@@ -389,6 +420,7 @@ mod tests {
             prune(&mut policy, &mut backups, None);
         }
         assert_eq!(numbers(&backups), [2, 6, 7]);
+
         assert!(!policy.release(&backups[1].name));
         assert!(policy.release(&backups[0].name));
         prune(&mut policy, &mut backups, None);
@@ -413,6 +445,7 @@ mod tests {
         prune(&mut policy, &mut backups, Some(&stale(6, 9)));
         assert_eq!(numbers(&backups), [1, 2, 3, 4, 5]);
         assert!(policy.protected.is_empty(), "a board that lags is no loss");
+
         backups.extend([backup(6, 9, true), backup(7, 9, true)]);
         prune(&mut policy, &mut backups, None);
         assert_eq!(numbers(&backups), [6, 7]);
@@ -429,6 +462,7 @@ mod tests {
             backup(2, 9, true),
             backup(3, 9, true),
         ];
+
         prune_comparing(&mut policy, &mut backups, None, |old, next| {
             Some(compare(old, next, &contents, None))
         });
@@ -457,10 +491,10 @@ mod tests {
         LossesSeemEqual,
     }
 
-    /// The last one has deletion rules.
+    /// The simulated folders. The last one has deletion rules.
     const FOLDERS: [&str; 3] = ["a/", "b/", "cams/"];
 
-    /// All its files have the same contents.
+    /// A simulated folder. All its files have the same contents, which `version` identifies.
     #[derive(Clone, Copy)]
     struct Folder {
         files: u64,
@@ -477,7 +511,8 @@ mod tests {
         }
     }
 
-    /// What the real comparison finds.
+    /// Runs the real comparison on simulated folders, distorted by `bug`. `contents` is indexed by backup
+    /// number.
     fn compare(
         old: &ManifestName,
         next: &ManifestName,
@@ -494,8 +529,10 @@ mod tests {
                 })
             })
         };
+
         let has_rules = |folder: &[u8]| folder == b"cams/" && bug != Some(Bug::RulesIgnored);
         let mut folder_losses = losses(records(old), records(next), has_rules, &NO_ARRIVALS);
+
         for loss in &mut folder_losses {
             match bug {
                 Some(Bug::LossesSeemEqual) => loss.renamed = loss.lost_files().saturating_sub(1),
@@ -520,6 +557,7 @@ mod tests {
                 .filter(|one| one.cluster_id == "own" && one.is_complete && one.prefix == prefix.as_bytes())
                 .map(|one| one.name.number)
                 .collect();
+
             let mut losses = Vec::new();
             for pair in series.windows(2).filter(|pair| is_eligible(pair[0])) {
                 let [had, has] = [pair[0], pair[1]].map(|number| contents[number as usize][folder]);
@@ -528,6 +566,7 @@ mod tests {
                     losses.push((pair[0], had.files.saturating_sub(intact)));
                 }
             }
+
             let largest = losses.iter().rev().max_by_key(|(_, files)| files);
             let newest = losses.iter().rfind(|(_, files)| *files > 0);
             chosen.extend([losses.first(), largest, newest].into_iter().flatten().map(|(number, _)| number));
@@ -535,7 +574,8 @@ mod tests {
         chosen
     }
 
-    /// Random nights, judged by a history that forgets nothing.
+    /// Simulates random nightly backups, and checks the policy against a history that forgets nothing. The
+    /// error names a backup that was wrongly deleted or kept.
     fn nights(seed: u32, bug: Option<Bug>) -> Result<(), String> {
         let mut random = fastrand::Rng::with_seed(seed.into());
         let keep = random.usize(1..=10);
@@ -545,6 +585,7 @@ mod tests {
         let mut folders = [Folder { files: 20, file_bytes: 4, version: 0 }; 3];
         let mut contents = vec![folders];
         let mut released = Vec::new();
+
         for number in 1..40 {
             for folder in &mut folders {
                 match random.u8(..12) {
@@ -555,6 +596,7 @@ mod tests {
                 }
             }
             contents.push(folders);
+
             let mut new =
                 backup(number, [0, 40, 90, 100, 100, 100, 100, 100][random.usize(..8)], random.u8(..4) > 0);
             match random.u8(..8) {
@@ -562,6 +604,8 @@ mod tests {
                 1 => new.prefix = b"cams/".into(),
                 _ => {}
             }
+
+            // The policy gets `seen`, which a planted bug may distort. The history gets the truth.
             let mut seen = new.clone();
             match bug {
                 Some(Bug::ProtectionForgotten) => policy.protected.clear(),
@@ -570,11 +614,13 @@ mod tests {
                 Some(Bug::KeepForgotten) => policy.keep = Some(KEEP_DEFAULT.min(keep as u32)),
                 _ => {}
             }
+
             if let Some(chosen) = backups.get(random.usize(..12))
                 && policy.release(&chosen.name)
             {
                 released.push(chosen.name.number);
             }
+
             let is_disk_full = random.u8(..4) == 0;
             if !is_disk_full {
                 history.push(new);
@@ -584,6 +630,7 @@ mod tests {
             prune_comparing(&mut policy, &mut backups, is_disk_full.then_some(&seen), |old, next| {
                 Some(compare(old, next, &contents, bug))
             });
+
             let last_good = last_good(&history, &contents, |number| {
                 before.contains(&number) && !released.contains(&number)
             });
@@ -599,6 +646,7 @@ mod tests {
                 {
                     is_protected = 2 * next.keys < old.keys || last_good.contains(&old.name.number);
                 }
+
                 // A full disk may cost one backup early.
                 let must_stay = old.cluster_id != "own" || newer.len() < (keep - 1).max(1) || is_protected;
                 let left = newer.iter().filter(|new| before.contains(&new.name.number)).count();

@@ -3,9 +3,11 @@
 //! - If the snapshot expires before everything is read, because its node stops, needs the space or cannot
 //!   read its state, a newer one is begun, on another node if this one made no progress. What is in the
 //!   folder by then is not fetched again. The number of attempts is bounded.
-//! - If the disk is full, space is [freed](crate::prune) and the backup is tried again, until no backup is left to trim.
+//! - If the disk is full, space is [freed](crate::prune) and the backup is tried again, until no backup is
+//!   left to trim.
 //! - The cluster learns only of complete backups of all keys, and never of stale ones.
-//! - A stale backup has one snapshot, because no other node could help.
+//! - A stale backup, which is read from one board without a quorum, uses only one snapshot, because no other
+//!   node could help.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -25,17 +27,18 @@ use transfer::{
     wait_notice,
 };
 
-/// Attempts in a row without progress: one for each of up to 7 nodes.
+/// Limit on consecutive attempts without progress: one for each of up to 7 nodes.
 const FRUITLESS_MAX: u32 = 7;
-/// All attempts. In a cluster that is written to, each of them finds something new to save.
+/// Limit on all failed attempts. It is needed because in a cluster that is written to, each attempt finds
+/// something new to save.
 const ATTEMPTS_MAX: u32 = 50;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What is saved.
+/// Where a backup gets its snapshots.
 #[derive(Clone, Copy)]
 pub enum BackupSource<'a> {
     Cluster(&'a Client),
-    /// What one board has, for a stale backup.
+    /// A snapshot of one board, for a stale backup.
     Board(&'a Arc<Snapshot>),
 }
 
@@ -45,6 +48,7 @@ impl<'a> BackupSource<'a> {
     }
 }
 
+/// Makes one backup of the keys that begin with `prefix`.
 pub struct Saver<'a> {
     pub source: BackupSource<'a>,
     pub repository: Arc<Repository>,
@@ -57,9 +61,9 @@ pub struct Saver<'a> {
 pub struct SavedBackup {
     pub name: ManifestName,
     pub manifest: Manifest,
-    /// What was not in the folder before.
+    /// The count and size of the files that this run has written.
     pub written: WriteStats,
-    /// Empty if the backup is complete.
+    /// The keys whose values could not be saved; empty if the backup is complete.
     pub gaps: Vec<UnsavedKey>,
 }
 
@@ -67,23 +71,26 @@ pub struct SavedBackup {
 #[derive(Default)]
 struct RetryState {
     failures: u32,
+    /// The number of consecutive failures without progress.
     fruitless: u32,
     /// Nodes on which an attempt made no progress.
     avoided_nodes: Vec<u64>,
+    /// The values that are too large for the file system. Later attempts skip them.
     too_large: HashSet<blake3::Hash>,
 }
 
 impl Saver<'_> {
-    /// `freed`: set if the disk was full, also if the backup fails.
+    /// Makes the backup. If the disk was full, `freed` is set to what was pruned, even if the backup fails.
     pub async fn save(&self, freed: &mut Option<PruneReport>) -> Result<SavedBackup, Error> {
         let mut retries = RetryState::default();
         let mut is_last_search = self.source.cluster().is_none();
+
         loop {
             let BackupAttempt { manifest, referenced, gaps, full, missing_bytes, .. } =
                 self.run_attempts(&mut retries).await?;
             let full = match full {
                 Some(error) => error,
-                // They may have been deleted meanwhile, on the nodes that had them.
+                // Blobs that no node had may have been deleted since the snapshot, so try a newer one, once.
                 None if !manifest.lost.is_empty() && !std::mem::replace(&mut is_last_search, true) => {
                     self.pause(&format!("{} not found", counted(manifest.lost.len() as u64, "file"))).await;
                     continue;
@@ -93,12 +100,15 @@ impl Saver<'_> {
                     saved => return saved,
                 },
             };
+
+            // The disk is full: free space for another attempt.
             let is_retry = freed.is_some();
             let pending = PendingBackup { manifest, referenced, missing_bytes, is_retry };
             let pruner = self.pruner.clone();
             let pruned =
                 spawn_blocking(move || pruner.free_space(&pending).map(|pruned| (pruned, pending))).await;
             let (pruned, pending) = pruned.expect("deleting files does not panic")?;
+
             let is_hopeless = is_retry && pruned.trimmed.is_empty();
             *freed = Some(pruned.after(freed.take().unwrap_or_default()));
             if is_hopeless {
@@ -125,6 +135,7 @@ impl Saver<'_> {
                 ),
                 BackupSource::Board(snapshot) => snapshot.clone(),
             };
+
             let node = snapshot.node_id();
             let written_before = self.repository.written();
             match BackupAttempt::run(
@@ -156,10 +167,12 @@ impl Saver<'_> {
         sleep(RETRY_PAUSE).await;
     }
 
+    /// Writes the manifest. Tells the cluster of the backup, unless it is incomplete, stale or has a prefix.
     async fn complete(&self, manifest: Manifest, gaps: Vec<UnsavedKey>) -> Result<SavedBackup, Error> {
         let repository = self.repository.clone();
         let completed = spawn_blocking(move || repository.complete(&manifest).map(|name| (name, manifest)));
         let (name, manifest) = completed.await.expect("writing a file does not panic")?;
+
         if manifest.is_complete()
             && self.prefix.is_empty()
             && let Some(client) = self.source.cluster()
@@ -175,6 +188,7 @@ impl Saver<'_> {
                 ));
             }
         }
+
         Ok(SavedBackup { name, manifest, written: self.repository.written(), gaps })
     }
 
@@ -191,6 +205,7 @@ impl Saver<'_> {
                     .into()
             }
         };
+
         let next = format!(
             "with this --keep, it needs at least {} more: delete other files on it, or use a larger disk. {fewer}; \
              `rusty-kv backup --list {dir}` shows them",
@@ -214,15 +229,17 @@ impl RetryState {
             self.fruitless = 0;
         } else {
             self.fruitless += 1;
-            // All nodes have had their turn.
+            // An avoided node was used, so all nodes have had their turn.
             if self.avoided_nodes.contains(&node) {
                 self.avoided_nodes.clear();
             }
             self.avoided_nodes.push(node);
         }
+
         if self.fruitless < FRUITLESS_MAX && self.failures < ATTEMPTS_MAX {
             return Ok(());
         }
+
         let message = format!("giving up after {} attempts: {}", self.failures, error.message);
         let next = if is_damaged {
             "`rusty-kv scrub` finds and repairs damage; then run the backup again".into()

@@ -1,5 +1,5 @@
-//! The cluster's settings in a backup. A restore only prints them, because a trial restore must not take the address of
-//! the real cluster.
+//! The cluster's settings in a backup. A restore only prints them, because a trial restore must not take the
+//! address of the real cluster.
 
 use proto::v1::{FreezeResponse, SharedSettings};
 use serde::{Deserialize, Serialize};
@@ -15,14 +15,15 @@ pub struct SavedSettings {
 }
 
 impl SavedSettings {
-    /// `None` if nothing is set.
+    /// Takes the settings from a snapshot; `None` if nothing is set.
     pub fn save(snapshot: &FreezeResponse) -> Option<SavedSettings> {
         let settings = snapshot.settings.clone().filter(|settings| *settings != SharedSettings::default())?;
         let SharedSettings { address, name, ftp_port, router_id } = settings;
         Some(SavedSettings { shared_address: address, shared_name: name, ftp_port, router_id })
     }
 
-    /// The command that brings them back. It is safe to paste, whatever the file contains.
+    /// Returns the shell command that restores the settings; `None` if nothing is set. It is safe to paste,
+    /// whatever the file contains.
     pub fn command(&self) -> Option<String> {
         let word = |text: &str| quote(&clean(text));
         let settings = SharedSettings {

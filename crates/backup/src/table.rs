@@ -1,7 +1,7 @@
 //! What the small records in a backup have in common: access keys, cameras, receivers, logins and CORS rules.
 //!
-//! A restore undoes no removal that it can know of. A record counts as removed if the cluster of the backup lacks it,
-//! or if a newer backup of that cluster does.
+//! A restore undoes no removal that it can know of. A record counts as removed if the target is the backup's
+//! own cluster and lacks it, or if a newer backup of that cluster does.
 
 use std::collections::HashSet;
 
@@ -10,17 +10,18 @@ use proto::v1::{FreezeResponse, Reason};
 use crate::progress::Progress;
 use client::{Client, Error};
 
+/// A kind of record that the manifest stores, and that a restore brings back.
 pub trait TableRecord: Clone {
     /// All records of this kind in a snapshot.
     fn save(snapshot: &FreezeResponse) -> Vec<Self>;
 
-    /// What identifies it in another backup or cluster.
+    /// Returns the id by which the record is recognized in another backup or cluster.
     fn id(&self) -> String;
 
-    /// Takes over what a newer backup knows better.
+    /// Merges changes from a newer backup, such as a rotated secret, into the records to restore.
     fn update(_records: &mut Vec<Self>, _newer: &[Self]) {}
 
-    /// Returns how many came back.
+    /// Restores the table's records into the target, and returns how many were restored.
     #[expect(async_fn_in_trait, reason = "a restore runs in one task, so it need not be `Send`")]
     async fn restore(table: &RecordTable<Self>, target: &RestoreTarget<'_>) -> Result<u64, Error>;
 }
@@ -37,14 +38,15 @@ pub struct RestoreTarget<'a> {
     pub client: &'a Client,
     /// The id of the backup's cluster.
     pub origin: &'a str,
-    /// The time of its newest backup.
+    /// The time of the newest backup that the restore draws on. Later revocations are unknown.
     pub known_until: &'a str,
     pub overwrite: bool,
     pub progress: &'a dyn Progress,
 }
 
 impl<T: TableRecord> RecordTable<T> {
-    /// `versions`: in the chosen backup and then in each newer one; `None` if its program did not know this kind.
+    /// Builds the table from the records of the chosen backup, followed by those of each newer one. An item
+    /// is `None` if the program that made that backup did not know this kind of record.
     pub fn new(mut versions: impl Iterator<Item = Option<Vec<T>>>) -> RecordTable<T> {
         let mut records = versions.next().flatten().unwrap_or_default();
         let mut removed = HashSet::new();
@@ -56,7 +58,8 @@ impl<T: TableRecord> RecordTable<T> {
         RecordTable { records, removed }
     }
 
-    /// For a record that the target lacks.
+    /// Returns whether a record is known to have been removed. Call it only for records that the target
+    /// lacks.
     pub fn is_removed(&self, record: &T, target: &RestoreTarget) -> bool {
         target.is_same_cluster() || self.removed.contains(&record.id())
     }
@@ -67,12 +70,14 @@ impl<T: TableRecord> RecordTable<T> {
 }
 
 impl RestoreTarget<'_> {
-    /// Known once a node has answered.
+    /// Returns whether the target is the cluster that the backup was made of. That is known once a node has
+    /// answered.
     pub fn is_same_cluster(&self) -> bool {
         self.client.cluster().is_some_and(|id| id.to_string() == self.origin)
     }
 
-    /// A cluster that lacks a feature still gets its data back: this warns of the `consequence`, and returns `None`.
+    /// Passes `result` on, unless the cluster lacks the feature: then it warns of the `consequence` and
+    /// returns `None`, so that the cluster still gets its data back.
     pub fn if_supported<T>(&self, result: Result<T, Error>, consequence: &str) -> Result<Option<T>, Error> {
         match result {
             Err(error) if is_unsupported(&error) => {
@@ -87,6 +92,7 @@ impl RestoreTarget<'_> {
     }
 }
 
+/// Returns whether an error is taken to mean that the cluster does not support a feature yet.
 pub fn is_unsupported(error: &Error) -> bool {
     matches!(error.reason, Reason::Busy | Reason::ProtocolVersion)
 }

@@ -1,9 +1,9 @@
-//! Takes the buckets with deletion rules out of a protected backup. Otherwise one deleted key would keep a whole turn of
-//! the cameras' pictures for ever.
+//! Trims a protected backup on a full disk, by removing its buckets with deletion rules. Otherwise the loss
+//! of one key would keep all the camera pictures of that backup for ever.
 //!
 //! - A bucket that has itself had a loss stays.
-//! - The new manifest is protected before it exists, and durable before the old one is deleted. An interruption may
-//!   leave both, and the next trim then finishes the work.
+//! - The new manifest is protected before it exists, and durable before the old one is deleted. An
+//!   interruption may leave both, and the next trim then finishes the work.
 
 use client::Error;
 use proto::v1::BackupRecord;
@@ -18,19 +18,21 @@ use crate::{
     retention::{BackupSummary, Policy},
 };
 
+/// A backup to trim, with its name, manifest and key files from before the trim.
 pub struct TrimPlan {
     pub name: ManifestName,
     manifest: Manifest,
     files: Vec<blake3::Hash>,
-    /// The buckets to give up.
+    /// The buckets whose keys are removed.
     buckets: Vec<String>,
 }
 
 impl TrimPlan {
-    /// `None` if the backup has nothing to give up, or is damaged.
+    /// Chooses the buckets to remove from a backup; `None` if there are none, or if the backup is damaged.
     pub fn plan(repository: &Repository, name: &ManifestName, losses: &[FolderLoss]) -> Option<TrimPlan> {
         let manifest = repository.manifest(name).ok()?.ok()?;
         let files = manifest.files.iter().map(|file| file.parse().ok()).collect::<Option<Vec<_>>>()?;
+
         let candidates: Vec<&String> = manifest
             .buckets
             .iter()
@@ -38,6 +40,8 @@ impl TrimPlan {
             .map(|bucket| &bucket.name)
             .filter(|bucket| losses.iter().all(|loss| loss.folder != format!("{bucket}/")))
             .collect();
+
+        // Only buckets that still have keys in the backup are worth removing.
         let mut buckets = Vec::new();
         for file in &manifest.files {
             let records = repository.records(file)?;
@@ -47,10 +51,12 @@ impl TrimPlan {
                 }
             }
         }
+
         (!buckets.is_empty()).then(|| TrimPlan { name: name.clone(), manifest, files, buckets })
     }
 
-    /// Adds what the trimmed backup will need. A file that loses some of its keys stands in for its replacement.
+    /// Adds the files that the trimmed backup will need to `referenced`. A key file that loses some of its
+    /// keys stands in for its replacement, which does not exist yet.
     pub fn add_to(&self, referenced: &mut ReferencedFiles, repository: &Repository) -> Result<(), Error> {
         for file in &self.files {
             for record in self.remaining(repository, file)? {
@@ -70,17 +76,21 @@ impl TrimPlan {
         manifest.files.clear();
         manifest.keys = 0;
         manifest.bytes = 0;
+
         for file in &self.files {
             let records = self.remaining(repository, file)?;
             if records.is_empty() {
                 continue;
             }
+
             // A file that loses no key has the same bytes, and is not written again.
             let lines: Vec<u8> = records.iter().flat_map(line_of).collect();
             manifest.files.push(repository.add_key_file(&lines)?.to_hex().to_string());
             manifest.keys += records.len() as u64;
             manifest.bytes += records.iter().map(size_of).sum::<u64>();
         }
+
+        // The order of these steps keeps the backup protected if the trim is interrupted.
         policy.inherit(&self.name, &ManifestName::of(self.name.number, &manifest));
         save_policy(repository, policy)?;
         let name = repository.complete_as(self.name.number, &manifest)?;
@@ -88,6 +98,7 @@ impl TrimPlan {
         Ok(BackupSummary::of(name, &manifest))
     }
 
+    /// Returns the records of a key file that survive the trim.
     fn remaining(&self, repository: &Repository, file: &blake3::Hash) -> Result<Vec<BackupRecord>, Error> {
         let mut records =
             repository.records(&file.to_hex()).ok_or_else(|| repository.damaged(FileKind::Keys, file))?;
@@ -109,6 +120,7 @@ mod tests {
     use super::*;
     use crate::{catalog::Catalog, repository::OpenMode};
 
+    /// Saves a backup with these keys, in which the buckets `with_rules` have a deletion rule.
     fn save(repository: &Repository, keys: &[&'static str], with_rules: &[&str]) -> ManifestName {
         let rules = Some(BucketRules { keep_s: 60, ..Default::default() });
         let buckets = with_rules
@@ -117,6 +129,7 @@ mod tests {
             .collect();
         let mut manifest =
             Manifest::begin(&FreezeResponse { buckets, ..Default::default() }, "own".into(), b"");
+
         let lines: Vec<u8> = keys
             .iter()
             .flat_map(|&key| line_of(&BackupRecord { key: key.into(), ..Default::default() }))

@@ -1,7 +1,7 @@
 //! Reads everything in a backup's folder from the disk, and names what is damaged or missing.
 //!
-//! Each blob is read once, which takes a set of those that were read. To bound it, the blobs are split by their
-//! hashes into rounds, each of which goes through the keys again.
+//! A set of the blobs that were read ensures that each is read only once. To bound its memory, the blobs are
+//! split by their hashes into rounds, each of which goes through the keys again.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -25,28 +25,31 @@ use transfer::{
     text::{counted, size},
 };
 
-/// Keys that are named for each damaged blob.
+/// Limit on the keys that the report names for each damaged blob.
 const NAMED_KEYS_MAX: usize = 3;
 /// Blobs in one round, on average.
 const ROUND_BLOBS_MAX: u64 = 100_000;
 
 #[derive(Default)]
 pub struct VerifyReport {
-    /// Without those in `incomplete`.
+    /// The number of backups, not counting those in `incomplete`.
     pub backups: u64,
-    /// The numbers of backups that lack values which were too large for the disk, or lost in the cluster. That is no damage.
+    /// The numbers of the backups that lack values which were too large for the disk, or lost in the cluster.
+    /// That does not count as damage.
     pub incomplete: Vec<u64>,
-    /// The newest one that can be read; a stale one only if there is no other.
+    /// The newest backup whose manifest can be read; a stale one only if there is no other.
     pub newest: Option<(ManifestName, Manifest)>,
+    /// The number of distinct blobs that were checked.
     pub blobs: u64,
-    /// Files with keys. `backup` counts them among the files that it writes.
+    /// The key files that were read. The summary counts them as files, as `backup` does.
     key_files: HashSet<blake3::Hash>,
-    /// Bytes of all files that were read.
+    /// The total size of those blobs and key files.
     pub bytes: u64,
     /// One sentence for each file that is damaged or missing.
     pub damage: Vec<String>,
     damaged_blobs: Vec<blake3::Hash>,
-    /// Why the next backup will not learn of this result.
+    /// The error, if the file `damaged` could not be updated. The next backup then does not learn of this
+    /// result.
     pub unrecorded: Option<Error>,
 }
 
@@ -57,9 +60,10 @@ struct DamagedBlob {
     has_more: bool,
 }
 
-/// A file of `keys` that refers to blobs, with its backup if that lacks some.
+/// The hash of a key file that refers to blobs, with the backup's manifest if that backup is incomplete.
 type BlobKeys = (blake3::Hash, Option<Rc<Manifest>>);
 
+/// Checks all backups, the saved authorities and the policy, and records the damage for the next backup.
 pub fn verify(repository: &Repository, progress: &dyn Progress) -> Result<VerifyReport, Error> {
     verify_in_rounds(repository, progress, ROUND_BLOBS_MAX)
 }
@@ -75,6 +79,7 @@ fn verify_in_rounds(
     for round in 0..rounds {
         report.read_blobs(repository, &files, progress, |id| id % u128::from(rounds) == u128::from(round));
     }
+
     for file in repository.files_in(authority::FOLDER)? {
         if open_uncached(&file).is_err() || authority::read(&file).is_err() {
             let again = "`rusty-kv backup --authority` writes it again";
@@ -86,6 +91,7 @@ fn verify_in_rounds(
             "{POLICY_FILE} is damaged, so no backup is deleted; delete it, and pass --keep again"
         ));
     }
+
     report.damage.sort();
     report.damage.dedup();
     report.unrecorded = repository.record_damage(report.damage.len() as u64, &report.damaged_blobs).err();
@@ -93,7 +99,7 @@ fn verify_in_rounds(
 }
 
 impl VerifyReport {
-    /// Reads the manifests and their keys.
+    /// Checks the manifests and their key files, and returns the key files that refer to blobs.
     fn read_keys(&mut self, repository: &Repository) -> Result<Vec<BlobKeys>, Error> {
         let mut seen = HashSet::new();
         let mut with_blobs = Vec::new();
@@ -110,11 +116,13 @@ impl VerifyReport {
                     continue;
                 }
             };
+
             let incomplete = (!manifest.is_complete()).then(|| Rc::new(manifest.clone()));
             if incomplete.is_some() {
                 self.backups -= 1;
                 self.incomplete.insert(0, name.number);
             }
+
             for file in &manifest.files {
                 let Ok(hash) = blake3::Hash::from_hex(file) else {
                     self.damage.push(format!("{} refers to an invalid file name", path.display()));
@@ -125,6 +133,7 @@ impl VerifyReport {
                     with_blobs.push((hash, incomplete.clone()));
                 }
             }
+
             if self
                 .newest
                 .as_ref()
@@ -136,7 +145,7 @@ impl VerifyReport {
         Ok(with_blobs)
     }
 
-    /// The large values in a file of `keys`. Records any damage of that file.
+    /// Returns the blobs that a key file refers to, each with its record. Records any damage of that file.
     fn blobs_in(
         &mut self,
         repository: &Repository,
@@ -153,6 +162,7 @@ impl VerifyReport {
         if self.key_files.insert(*file) {
             self.bytes += lines.len() as u64;
         }
+
         let mut blobs = Vec::new();
         for record in records_of(&lines) {
             match record {
@@ -163,7 +173,7 @@ impl VerifyReport {
         blobs
     }
 
-    /// Reads the blobs of one round. `is_due` gets the first half of a hash.
+    /// Checks the blobs of one round. `is_due` selects them by the first 128 bits of their hashes.
     fn read_blobs(
         &mut self,
         repository: &Repository,
@@ -179,6 +189,7 @@ impl VerifyReport {
                 if !is_due(id) || incomplete.as_ref().is_some_and(|manifest| manifest.lacks(&hash)) {
                     continue;
                 }
+
                 if seen.insert(id) {
                     let file_progress = progress.begin(record.size);
                     if !repository.is_blob_intact(&hash) {
@@ -188,6 +199,7 @@ impl VerifyReport {
                     self.blobs += 1;
                     self.bytes += record.size;
                 }
+
                 match damaged.get_mut(&hash) {
                     // Several backups can list the same key.
                     Some(damaged) if damaged.keys.contains(&escape(&record.key)) => {}
@@ -197,6 +209,7 @@ impl VerifyReport {
                 }
             }
         }
+
         for (hash, DamagedBlob { keys, has_more }) in damaged {
             self.damaged_blobs.push(hash);
             let more = if has_more { " and more" } else { "" };
@@ -238,6 +251,7 @@ mod tests {
             let mut manifest = Manifest::begin(&Default::default(), String::new(), b"");
             manifest.files.push(repository.add_key_file(&lines).unwrap().to_hex().to_string());
             repository.complete(&manifest).unwrap();
+
             let damage = verify(&repository, &NoProgress).unwrap().damage;
             assert!(matches!(&damage[..], [only] if only.ends_with(end)), "{damage:?}");
         }
@@ -247,6 +261,7 @@ mod tests {
     fn rounds_read_every_blob_once() {
         let folder = tempfile::tempdir().unwrap();
         let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
+
         let mut lines = Vec::new();
         // Two keys for each blob. Every tenth blob is damaged.
         for key in 0..60_u8 {
@@ -259,9 +274,11 @@ mod tests {
             let hash = hash.as_bytes().to_vec().into();
             lines.extend(line_of(&BackupRecord { key, hash, size: 1, ..Default::default() }));
         }
+
         let mut manifest = Manifest::begin(&Default::default(), String::new(), b"");
         manifest.files.push(repository.add_key_file(&lines).unwrap().to_hex().to_string());
         repository.complete(&manifest).unwrap();
+
         for round_blobs_max in [ROUND_BLOBS_MAX, 7, 1] {
             let checked = verify_in_rounds(&repository, &NoProgress, round_blobs_max).unwrap();
             assert_eq!(

@@ -1,7 +1,8 @@
 //! The file `damaged`, in which `--verify` tells later backups what it has found.
 //!
-//! Its first line is the number of damaged files, and the others are the hashes of the blobs among them. It is only a
-//! suspicion, because a bad cable looks the same: nothing is deleted for it. The next `--verify` replaces or removes it.
+//! Its first line is the number of damaged files, and the others are the hashes of the blobs among them. It
+//! is only a suspicion, because a bad cable looks the same: nothing is deleted for it. The next `--verify`
+//! replaces or removes it.
 
 use std::{
     fs::{self, File},
@@ -18,12 +19,15 @@ const FILE: &str = "damaged";
 const TEMPORARY: &str = ".damaged.new";
 
 pub struct DamageRecord {
+    /// The number of damaged files of any kind.
     pub files: u64,
-    /// `None` makes every blob suspect: the record itself is damaged, or a file that lists blobs may be.
+    /// The suspect blobs. `None` makes every blob suspect: the record itself is damaged, or a file that lists
+    /// blobs may be.
     blobs: Option<BlobFilter>,
 }
 
 impl DamageRecord {
+    /// Reads the record; `None` if there is none. An unreadable record counts as one damaged file.
     pub fn read(dir: &Path) -> Option<DamageRecord> {
         match File::open(dir.join(FILE)) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
@@ -50,16 +54,19 @@ impl DamageRecord {
     }
 }
 
+/// Records that `files` files are damaged, among them these blobs. Removes the record if `files` is 0.
 pub fn write(dir: &Path, files: u64, blobs: &[blake3::Hash]) -> io::Result<()> {
     let path = dir.join(FILE);
     if files == 0 {
         return if path.exists() { fs::remove_file(path) } else { Ok(()) };
     }
+
     let mut text = format!("{files}\n");
     for hash in blobs {
         text.push_str(&hash.to_hex());
         text.push('\n');
     }
+
     // Root may verify the backups of a user, who must be able to read the record.
     let folder = fs::metadata(dir)?;
     let is_for_user = rustix::process::geteuid().is_root() && folder.uid() != 0;
@@ -70,6 +77,7 @@ pub fn write(dir: &Path, files: u64, blobs: &[blake3::Hash]) -> io::Result<()> {
         sync_file: FileSync::All,
         sync_directory: false,
     };
+
     match replace_file(&path, text.as_bytes(), options).map_err(io::Error::from) {
         // An empty record needs no block, and makes every blob suspect.
         Err(error) if error.kind() == ErrorKind::StorageFull => drop(File::create(&path)?),
@@ -88,10 +96,13 @@ mod tests {
         let hashes = [b"a", b"b"].map(|bytes| blake3::hash(bytes));
         let suspects =
             || DamageRecord::read(dir.path()).map(|damage| hashes.map(|hash| damage.suspects(&hash)));
+
         write(dir.path(), 1, &hashes[..1]).unwrap();
         assert_eq!(suspects(), Some([true, false]));
+
         fs::write(dir.path().join(FILE), [0; 9]).unwrap();
         assert_eq!(suspects(), Some([true, true]));
+
         write(dir.path(), 0, &[]).unwrap();
         assert_eq!(suspects(), None);
     }

@@ -1,10 +1,10 @@
-//! A repository: the folder that holds backups, and its files.
+//! A repository: the folder that holds backups, and its files. The crate's documentation has the layout.
 //!
-//! Invariant: what has its final name in `images` or `keys` is intact and durable. New files wait in `new`
-//! and are synced some hundred at a time, because waiting for each one takes very long on a USB stick.
+//! Invariant: a file that has its final name in `images` or `keys` is intact and durable. New files are
+//! *queued* in `new` and synced in batches, because waiting for each one takes very long on a USB stick.
 //!
-//! Each file and folder gets an `fsync`: `syncfs` does nothing on ntfs-3g, and sends no flush on FAT. It still
-//! comes first, because it writes everything in one go where it works. A failed sync is never repeated.
+//! Each file and folder gets an `fsync`: `syncfs` does nothing on ntfs-3g, and sends no flush on FAT. It
+//! still comes first, because it writes everything in one go where it works. A failed sync is never repeated.
 
 mod damage;
 mod prepare;
@@ -39,38 +39,43 @@ const NEW: &str = "new";
 const BLOBS: &str = "images";
 const KEYS: &str = "keys";
 pub const MANIFESTS: &str = "moments";
-/// New files are synced and get their names after so many, or so many bytes.
+/// The queue is flushed once it has this many files, or `QUEUED_MAX_BYTES`.
 const QUEUED_FILES_MAX: usize = 256;
 const QUEUED_MAX_BYTES: u64 = 1 << 30;
 /// Digits of the hash in the name of a manifest.
 const CHECK_DIGITS: usize = 16;
 
+/// An open backup folder. It is locked exclusively for writing, and shared for reading.
 pub struct Repository {
     /// No larger file fits on the disk.
     pub file_max_bytes: u64,
+    /// The block size of the file system.
     pub block_bytes: u64,
     dir: PathBuf,
     open_mode: OpenMode,
     folder: Arc<Folder>,
     /// Checked before each write by path, which would otherwise create the folder again without its disk.
     pinned: PinnedFolder,
+    /// The damage that the last `--verify` found, if any. It is loaded only with `OpenMode::Write`.
     damage: Option<DamageRecord>,
     unsynced: Mutex<UnsyncedFiles>,
     /// Locked as long as the folder is in use.
     _lock: File,
 }
 
+/// The queue of complete files in `new` that wait to be synced and renamed.
 #[derive(Default)]
 struct UnsyncedFiles {
     files: Vec<(FileKind, blake3::Hash)>,
     bytes: u64,
     /// What was written since the folder was opened.
     written: WriteStats,
-    /// Why files were discarded. No backup can be finished after that, because it may refer to them.
+    /// The error of a failed sync, which discarded the queued files. No backup can be finished after that,
+    /// because it may refer to them.
     failed_sync: Option<Error>,
 }
 
-/// Files that were new.
+/// The number and total size of newly written blobs and key files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteStats {
     pub files: u64,
@@ -102,6 +107,8 @@ pub enum OpenMode {
 }
 
 impl Repository {
+    /// Opens and locks the folder; fails at once if another process holds a conflicting lock.
+    /// `OpenMode::Write` also creates the folder, and recovers the blobs of an interrupted backup.
     pub fn open(dir: &Path, open_mode: OpenMode) -> Result<Repository, Error> {
         let open_error = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
         match open_mode {
@@ -110,16 +117,18 @@ impl Repository {
         }
         let pinned = PinnedFolder::open(dir).map_err(open_error)?;
         let folder = Arc::new(Folder::open(dir).map_err(open_error)?);
+
         let lock = File::open(dir).map_err(open_error)?;
         let operation = match open_mode {
             OpenMode::Read | OpenMode::Verify => FlockOperation::NonBlockingLockShared,
             OpenMode::Write => FlockOperation::NonBlockingLockExclusive,
         };
-        // Some network file systems have no locks.
+        // Other errors are ignored, because some network file systems have no locks.
         if flock(&lock, operation) == Err(Errno::WOULDBLOCK) {
             let message = format!("another rusty-kv process is using the backup {}", dir.display());
             return Err(Error::new(Kind::NotExecuted, message, "try again when it has finished"));
         }
+
         let repository = Repository {
             file_max_bytes: disk::file_max_bytes(dir),
             block_bytes: disk::block_bytes(dir),
@@ -141,7 +150,7 @@ impl Repository {
         &self.dir
     }
 
-    /// The directory, for a command that the user is to type.
+    /// Returns the directory's path, quoted for a shell command that the user is to type.
     pub fn quoted(&self) -> String {
         quote(&self.dir.display().to_string())
     }
@@ -150,6 +159,7 @@ impl Repository {
         disk::free_bytes(&self.dir)
     }
 
+    /// Returns the final path of a blob or a key file.
     pub fn path_of(&self, kind: FileKind, hash: &blake3::Hash) -> PathBuf {
         let name = hash.to_hex();
         self.dir.join(kind.folder()).join(&name[..2]).join(&name[..])
@@ -159,13 +169,15 @@ impl Repository {
         self.dir.join(MANIFESTS).join(&name.file)
     }
 
-    /// Whether a blob is stored, or queued for its final name.
+    /// Returns whether a blob of this size is stored or queued. Its contents are checked only if it is
+    /// suspect.
     pub fn has_blob(&self, hash: &blake3::Hash, size: u64) -> bool {
         let has_size =
             |path: PathBuf| fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.len() == size);
-        // A blob that is not queued was interrupted between its last byte and `keep`.
+        // A complete blob in `new` is not queued if its download was interrupted before `add_file`.
         let is_queued = || self.unsynced().files.contains(&(FileKind::Blob, *hash));
-        // In this order, because another thread may rename it meanwhile.
+
+        // Look in `new` first, because another thread may rename the blob meanwhile.
         if has_size(self.new_path(FileKind::Blob, hash)) && is_queued() {
             return true;
         }
@@ -189,13 +201,15 @@ impl Repository {
         damage::write(&self.dir, files, blobs).map_err(|error| self.io_error("write to", error))
     }
 
-    /// Where a new blob is written to. It counts only after [`Repository::add_file`].
+    /// Creates the file in `new` that a blob is downloaded to. The blob counts as stored only after
+    /// [`Repository::add_file`].
     pub async fn create_blob(&self, hash: &blake3::Hash) -> Result<Sink<'static>, Error> {
         let sink = self.folder.sink(&Path::new(NEW).join(&hash.to_hex()[..]), None).await;
         sink.map_err(|error| if self.folder.is_full() { error.because(Reason::NoRoom) } else { error })
     }
 
-    /// Takes a new file whose bytes are complete and verified.
+    /// Queues a file in `new` whose bytes are complete and verified. Flushes the queue if it is full, or if
+    /// the file replaces a suspect blob.
     pub fn add_file(&self, kind: FileKind, hash: blake3::Hash, bytes: u64) -> Result<(), Error> {
         // The old file may be intact behind a bad cable, so only a copy that was read back replaces it.
         let is_repair = kind == FileKind::Blob && self.is_suspect(&hash);
@@ -203,6 +217,7 @@ impl Repository {
             let message = format!("the disk of {} does not return what was just written", self.dir.display());
             return Err(Error::new(Kind::Verification, message, "replace its cable, or the disk"));
         }
+
         let is_queue_full = {
             let mut unsynced = self.unsynced();
             unsynced.files.push((kind, hash));
@@ -211,6 +226,7 @@ impl Repository {
             unsynced.written.bytes += bytes;
             unsynced.files.len() >= QUEUED_FILES_MAX || unsynced.bytes >= QUEUED_MAX_BYTES
         };
+
         // A repair frees its old file at once, so it needs little space.
         if is_queue_full || is_repair { self.flush() } else { Ok(()) }
     }
@@ -233,7 +249,8 @@ impl Repository {
         self.unsynced().written
     }
 
-    /// Syncs all new files, then gives them their names.
+    /// Syncs all queued files, then gives them their final names. If the sync fails, the files are discarded,
+    /// and every later flush fails too.
     pub fn flush(&self) -> Result<(), Error> {
         let mut unsynced = self.unsynced();
         if let Some(error) = &unsynced.failed_sync {
@@ -243,11 +260,13 @@ impl Repository {
         if unsynced.files.is_empty() {
             return Ok(());
         }
+
         // Two keys with the same bytes may have been fetched at the same time.
         let ok_if_renamed = |result: io::Result<()>, path: &Path| match result {
             Err(error) if error.kind() == ErrorKind::NotFound && path.is_file() => Ok(()),
             result => result,
         };
+
         let sync = |(kind, hash): &(FileKind, blake3::Hash)| {
             let synced = File::open(self.new_path(*kind, hash)).and_then(|file| file.sync_all());
             ok_if_renamed(synced, &self.path_of(*kind, hash))
@@ -258,6 +277,7 @@ impl Repository {
             }
             return Err(unsynced.failed_sync.insert(self.io_error("write to", error)).clone());
         }
+
         let rename = |(kind, hash): &(FileKind, blake3::Hash)| {
             let path = self.path_of(*kind, hash);
             fs::create_dir_all(path.parent().expect("it has a folder"))?;
@@ -269,33 +289,39 @@ impl Repository {
         Ok(())
     }
 
-    /// Writes the file that completes a backup. Everything that it names must have been kept.
+    /// Completes a backup by durably writing its manifest under the next number. Every file that the backup
+    /// needs must be stored or queued.
     pub fn complete(&self, manifest: &Manifest) -> Result<ManifestName, Error> {
         let number = self.manifests()?.last().map_or(1, |last| last.number + 1);
         self.complete_as(number, manifest)
     }
 
-    /// The same with a given number. Another manifest with that number stays.
+    /// Like `complete`, but with a given number. Another manifest with that number stays.
     pub fn complete_as(&self, number: u64, manifest: &Manifest) -> Result<ManifestName, Error> {
         self.flush()?;
+
         let bytes = manifest.encode();
         let name = ManifestName::of(number, manifest);
         let write = || {
-            // The names of the other files. An interrupted backup may have left some, so all folders are synced.
+            // The names of the other files must be durable before the manifest is. An interrupted backup may
+            // have left some unsynced, so all folders are synced.
             self.folder.sync()?;
             for kind in [FileKind::Blob, FileKind::Keys] {
                 let root = self.dir.join(kind.folder());
                 let folders = names_in(&root)?.into_iter().map(|name| root.join(name)).chain([root.clone()]);
                 folders.filter(|path| path.is_dir()).try_for_each(|path| sync_folder(&path))?;
             }
+
             self.publish(&name.file, &self.manifest_path(&name), &bytes)
         };
         write().map_err(|error| self.io_error("write to", error))?;
+
         self.pinned.check()?;
         Ok(name)
     }
 
-    /// Writes a file that later backups replace. Returns its full path.
+    /// Atomically and durably replaces a mutable file, such as the policy. `path` is relative to the folder;
+    /// the full path is returned.
     pub fn replace(&self, path: &Path, bytes: &[u8]) -> Result<PathBuf, Error> {
         let path = self.dir.join(path);
         self.pinned.check()?;
@@ -303,7 +329,7 @@ impl Repository {
         Ok(path)
     }
 
-    /// Reads such a file; `None` if there is none.
+    /// Reads a file by its path relative to the folder; `None` if it does not exist.
     pub fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, Error> {
         match self.contents(&self.dir.join(path)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -317,6 +343,7 @@ impl Repository {
         let folder = path.parent().expect("it has a folder");
         fs::create_dir_all(&staging)?;
         fs::create_dir_all(folder)?;
+
         let temporary = staging.join(temporary);
         let options = Options {
             temporary: &temporary,
@@ -326,8 +353,9 @@ impl Repository {
             sync_directory: false,
         };
         replace_file(path, bytes, options)?;
-        // On FAT, the size and the location of a file are part of its directory entry. So the file is synced once
-        // more under its new name, before the folders are.
+
+        // On FAT, the size and the location of a file are part of its directory entry. So the file is synced
+        // once more under its new name, before the folders are.
         File::open(path)?.sync_all()?;
         sync_folder(folder)?;
         sync_folder(&self.dir)
@@ -340,7 +368,7 @@ impl Repository {
         Ok(names.into_iter().map(|name| folder.join(name)).collect())
     }
 
-    /// The backups, the oldest first.
+    /// Lists the names of all manifests, oldest first, without reading them.
     pub fn manifests(&self) -> Result<Vec<ManifestName>, Error> {
         let files = names_in(&self.dir.join(MANIFESTS)).map_err(|error| self.io_error("read", error))?;
         // A folder that has gone looks like one without backups, in which no file is needed.
@@ -350,7 +378,8 @@ impl Repository {
         Ok(manifests)
     }
 
-    /// Reads a manifest. The inner error says what is wrong with it.
+    /// Reads a manifest. The outer error is an I/O failure; the inner one says why the contents cannot be
+    /// used.
     pub fn manifest(&self, name: &ManifestName) -> Result<Result<Manifest, String>, Error> {
         let bytes = self.contents(&self.manifest_path(name));
         let bytes = bytes.map_err(|error| self.io_error("read", error))?;
@@ -366,17 +395,17 @@ impl Repository {
         self.contents(&self.path_of(FileKind::Keys, hash)).ok().filter(|bytes| blake3::hash(bytes) == *hash)
     }
 
-    /// The keys in a file that a manifest names; `None` if it is missing or damaged.
+    /// Parses a key file, given its hash in hex as a manifest lists it; `None` if it is missing or damaged.
     pub fn records(&self, file: &str) -> Option<Vec<BackupRecord>> {
         records_of(&self.keys(&blake3::Hash::from_hex(file).ok()?)?).collect()
     }
 
-    /// Whether a blob is there and has its hash.
+    /// Reads a stored blob from the disk, and returns whether it exists and matches its hash.
     pub fn is_blob_intact(&self, hash: &blake3::Hash) -> bool {
         has_hash(&self.path_of(FileKind::Blob, hash), hash)
     }
 
-    /// Says that something of the backup cannot be used.
+    /// Returns the error for a damaged or missing file.
     pub fn damaged(&self, kind: FileKind, hash: &blake3::Hash) -> Error {
         let message = format!("{} is damaged or missing", self.path_of(kind, hash).display());
         let dir = self.quoted();
@@ -391,7 +420,7 @@ impl Repository {
             .map_err(|error| self.io_error("write to", error))
     }
 
-    /// Deletes the files that are not needed.
+    /// Deletes the blobs and key files, stored or queued, for which `is_needed` is false.
     pub fn sweep(&self, is_needed: impl Fn(FileKind, &blake3::Hash) -> bool) -> Result<(), Error> {
         let removed = self.each_unneeded(&is_needed, fs::remove_file);
         self.unsynced().files.retain(|(kind, hash)| is_needed(*kind, hash));
@@ -417,6 +446,7 @@ impl Repository {
         counted.map(|()| count).map_err(|error| self.io_error("read", error))
     }
 
+    /// Visits the path of each queued or stored file for which `is_needed` is false.
     fn each_unneeded(
         &self,
         is_needed: impl Fn(FileKind, &blake3::Hash) -> bool,
@@ -427,13 +457,15 @@ impl Repository {
             .map(|(kind, hash)| self.new_path(*kind, hash))
             .collect();
         unsynced.into_iter().filter(|path| path.exists()).try_for_each(&mut visit)?;
+
         for kind in [FileKind::Blob, FileKind::Keys] {
             self.each_file(kind, |hash, path| if is_needed(kind, &hash) { Ok(()) } else { visit(path) })?;
         }
         Ok(())
     }
 
-    /// Only names that are hashes count as ours. Lists one of the 256 folders at a time.
+    /// Visits the stored files of one kind, listing one of the 256 folders at a time. Files whose names are
+    /// not hashes are somebody else's, and are skipped.
     fn each_file(
         &self,
         kind: FileKind,
@@ -452,7 +484,8 @@ impl Repository {
         Ok(())
     }
 
-    /// Uses the blobs that an interrupted backup has left, if they are intact, and removes the rest.
+    /// Queues the intact blobs that an interrupted backup has left in `new`, and removes the other files
+    /// there.
     fn recover_leftovers(&self) -> io::Result<()> {
         for name in names_in(&self.dir.join(NEW))? {
             let path = self.dir.join(NEW).join(&name);
@@ -465,12 +498,14 @@ impl Repository {
         Ok(())
     }
 
-    /// Only the name of a blob is a hash and nothing else, so [`Repository::recover_leftovers`] knows it.
+    /// Returns a file's temporary path in `new`. Only a blob is named by its bare hash, which is how
+    /// [`Repository::recover_leftovers`] recognizes it.
     fn new_path(&self, kind: FileKind, hash: &blake3::Hash) -> PathBuf {
         let extension = if kind == FileKind::Keys { ".keys" } else { "" };
         self.dir.join(NEW).join(format!("{}{extension}", hash.to_hex()))
     }
 
+    /// Writes a private file without syncing it, and removes it if the write fails.
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         fs::create_dir_all(path.parent().expect("it has a folder"))?;
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
@@ -488,6 +523,7 @@ impl Repository {
         self.unsynced.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Converts an I/O error, and marks a full disk for `is_disk_full`. `what` is the verb for the message.
     fn io_error(&self, what: &str, error: io::Error) -> Error {
         let cause = error.kind();
         let error = Error::file(format!("cannot {what} the backup {}", self.dir.display()), error);
@@ -503,7 +539,7 @@ impl Repository {
     }
 }
 
-/// Reads the file from the disk itself.
+/// Returns whether the file can be read and has this hash. Bypasses the page cache.
 fn has_hash(path: &Path, hash: &blake3::Hash) -> bool {
     open_uncached(path).and_then(hash_of).is_ok_and(|actual| actual == *hash.as_bytes())
 }
@@ -523,6 +559,7 @@ impl FileKind {
 }
 
 impl ManifestName {
+    /// Builds the name `NUMBER-DATE-HASH.json`. The hash serves as the manifest's checksum.
     pub fn of(number: u64, manifest: &Manifest) -> ManifestName {
         let date: String = manifest.time.chars().filter(|c| !matches!(c, '-' | ':')).collect();
         let check = &blake3::hash(&manifest.encode()).to_hex()[..CHECK_DIGITS];
@@ -546,10 +583,12 @@ pub fn names_in(dir: &Path) -> io::Result<Vec<String>> {
     }
 }
 
-/// Never reports a backup as absent that only cannot be read, because its owner might then erase the disk.
+/// Fails unless `dir` is a readable backup folder. A backup that merely cannot be read is never reported as
+/// absent, because its owner might then erase the disk.
 fn check_is_backup(dir: &Path) -> Result<(), Error> {
     let Err(error) = fs::read_dir(dir.join(MANIFESTS)) else { return Ok(()) };
     mounts::check_listed(dir)?;
+
     let next = match error.kind() {
         ErrorKind::NotFound | ErrorKind::NotADirectory => {
             let message = format!("there is no backup in {}", dir.display());
@@ -572,6 +611,7 @@ mod tests {
     const BLOB: &[u8] = b"an image";
     const KEYS: &[u8] = b"{\"key\":\"a\",\"value\":\"\"}\n";
 
+    /// Writes `BLOB` to `new` as a download would, without queuing it.
     fn receive(repository: &Repository) -> blake3::Hash {
         let hash = blake3::hash(BLOB);
         repository.write(&repository.new_path(FileKind::Blob, &hash), BLOB).unwrap();
@@ -612,9 +652,11 @@ mod tests {
         let keys = repository.add_key_file(KEYS).unwrap();
         repository.add_file(FileKind::Blob, blob, BLOB.len() as u64).unwrap();
         repository.flush().unwrap();
+
         fs::write(repository.path_of(FileKind::Blob, &blob), "short").unwrap();
         fs::write(repository.path_of(FileKind::Keys, &keys), KEYS.to_ascii_uppercase()).unwrap();
         assert!(!repository.has_blob(&blob, BLOB.len() as u64));
+
         repository.add_key_file(KEYS).unwrap();
         repository.flush().unwrap();
         assert_eq!(repository.keys(&keys).as_deref(), Some(KEYS));
@@ -625,9 +667,11 @@ mod tests {
         let folder = tempdir().unwrap();
         let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
         let keys = repository.add_key_file(KEYS).unwrap();
+
         // `fsync` fails for this device; `syncfs` would not notice.
         fs::remove_file(repository.new_path(FileKind::Keys, &keys)).unwrap();
         std::os::unix::fs::symlink("/dev/null", repository.new_path(FileKind::Keys, &keys)).unwrap();
+
         assert!(repository.flush().is_err());
         assert!(fs::symlink_metadata(repository.path_of(FileKind::Keys, &keys)).is_err());
         assert!(repository.complete(&Manifest::begin(&Default::default(), String::new(), b"")).is_err());

@@ -17,13 +17,16 @@ use crate::{
 use client::{Error, Kind};
 use transfer::{mounts, quote::quote};
 
-/// What a disk may have in its uppermost folder before anybody has written to it. Hidden files count, too.
+/// Folders that a disk may have at its root before anybody has written to it. Like hidden files, they do not
+/// prevent a backup there.
 const FILE_SYSTEM_FOLDERS: [&str; 3] = ["lost+found", "System Volume Information", "$RECYCLE.BIN"];
 
+/// Makes `dir` a backup folder, unless it is one already. Its parent must exist.
 pub fn prepare(dir: &Path) -> Result<(), Error> {
     let open_error = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
     check_disk(dir)?;
-    // Only the last folder is made: above it, a disk may be missing that belongs there.
+
+    // The parents are not created: a missing one may mean that the disk is not mounted.
     match fs::create_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             let message = format!("cannot create {}: its parent folder does not exist", dir.display());
@@ -32,10 +35,12 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(open_error(error)),
         _ => {}
     }
+
     let manifests = dir.join(MANIFESTS);
     if manifests.is_dir() {
         return Ok(());
     }
+
     let is_foreign = |name: &String| !name.starts_with('.') && !FILE_SYSTEM_FOLDERS.contains(&name.as_str());
     if names_in(dir).map_err(open_error)?.iter().any(is_foreign) {
         let message = format!("{} contains other files and is not a backup", dir.display());
@@ -45,22 +50,25 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
         );
         return Err(Error::new(Kind::File, message, next));
     }
+
     // After a power cut, blobs without `moments` would look like files of somebody else.
     fs::create_dir(&manifests).and_then(|()| sync_folder(dir)).map_err(open_error)?;
     match sync_folder(&dir.join("..")) {
-        // Then somebody else has made the folder for this user.
+        // If the parent is not readable, somebody else has created the folder for this user.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
         synced => synced.map_err(open_error),
     }
 }
 
-/// Without its disk, the backup would go to the card that holds the node's own data.
+/// Fails if `dir` belongs on a disk that is not mounted. The backup would otherwise go to the card that holds
+/// the node's own data.
 fn check_disk(dir: &Path) -> Result<(), Error> {
     mounts::check_listed(dir)?;
     let manifests = dir.join(MANIFESTS);
     if manifests.is_dir() || !mounts::MountTable::read().lacks_unlisted_disk(&mounts::resolve(dir)) {
         return Ok(());
     }
+
     let message =
         format!("no disk is mounted for {}, so the backup would go to the system's disk", dir.display());
     let next = format!(
@@ -70,7 +78,7 @@ fn check_disk(dir: &Path) -> Result<(), Error> {
     Err(Error::new(Kind::File, message, next))
 }
 
-/// A better folder on the same disk: beside this one, or in it if the disk is mounted here.
+/// Suggests a folder on the same disk: beside `dir`, or inside it if `dir` is the mount point.
 fn suggest_folder(dir: &Path) -> PathBuf {
     let disk = |path: &Path| fs::metadata(path).map(|meta| meta.dev()).ok();
     match dir.file_name() {
