@@ -95,7 +95,7 @@ impl AddressCache {
         home::make(&self.dir)?;
         self.evict_oldest(path)?;
         let addresses = cluster.peers.iter().map(Peer::to_string).collect();
-        let disk =
+        let contents =
             CacheFile { cluster_id: cluster.id.to_string(), cluster_name: cluster.name.clone(), addresses };
         let temporary = self.dir.join(format!(".{:08x}.tmp", random()));
         let options = Options {
@@ -105,14 +105,14 @@ impl AddressCache {
             sync_file: FileSync::Skip,
             sync_directory: false,
         };
-        Ok(replace_file(path, &serde_json::to_vec_pretty(&disk)?, options)?)
+        Ok(replace_file(path, &serde_json::to_vec_pretty(&contents)?, options)?)
     }
 
-    fn evict_oldest(&self, for_path: &Path) -> io::Result<()> {
-        let mut others: Vec<PathBuf> = self.files().into_iter().filter(|path| path != for_path).collect();
+    fn evict_oldest(&self, kept_path: &Path) -> io::Result<()> {
+        let mut others: Vec<PathBuf> = self.files().into_iter().filter(|path| path != kept_path).collect();
         others.sort_by_key(|path| fs::metadata(path).and_then(|meta| meta.modified()).ok());
-        let too_many = (others.len() + 1).saturating_sub(CLUSTERS_MAX);
-        others.iter().take(too_many).try_for_each(fs::remove_file)
+        let excess = (others.len() + 1).saturating_sub(CLUSTERS_MAX);
+        others.iter().take(excess).try_for_each(fs::remove_file)
     }
 
     fn files(&self) -> Vec<PathBuf> {
@@ -128,10 +128,10 @@ fn read(path: &Path) -> Option<KnownCluster> {
     if fs::metadata(path).ok()?.len() > FILE_MAX_BYTES {
         return None;
     }
-    let disk: CacheFile = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
-    let id = ClusterId::from_hex(&disk.cluster_id)?;
-    let ours = path.file_stem()?.to_str()? == id.to_string();
-    ours.then(|| KnownCluster::new(id, &disk.cluster_name, disk.addresses))
+    let contents: CacheFile = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
+    let id = ClusterId::from_hex(&contents.cluster_id)?;
+    let is_named_by_id = path.file_stem()?.to_str()? == id.to_string();
+    is_named_by_id.then(|| KnownCluster::new(id, &contents.cluster_name, contents.addresses))
 }
 
 #[cfg(test)]

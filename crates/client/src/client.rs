@@ -81,7 +81,7 @@ impl Client {
     /// renews the login until the last clone is dropped.
     pub async fn connect(targets: Targets, options: Options) -> Result<Client, Error> {
         let cache = AddressCache::of_user();
-        let cache_to_update = cache.clone().filter(|_| options.remember);
+        let cache_to_update = if options.remember { cache.clone() } else { None };
         let wanted = options.cluster.as_deref();
         let login = options.login.as_ref();
         let may_search = matches!(targets, Targets::Find);
@@ -207,20 +207,21 @@ impl Client {
     /// Sends a write until there is an answer, each time with the same serial number.
     async fn write<T>(
         &self,
-        call: impl Fn(Option<v1::Session>) -> Call,
-        read: impl Fn(Answer) -> Result<T, Fault>,
+        build_call: impl Fn(Option<v1::Session>) -> Call,
+        parse: impl Fn(Answer) -> Result<T, Fault>,
     ) -> Result<T, Error> {
         let mut retry = Retry::for_write(&self.pool, self.options.timeout);
         let mut retry_session = None;
         loop {
             let node = retry.next_node().await?;
             let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
-            let answer =
-                node.call(call(Some(session.stamp())), Effect::Possible, retry.attempt_deadline()).await;
-            match answer.and_then(|answer| Ok((revision(&answer), read(answer)?))) {
-                Ok((revision, done)) => {
+            let answer = node
+                .call(build_call(Some(session.stamp())), Effect::Possible, retry.attempt_deadline())
+                .await;
+            match answer.and_then(|answer| Ok((revision(&answer), parse(answer)?))) {
+                Ok((revision, result)) => {
                     self.pool.sessions.release(session, revision);
-                    return Ok(self.remember_leader(&node.peer, done));
+                    return Ok(self.remember_leader(&node.peer, result));
                 }
                 Err(fault) => {
                     let expired = fault.expired;
@@ -236,9 +237,9 @@ impl Client {
     }
 
     /// `peer` executed a write, so it is the leader. Passes `done` through.
-    pub(crate) fn remember_leader<T>(&self, peer: &Peer, done: T) -> T {
+    pub(crate) fn remember_leader<T>(&self, peer: &Peer, result: T) -> T {
         self.pool.prefer(peer);
-        done
+        result
     }
 }
 

@@ -125,35 +125,40 @@ fn outage_error(survey: &Survey) -> Option<Error> {
     let view = ClusterView::of(survey);
     // A leader that is only silent here is one that all answering voters name.
     let statuses = view.voters().filter_map(|voter| voter.status.as_ref());
-    let named: BTreeSet<u64> = statuses.map(|status| status.leader_id).collect();
-    let has_leader = view.leader_id.is_some() || named.len() == 1 && !named.contains(&0);
+    let leader_ids: BTreeSet<u64> = statuses.map(|status| status.leader_id).collect();
+    let has_leader = view.leader_id.is_some() || leader_ids.len() == 1 && !leader_ids.contains(&0);
     if survey.answers.is_empty() || has_leader {
         return None;
     }
-    let not_executed =
-        |found: String, next: &str, reason| Some(Error::new(Kind::NotExecuted, found, next).because(reason));
+    let not_executed = |message: String, next: &str, reason| {
+        Some(Error::new(Kind::NotExecuted, message, next).because(reason))
+    };
     let voters: Vec<_> = view.voters().collect();
     let silent: Vec<&str> =
         voters.iter().filter(|voter| voter.status.is_none()).map(|voter| voter.label.as_str()).collect();
-    let all = voters.len();
+    let voter_count = voters.len();
     let answering = voters.len() - silent.len();
-    if all == 0 {
+    if voter_count == 0 {
         let waits: Vec<&str> = view.waits.iter().map(|wait| wait.text.as_str()).collect();
         let waits = if waits.is_empty() { String::new() } else { format!(": {}", waits.join("; ")) };
-        let found = format!("no cluster is formed yet{waits}");
-        return not_executed(found, "`rusty-kv status` shows what each node waits for", Reason::Unformed);
+        let message = format!("no cluster is formed yet{waits}");
+        return not_executed(message, "`rusty-kv status` shows what each node waits for", Reason::Unformed);
     }
-    let found = format!(
-        "found {all} node{}, {answering} answer{}",
-        plural(all),
+    let summary = format!(
+        "found {voter_count} node{}, {answering} answer{}",
+        plural(voter_count),
         if answering == 1 { "s" } else { "" }
     );
-    if answering < quorum(all) {
+    if answering < quorum(voter_count) {
         let next = format!("check power and network of {}", silent.join(", "));
-        return not_executed(format!("{found}; a quorum needs {}", quorum(all)), &next, Reason::NoLeader);
+        return not_executed(
+            format!("{summary}; a quorum needs {}", quorum(voter_count)),
+            &next,
+            Reason::NoLeader,
+        );
     }
     let next = "try again; `rusty-kv status` shows what the nodes wait for";
-    not_executed(format!("{found}, but no leader is elected"), next, Reason::NoLeader)
+    not_executed(format!("{summary}, but no leader is elected"), next, Reason::NoLeader)
 }
 
 /// The error of a request that only a leader can answer, if none was found in `elapsed`.
@@ -185,9 +190,9 @@ pub fn locked_out(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     if failures.values().any(|failure| matches!(failure, NodeError::LockedOut(text) if text == REVOKED)) {
         return Some(Error::new(Kind::Rejected, REVOKED, LOG_IN_ADVICE).because(Reason::NotAdmitted));
     }
-    let any = failures.values().any(|failure| matches!(failure, NodeError::LockedOut(_)));
-    let alone = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
-    (any && alone).then(|| {
+    let is_locked_out = failures.values().any(|failure| matches!(failure, NodeError::LockedOut(_)));
+    let no_node_admits = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
+    (is_locked_out && no_node_admits).then(|| {
         Error::new(Kind::Rejected, describe_failures(failures), LOG_IN_ADVICE).because(Reason::Permission)
     })
 }
@@ -200,8 +205,8 @@ pub fn permanent_failure(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> 
 
 /// The error if a recovered board answers, and no board of the old cluster does.
 fn only_recovered(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
-    let is_alone = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
-    (is_alone && failures.values().any(NodeError::is_recovered)).then(recovered)
+    let is_old_cluster_silent = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
+    (is_old_cluster_silent && failures.values().any(NodeError::is_recovered)).then(recovered)
 }
 
 fn recovered() -> Error {
@@ -274,19 +279,19 @@ fn no_node_answers(failures: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
 fn describe_failures(failures: &BTreeMap<Peer, NodeError>) -> String {
     let mut sorted: Vec<(&Peer, &NodeError)> = failures.iter().collect();
     sorted.sort_by_key(|(_, failure)| matches!(failure, NodeError::Unreachable(_)));
-    let mut alike: Vec<(String, Vec<String>)> = Vec::new();
+    let mut peers_by_text: Vec<(String, Vec<String>)> = Vec::new();
     for (peer, failure) in sorted.into_iter().take(LISTED_PEERS_MAX) {
-        match alike.iter_mut().find(|(text, _)| *text == failure.to_string()) {
+        match peers_by_text.iter_mut().find(|(text, _)| *text == failure.to_string()) {
             Some((_, peers)) => peers.push(peer.to_string()),
-            None => alike.push((failure.to_string(), vec![peer.to_string()])),
+            None => peers_by_text.push((failure.to_string(), vec![peer.to_string()])),
         }
     }
-    let mut named: Vec<String> =
-        alike.into_iter().map(|(text, peers)| format!("{}: {text}", peers.join(", "))).collect();
+    let mut parts: Vec<String> =
+        peers_by_text.into_iter().map(|(text, peers)| format!("{}: {text}", peers.join(", "))).collect();
     if failures.len() > LISTED_PEERS_MAX {
-        named.push(format!("and {} more", failures.len() - LISTED_PEERS_MAX));
+        parts.push(format!("and {} more", failures.len() - LISTED_PEERS_MAX));
     }
-    if named.is_empty() { "no address is known".into() } else { named.join("; ") }
+    if parts.is_empty() { "no address is known".into() } else { parts.join("; ") }
 }
 
 fn plural(n: usize) -> &'static str {

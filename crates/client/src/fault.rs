@@ -147,17 +147,20 @@ impl Fault {
 
 fn from_code(status: &Status, effect: Effect) -> Fault {
     let message = root_cause(status);
-    let (outcome, reason) = match status.code() {
-        _ if never_connected(status) => (Outcome::NotExecuted, Reason::Unspecified),
-        // No rusty-kv node answers like this, and a server that does has not executed anything: it lacks the
-        // method, or does not allow it to this client.
-        Code::Unimplemented => (Outcome::Rejected, Reason::ProtocolVersion),
-        Code::InvalidArgument | Code::PermissionDenied | Code::Unauthenticated => {
-            (Outcome::Rejected, Reason::Unspecified)
+    let (outcome, reason) = if never_connected(status) {
+        (Outcome::NotExecuted, Reason::Unspecified)
+    } else {
+        match status.code() {
+            // No rusty-kv node answers like this, and a server that does has not executed anything: it lacks the
+            // method, or does not allow it to this client.
+            Code::Unimplemented => (Outcome::Rejected, Reason::ProtocolVersion),
+            Code::InvalidArgument | Code::PermissionDenied | Code::Unauthenticated => {
+                (Outcome::Rejected, Reason::Unspecified)
+            }
+            // The answer is too large to decode. The answer to a write may have been "done".
+            Code::OutOfRange if effect == Effect::None => (Outcome::Rejected, Reason::ProtocolVersion),
+            _ => (Fault::silent(effect, "").outcome, Reason::Unspecified),
         }
-        // The answer is too large to decode. The answer to a write may have been "done".
-        Code::OutOfRange if effect == Effect::None => (Outcome::Rejected, Reason::ProtocolVersion),
-        _ => (Fault::silent(effect, "").outcome, Reason::Unspecified),
     };
     Fault { outcome, reason, message, leader: None, expired: None, broken: true }
 }

@@ -96,7 +96,7 @@ pub async fn find(
     login: Option<&Login>,
     time: Duration,
 ) -> Result<Found, Error> {
-    let until = Instant::now() + time;
+    let deadline = Instant::now() + time;
     let mut known = cache.map(AddressCache::load).unwrap_or_default();
     if let Some(login) = login {
         known = with_login_addresses(known, login.cluster_id, &login.cluster_name, &login.peers);
@@ -111,23 +111,23 @@ pub async fn find(
     {
         return Ok(Found { peers: cluster.peers.clone(), cluster: Some(cluster.id) });
     }
-    let browse_time = browse_time.min(until.saturating_duration_since(Instant::now())).max(SETTLE_TIME);
-    let used: Vec<ClusterId> = known.iter().map(|cluster| cluster.id).collect();
+    let browse_time = browse_time.min(deadline.saturating_duration_since(Instant::now())).max(SETTLE_TIME);
+    let known_ids: Vec<ClusterId> = known.iter().map(|cluster| cluster.id).collect();
     let settle = |node: &Seen| match node.cluster_id {
-        Some(id) if used.contains(&id) => SETTLE_TIME,
+        Some(id) if known_ids.contains(&id) => SETTLE_TIME,
         _ => UNKNOWN_CLUSTER_SETTLE_TIME,
     };
     let ((proven, failures), seen) =
         tokio::join!(probe_clusters(known, login, browse_time), browse(browse_time, settle));
     // A node at a known address that refuses this user says more than the fact that no node announces itself,
     // so the refusal is reported.
-    let why = |error: Error| match error.kind {
+    let prefer_lockout = |error: Error| match error.kind {
         Kind::NotExecuted => explain::locked_out(&failures).unwrap_or(error),
         _ => error,
     };
     let seen = match seen {
         Err(_) if !proven.is_empty() => Vec::new(),
-        seen => seen.map_err(why)?,
+        seen => seen.map_err(prefer_lockout)?,
     };
     let (proven, seen) = match login {
         Some(login) => only_login_cluster(login.cluster_id, proven, seen),
@@ -135,7 +135,8 @@ pub async fn find(
     };
     // Another cluster would refuse this login. While the login's own cluster is out of reach, the error has
     // to say so, because advice to log in would mislead the user.
-    choose_cluster(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen).map_err(why)
+    choose_cluster(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen)
+        .map_err(prefer_lockout)
 }
 
 /// Selects the login whose cluster is in reach: at the given addresses, or else where the cluster was before,
@@ -162,12 +163,12 @@ pub async fn reachable_login(
         });
     }
     let mut ids = Vec::new();
-    let mut until = Instant::now() + time;
-    while let Ok(Some(proven)) = timeout_at(until, probes.join_next()).await {
+    let mut deadline = Instant::now() + time;
+    while let Ok(Some(proven)) = timeout_at(deadline, probes.join_next()).await {
         if let Some(id) = proven.expect("asking a node does not panic") {
             ids.push(id);
             // Waiting for clusters that are gone would use up all the time.
-            until = until.min(Instant::now() + SETTLE_TIME);
+            deadline = deadline.min(Instant::now() + SETTLE_TIME);
         }
     }
     if ids.is_empty() && given.is_none() {
@@ -238,10 +239,10 @@ fn choose_cluster(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<See
                     name: node.cluster_name,
                     peers: Vec::new(),
                 });
-                let fresh: Vec<Peer> =
+                let new_peers: Vec<Peer> =
                     node.addresses.into_iter().filter(|peer| !cluster.peers.contains(peer)).collect();
                 // Addresses that were just seen are better than remembered ones.
-                cluster.peers.splice(0..0, fresh);
+                cluster.peers.splice(0..0, new_peers);
             }
         }
     }
@@ -259,12 +260,12 @@ fn choose_cluster(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<See
 /// The error if it is not clear which of these clusters is meant.
 #[doc(hidden)]
 pub fn ambiguous_cluster(clusters: &[KnownCluster]) -> Error {
-    let show = |cluster: &KnownCluster| {
+    let describe = |cluster: &KnownCluster| {
         let address = cluster.peers.first().map(Peer::to_string).unwrap_or_default();
         format!("\"{}\" ({}) at {address}", cluster.name, cluster.id.short())
     };
-    let shown: Vec<String> = clusters.iter().map(show).collect();
-    let message = format!("{} clusters are in sight: {}", clusters.len(), shown.join(", "));
+    let descriptions: Vec<String> = clusters.iter().map(describe).collect();
+    let message = format!("{} clusters are in sight: {}", clusters.len(), descriptions.join(", "));
     Error::new(
         Kind::Usage,
         message,
@@ -288,15 +289,15 @@ fn not_in_sight(wanted: Option<&str>, mut others: Vec<String>) -> Error {
 
 /// `settle` returns how long to wait for other nodes after this first one.
 async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<Vec<Seen>, Error> {
-    let failed = |error: discovery::Error| Error::new(Kind::NotExecuted, error.to_string(), NO_NODE_HINT);
+    let to_error = |error: discovery::Error| Error::new(Kind::NotExecuted, error.to_string(), NO_NODE_HINT);
     let mut nodes: BTreeMap<u64, Seen> = BTreeMap::new();
-    let mut until = Instant::now() + limit;
-    let end = until;
+    let mut deadline = Instant::now() + limit;
+    let latest_deadline = deadline;
     loop {
-        let discovery = Discovery::start(Scope::Everywhere).map_err(failed)?;
+        let discovery = Discovery::start(Scope::Everywhere).map_err(to_error)?;
         let mut browser = discovery.browse();
         let query_end = Instant::now() + QUERY_TIME;
-        while let Ok(Some(event)) = timeout_at(until.min(query_end), browser.next()).await {
+        while let Ok(Some(event)) = timeout_at(deadline.min(query_end), browser.next()).await {
             match event {
                 Event::Gone(node_id) => drop(nodes.remove(&node_id)),
                 Event::Seen(sighting) => {
@@ -304,21 +305,21 @@ async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<V
                     if node.addresses.is_empty() && nodes.contains_key(&node.node_id) {
                         continue;
                     }
-                    if until == end && !node.addresses.is_empty() {
-                        until = end.min(Instant::now() + settle(&node));
+                    if deadline == latest_deadline && !node.addresses.is_empty() {
+                        deadline = latest_deadline.min(Instant::now() + settle(&node));
                     }
                     nodes.insert(node.node_id, node);
                 }
             }
         }
         // The browser ends before this time only if its engine failed.
-        sleep_until(until.min(query_end)).await;
-        if until < Instant::now() + QUERY_TIME_MIN {
+        sleep_until(deadline.min(query_end)).await;
+        if deadline < Instant::now() + QUERY_TIME_MIN {
             break;
         }
     }
     if nodes.is_empty() {
-        return Err(failed(discovery::Error::Silence {
+        return Err(to_error(discovery::Error::Silence {
             interfaces: Scope::Everywhere.interfaces(),
             waited: limit,
         }));
@@ -328,7 +329,7 @@ async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<V
 
 fn from_sighting(sighting: Sighting) -> Seen {
     let record = sighting.record;
-    let cluster_id = record.cluster_id.filter(|_| record.state == State::Formed).map(ClusterId);
+    let cluster_id = if record.state == State::Formed { record.cluster_id.map(ClusterId) } else { None };
     let peer = |address: &SocketAddr| Peer { host: address.ip().to_string(), port: address.port() };
     Seen {
         node_id: record.node_id,
@@ -358,7 +359,7 @@ async fn probe_clusters(
     while let Some(joined) = probes.join_next().await {
         match joined.expect("asking a node does not panic") {
             Ok(cluster) => proven.push(cluster),
-            Err(why) => failures.extend(why),
+            Err(errors) => failures.extend(errors),
         }
     }
     (proven, failures)
@@ -370,20 +371,20 @@ async fn probe_cluster(
     login: Option<Login>,
     time: Duration,
 ) -> Result<KnownCluster, BTreeMap<Peer, NodeError>> {
-    let is_its_own = login.as_ref().is_none_or(|login| login.cluster_id == cluster.id);
+    let login_applies = login.as_ref().is_none_or(|login| login.cluster_id == cluster.id);
     let pool = Arc::new(Pool::new(Vec::new(), None, Some(cluster.id), None, 1).with_login(login));
-    let mut dialling = JoinSet::new();
+    let mut dials = JoinSet::new();
     for peer in &cluster.peers {
         let pool = pool.clone();
         let peer = peer.clone();
-        dialling.spawn(async move {
+        dials.spawn(async move {
             let node = pool.dial(&peer, 0).await;
             (peer, node)
         });
     }
     let mut failures = BTreeMap::new();
     let first = async {
-        while let Some(joined) = dialling.join_next().await {
+        while let Some(joined) = dials.join_next().await {
             match joined {
                 Ok((peer, Ok(node))) if node.cluster().is_some() => return Some(peer),
                 Ok((peer, Err(failure))) => drop(failures.insert(peer, failure)),
@@ -394,7 +395,9 @@ async fn probe_cluster(
     };
     let Some(first) = timeout(time, first).await.ok().flatten() else {
         // The login is valid for no other cluster, so a refusal there says nothing.
-        failures.retain(|_, _| is_its_own);
+        if !login_applies {
+            failures.clear();
+        }
         return Err(failures);
     };
     let mut peers = vec![first.clone()];
@@ -442,7 +445,7 @@ mod tests {
         KnownCluster { id: ClusterId([id; 16]), name: name.into(), peers: vec![peer.parse().unwrap()] }
     }
 
-    fn shown(found: &Found) -> Vec<String> {
+    fn addresses(found: &Found) -> Vec<String> {
         found.peers.iter().map(Peer::to_string).collect()
     }
 
@@ -455,7 +458,7 @@ mod tests {
         )
         .unwrap();
         assert_eq!(found.cluster, Some(ClusterId([1; 16])));
-        assert_eq!(shown(&found), ["10.0.0.1:50051", "pi7:50051"]);
+        assert_eq!(addresses(&found), ["10.0.0.1:50051", "pi7:50051"]);
     }
 
     #[test]
@@ -478,12 +481,18 @@ mod tests {
     fn the_named_cluster_is_taken_and_two_of_one_name_need_an_id() {
         let seen =
             vec![seen_node(1, "home", Some(1)), seen_node(2, "shed", Some(2)), seen_node(3, "shed", Some(3))];
-        assert_eq!(shown(&choose_cluster(Some("home"), vec![], seen.clone()).unwrap()), ["10.0.0.1:50051"]);
+        assert_eq!(
+            addresses(&choose_cluster(Some("home"), vec![], seen.clone()).unwrap()),
+            ["10.0.0.1:50051"]
+        );
         assert_eq!(
             choose_cluster(Some("shed"), vec![], seen.clone()).err().map(|error| error.kind),
             Some(Kind::Usage)
         );
-        assert_eq!(shown(&choose_cluster(Some("0303"), vec![], seen.clone()).unwrap()), ["10.0.0.3:50051"]);
+        assert_eq!(
+            addresses(&choose_cluster(Some("0303"), vec![], seen.clone()).unwrap()),
+            ["10.0.0.3:50051"]
+        );
         let Err(error) = choose_cluster(Some("barn"), vec![], seen) else { panic!("one was taken") };
         assert_eq!(error.message, "cluster \"barn\" is not in sight, only \"home\", \"shed\"");
     }
@@ -498,7 +507,7 @@ mod tests {
             vec![remembered(1, "home", "pi7"), remembered(3, "home", "pi8")],
             others(),
         );
-        assert_eq!(shown(&choose_cluster(None, proven, seen).unwrap()), ["10.0.0.4:50051", "pi7:50051"]);
+        assert_eq!(addresses(&choose_cluster(None, proven, seen).unwrap()), ["10.0.0.4:50051", "pi7:50051"]);
         let (proven, seen) = only_login_cluster(ClusterId([9; 16]), vec![], others());
         assert!(
             choose_cluster(None, proven, seen).is_err(),
@@ -525,6 +534,6 @@ mod tests {
         let found =
             choose_cluster(None, vec![], vec![seen_node(1, "home", None), seen_node(2, "home", None)])
                 .unwrap();
-        assert_eq!((found.cluster, shown(&found).len()), (None, 2));
+        assert_eq!((found.cluster, addresses(&found).len()), (None, 2));
     }
 }

@@ -26,9 +26,9 @@ pub fn state() -> Option<PathBuf> {
 
 fn xdg_dir(variable: &str, default_in_home: &str) -> Option<PathBuf> {
     let absolute = |path: PathBuf| Some(path).filter(|path| path.is_absolute());
-    let named = std::env::var_os(variable).map(PathBuf::from).and_then(absolute);
-    let dir =
-        named.or_else(|| std::env::home_dir().and_then(absolute).map(|home| home.join(default_in_home)))?;
+    let from_variable = std::env::var_os(variable).map(PathBuf::from).and_then(absolute);
+    let dir = from_variable
+        .or_else(|| std::env::home_dir().and_then(absolute).map(|home| home.join(default_in_home)))?;
     Some(dir.join(PROGRAM))
 }
 
@@ -42,7 +42,7 @@ pub fn make(dir: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(DIRECTORY_MODE).create(dir) {
         // Another process has just made it.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-        made => made.and_then(|()| hand_over(dir, parent)),
+        result => result.and_then(|()| hand_over(dir, parent)),
     }
 }
 

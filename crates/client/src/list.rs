@@ -34,11 +34,11 @@ pub struct Listing {
     client: Client,
     prefix: Bytes,
     after: Bytes,
-    left: Option<u64>,
-    has_hashes: bool,
+    remaining: Option<u64>,
+    wants_hashes: bool,
     now: Option<WallTime>,
     stream: Option<(Arc<Node>, Streaming<v1::ListResponse>)>,
-    ended: bool,
+    has_ended: bool,
 }
 
 impl Client {
@@ -49,11 +49,11 @@ impl Client {
             client: self.clone(),
             prefix: Bytes::copy_from_slice(prefix),
             after: Bytes::copy_from_slice(after),
-            left: limit,
-            has_hashes: false,
+            remaining: limit,
+            wants_hashes: false,
             now: None,
             stream: None,
-            ended: limit == Some(0),
+            has_ended: limit == Some(0),
         }
     }
 }
@@ -61,7 +61,7 @@ impl Client {
 impl Listing {
     /// Also asks for the hashes of small values. Must be called before the first page.
     pub fn with_hashes(self) -> Listing {
-        Listing { has_hashes: true, ..self }
+        Listing { wants_hashes: true, ..self }
     }
 
     /// The time by the clock of the node that sent the last page, for computing the age of its values.
@@ -72,7 +72,7 @@ impl Listing {
     /// The next keys, at least one; `None` at the end. The client's timeout applies to each page.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Item>>, Error> {
         let mut retry = self.client.retry();
-        while !self.ended {
+        while !self.has_ended {
             let (node, mut stream) = match self.stream.take() {
                 Some(open) => open,
                 None => {
@@ -90,7 +90,7 @@ impl Listing {
             };
             let page = next_message(retry.attempt_deadline(), &mut stream).await;
             match page.and_then(|page| page.map(|page| self.accept(page)).transpose()) {
-                Ok(None) => self.ended = true,
+                Ok(None) => self.has_ended = true,
                 Ok(Some(items)) => {
                     self.stream = Some((node, stream));
                     if !items.is_empty() {
@@ -107,8 +107,8 @@ impl Listing {
         v1::ListRequest {
             prefix: self.prefix.clone(),
             after: self.after.clone(),
-            limit: self.left.unwrap_or(0),
-            hashes: self.has_hashes,
+            limit: self.remaining.unwrap_or(0),
+            hashes: self.wants_hashes,
         }
     }
 
@@ -117,8 +117,9 @@ impl Listing {
         for item in page.items {
             // If the keys did not increase, the listing might never end.
             let is_in_order = item.key > self.after && item.key.starts_with(&self.prefix);
-            let Some(meta) = item.meta.filter(|_| is_in_order) else {
-                return Err(Fault::not_understood("keys out of order"));
+            let meta = match item.meta {
+                Some(meta) if is_in_order => meta,
+                _ => return Err(Fault::not_understood("keys out of order")),
             };
             self.after = item.key.clone();
             let meta = Meta::from_wire(meta)?;
@@ -126,9 +127,9 @@ impl Listing {
             items.push(Item { key: item.key, meta, written: item.written.map(WallTime::from_wire), hash });
         }
         self.now = page.now.map(WallTime::from_wire);
-        if let Some(left) = &mut self.left {
-            *left = left.saturating_sub(items.len() as u64);
-            self.ended = *left == 0;
+        if let Some(remaining) = &mut self.remaining {
+            *remaining = remaining.saturating_sub(items.len() as u64);
+            self.has_ended = *remaining == 0;
         }
         Ok(items)
     }

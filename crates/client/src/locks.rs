@@ -65,7 +65,7 @@ pub struct Lock {
     fence: u64,
     times: LeaseTimes,
     state: watch::Receiver<LeaseState>,
-    renewing: JoinHandle<()>,
+    renewal_task: JoinHandle<()>,
 }
 
 /// What is known of a lock.
@@ -105,7 +105,7 @@ impl LeaseState {
     /// How much of `part` is left, which counts from the last renewal.
     fn left(self, part: Duration, now: Duration) -> Duration {
         match self {
-            LeaseState::Renewed(sent) => (sent + part).saturating_sub(now),
+            LeaseState::Renewed(sent_at) => (sent_at + part).saturating_sub(now),
             LeaseState::Lost => Duration::ZERO,
         }
     }
@@ -140,10 +140,10 @@ impl LockQueue {
         let mut retry = Retry::new(&client.pool, timeout + client.options.timeout);
         loop {
             let node = retry.next_leader().await?;
-            let left = timeout.saturating_sub(started.elapsed()).as_millis().div_ceil(1_000) as u64;
-            let wait_s = left.min(WAIT_MAX.as_secs());
+            let remaining_s = timeout.saturating_sub(started.elapsed()).as_millis().div_ceil(1_000) as u64;
+            let wait_s = remaining_s.min(WAIT_MAX.as_secs());
             let request = TakeLockRequest { wait_s: wait_s as u32, ..self.request.clone() };
-            let sent = since_boot();
+            let sent_at = since_boot();
             let deadline = Instant::now() + Duration::from_secs(wait_s) + RESPONSE_MARGIN;
             // The same holder may ask again, whatever became of an earlier attempt.
             let answer = attempt(deadline, Effect::None, node.locks().take_lock(request)).await;
@@ -160,13 +160,13 @@ impl LockQueue {
             };
             let times = LeaseTimes { lease: Duration::from_secs(lock.lease_s.into()) };
             // The lease counts from before the waiting, and may be over.
-            let sent = if since_boot().saturating_sub(sent) < times.lease / RENEWAL_DIVISOR {
-                Some(sent)
+            let sent_at = if since_boot().saturating_sub(sent_at) < times.lease / RENEWAL_DIVISOR {
+                Some(sent_at)
             } else {
                 renew(client, &lock.name, lock.fence, times.lease, client.options.timeout).await?
             };
-            if let Some(sent) = sent {
-                let lock = Lock::begin(client.clone(), lock.name, lock.fence, times, sent);
+            if let Some(sent_at) = sent_at {
+                let lock = Lock::begin(client.clone(), lock.name, lock.fence, times, sent_at);
                 return Ok(Answer::Taken(Box::new(lock)));
             }
         }
@@ -174,10 +174,11 @@ impl LockQueue {
 }
 
 impl Lock {
-    fn begin(client: Client, name: String, fence: u64, times: LeaseTimes, sent: Duration) -> Lock {
-        let (sender, state) = watch::channel(LeaseState::Renewed(sent));
-        let renewing = tokio::spawn(keep_renewed(client.clone(), name.clone(), fence, times.lease, sender));
-        Lock { client, name, fence, times, state, renewing }
+    fn begin(client: Client, name: String, fence: u64, times: LeaseTimes, sent_at: Duration) -> Lock {
+        let (sender, state) = watch::channel(LeaseState::Renewed(sent_at));
+        let renewal_task =
+            tokio::spawn(keep_renewed(client.clone(), name.clone(), fence, times.lease, sender));
+        Lock { client, name, fence, times, state, renewal_task }
     }
 
     /// The fencing token: a number that grows with every holder of the lock.
@@ -211,7 +212,7 @@ impl Lock {
 
     /// Releases the lock. After an error it stays until the end of its lease.
     pub async fn release(self) -> Result<(), Error> {
-        self.renewing.abort();
+        self.renewal_task.abort();
         let request = FreeLockRequest { name: self.name.clone(), fence: self.fence };
         let retry = Retry::new(&self.client.pool, self.client.options.timeout);
         // Freeing it twice has the same effect as freeing it once.
@@ -226,7 +227,7 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        self.renewing.abort();
+        self.renewal_task.abort();
     }
 }
 
@@ -240,18 +241,18 @@ async fn keep_renewed(
 ) {
     loop {
         sleep(lease / RENEWAL_DIVISOR).await;
-        let renewed = loop {
+        let renewed_at = loop {
             // Longer than the lease, so that no time is spent on finding out what is wrong with the cluster.
             match renew(&client, &name, fence, lease, 2 * lease).await {
-                Ok(renewed) => break renewed,
+                Ok(renewed_at) => break renewed_at,
                 Err(error) => {
                     log::debug!(error:%; "a lock is not renewed");
                     sleep(lease / 20).await;
                 }
             }
         };
-        sender.send_replace(renewed.map_or(LeaseState::Lost, LeaseState::Renewed));
-        if renewed.is_none() {
+        sender.send_replace(renewed_at.map_or(LeaseState::Lost, LeaseState::Renewed));
+        if renewed_at.is_none() {
             return;
         }
     }
@@ -268,11 +269,11 @@ async fn renew(
     let mut retry = Retry::new(&client.pool, timeout);
     loop {
         let node = retry.next_node().await?;
-        let sent = since_boot();
+        let sent_at = since_boot();
         let deadline = retry.deadline().min(Instant::now() + lease / ATTEMPT_DIVISOR);
         let call = async { node.locks().renew_lock(RenewLockRequest { name: name.into(), fence }).await };
         match attempt(deadline, Effect::None, call).await {
-            Ok(answer) => return Ok(client.remember_leader(&node.peer, answer.held.then_some(sent))),
+            Ok(answer) => return Ok(client.remember_leader(&node.peer, answer.held.then_some(sent_at))),
             Err(fault) => retry.record_failure(&node, fault).await?,
         }
     }

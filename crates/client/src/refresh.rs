@@ -64,16 +64,16 @@ async fn refresh(pool: &Pool, may_search: bool) -> bool {
 async fn search(pool: &Pool) {
     let mut nodes = discover(None, SEARCH_TIME).await.unwrap_or_default();
     nodes.retain(|node| node.cluster_id == pool.cluster() || pool.is_member(node.node_id));
-    let mut recovered = None;
+    let mut recovered_peer = None;
     for peer in nodes.into_iter().flat_map(|node| node.addresses).take(LEARNED_PEERS_MAX) {
         match pool.probe(&peer).await {
             Ok(status) if status.leader_id != 0 => return pool.promote(peer),
-            Err(failure) if failure.is_recovered() => recovered = Some(peer),
+            Err(failure) if failure.is_recovered() => recovered_peer = Some(peer),
             Ok(_) | Err(_) => {}
         }
     }
     // The next request then fails with that reason, instead of waiting.
-    if let Some(peer) = recovered {
+    if let Some(peer) = recovered_peer {
         pool.promote(peer);
     }
 }

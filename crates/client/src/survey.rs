@@ -25,9 +25,9 @@ pub(crate) fn is_failover_address(peer: &Peer, status: &StatusResponse) -> bool 
 impl Survey {
     /// Why the node at one of these addresses has not answered.
     pub fn why_silent(&self, addresses: &[String]) -> Option<&NodeError> {
-        let silent = |address: &String| {
+        let failure_at = |address: &String| {
             self.silent.iter().find(|(peer, _)| peer.to_string() == *address).map(|(_, failure)| failure)
         };
-        addresses.iter().find_map(silent)
+        addresses.iter().find_map(failure_at)
     }
 }

@@ -36,33 +36,33 @@ impl Client {
             return Err(explain::no_leader(survey, Duration::ZERO));
         }
         members.sort_by_key(|(_, status)| Reverse((status.role() == Role::Leader, status.term)));
-        let mut failure = None;
+        let mut first_error = None;
         for (peer, _) in members {
             let attempt_deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT);
             match self.alerts_at(peer, attempt_deadline).await {
-                Ok(listed) => return Ok(Some(listed)),
+                Ok(response) => return Ok(Some(response)),
                 Err(error) if error.reason == Reason::ProtocolVersion => {}
-                Err(error) => failure = failure.or(Some(error)),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        failure.map_or(Ok(None), Err)
+        first_error.map_or(Ok(None), Err)
     }
 
     async fn alerts_at(&self, peer: &Peer, deadline: Instant) -> Result<ListAlertsResponse, Error> {
         let node = self.node_at(&[peer.to_string()], deadline).await?;
-        let listed = attempt(deadline, Effect::None, node.alerts().list_alerts(ListAlertsRequest {})).await;
-        listed.map_err(|fault| explain::refusal(peer, &fault))
+        let response = attempt(deadline, Effect::None, node.alerts().list_alerts(ListAlertsRequest {})).await;
+        response.map_err(|fault| explain::refusal(peer, &fault))
     }
 }
 
 /// The alerts as the node of this board sees them; `None` if its version has none.
 pub async fn local_alerts(socket: &Path, time: Duration) -> Result<Option<ListAlertsResponse>, Error> {
-    let asking = async {
+    let call = async {
         match AlertsClient::new(local(socket).await?).list_alerts(ListAlertsRequest {}).await {
-            Ok(listed) => Ok(Some(listed.into_inner())),
+            Ok(response) => Ok(Some(response.into_inner())),
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
             Err(status) => Err(refused(&status)),
         }
     };
-    with_local_timeout(socket, time, asking).await
+    with_local_timeout(socket, time, call).await
 }

@@ -22,22 +22,22 @@ impl Client {
         // Without an id, a retry finds the name taken, which does no harm.
         let request_id = getrandom::u64().unwrap_or(0);
         let request = v1::AddCameraRequest { name: name.into(), silent_after_s, request_id };
-        let added = self.send_change(with_advice, request, async |node, request| {
+        let response = self.send_change(with_advice, request, async |node, request| {
             node.cameras().add_camera(request).await
         });
-        added.await.map(|added| added.camera.is_some().then_some(added))
+        response.await.map(|response| response.camera.is_some().then_some(response))
     }
 
     /// The cameras whose folders this user may read.
     pub async fn list_cameras(&self) -> Result<v1::ListCamerasResponse, Error> {
         // Many folders that are not indexed yet may take longer than the usual attempt.
-        let listed = Retry::for_admin(&self.pool, self.options.timeout).send(
+        let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
             Retry::deadline,
             v1::ListCamerasRequest {},
             async |node, request| node.cameras().list_cameras(request).await,
         );
-        listed.await.map_err(with_advice)
+        response.await.map_err(with_advice)
     }
 
     /// Changes when a camera counts as silent, from feature level 8 on. `silent_after_s`: 0 lets the cluster choose.
@@ -52,29 +52,29 @@ impl Client {
             _ => error,
         };
         let request = v1::SetCameraRequest { name: name.into(), silent_after_s };
-        let done = self.send_change(with_advice, request, async |node, request| {
+        let response = self.send_change(with_advice, request, async |node, request| {
             node.cameras().set_camera(request).await
         });
-        done.await.map(|done| done.found)
+        response.await.map(|response| response.found)
     }
 
     /// Revokes a camera's access key, and keeps its pictures. Returns whether the last attempt found the camera.
     pub async fn remove_camera(&self, name: &str) -> Result<bool, Error> {
         let request = v1::RemoveCameraRequest { name: name.into() };
-        let done = self.send_change(with_advice, request, async |node, request| {
+        let response = self.send_change(with_advice, request, async |node, request| {
             node.cameras().remove_camera(request).await
         });
-        done.await.map(|done| done.removed)
+        response.await.map(|response| response.removed)
     }
 
     /// Adds a camera from a backup, without its access key. Returns false if the name is taken, or if the cluster
     /// has revoked that key.
     pub async fn restore_camera(&self, camera: v1::Camera) -> Result<bool, Error> {
         let request = v1::RestoreCameraRequest { camera: Some(camera) };
-        let done = self.send_change(with_advice, request, async |node, request| {
+        let response = self.send_change(with_advice, request, async |node, request| {
             node.cameras().restore_camera(request).await
         });
-        done.await.map(|done| done.restored)
+        response.await.map(|response| response.restored)
     }
 }
 

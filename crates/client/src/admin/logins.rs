@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::fault::Effect;
 
 /// Logins in one request of a restore.
-const RESTORED_AT_ONCE: usize = 256;
+const LOGINS_PER_RESTORE: usize = 256;
 
 impl Client {
     /// Like [`Client::new_token`], for a client's token whose logins get this name.
@@ -25,33 +25,33 @@ impl Client {
 
     /// All logins, including revoked ones, the oldest first.
     pub async fn list_logins(&self) -> Result<Vec<v1::Login>, Error> {
-        let listed = self.send_admin(Effect::None, v1::ListLoginsRequest {}, async |node, request| {
+        let response = self.send_admin(Effect::None, v1::ListLoginsRequest {}, async |node, request| {
             node.logins().list_logins(request).await
         });
-        listed.await.map(|listed| listed.logins)
+        response.await.map(|response| response.logins)
     }
 
     /// Revokes a login and the token that it was made with. Returns whether there is such a login.
     pub async fn revoke_login(&self, id: u64) -> Result<bool, Error> {
-        let done = self.send_admin(Effect::None, v1::RevokeLoginRequest { id }, async |node, request| {
+        let response = self.send_admin(Effect::None, v1::RevokeLoginRequest { id }, async |node, request| {
             node.logins().revoke_login(request).await
         });
         let is_own = self.options.login.as_ref().is_some_and(|login| login.id() == Some(id));
-        match done.await {
+        match response.await {
             Err(error) if is_own && error.reason == Reason::NotAdmitted => Ok(true),
-            done => done.map(|done| done.found),
+            response => response.map(|response| response.found),
         }
     }
 
     /// Revokes this client's own login, unless it is revoked already.
     pub async fn log_out(&self) -> Result<(), Error> {
-        let done = self.send_admin(Effect::None, v1::LogOutRequest {}, async |node, request| {
+        let response = self.send_admin(Effect::None, v1::LogOutRequest {}, async |node, request| {
             node.logins().log_out(request).await
         });
-        match done.await {
+        match response.await {
             // The revocation closes the connection, so it is the next attempt that confirms it.
             Err(error) if error.reason == Reason::NotAdmitted => Ok(()),
-            done => done.map(drop),
+            response => response.map(drop),
         }
     }
 
@@ -65,7 +65,7 @@ impl Client {
 
     /// Adds the logins and revocations of a backup. No revocation is taken back.
     pub async fn restore_logins(&self, logins: &[v1::Login]) -> Result<(), Error> {
-        for batch in logins.chunks(RESTORED_AT_ONCE) {
+        for batch in logins.chunks(LOGINS_PER_RESTORE) {
             let request = v1::RestoreLoginsRequest { logins: batch.to_vec() };
             self.send_admin(Effect::None, request, async |node, request| {
                 node.logins().restore_logins(request).await

@@ -116,18 +116,19 @@ impl Client {
 
     /// A connection to the node at one of these addresses.
     pub(crate) async fn node_at(&self, addresses: &[String], deadline: Instant) -> Result<Arc<Node>, Error> {
-        let mut last = Error::new(Kind::NotExecuted, "no address of it is known", "name it with --addr HOST");
+        let mut last_error =
+            Error::new(Kind::NotExecuted, "no address of it is known", "name it with --addr HOST");
         for peer in addresses.iter().filter_map(|address| address.parse::<Peer>().ok()) {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let why = match timeout(left, self.pool.dial(&peer, 0)).await {
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            let why = match timeout(time_left, self.pool.dial(&peer, 0)).await {
                 Ok(Ok(node)) => return Ok(node),
                 Ok(Err(failure)) => failure.to_string(),
                 Err(_) => "no answer".into(),
             };
             let next = "check power and network of that node";
-            last = Error::new(Kind::NotExecuted, format!("{peer}: {why}"), next);
+            last_error = Error::new(Kind::NotExecuted, format!("{peer}: {why}"), next);
         }
-        Err(last)
+        Err(last_error)
     }
 }
 

@@ -11,13 +11,13 @@ use crate::fault::Effect;
 impl Client {
     /// The mirrors whose files this user may read.
     pub async fn list_mirrors(&self) -> Result<Vec<v1::Mirror>, Error> {
-        let listed = Retry::for_admin(&self.pool, self.options.timeout).send(
+        let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
             Retry::attempt_deadline,
             v1::ListMirrorsRequest {},
             async |node, request| node.mirrors().list_mirrors(request).await,
         );
-        listed.await.map(|listed| listed.mirrors).map_err(with_advice)
+        response.await.map(|response| response.mirrors).map_err(with_advice)
     }
 
     /// Records a mirror. One of this name keeps its position only if the fingerprint is the same.
@@ -38,13 +38,13 @@ impl Client {
         prefix: &[u8],
         revisions: v1::Revisions,
     ) -> Result<v1::ListWrittenFilesResponse, Error> {
-        let listed = Retry::for_admin(&self.pool, self.options.timeout).send(
+        let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
             Retry::attempt_deadline,
             v1::ListWrittenFilesRequest { prefix: prefix.to_vec().into(), revisions: Some(revisions) },
             async |node, request| node.mirrors().list_written_files(request).await,
         );
-        listed.await.map_err(with_advice)
+        response.await.map_err(with_advice)
     }
 
     /// Fails if the mirror was removed, or has another fingerprint.
@@ -76,10 +76,10 @@ impl Client {
     /// Returns whether the last attempt found it. Fails while it has a worker.
     pub async fn remove_mirror(&self, name: &str) -> Result<bool, Error> {
         let request = v1::RemoveMirrorRequest { name: name.into() };
-        let done = self.send_change(with_advice, request, async |node, request| {
+        let response = self.send_change(with_advice, request, async |node, request| {
             node.mirrors().remove_mirror(request).await
         });
-        done.await.map(|done| done.removed)
+        response.await.map(|response| response.removed)
     }
 }
 

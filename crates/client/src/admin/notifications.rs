@@ -31,30 +31,30 @@ impl Client {
 
     /// All receivers, with their URLs and the state of their deliveries.
     pub async fn list_receivers(&self) -> Result<Vec<v1::Receiver>, Error> {
-        let listed = self.send_admin(Effect::None, v1::ListReceiversRequest {}, async |node, request| {
+        let response = self.send_admin(Effect::None, v1::ListReceiversRequest {}, async |node, request| {
             node.notifications().list_receivers(request).await
         });
-        listed.await.map(|listed| listed.receivers).map_err(with_advice)
+        response.await.map(|response| response.receivers).map_err(with_advice)
     }
 
     /// Removes a receiver and its undelivered notifications. Returns whether the last attempt found it.
     pub async fn remove_receiver(&self, id: u64) -> Result<bool, Error> {
         let request = v1::RemoveReceiverRequest { id };
-        let done = self.send_change(with_advice, request, async |node, request| {
+        let response = self.send_change(with_advice, request, async |node, request| {
             node.notifications().remove_receiver(request).await
         });
-        done.await.map(|done| done.existed)
+        response.await.map(|response| response.existed)
     }
 
     /// Has one node send a test notification to this receiver, or to all. Waits up to 15 s longer than other calls.
     pub async fn test_receivers(&self, id: Option<u64>) -> Result<Vec<Attempt>, Error> {
-        let tested = Retry::for_admin(&self.pool, self.options.timeout + RECEIVER_TIMEOUT).send(
+        let response = Retry::for_admin(&self.pool, self.options.timeout + RECEIVER_TIMEOUT).send(
             Effect::None,
             Retry::deadline,
             v1::TestReceiversRequest { id: id.unwrap_or(0) },
             async |node, request| node.notifications().test_receivers(request).await,
         );
-        tested.await.map(|tested| tested.attempts).map_err(with_advice)
+        response.await.map(|response| response.attempts).map_err(with_advice)
     }
 }
 

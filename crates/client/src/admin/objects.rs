@@ -27,7 +27,7 @@ pub struct NewAccessKey {
 impl Client {
     /// Creates a bucket. Returns false if it was there before.
     pub async fn create_bucket(&self, name: &str) -> Result<bool, Error> {
-        self.create_bucket_with(name, false).await.map(|done| done.created)
+        self.create_bucket_with(name, false).await.map(|response| response.created)
     }
 
     /// As [`Client::create_bucket`]. `with_trash` gives a new bucket a trash of 7 days, if the cluster supports that.
@@ -45,20 +45,20 @@ impl Client {
 
     /// The buckets with keys that this user may read.
     pub async fn list_buckets(&self) -> Result<Vec<v1::Bucket>, Error> {
-        let found =
+        let response =
             self.send_objects_request(Effect::None, v1::ListBucketsRequest {}, async |node, request| {
                 node.objects().list_buckets(request).await
             });
-        found.await.map(|found| found.buckets)
+        response.await.map(|response| response.buckets)
     }
 
     /// Sets all rules of a bucket. Returns whether they changed.
     pub async fn set_bucket(&self, name: &str, rules: v1::BucketRules) -> Result<bool, Error> {
         let request = v1::SetBucketRequest { name: name.into(), rules: Some(rules) };
-        let done = self.send_objects_request(Effect::None, request, async |node, request| {
+        let response = self.send_objects_request(Effect::None, request, async |node, request| {
             node.objects().set_bucket(request).await
         });
-        done.await.map(|done| done.changed)
+        response.await.map(|response| response.changed)
     }
 
     /// Makes a link that logs a browser in. `key_id`: the access key whose rights it gives, or nothing.
@@ -73,18 +73,18 @@ impl Client {
     /// Deletes a bucket, which must have no keys. Returns whether there was one.
     pub async fn delete_bucket(&self, name: &str) -> Result<bool, Error> {
         let request = v1::DeleteBucketRequest { name: name.into() };
-        let done = self.send_objects_request(Effect::None, request, async |node, request| {
+        let response = self.send_objects_request(Effect::None, request, async |node, request| {
             node.objects().delete_bucket(request).await
         });
-        done.await.map(|done| done.deleted)
+        response.await.map(|response| response.deleted)
     }
 
     /// Makes an access key. If the answer is lost, so is the secret, because this request is not repeated.
     pub async fn new_access_key(&self, request: v1::NewAccessKeyRequest) -> Result<NewAccessKey, Error> {
-        let made = self.send_objects_request(Effect::Possible, request, async |node, request| {
+        let response = self.send_objects_request(Effect::Possible, request, async |node, request| {
             node.objects().new_access_key(request).await
         });
-        match made.await? {
+        match response.await? {
             v1::NewAccessKeyResponse { key: Some(key), secret, addresses } => {
                 Ok(NewAccessKey { key, secret, addresses })
             }
@@ -93,16 +93,16 @@ impl Client {
     }
 
     pub async fn list_access_keys(&self) -> Result<Vec<v1::AccessKey>, Error> {
-        self.list_access_keys_with_activity().await.map(|found| found.keys)
+        self.list_access_keys_with_activity().await.map(|response| response.keys)
     }
 
     /// The access keys, and from feature level 7 on their last use and their rotations.
     pub async fn list_access_keys_with_activity(&self) -> Result<v1::ListAccessKeysResponse, Error> {
-        let found =
+        let response =
             self.send_objects_request(Effect::None, v1::ListAccessKeysRequest {}, async |node, request| {
                 node.objects().list_access_keys(request).await
             });
-        found.await
+        response.await
     }
 
     /// Gives an access key a new secret, which is never returned again. The old one stops working. `rotations` is
@@ -137,10 +137,10 @@ impl Client {
     /// Revokes the access key with this id. Returns whether there was one.
     pub async fn revoke_access_key(&self, id: &str) -> Result<bool, Error> {
         let request = v1::RevokeAccessKeyRequest { id: id.into() };
-        let done = self.send_objects_request(Effect::None, request, async |node, request| {
+        let response = self.send_objects_request(Effect::None, request, async |node, request| {
             node.objects().revoke_access_key(request).await
         });
-        done.await.map(|done| done.revoked)
+        response.await.map(|response| response.revoked)
     }
 
     /// The root certificate that devices trust for https: X.509, DER. Without a quorum, the last one that a node knows.
@@ -150,11 +150,11 @@ impl Client {
 
     /// The [root](Client::http_authority), and whether it may have been replaced.
     pub async fn http_authority_response(&self) -> Result<v1::GetHttpAuthorityResponse, Error> {
-        let found =
+        let response =
             self.send_objects_request(Effect::None, v1::GetHttpAuthorityRequest {}, async |node, request| {
                 node.objects().get_http_authority(request).await
             });
-        found.await
+        response.await
     }
 
     /// Replaces the authority for https on all nodes, if `old` is still its [root](Client::http_authority). From
@@ -162,10 +162,10 @@ impl Client {
     /// was replaced before. Needs feature level 6.
     pub async fn rotate_http_authority(&self, old: Bytes) -> Result<bool, Error> {
         let request = v1::RotateHttpAuthorityRequest { old_certificate: old };
-        let done = self.send_objects_request(Effect::Possible, request, async |node, request| {
+        let response = self.send_objects_request(Effect::Possible, request, async |node, request| {
             node.objects().rotate_http_authority(request).await
         });
-        done.await.map(|done| done.rotated).map_err(|error| match error.kind {
+        response.await.map(|response| response.rotated).map_err(|error| match error.kind {
             Kind::Unknown => {
                 Error { next: "`rusty-kv ca export` shows whether the root has changed".into(), ..error }
             }

@@ -20,7 +20,7 @@ impl Client {
     ) -> Result<ScrubNowResponse, Error> {
         let deadline = Instant::now() + self.options.timeout;
         let node = self.node_at(addresses, deadline).await?;
-        let failed = |fault: Fault| match (fault.outcome, fault.reason) {
+        let to_error = |fault: Fault| match (fault.outcome, fault.reason) {
             (Outcome::Rejected, Reason::ProtocolVersion) => {
                 let message = format!("{}: its version cannot verify files on request", node.peer);
                 Error::new(Kind::NotExecuted, message, "install the newest version on that board")
@@ -29,18 +29,18 @@ impl Client {
             _ => explain::refusal(&node.peer, &fault),
         };
         let mut scrub = node.scrub();
-        let started = attempt(deadline, Effect::None, scrub.scrub_now(ScrubNowRequest {})).await;
-        let mut answers = match started {
+        let response = attempt(deadline, Effect::None, scrub.scrub_now(ScrubNowRequest {})).await;
+        let mut answers = match response {
             Ok(answers) => answers,
             Err(fault) => {
                 self.pool.disconnect(&node).await;
-                return Err(failed(fault));
+                return Err(to_error(fault));
             }
         };
         loop {
             let deadline = Instant::now() + self.options.stall;
-            let Some(answer) = next_message(deadline, &mut answers).await.map_err(failed)? else {
-                return Err(failed(Fault::silent(Effect::None, "it stopped before it was done")));
+            let Some(answer) = next_message(deadline, &mut answers).await.map_err(to_error)? else {
+                return Err(to_error(Fault::silent(Effect::None, "it stopped before it was done")));
             };
             on_progress(&answer);
             if answer.done {

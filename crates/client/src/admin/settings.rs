@@ -12,13 +12,13 @@ impl Client {
     /// an admin and feature level 9, and can be repeated.
     pub async fn set_settings(&self, request: v1::SetSettingsRequest) -> Result<(), Error> {
         // The boards' checks take longer than an ordinary attempt may.
-        let sent = Retry::for_write(&self.pool, self.options.timeout).send(
+        let response = Retry::for_write(&self.pool, self.options.timeout).send(
             Effect::Possible,
             Retry::deadline,
             request,
             async |node, request| node.settings().set_settings(request).await,
         );
-        sent.await.map(drop).map_err(with_advice)
+        response.await.map(drop).map_err(with_advice)
     }
 }
 

@@ -33,10 +33,10 @@ impl Client {
     /// Revokes the token with this id. Returns whether there was one.
     pub async fn revoke_token(&self, id: u64) -> Result<bool, Error> {
         let request = v1::RevokeTokenRequest { id: id.to_be_bytes().to_vec().into() };
-        let done = self.send_admin(Effect::None, request, async |node, request| {
+        let response = self.send_admin(Effect::None, request, async |node, request| {
             node.trust().revoke_token(request).await
         });
-        done.await.map(|done| done.revoked)
+        response.await.map(|response| response.revoked)
     }
 
     /// Takes one step in replacing the cluster's certificate authority. Each step can be repeated.

@@ -11,22 +11,22 @@ use crate::fault::Effect;
 impl Client {
     /// The trashes that this user may know of, also those of deleted buckets.
     pub async fn list_trashes(&self) -> Result<Vec<v1::BucketTrash>, Error> {
-        let listed = Retry::for_admin(&self.pool, self.options.timeout).send(
+        let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
             Retry::attempt_deadline,
             v1::ListTrashesRequest {},
             async |node, request| node.trash().list_trashes(request).await,
         );
-        listed.await.map(|listed| listed.trashes).map_err(with_advice)
+        response.await.map(|response| response.trashes).map_err(with_advice)
     }
 
     /// Sets how long a bucket's trash keeps its entries. 0 turns it off, and `at_least` leaves a longer time as it is.
     /// Returns whether the last attempt changed it.
     pub async fn set_trash(&self, bucket: &str, keep_s: u64, at_least: bool) -> Result<bool, Error> {
         let request = v1::SetTrashRequest { bucket: bucket.into(), keep_s, at_least };
-        let set = self
+        let response = self
             .send_change(with_advice, request, async |node, request| node.trash().set_trash(request).await);
-        set.await.map(|set| set.changed)
+        response.await.map(|response| response.changed)
     }
 
     /// The page of entries that follows `after`: by key, and the oldest of each key first. The last page is empty.
@@ -37,13 +37,13 @@ impl Client {
     ) -> Result<v1::ListTrashEntriesResponse, Error> {
         let (after_key, after_id) = after.map(|entry| (entry.key.clone(), entry.id)).unwrap_or_default();
         let request = v1::ListTrashEntriesRequest { prefix: prefix.to_vec().into(), after_key, after_id };
-        let listed = Retry::for_admin(&self.pool, self.options.timeout).send(
+        let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
             Retry::attempt_deadline,
             request,
             async |node, request| node.trash().list_trash_entries(request).await,
         );
-        listed.await.map_err(with_advice)
+        response.await.map_err(with_advice)
     }
 
     /// Restores up to 64 entries of one bucket, and returns a result for each. If a key has other contents, `overwrite`
@@ -55,19 +55,19 @@ impl Client {
         overwrite: bool,
     ) -> Result<Vec<v1::RestoredEntry>, Error> {
         let request = v1::RestoreTrashEntriesRequest { bucket: bucket.into(), ids, overwrite };
-        let done = self.send_change(with_advice, request, async |node, request| {
+        let response = self.send_change(with_advice, request, async |node, request| {
             node.trash().restore_trash_entries(request).await
         });
-        done.await.map(|done| done.entries)
+        response.await.map(|response| response.entries)
     }
 
     /// Deletes up to 250 entries of one bucket for good.
     pub async fn purge_trash_entries(&self, bucket: &str, ids: Vec<u64>) -> Result<(), Error> {
         let request = v1::PurgeTrashEntriesRequest { bucket: bucket.into(), ids };
-        let done = self.send_change(with_advice, request, async |node, request| {
+        let response = self.send_change(with_advice, request, async |node, request| {
             node.trash().purge_trash_entries(request).await
         });
-        done.await.map(drop)
+        response.await.map(drop)
     }
 }
 

@@ -69,13 +69,13 @@ impl Client {
         progress: Progress<'_>,
     ) -> Result<RestoreResult, Error> {
         let mut retry = Retry::new(&self.pool, self.options.stall);
-        let mut furthest = 0;
+        let mut most_sent_bytes = 0;
         loop {
             let node = retry.next_node().await?;
-            let opened = File::open(file).await.map_err(|error| unreadable(file, error))?;
+            let reader = File::open(file).await.map_err(|error| unreadable(file, error))?;
             let (parts, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
             let (sent_bytes, mut sent_updates) = watch::channel(0);
-            let sending = tokio::spawn(send_parts(opened, header.clone(), parts, sent_bytes));
+            let send_task = tokio::spawn(send_parts(reader, header.clone(), parts, sent_bytes));
             let mut backup = node.backup();
             let mut call = std::pin::pin!(backup.restore_value(ReceiverStream::new(queue)));
             let answer = loop {
@@ -87,8 +87,8 @@ impl Client {
                     Ok(()) = sent_updates.changed() => {
                         let sent_bytes = *sent_updates.borrow_and_update();
                         // Only what no attempt has sent before is progress.
-                        if sent_bytes > furthest {
-                            furthest = sent_bytes;
+                        if sent_bytes > most_sent_bytes {
+                            most_sent_bytes = sent_bytes;
                             retry.extend(self.options.stall);
                         }
                         progress(sent_bytes, None);
@@ -99,8 +99,8 @@ impl Client {
                 Ok(answer) => return Ok(answer.into_inner().result()),
                 Err(fault) => {
                     // If the file could not be read, the node got too few bytes and says so.
-                    if sending.is_finished()
-                        && let Ok(Err(error)) = sending.await
+                    if send_task.is_finished()
+                        && let Ok(Err(error)) = send_task.await
                     {
                         return Err(unreadable(file, error));
                     }

@@ -234,7 +234,7 @@ impl Snapshot {
         let mut state = DownloadProgress { offset: 0, hasher: blake3::Hasher::new() };
         let mut interruptions = 0;
         loop {
-            let fault = match self.stream(record, &mut state, sink, progress).await {
+            let fault = match self.download_remainder(record, &mut state, sink, progress).await {
                 Ok(()) if state.hasher.finalize().as_bytes()[..] == record.hash => {
                     return sink.commit().await.map_err(SnapshotError::Final);
                 }
@@ -262,7 +262,7 @@ impl Snapshot {
         }
     }
 
-    async fn stream(
+    async fn download_remainder(
         &self,
         record: &v1::BackupRecord,
         state: &mut DownloadProgress,
@@ -311,13 +311,13 @@ impl Snapshot {
 }
 
 fn item_of(record: &v1::BackupRecord) -> Item {
-    let blob = record.hash[..].try_into().ok();
+    let blob_hash = record.hash[..].try_into().ok();
     let meta = Meta {
         create_revision: record.create_revision,
         modify_revision: record.modify_revision,
-        size: if blob.is_some() { record.size } else { record.value.len() as u64 },
-        hash: blob,
+        size: if blob_hash.is_some() { record.size } else { record.value.len() as u64 },
+        hash: blob_hash,
     };
-    let hash = blob.unwrap_or_else(|| blake3::hash(&record.value).into());
+    let hash = blob_hash.unwrap_or_else(|| blake3::hash(&record.value).into());
     Item { key: record.key.clone(), meta, written: record.written.map(WallTime::from_wire), hash: Some(hash) }
 }

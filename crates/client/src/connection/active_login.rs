@@ -56,7 +56,7 @@ impl ActiveLogin {
 
     /// Renews the login at this node if the node's status shows that it is due.
     pub async fn renew_if_due(&self, channel: &Channel, status: &StatusResponse) {
-        let Ok(_alone) = self.renewing.try_lock() else { return };
+        let Ok(_guard) = self.renewing.try_lock() else { return };
         let old = self.current();
         // A renewal is a write. Without a leader it would only delay the command that is to show what is wrong.
         if status.leader_id == 0 || !old.needs_renewal(status) {

@@ -90,16 +90,16 @@ impl CallStream {
                 .map_err(|_| not_sent())?
                 .expect("nobody closes it"),
         };
-        let Some(mut waiting) = self.queue.enqueue(call) else {
+        let Some(mut pending) = self.queue.enqueue(call) else {
             return Err(self.queue.error_after_end(false, effect));
         };
-        match timeout_at(deadline, &mut waiting.answer).await {
+        match timeout_at(deadline, &mut pending.answer).await {
             Ok(Ok(answer)) => {
-                waiting.answered = true;
+                pending.answered = true;
                 Ok(answer)
             }
-            Ok(Err(_)) => Err(self.queue.error_after_end(waiting.withdraw(), effect)),
-            Err(_) if waiting.withdraw() => Err(CallError::Fault(Fault::timed_out(effect))),
+            Ok(Err(_)) => Err(self.queue.error_after_end(pending.withdraw(), effect)),
+            Err(_) if pending.withdraw() => Err(CallError::Fault(Fault::timed_out(effect))),
             Err(_) => Err(not_sent()),
         }
     }
@@ -170,8 +170,8 @@ impl CallQueue {
     }
 
     /// What the end of the stream means for a call.
-    fn error_after_end(&self, sent: bool, effect: Effect) -> CallError {
-        let effect = if sent { effect } else { Effect::None };
+    fn error_after_end(&self, was_sent: bool, effect: Effect) -> CallError {
+        let effect = if was_sent { effect } else { Effect::None };
         match &self.state.lock().unwrap().end {
             Some(StreamEnd::Refused(status)) if status.code() == Code::Unimplemented => {
                 CallError::NoSuchMethod
@@ -187,12 +187,13 @@ impl CallQueue {
         for CallResponse { tag, answer } in answers.drain(..) {
             let never_sent =
                 tag >= state.next_tag || state.unsent.front().is_some_and(|first| first.tag <= tag);
-            let Some(answer) = answer.filter(|_| !never_sent) else {
-                return Err(StreamEnd::Broken("the node answered a call that was never sent".into()));
+            let answer = match answer {
+                Some(answer) if !never_sent => answer,
+                _ => return Err(StreamEnd::Broken("the node answered a call that was never sent".into())),
             };
-            if let Some(waiting) = state.waiting.remove(&tag) {
+            if let Some(caller) = state.waiting.remove(&tag) {
                 // A caller that has given up needs no answer.
-                let _ = waiting.send(answer);
+                let _ = caller.send(answer);
             }
         }
         Ok(())
@@ -216,11 +217,11 @@ async fn run_stream(queue: Arc<CallQueue>, channel: Channel) {
 async fn receive_answers(queue: &CallQueue, mut responses: Streaming<CallResponse>) -> StreamEnd {
     let mut answers = Vec::new();
     loop {
-        let ended = std::future::poll_fn(|cx| take_ready(&mut responses, &mut answers, cx)).await;
+        let stream_end = std::future::poll_fn(|cx| take_ready(&mut responses, &mut answers, cx)).await;
         if let Err(end) = queue.deliver_answers(&mut answers) {
             return end;
         }
-        if let Some(end) = ended {
+        if let Some(end) = stream_end {
             return end;
         }
     }
@@ -309,9 +310,9 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct Woken(AtomicUsize);
+    struct WakeCounter(AtomicUsize);
 
-    impl Wake for Woken {
+    impl Wake for WakeCounter {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, Ordering::Relaxed);
         }
@@ -321,8 +322,8 @@ mod tests {
     fn calls_that_follow_answers_leave_together_and_a_single_one_at_once() {
         let queue = Arc::new(CallQueue { state: Mutex::default(), permits: Semaphore::new(CALLS_MAX) });
         let mut requests = RequestStream { queue: queue.clone(), has_gathered: false };
-        let woken = Arc::new(Woken::default());
-        let waker = woken.clone().into();
+        let wakes = Arc::new(WakeCounter::default());
+        let waker = wakes.clone().into();
         let mut take = || match Pin::new(&mut requests).poll_next(&mut Context::from_waker(&waker)) {
             Poll::Ready(request) => request.map(|request| request.tag),
             Poll::Pending => None,
@@ -331,13 +332,13 @@ mod tests {
 
         assert_eq!(take(), None, "nobody calls");
         let first = call();
-        assert_eq!(woken.0.load(Ordering::Relaxed), 1);
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 1);
         assert_eq!(take(), Some(0), "nobody else can call");
         assert_eq!(take(), None);
 
         let second = call();
         assert_eq!(take(), None, "others may be about to call");
-        assert_eq!(woken.0.load(Ordering::Relaxed), 3, "so it is asked again at once");
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 3, "so it is asked again at once");
         let third = call();
         assert_eq!([take(), take(), take()], [Some(1), Some(2), None]);
         drop((first, second, third));

@@ -290,17 +290,17 @@ impl Pool {
             return;
         }
         let mut waiting: BTreeSet<Peer> = self.given.iter().cloned().collect();
-        let mut asking = JoinSet::new();
+        let mut dials = JoinSet::new();
         for peer in self.given.iter().cloned() {
             let pool = self.clone();
-            asking.spawn(async move {
+            dials.spawn(async move {
                 let node = pool.dial(&peer, 0).await;
                 (peer, node)
             });
         }
-        let mut until = Instant::now() + time.min(IDENTIFY_ALL_TIMEOUT);
+        let mut deadline = Instant::now() + time.min(IDENTIFY_ALL_TIMEOUT);
         while !waiting.is_empty()
-            && let Ok(Some(Ok((peer, node)))) = timeout_at(until, asking.join_next()).await
+            && let Ok(Some(Ok((peer, node)))) = timeout_at(deadline, dials.join_next()).await
         {
             waiting.remove(&peer);
             if let Ok(node) = node
@@ -309,7 +309,7 @@ impl Pool {
                 let members = node.identity.members.iter().flat_map(|member| &member.addresses);
                 let members: BTreeSet<Peer> = members.filter_map(|address| address.parse().ok()).collect();
                 waiting.retain(|peer| !members.contains(peer));
-                until = until.min(Instant::now() + SETTLE_TIME);
+                deadline = deadline.min(Instant::now() + SETTLE_TIME);
             }
         }
     }
@@ -364,8 +364,8 @@ impl Pool {
     pub fn learn<'a>(&self, addresses: impl IntoIterator<Item = &'a String>) {
         let mut state = self.state.lock().unwrap();
         for peer in addresses.into_iter().filter_map(|address| address.parse::<Peer>().ok()) {
-            let known = self.given.contains(&peer) || state.learned.contains(&peer);
-            if !known && state.learned.len() < LEARNED_PEERS_MAX {
+            let is_known = self.given.contains(&peer) || state.learned.contains(&peer);
+            if !is_known && state.learned.len() < LEARNED_PEERS_MAX {
                 state.learned.push(peer);
             }
         }
@@ -390,12 +390,12 @@ impl Pool {
         if let Some(node) = &*slot {
             return Ok(node.clone());
         }
-        let dialled = self.open(peer, lane).await;
-        if dialled.is_err() {
+        let result = self.open(peer, lane).await;
+        if result.is_err() {
             let mut state = self.state.lock().unwrap();
             state.preferred = state.preferred.take().filter(|preferred| preferred != peer);
         }
-        let node = dialled?;
+        let node = result?;
         // The status of an unformed node changes within seconds, so it is asked again each time.
         if node.cluster().is_some() {
             *slot = Some(node.clone());
@@ -433,13 +433,13 @@ impl Pool {
         let login = self.login.as_ref().map(ActiveLogin::current);
         // With a login, a node must prove its identity, even on this machine: while the node is down, any
         // program may use its port.
-        let mut connected = connect_and_identify(peer, login.as_ref()).await;
-        if let (Err(NodeError::LockedOut(_)), Some(login)) = (&connected, &self.login)
+        let mut connection = connect_and_identify(peer, login.as_ref()).await;
+        if let (Err(NodeError::LockedOut(_)), Some(login)) = (&connection, &self.login)
             && let Some(new) = Box::pin(login.replace_local()).await?
         {
-            connected = connect_and_identify(peer, Some(&new)).await;
+            connection = connect_and_identify(peer, Some(&new)).await;
         }
-        let (channel, identity) = connected?;
+        let (channel, identity) = connection?;
         self.check_cluster(peer, &identity)?;
         if let Some(login) = &self.login {
             login.renew_if_due(&channel, &identity).await;
@@ -452,13 +452,13 @@ impl Pool {
         let id = ClusterId::from_wire(&identity.cluster_id);
         let own_cluster = {
             let mut state = self.state.lock().unwrap();
-            if let Some(id) =
-                id.filter(|_| matches_cluster(self.wanted_cluster.as_deref(), &identity.cluster_name, id))
+            if let Some(id) = id
+                && matches_cluster(self.wanted_cluster.as_deref(), &identity.cluster_name, Some(id))
             {
                 state.cluster.get_or_insert(id);
                 if state.clusters_seen.len() < CLUSTERS_SEEN_MAX && self.given.contains(peer) {
-                    let fresh = || KnownCluster::new(id, &identity.cluster_name, [peer.to_string()]);
-                    state.clusters_seen.entry(id).or_insert_with(fresh);
+                    let new_entry = || KnownCluster::new(id, &identity.cluster_name, [peer.to_string()]);
+                    state.clusters_seen.entry(id).or_insert_with(new_entry);
                 }
             }
             if let Some(id) = id {
@@ -466,7 +466,9 @@ impl Pool {
             }
             state.cluster
         };
-        if let Some(id) = id.filter(|_| id != own_cluster) {
+        if let Some(id) = id
+            && Some(id) != own_cluster
+        {
             let text = format!("belongs to cluster \"{}\" ({}…)", identity.cluster_name, id.short());
             return Err(NodeError::Foreign(Reason::OtherCluster, text));
         }
@@ -480,11 +482,11 @@ impl Pool {
     /// Writes the addresses that a node has reported to the cache.
     fn cache_addresses(&self, peer: &Peer, identity: &StatusResponse) {
         if let (Some(cache), Some(id)) = (&self.cache, ClusterId::from_wire(&identity.cluster_id)) {
-            let own = (!crate::survey::is_failover_address(peer, identity)).then(|| peer.to_string());
+            let own_address = (!crate::survey::is_failover_address(peer, identity)).then(|| peer.to_string());
             let addresses = identity.members.iter().flat_map(|member| member.addresses.iter().cloned());
-            let known = KnownCluster::new(id, &identity.cluster_name, addresses.chain(own));
+            let cluster = KnownCluster::new(id, &identity.cluster_name, addresses.chain(own_address));
             // A board that still fetches the state knows no members, and cannot serve yet.
-            if identity.members.is_empty() { cache.store_if_new(&known) } else { cache.store(&known) }
+            if identity.members.is_empty() { cache.store_if_new(&cluster) } else { cache.store(&cluster) }
         }
     }
 }
@@ -513,8 +515,9 @@ async fn connect_and_identify(
     let connecting = timeout(CONNECT_TIMEOUT, connect(peer, login, is_identified.clone())).await;
     let channel = connecting.map_err(|_| NodeError::Unreachable("no answer".into()))??;
     let mut admin = AdminClient::new(channel.clone());
-    let asking = timeout(IDENTIFY_TIMEOUT, admin.status(StatusRequest {}));
-    let answer = asking.await.map_err(|_| NodeError::Unreachable(Fault::timed_out(Effect::None).message))?;
+    let status_call = timeout(IDENTIFY_TIMEOUT, admin.status(StatusRequest {}));
+    let answer =
+        status_call.await.map_err(|_| NodeError::Unreachable(Fault::timed_out(Effect::None).message))?;
     let identity = answer.map_err(|status| identify_error(&status))?.into_inner();
     is_identified.store(true, Ordering::Relaxed);
     Ok((channel, identity))
@@ -532,7 +535,7 @@ async fn connect(
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .tcp_keepalive(Some(PING_INTERVAL));
-    let dialled = match login {
+    let connection = match login {
         None => dial::plain_until(endpoint, is_identified).await,
         Some(login) => {
             let config = login.tls().map_err(|error| NodeError::Unreachable(error.to_string()))?;
@@ -540,7 +543,7 @@ async fn connect(
             dial::one_session(endpoint, config, name).await.map(|(channel, _)| channel)
         }
     };
-    dialled.map_err(|error| {
+    connection.map_err(|error| {
         let cause = dial::cause(&error);
         dial_error(&cause, cause.to_string())
     })

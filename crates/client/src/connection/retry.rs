@@ -44,7 +44,7 @@ pub struct Retry {
     pool: Arc<Pool>,
     /// Which of the connections to each node this request uses.
     lane: usize,
-    started: Instant,
+    started_at: Instant,
     retry_until: Instant,
     diagnose_until: Instant,
     backoff: Backoff,
@@ -72,7 +72,7 @@ impl Retry {
         let mut retry = Retry {
             pool: pool.clone(),
             lane: pool.next_lane(),
-            started: now,
+            started_at: now,
             retry_until: now,
             diagnose_until: now,
             backoff: Backoff::new(),
@@ -102,8 +102,8 @@ impl Retry {
 
     /// Progress was made, so the time starts again, and earlier failures explain nothing.
     pub fn extend(&mut self, time: Duration) {
-        self.started = Instant::now();
-        self.diagnose_until = self.started + time;
+        self.started_at = Instant::now();
+        self.diagnose_until = self.started_at + time;
         self.retry_until = self.diagnose_until - DIAGNOSIS_TIME.min(time / 4);
         self.backoff = Backoff::new();
         self.failures.clear();
@@ -164,11 +164,11 @@ impl Retry {
             return Ok(node);
         }
         match timeout_at(self.retry_until, self.pool.dial(&leader, self.lane)).await {
-            Ok(Ok(named)) if named.cluster().is_some() => {
+            Ok(Ok(leader_node)) if leader_node.cluster().is_some() => {
                 self.put_first(node.peer.clone());
                 self.tried.push(leader.clone());
                 self.queue.iter_mut().for_each(|queue| queue.retain(|peer| *peer != leader));
-                Ok(named)
+                Ok(leader_node)
             }
             _ => Ok(node),
         }
@@ -327,13 +327,13 @@ impl Retry {
         let survey = self.diagnose().await;
         match &self.in_doubt {
             Some((peer, fault)) => self.unknown_outcome(peer, fault, &survey),
-            None => explain::gave_up(&self.failures, &survey, self.started.elapsed()),
+            None => explain::gave_up(&self.failures, &survey, self.started_at.elapsed()),
         }
     }
 
     async fn diagnose(&self) -> Survey {
-        let left = self.diagnose_until.saturating_duration_since(Instant::now());
-        Survey::take(&self.pool, left.min(DIAGNOSIS_TIME)).await
+        let time_left = self.diagnose_until.saturating_duration_since(Instant::now());
+        Survey::take(&self.pool, time_left.min(DIAGNOSIS_TIME)).await
     }
 }
 

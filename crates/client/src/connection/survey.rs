@@ -26,9 +26,9 @@ impl Survey {
         let mut asked = pool.candidates();
         survey.query_peers(pool, &asked, time / 2).await;
         for _ in 0..FURTHER_ROUNDS {
-            let left = deadline.saturating_duration_since(Instant::now());
+            let time_left = deadline.saturating_duration_since(Instant::now());
             let further = survey.further_addresses(&asked);
-            survey.query_peers(pool, &further, left.min(time / 2)).await;
+            survey.query_peers(pool, &further, time_left.min(time / 2)).await;
             asked.extend(further);
         }
         survey
@@ -36,10 +36,11 @@ impl Survey {
 
     /// The addresses of the members that have not answered, except those that were asked.
     fn further_addresses(&self, asked: &[Peer]) -> Vec<Peer> {
-        let known: BTreeSet<u64> = self.answers.iter().map(|(_, status)| status.node_id).collect();
+        let answering_ids: BTreeSet<u64> = self.answers.iter().map(|(_, status)| status.node_id).collect();
         let members = self.answers.iter().flat_map(|(_, status)| &status.members);
-        let addresses =
-            members.filter(|member| !known.contains(&member.node_id)).flat_map(|member| &member.addresses);
+        let addresses = members
+            .filter(|member| !answering_ids.contains(&member.node_id))
+            .flat_map(|member| &member.addresses);
         let further: BTreeSet<Peer> = addresses
             .filter_map(|address| address.parse().ok())
             .filter(|peer| !asked.contains(peer))

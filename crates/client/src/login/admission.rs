@@ -40,15 +40,15 @@ pub async fn log_in(token: &Token, name: &str, peers: &[Peer], time: Duration) -
             if round > 0 {
                 sleep(ROUND_PAUSE).await;
             }
-            let in_turn = peers.iter().cycle().skip(round * DIALLED_MAX).take(peers.len().min(DIALLED_MAX));
-            if let Some(login) = applicant.try_peers(in_turn.cloned()).await? {
+            let batch = peers.iter().cycle().skip(round * DIALLED_MAX).take(peers.len().min(DIALLED_MAX));
+            if let Some(login) = applicant.try_peers(batch.cloned()).await? {
                 return Ok(Some(login));
             }
         }
         Ok(None)
     };
-    let done = timeout(time, rounds).await.unwrap_or(Ok(None))?;
-    done.ok_or(applicant.last_error)
+    let login = timeout(time, rounds).await.unwrap_or(Ok(None))?;
+    login.ok_or(applicant.last_error)
 }
 
 struct Applicant<'a> {
@@ -76,12 +76,12 @@ impl<'a> Applicant<'a> {
     /// `None` if another attempt may succeed.
     async fn try_peers(&mut self, peers: impl Iterator<Item = Peer>) -> Result<Option<Login>, Error> {
         let ca_hash = self.token.ca_hash;
-        let mut dialling: JoinSet<Result<PinnedConnection, Error>> =
+        let mut dials: JoinSet<Result<PinnedConnection, Error>> =
             peers.map(|peer| connect_pinned(peer, ca_hash)).collect();
         let mut redirects = 0;
-        while let Some(connected) = dialling.join_next().await {
-            let (peer, channel, proof) = match connected.expect("dialling does not panic") {
-                Ok(connected) => connected,
+        while let Some(connection) = dials.join_next().await {
+            let (peer, channel, proof) = match connection.expect("dialling does not panic") {
+                Ok(connection) => connection,
                 Err(error) => {
                     if !self.reached_member {
                         self.last_error = error;
@@ -101,11 +101,11 @@ impl<'a> Applicant<'a> {
                     return Err(error);
                 }
                 Err((error, leader)) => {
-                    if let Some(leader) =
-                        leader.and_then(|address| address.parse().ok()).filter(|_| redirects < REDIRECTS_MAX)
+                    if let Some(leader) = leader.and_then(|address| address.parse().ok())
+                        && redirects < REDIRECTS_MAX
                     {
                         redirects += 1;
-                        dialling.spawn(connect_pinned(leader, ca_hash));
+                        dials.spawn(connect_pinned(leader, ca_hash));
                     }
                     self.last_error = error;
                 }
@@ -158,8 +158,8 @@ async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<PinnedConnectio
     let endpoint = Endpoint::from_shared(format!("http://{peer}"))
         .map_err(|why| unreachable(&peer, &why.to_string()))?;
     let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
-    let connected = dial::one_session(endpoint, trust::pinned_config(ca_hash), trust::joining_name()).await;
-    let (channel, proof) = connected.map_err(|error| match dial::cause(&error) {
+    let connection = dial::one_session(endpoint, trust::pinned_config(ca_hash), trust::joining_name()).await;
+    let (channel, proof) = connection.map_err(|error| match dial::cause(&error) {
         Cause::Untrusted(_) => other_cluster_error(&peer),
         Cause::NotTls => {
             let message =
@@ -202,28 +202,28 @@ async fn request_local_login(socket: &Path) -> Result<Login, Error> {
     let answer = response_body(trust.local_login(v1::RenewRequest { csr: csr.into() }).await)?;
     let status = response_body(admin.status(v1::StatusRequest {}).await)?;
     let mut login = Login::of(answer, &key)?;
-    let own = Peer { host: "127.0.0.1".into(), port: u16::try_from(status.port).unwrap_or_default() };
-    login.peers.insert(0, own);
+    let local_peer = Peer { host: "127.0.0.1".into(), port: u16::try_from(status.port).unwrap_or_default() };
+    login.peers.insert(0, local_peer);
     login.socket = Some(socket.into());
     Ok(login)
 }
 
 /// The status of the node on this board, which it reports without needing other nodes.
 pub async fn local_status(socket: &Path, time: Duration) -> Result<v1::StatusResponse, Error> {
-    let asking =
+    let call =
         async { response_body(AdminClient::new(local(socket).await?).status(v1::StatusRequest {}).await) };
-    with_local_timeout(socket, time, asking).await
+    with_local_timeout(socket, time, call).await
 }
 
 /// The authorities of this board's cluster, with their private keys.
 #[doc(hidden)]
 pub async fn saved_authority(socket: &Path, time: Duration) -> Result<v1::SavedAuthority, Error> {
-    let asking = async {
+    let call = async {
         response_body(
             TrustClient::new(local(socket).await?).save_authority(v1::SaveAuthorityRequest {}).await,
         )
     };
-    with_local_timeout(socket, time, asking).await
+    with_local_timeout(socket, time, call).await
 }
 
 fn response_body<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<T, Error> {
@@ -251,8 +251,8 @@ pub(crate) async fn with_local_timeout<T>(
 #[doc(hidden)]
 pub async fn local(socket: &Path) -> Result<Channel, Error> {
     let endpoint = Endpoint::from_static("http://local").connect_timeout(CONNECT_TIMEOUT);
-    let connected = dial::local(endpoint, socket).await;
-    connected.map_err(|error| {
+    let connection = dial::local(endpoint, socket).await;
+    connection.map_err(|error| {
         let message =
             format!("no node of this board answers at {}: {}", socket.display(), dial::cause(&error));
         Error::new(

@@ -49,17 +49,17 @@ impl Login {
             ("cert.pem", trust::to_pem(&credentials.leaf)),
             ("key.pem", credentials.key_pem()),
         ];
-        let failed = |error| Error::file(format!("cannot write into {}", dir.display()), error);
-        let dir = path::absolute(dir).map_err(failed)?;
+        let write_error = |error| Error::file(format!("cannot write into {}", dir.display()), error);
+        let dir = path::absolute(dir).map_err(write_error)?;
         if !dir.join(SERVER_NAME_FILE).exists()
             && let Some(other) = files.iter().map(|(name, _)| dir.join(name)).find(|path| path.exists())
         {
             let message = format!("nothing was written, because {} is not from an export", other.display());
             return Err(Error::new(Kind::Usage, message, "choose another directory"));
         }
-        home::make(&dir).map_err(failed)?;
+        home::make(&dir).map_err(write_error)?;
         for (name, text) in files {
-            replace(&dir, &dir.join(name), text.as_bytes()).map_err(failed)?;
+            replace(&dir, &dir.join(name), text.as_bytes()).map_err(write_error)?;
         }
         Ok(ExportedLogin { server_name, expires: SystemTime::UNIX_EPOCH + Duration::from_secs(expires.0) })
     }

@@ -79,11 +79,11 @@ struct NodeCredentials {
 
 impl NodeCredentials {
     fn credentials(&self) -> Result<Credentials, DecodeError> {
-        let bytes = |text: &String| BASE64.decode(text);
+        let decode = |text: &String| BASE64.decode(text);
         Ok(Credentials {
-            leaf: bytes(&self.leaf)?,
-            key: bytes(&self.key)?,
-            authorities: self.authorities.iter().map(bytes).collect::<Result<_, _>>()?,
+            leaf: decode(&self.leaf)?,
+            key: decode(&self.key)?,
+            authorities: self.authorities.iter().map(decode).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -92,9 +92,10 @@ impl Login {
     /// Makes a login from a key and the answer to its certificate request.
     #[doc(hidden)]
     pub fn of(answer: v1::AdmitResponse, key: &KeyPair) -> Result<Login, Error> {
-        let wrong = |why: &str| Error::new(Kind::Verification, format!("the node answered with {why}"), "");
-        let certificate = answer.certificate.ok_or_else(|| wrong("no certificate"))?;
-        let cluster_id = ClusterId::from_wire(&answer.cluster_id).ok_or_else(|| wrong("no cluster"))?;
+        let bad_answer =
+            |why: &str| Error::new(Kind::Verification, format!("the node answered with {why}"), "");
+        let certificate = answer.certificate.ok_or_else(|| bad_answer("no certificate"))?;
+        let cluster_id = ClusterId::from_wire(&answer.cluster_id).ok_or_else(|| bad_answer("no cluster"))?;
         let login = Login {
             cluster_id,
             cluster_name: answer.cluster_name,
@@ -115,7 +116,7 @@ impl Login {
         };
         match login.check() {
             Ok(()) => Ok(login),
-            Err(why) => Err(wrong(&format!("an unusable certificate: {why}"))),
+            Err(why) => Err(bad_answer(&format!("an unusable certificate: {why}"))),
         }
     }
 
@@ -139,8 +140,8 @@ impl Login {
 
     /// Checks that the login can be used with the nodes of its cluster.
     fn check(&self) -> Result<(), String> {
-        let of_client = matches!(self.credentials.subject(), Ok(Subject { cluster_id, who: Principal::Client { .. } }) if cluster_id == self.cluster_id.0);
-        if !of_client {
+        let is_client_of_cluster = matches!(self.credentials.subject(), Ok(Subject { cluster_id, who: Principal::Client { .. } }) if cluster_id == self.cluster_id.0);
+        if !is_client_of_cluster {
             return Err("its certificate is for somebody else".into());
         }
         self.tls().map(drop).map_err(|error| error.to_string())
@@ -186,11 +187,12 @@ impl Login {
     /// Whether the certificate should be renewed, judging by a node's status: a twelfth of its lifetime is
     /// over, or the cluster is about to replace its authority.
     pub fn needs_renewal(&self, status: &v1::StatusResponse) -> bool {
-        let known = self.credentials.authorities.iter().map(|authority| trust::hash_of(authority).to_vec());
+        let own_hashes =
+            self.credentials.authorities.iter().map(|authority| trust::hash_of(authority).to_vec());
         let is_old = || self.credentials.renew_at().is_ok_and(|at| at <= UnixSecs(status.cluster_time_s));
         let Some(newest) = status.authorities.first() else { return false };
         !self.is_signed_by(newest)
-            || !known.eq(status.authorities.iter().map(|hash| hash.to_vec()))
+            || !own_hashes.eq(status.authorities.iter().map(|hash| hash.to_vec()))
             || is_old()
     }
 
@@ -280,14 +282,14 @@ impl Logins {
 
     fn read_all(&self) -> BTreeMap<ClusterId, Result<Login, Error>> {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
-        let one = |path: PathBuf| {
+        let read_entry = |path: PathBuf| {
             let cluster_id = ClusterId::from_hex(path.file_name()?.to_str()?.strip_suffix(".toml")?)?;
             Some((
                 cluster_id,
                 read(&path, cluster_id).map(|login| Login { store: Some(self.clone()), ..login }),
             ))
         };
-        entries.filter_map(|entry| one(entry.path())).collect()
+        entries.filter_map(|entry| read_entry(entry.path())).collect()
     }
 
     /// Deletes the file of a login, without revoking it. Returns the path.
@@ -309,22 +311,22 @@ impl Logins {
     /// Stores a login in place of an earlier one for the same cluster. Returns the path.
     pub fn store(&self, login: &Login) -> Result<PathBuf, Error> {
         let path = self.path_of(login);
-        let failed = |error| Error::file(format!("cannot write {}", path.display()), error);
-        home::make(&self.dir).map_err(failed)?;
-        let text = |bytes: &Vec<u8>| BASE64.encode(bytes);
-        let disk = OnDisk {
+        let write_error = |error| Error::file(format!("cannot write {}", path.display()), error);
+        home::make(&self.dir).map_err(write_error)?;
+        let encode = |bytes: &Vec<u8>| BASE64.encode(bytes);
+        let contents = OnDisk {
             format: FORMAT,
             cluster_name: login.cluster_name.clone(),
             addresses: login.peers.iter().map(Peer::to_string).collect(),
             stored: NodeCredentials {
                 time_s: login.time_s,
-                key: text(&login.credentials.key),
-                leaf: text(&login.credentials.leaf),
-                authorities: login.credentials.authorities.iter().map(text).collect(),
+                key: encode(&login.credentials.key),
+                leaf: encode(&login.credentials.leaf),
+                authorities: login.credentials.authorities.iter().map(encode).collect(),
             },
         };
-        let body = toml::to_string(&disk).expect("a login always has a form");
-        replace(&self.dir, &path, body.as_bytes()).map_err(failed)?;
+        let body = toml::to_string(&contents).expect("a login always has a form");
+        replace(&self.dir, &path, body.as_bytes()).map_err(write_error)?;
         Ok(path)
     }
 }
@@ -358,18 +360,18 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     }
     let text = String::from_utf8(fs::read(path).map_err(unreadable)?)
         .map_err(|_| damaged("it is not UTF-8 text"))?;
-    let disk: OnDisk = toml::from_str(&text).map_err(|error| damaged(error.message()))?;
-    if disk.format != FORMAT {
+    let contents: OnDisk = toml::from_str(&text).map_err(|error| damaged(error.message()))?;
+    if contents.format != FORMAT {
         return Err(damaged("it is of a later version of this program"));
     }
-    let credentials = disk.stored.credentials().map_err(|error| damaged(&error.to_string()))?;
-    let peers = disk.addresses.iter().filter_map(|address| address.parse().ok()).collect();
+    let credentials = contents.stored.credentials().map_err(|error| damaged(&error.to_string()))?;
+    let peers = contents.addresses.iter().filter_map(|address| address.parse().ok()).collect();
     let login = Login {
         cluster_id,
-        cluster_name: disk.cluster_name,
+        cluster_name: contents.cluster_name,
         peers,
         credentials,
-        time_s: disk.stored.time_s,
+        time_s: contents.stored.time_s,
         store: None,
         socket: None,
     };
