@@ -1,4 +1,4 @@
-//! Addresses of clusters used before, for networks that lose multicast.
+//! Remembers the addresses of clusters that were used before, for networks that lose multicast.
 //!
 //! Each cluster has one small file, named by its id, in the user's state directory. The file is a hint: an
 //! address counts only if the node there proves the same cluster id. A file that cannot be written or read is
@@ -16,20 +16,20 @@ use crate::cluster_id::ClusterId;
 use crate::home;
 use crate::random::random;
 
-/// Most clusters remembered. The one whose file was not written for the longest time is dropped first.
+/// The maximum number of cached clusters. The least recently written file is evicted first.
 const CLUSTERS_MAX: usize = 8;
-/// Most addresses kept of a cluster.
+/// The maximum number of cached addresses per cluster.
 const ADDRESSES_MAX: usize = 32;
-/// A larger file is not ours.
+/// Larger files are ignored, because this cache cannot have written them.
 const FILE_MAX_BYTES: u64 = 16 * 1024;
 
-/// The directory with the files.
+/// A directory that caches the addresses of nodes, in one file per cluster.
 #[derive(Clone, Debug)]
 pub struct AddressCache {
     dir: PathBuf,
 }
 
-/// A cluster used before.
+/// A cluster's identity, and the addresses at which its nodes were seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownCluster {
     pub id: ClusterId,
@@ -37,6 +37,7 @@ pub struct KnownCluster {
     pub peers: Vec<Peer>,
 }
 
+/// The JSON form of a `KnownCluster`.
 #[derive(Serialize, Deserialize)]
 struct CacheFile {
     cluster_id: String,
@@ -45,6 +46,7 @@ struct CacheFile {
 }
 
 impl KnownCluster {
+    /// Describes a cluster. Sorts the addresses, and drops invalid ones, duplicates and any above the limit.
     pub fn new(id: ClusterId, name: &str, addresses: impl IntoIterator<Item = String>) -> KnownCluster {
         let peers: BTreeSet<Peer> =
             addresses.into_iter().filter_map(|address| address.parse().ok()).collect();
@@ -53,7 +55,7 @@ impl KnownCluster {
 }
 
 impl AddressCache {
-    /// The user's own directory; `None` without a home directory.
+    /// Returns the current user's cache, or `None` if the user has no home directory.
     pub fn of_user() -> Option<AddressCache> {
         Some(AddressCache::at(home::state()?.join("client")))
     }
@@ -62,14 +64,14 @@ impl AddressCache {
         AddressCache { dir }
     }
 
-    /// All clusters, sorted by id. Files that are not ours are skipped.
+    /// Returns all cached clusters, sorted by id. Damaged and foreign files are skipped.
     pub fn load(&self) -> Vec<KnownCluster> {
         let mut clusters: Vec<KnownCluster> = self.files().iter().filter_map(|path| read(path)).collect();
         clusters.sort_by_key(|cluster| cluster.id);
         clusters
     }
 
-    /// Writes a cluster's file if it would change.
+    /// Writes a cluster's file, unless it is up to date. A failure is only logged.
     pub fn store(&self, cluster: &KnownCluster) {
         let path = self.path(cluster.id);
         if read(&path).as_ref() == Some(cluster) {
@@ -80,7 +82,7 @@ impl AddressCache {
         }
     }
 
-    /// The same, but leaves what is remembered of the cluster already.
+    /// Stores a cluster only if the cache has no readable entry for it.
     pub fn store_if_new(&self, cluster: &KnownCluster) {
         if read(&self.path(cluster.id)).is_none() {
             self.store(cluster);
@@ -91,12 +93,15 @@ impl AddressCache {
         self.dir.join(format!("{id}.json"))
     }
 
+    /// Atomically replaces a cluster's file. Nothing is synced, because the file is only a hint.
     fn replace(&self, path: &Path, cluster: &KnownCluster) -> io::Result<()> {
         home::make(&self.dir)?;
         self.evict_oldest(path)?;
+
         let addresses = cluster.peers.iter().map(Peer::to_string).collect();
         let contents =
             CacheFile { cluster_id: cluster.id.to_string(), cluster_name: cluster.name.clone(), addresses };
+
         let temporary = self.dir.join(format!(".{:08x}.tmp", random()));
         let options = Options {
             temporary: &temporary,
@@ -108,6 +113,7 @@ impl AddressCache {
         Ok(replace_file(path, &serde_json::to_vec_pretty(&contents)?, options)?)
     }
 
+    /// Deletes the oldest other files, so that at most `CLUSTERS_MAX` exist once `kept_path` is written.
     fn evict_oldest(&self, kept_path: &Path) -> io::Result<()> {
         let mut others: Vec<PathBuf> = self.files().into_iter().filter(|path| path != kept_path).collect();
         others.sort_by_key(|path| fs::metadata(path).and_then(|meta| meta.modified()).ok());
@@ -124,6 +130,8 @@ impl AddressCache {
     }
 }
 
+/// Reads a cache file. Returns `None` if it is unreadable, too large, damaged, or not named by its cluster's
+/// id.
 fn read(path: &Path) -> Option<KnownCluster> {
     if fs::metadata(path).ok()?.len() > FILE_MAX_BYTES {
         return None;

@@ -1,4 +1,4 @@
-//! A handle on one cluster: connect, and the calls that move at most 64 KiB.
+//! The `Client` handle: connecting to a cluster, and the calls that move at most 64 KiB.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ use crate::{INLINE_VALUE_BYTES, KEY_BYTES};
 #[derive(Clone)]
 pub struct Client {
     pub(crate) pool: Arc<Pool>,
-    /// Used for the next calls made through this handle.
+    /// The settings for calls through this handle. Each clone has its own copy.
     pub options: Options,
 }
 
@@ -43,9 +43,9 @@ pub enum Targets {
 /// The result of a conditional write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Written {
-    /// The write took effect; this is the key now.
+    /// The write took effect. Contains the key's new metadata.
     Done(Meta),
-    /// The condition did not hold. This is the key as it is, or `None` if there is no such key.
+    /// The condition did not hold. Contains the key's current metadata, or `None` if there is no such key.
     ConditionFalse(Option<Meta>),
 }
 
@@ -55,19 +55,21 @@ pub enum Deleted {
     Done,
     /// There was no such key.
     Absent,
+    /// The condition did not hold. Contains the key's current metadata, or `None` if there is no such key.
     ConditionFalse(Option<Meta>),
 }
 
 /// A key's value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
+    /// A small value, with its bytes.
     Inline(Meta, Bytes),
-    /// Stored as a blob, which [`Client::download`] fetches.
+    /// A value that is stored as a blob. [`Client::download`] fetches its bytes.
     Large(Meta),
 }
 
 impl Written {
-    /// The log index of the write that this reports, or 0.
+    /// Returns the key's modify revision, or 0 if there is no such key.
     pub(crate) fn revision(&self) -> u64 {
         match self {
             Written::Done(meta) | Written::ConditionFalse(Some(meta)) => meta.modify_revision,
@@ -77,11 +79,12 @@ impl Written {
 }
 
 impl Client {
-    /// Finds the cluster. With given addresses nothing is sent before the first call. From then on, a task
-    /// renews the login until the last clone is dropped.
+    /// Creates a client for the cluster at `targets`. With given addresses, nothing is sent before the first
+    /// call. From then on, a background task renews the login until the last clone is dropped.
     pub async fn connect(targets: Targets, options: Options) -> Result<Client, Error> {
         let cache = AddressCache::of_user();
         let cache_to_update = if options.remember { cache.clone() } else { None };
+
         let wanted = options.cluster.as_deref();
         let login = options.login.as_ref();
         let may_search = matches!(targets, Targets::Find);
@@ -89,6 +92,7 @@ impl Client {
             Targets::Given(peers) => Found { peers, cluster: None },
             Targets::Find => find::find(wanted, cache.as_ref(), login, options.timeout).await?,
         };
+
         let pool = Pool::new(peers, options.cluster.clone(), cluster, cache_to_update, options.connections);
         let pool = pool.with_login(options.login.clone());
         Ok(Client { pool: start_refresh(pool, may_search), options })
@@ -100,12 +104,12 @@ impl Client {
         self.pool.identify_nodes(time).await;
     }
 
-    /// The id of this cluster; `None` before one of its nodes has answered.
+    /// Returns the cluster's id, or `None` until one of its nodes has been discovered or has answered.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.pool.cluster()
     }
 
-    /// Addresses at which nodes of the cluster may be, the most promising first.
+    /// Returns the addresses at which the cluster's nodes may be, the most promising first.
     pub fn addresses(&self) -> Vec<Peer> {
         self.pool.candidates()
     }
@@ -116,14 +120,15 @@ impl Client {
         Arc::ptr_eq(&self.pool, &other.pool)
     }
 
-    /// Whether this client's own certificate was signed by the authority with this hash.
+    /// Returns whether the authority with this hash signed this client's certificate. Always true without a
+    /// login.
     #[doc(hidden)]
     pub fn is_trusted_by(&self, authority: &[u8]) -> bool {
         self.pool.is_trusted_by(authority)
     }
 
-    /// An error if nodes of more than one matching cluster have answered so far. Asking the user is better
-    /// than writing to the wrong cluster.
+    /// Returns an error if nodes of more than one matching cluster have answered so far. Asking the user is
+    /// better than writing to the wrong cluster.
     pub fn ambiguity(&self) -> Option<Error> {
         let seen = self.pool.clusters_seen();
         (seen.len() > 1).then(|| find::ambiguous_cluster(&seen))
@@ -139,6 +144,7 @@ impl Client {
         self.set_file(key, value.into(), condition, None).await
     }
 
+    /// Stores a small value like `set`, optionally with a file's modification time in nanoseconds since 1970.
     pub(crate) async fn set_file(
         &self,
         key: &[u8],
@@ -153,6 +159,7 @@ impl Client {
                 format!("{} bytes are too many for set; upload them", value.len()),
             ));
         }
+
         let request = v1::SetRequest {
             key: Bytes::copy_from_slice(key),
             value,
@@ -163,12 +170,13 @@ impl Client {
         self.write(|session| Call::Set(v1::SetRequest { session, ..request.clone() }), parse_set).await
     }
 
-    /// Reads a key; None if there is no such key.
+    /// Reads a key. Returns `None` if there is no such key.
     pub async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
         Ok(self.get_within(key, self.options.timeout).await?.map(|(value, _)| value))
     }
 
-    /// Also returns the modification time that was stored with the value.
+    /// Reads a key like `get`, but within `time`. Also returns the modification time that was stored with the
+    /// value, if any, in nanoseconds since 1970.
     pub(crate) async fn get_within(
         &self,
         key: &[u8],
@@ -176,6 +184,7 @@ impl Client {
     ) -> Result<Option<(Value, Option<i64>)>, Error> {
         check_key(key)?;
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
+
         let mut retry = Retry::new(&self.pool, time);
         loop {
             let node = retry.next_node().await?;
@@ -204,7 +213,8 @@ impl Client {
         Survey::take(&self.pool, time).await
     }
 
-    /// Sends a write until there is an answer, each time with the same serial number.
+    /// Sends a write with retries, so that it takes effect at most once. All attempts carry the same session
+    /// and serial number, unless the cluster has forgotten the session.
     async fn write<T>(
         &self,
         build_call: impl Fn(Option<v1::Session>) -> Call,
@@ -218,6 +228,7 @@ impl Client {
             let answer = node
                 .call(build_call(Some(session.stamp())), Effect::Possible, retry.attempt_deadline())
                 .await;
+
             match answer.and_then(|answer| Ok((revision(&answer), parse(answer)?))) {
                 Ok((revision, result)) => {
                     self.pool.sessions.release(session, revision);
@@ -236,15 +247,14 @@ impl Client {
         Retry::new(&self.pool, self.options.timeout)
     }
 
-    /// `peer` executed a write, so it is the leader. Passes `done` through.
+    /// Records `peer` as the presumed leader, because it has executed a write. Returns `result` unchanged.
     pub(crate) fn remember_leader<T>(&self, peer: &Peer, result: T) -> T {
         self.pool.prefer(peer);
         result
     }
 }
 
-/// Reads the answer to a write. An answer that cannot be read may mean "done", so the outcome is then
-/// unknown.
+/// Parses the answer to a write. An unreadable answer may mean "done", so the outcome is then unknown.
 pub(crate) fn parse_write_result(result: WriteResult, meta: Option<v1::Meta>) -> Result<Written, Fault> {
     let meta = meta.map(Meta::from_wire).transpose().map_err(Fault::of_write)?;
     match (result, meta) {
@@ -254,7 +264,7 @@ pub(crate) fn parse_write_result(result: WriteResult, meta: Option<v1::Meta>) ->
     }
 }
 
-/// The log index of the write that the answer reports, or 0.
+/// Returns the modify revision in the answer to a write, or 0 if there is none.
 fn revision(answer: &Answer) -> u64 {
     let meta = match answer {
         Answer::Set(response) => response.meta.as_ref(),
@@ -275,6 +285,7 @@ fn parse_delete(answer: Answer) -> Result<Deleted, Fault> {
     let Answer::Delete(response) = answer else {
         return Err(Fault::not_understood("another kind than the call").of_write());
     };
+
     match response.result() {
         WriteResult::Done => Ok(Deleted::Done),
         WriteResult::Absent => Ok(Deleted::Absent),
@@ -286,6 +297,7 @@ fn parse_delete(answer: Answer) -> Result<Deleted, Fault> {
     }
 }
 
+/// Parses the answer to a read into the value and its modification time; `None` if there is no such key.
 fn parse_get(answer: Answer) -> Result<Option<(Value, Option<i64>)>, Fault> {
     let Answer::Get(response) = answer else {
         return Err(Fault::not_understood("another kind than the call"));
@@ -294,6 +306,7 @@ fn parse_get(answer: Answer) -> Result<Option<(Value, Option<i64>)>, Fault> {
     if meta.hash.is_some() {
         return Ok(Some((Value::Large(meta), response.mtime_ns)));
     }
+
     if meta.size != response.value.len() as u64 {
         return Err(Fault::not_understood("a value of another size than it says"));
     }

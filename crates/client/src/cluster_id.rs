@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// 16 random or derived bytes, fixed when the cluster forms; shown in hex.
+/// Identifies a cluster: 16 random or derived bytes, fixed when the cluster forms. It is shown in hex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub [u8; 16]);
 
@@ -10,7 +10,8 @@ pub struct ClusterId(pub [u8; 16]);
 const PREFIX_DIGITS: usize = 4;
 
 impl ClusterId {
-    /// `None` for a node that belongs to no cluster, or if the bytes are not an id.
+    /// Reads an id from a message. Returns `None` unless there are exactly 16 bytes; a node that belongs to
+    /// no cluster sends none.
     pub fn from_wire(bytes: &[u8]) -> Option<ClusterId> {
         bytes.try_into().ok().map(ClusterId)
     }
@@ -20,7 +21,7 @@ impl ClusterId {
         hex::FromHex::from_hex(text).ok().map(ClusterId)
     }
 
-    /// The first digits, which are enough for display.
+    /// Returns the first 8 hex digits, which are enough for display.
     pub fn short(&self) -> String {
         self.to_string()[..8].to_string()
     }
@@ -32,7 +33,8 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// Whether `wanted`, a name or the beginning of an id, matches the cluster with this name and id.
+/// Returns whether `wanted`, a name or at least 4 leading digits of an id, matches the cluster with this name
+/// and id. `None` matches every cluster.
 pub fn matches_cluster(wanted: Option<&str>, name: &str, id: Option<ClusterId>) -> bool {
     let Some(wanted) = wanted else { return true };
     let by_id = wanted.len() >= PREFIX_DIGITS

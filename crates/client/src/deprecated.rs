@@ -1,5 +1,7 @@
-//! Names from earlier releases: those at the crate's root, and methods. Renamed functions of public modules
-//! are at the end of their modules. The programs in this crate's `tests/released` use them all.
+//! Keeps the names from earlier releases working, for methods and for items at the crate's root.
+//!
+//! The old names of functions in public modules are at the end of those modules. The programs in this crate's
+//! `tests/released` use them all.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What went wrong, what became of the request, and what to do now.
+//! The error of a call: it says what went wrong, whether the request was executed, and what to do next.
 
 use proto::v1::Reason;
 
@@ -13,7 +13,7 @@ pub struct Error {
     pub reason: Reason,
     /// What was tried and what happened.
     pub message: String,
-    /// What the user can do; empty when there is nothing to add.
+    /// Advice for the user's next step; empty if there is none.
     pub next: String,
 }
 
@@ -42,17 +42,19 @@ impl Error {
         Error { kind, reason: Reason::Unspecified, message: message.into(), next: next.into() }
     }
 
+    /// Sets the error's reason.
     pub fn because(self, reason: Reason) -> Error {
         Error { reason, ..self }
     }
 
-    /// Whether `cluster recover` has ended the cluster of this client. A new client reaches the new cluster, where
-    /// revisions and fencing tokens may be issued a second time.
+    /// Returns whether `cluster recover` has replaced this client's cluster. A new client reaches the new
+    /// cluster, where revisions and fencing tokens may be issued a second time.
     pub fn is_cluster_recovered(&self) -> bool {
         self.reason == Reason::OtherCluster && self.message == RECOVERED
     }
 
-    /// A local file or stream failed; `what` describes the operation.
+    /// Wraps the error of a local file or stream; `what` describes the operation. A broken pipe becomes
+    /// `Kind::OutputClosed`.
     #[doc(hidden)]
     pub fn file(what: impl Into<String>, source: std::io::Error) -> Error {
         let kind =

@@ -1,4 +1,5 @@
-//! The texts of errors: what was tried, what was found, what to do. Pure.
+//! Turns failed attempts and surveys of the nodes into errors that name the cause and the user's next step.
+//! This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::fault::{NodeError, RECOVERED, REVOKED};
 use crate::survey::Survey;
 use crate::view::{ClusterView, quorum};
 
-/// Most addresses named in one message.
+/// The maximum number of addresses that one message lists.
 const LISTED_PEERS_MAX: usize = 8;
 
 const LOG_IN_ADVICE: &str = "on one of the cluster's boards, repeat the command with sudo. Or log in with a token: \
@@ -25,12 +26,14 @@ const OPEN_CLUSTER_ADVICE: &str = "add --cluster NAME to use an open cluster; to
 /// What a request was about, which determines the wording of its error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestKind {
+    /// A read or a write.
     Data,
-    /// The membership or the leadership.
+    /// An administrative request, such as a change of the membership or the leadership.
     Operation,
 }
 
-/// The error of a request that no node executed in `elapsed`.
+/// Builds the error for a request that no node executed within `elapsed`. `failures` has the failure of each
+/// address that was tried, and `survey` was taken afterwards.
 pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: Duration) -> Error {
     let view = ClusterView::of(survey);
     let answering = view.voters().filter(|voter| voter.status.is_some()).count();
@@ -40,17 +43,21 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
     {
         return recovered();
     }
+
     let seconds = format!("{:.1} s", elapsed.as_secs_f32());
     let refusal = best_refusal(failures);
     if survey.answers.is_empty() && !refusal.is_some_and(|refusal| refusal.is_response()) {
         return no_node_answers(failures, &format!(" after {seconds}"));
     }
+
     let not_executed = |message: String, next: &str| Error::new(Kind::NotExecuted, message, next);
-    // Only a member's report outweighs a specific reason. A blank node knows nothing about the cluster.
+    // An outage outweighs a specific refusal only if a voter reports it. An unformed node knows nothing about
+    // the cluster.
     let is_explained = answering == 0 && refusal.is_some_and(|refusal| refusal.is_specific());
     if !is_explained && let Some(outage) = outage_error(survey) {
         return with_elapsed(outage, elapsed);
     }
+
     match refusal {
         Some(Refusal { peer, reason, text }) => not_executed(
             format!("gave up after {seconds}: {peer}: {text}"),
@@ -73,19 +80,19 @@ pub(crate) struct Refusal<'a> {
 }
 
 impl Refusal<'_> {
-    /// Whether it says more than that time ran out, or that the connection broke.
+    /// Returns whether the node gave a reason, as opposed to a timeout or a broken connection.
     fn is_response(&self) -> bool {
         !matches!(self.reason, Reason::TimedOut | Reason::Unspecified)
     }
 
-    /// Whether it is about the request, and not a step on the way to a leader and a session.
+    /// Returns whether the reason concerns the request itself, and not the search for a leader or a session.
     pub fn is_specific(&self) -> bool {
         self.is_response()
             && !matches!(self.reason, Reason::NoLeader | Reason::Unformed | Reason::SessionExpired)
     }
 }
 
-/// The most informative refusal. A redirect is none.
+/// Returns the most informative refusal, if there is any. Redirects to the leader do not count.
 pub(crate) fn best_refusal(failures: &BTreeMap<Peer, NodeError>) -> Option<Refusal<'_>> {
     let refusals = failures.iter().filter_map(|(peer, failure)| match failure {
         NodeError::Refused(reason, text) if *reason != Reason::NotLeader => {
@@ -96,7 +103,7 @@ pub(crate) fn best_refusal(failures: &BTreeMap<Peer, NodeError>) -> Option<Refus
     refusals.min_by_key(|refusal| (!refusal.is_specific(), !refusal.is_response()))
 }
 
-/// The error of a request that was sent to `peer` and may have been executed.
+/// Builds the error for a request that was sent to `peer` and may have been executed.
 pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
     let (what, advice) = match request_kind {
         RequestKind::Data => ("write", next_step(Kind::Unknown, fault.reason)),
@@ -104,6 +111,7 @@ pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &S
             ("request", "look at `rusty-kv member list`; asking for the same once more does no harm")
         }
     };
+
     let sent = format!("{peer}: the {what} was sent, but its outcome is unknown: {}", fault.message);
     let (message, next) = match outage_error(survey) {
         Some(outage) => (format!("{sent}; {}", outage.message), format!("{advice}; {}", outage.next)),
@@ -112,24 +120,25 @@ pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &S
     Error::new(Kind::Unknown, message, next).because(fault.reason)
 }
 
-/// The error of a request that `peer` did not execute.
+/// Builds the error for a request that `peer` did not execute.
 pub fn refusal(peer: &Peer, fault: &Fault) -> Error {
     let kind = if fault.outcome == Outcome::Rejected { Kind::Rejected } else { Kind::NotExecuted };
     Error::new(kind, format!("{peer}: {}", fault.message), next_step(kind, fault.reason))
         .because(fault.reason)
 }
 
-/// What keeps a cluster from serving, if the nodes that answer have no leader. Silence alone proves nothing: this
-/// machine may be busy, or cut off from a working cluster.
+/// Explains why the nodes that answer have no leader. Returns `None` if they have one, or if no node answers.
+/// Silence alone proves nothing: this machine may be busy, or cut off from a working cluster.
 fn outage_error(survey: &Survey) -> Option<Error> {
     let view = ClusterView::of(survey);
-    // A leader that is only silent here is one that all answering voters name.
+    // If all answering voters name the same leader, it counts even though it does not answer this client.
     let statuses = view.voters().filter_map(|voter| voter.status.as_ref());
     let leader_ids: BTreeSet<u64> = statuses.map(|status| status.leader_id).collect();
     let has_leader = view.leader_id.is_some() || leader_ids.len() == 1 && !leader_ids.contains(&0);
     if survey.answers.is_empty() || has_leader {
         return None;
     }
+
     let not_executed = |message: String, next: &str, reason| {
         Some(Error::new(Kind::NotExecuted, message, next).because(reason))
     };
@@ -138,12 +147,14 @@ fn outage_error(survey: &Survey) -> Option<Error> {
         voters.iter().filter(|voter| voter.status.is_none()).map(|voter| voter.label.as_str()).collect();
     let voter_count = voters.len();
     let answering = voters.len() - silent.len();
+
     if voter_count == 0 {
         let waits: Vec<&str> = view.waits.iter().map(|wait| wait.text.as_str()).collect();
         let waits = if waits.is_empty() { String::new() } else { format!(": {}", waits.join("; ")) };
         let message = format!("no cluster is formed yet{waits}");
         return not_executed(message, "`rusty-kv status` shows what each node waits for", Reason::Unformed);
     }
+
     let summary = format!(
         "found {voter_count} node{}, {answering} answer{}",
         plural(voter_count),
@@ -161,7 +172,7 @@ fn outage_error(survey: &Survey) -> Option<Error> {
     not_executed(format!("{summary}, but no leader is elected"), next, Reason::NoLeader)
 }
 
-/// The error of a request that only a leader can answer, if none was found in `elapsed`.
+/// Builds the error for a request that needs a leader, when none was found within `elapsed`.
 pub fn no_leader(survey: &Survey, elapsed: Duration) -> Error {
     if survey.answers.is_empty() {
         return no_answer(survey);
@@ -177,19 +188,20 @@ fn with_elapsed(error: Error, elapsed: Duration) -> Error {
     Error { message: format!("{} (tried for {:.1} s)", error.message, elapsed.as_secs_f32()), ..error }
 }
 
-/// The error if no node answered at all in the first round.
+/// Builds the error for a survey that no node answered.
 pub fn no_answer(survey: &Survey) -> Error {
     let failures: BTreeMap<Peer, NodeError> = survey.silent.iter().cloned().collect();
     permanent_failure(&failures).unwrap_or_else(|| no_node_answers(&failures, ""))
 }
 
-/// The error if nodes of a closed cluster do not admit this user and no other node serves the request. Silent
-/// nodes would not admit the user either.
+/// Returns an error if this user's login was revoked, or if some nodes lock the user out and none admits
+/// them. Silent nodes are ignored, because they would not admit the user either.
 pub fn locked_out(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     // A revocation is final, whatever the other nodes say.
     if failures.values().any(|failure| matches!(failure, NodeError::LockedOut(text) if text == REVOKED)) {
         return Some(Error::new(Kind::Rejected, REVOKED, LOG_IN_ADVICE).because(Reason::NotAdmitted));
     }
+
     let is_locked_out = failures.values().any(|failure| matches!(failure, NodeError::LockedOut(_)));
     let no_node_admits = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
     (is_locked_out && no_node_admits).then(|| {
@@ -197,13 +209,14 @@ pub fn locked_out(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     })
 }
 
-/// The error if waiting cannot help: this user is not admitted, the cluster was replaced, or only nodes that cannot
-/// be used answer.
+/// Returns an error if waiting cannot help: this user is not admitted, the cluster was replaced, or every
+/// address leads to a foreign server.
 pub fn permanent_failure(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     locked_out(failures).or_else(|| only_recovered(failures)).or_else(|| all_foreign(failures))
 }
 
-/// The error if a recovered board answers, and no board of the old cluster does.
+/// Returns an error if a board answers on which `cluster recover` was run, and no board of the old cluster
+/// does.
 fn only_recovered(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     let is_old_cluster_silent = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
     (is_old_cluster_silent && failures.values().any(NodeError::is_recovered)).then(recovered)
@@ -214,11 +227,14 @@ fn recovered() -> Error {
     Error::new(Kind::Rejected, RECOVERED, next).because(Reason::OtherCluster)
 }
 
+/// Returns an error if there are failures, and all are `NodeError::Foreign`. The first one decides the
+/// advice.
 fn all_foreign(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     let reason =
         |failure: &NodeError| if let NodeError::Foreign(reason, _) = failure { Some(*reason) } else { None };
     let reasons: Option<Vec<Reason>> = failures.values().map(reason).collect();
     let reason = *reasons?.first()?;
+
     let next = match reason {
         Reason::OtherCluster => {
             "name the other cluster with --cluster, or an address of the one you mean with --addr"
@@ -231,17 +247,18 @@ fn all_foreign(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     Some(Error::new(Kind::Rejected, describe_failures(failures), next).because(reason))
 }
 
-/// What to do about a refusal.
+/// Returns the advice for an error of this kind and reason; empty if there is none.
 pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
     if kind == Kind::Unknown {
         return "it may take effect now, later or never, even after a read: repeat it only if it has a condition, \
                 or may be applied twice";
     }
+
     match reason {
         Reason::NoRoom => {
             "delete values that are not needed, or free disk space on the nodes; `rusty-kv status` names them"
         }
-        // A node that rejects for this reason has as many of something as allowed, and says of what.
+        // This rejection means that a fixed limit is reached, and the node's message names it.
         Reason::Overloaded if kind == Kind::Rejected => "",
         Reason::Overloaded => "try again with fewer requests at a time",
         Reason::TooSlow => "try again over a faster connection",
@@ -274,11 +291,12 @@ fn no_node_answers(failures: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
     Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", describe_failures(failures)), next)
 }
 
-/// `pi1:50051, pi2:50051: no answer; pi3:50051: Connection refused`. What nodes said comes first, because it
-/// helps more than the silence of others.
+/// Lists the failures, grouped by message: `pi1:50051, pi2:50051: no answer; pi3:50051: Connection refused`.
+/// Unreachable nodes come last, because the answers of the others help more.
 fn describe_failures(failures: &BTreeMap<Peer, NodeError>) -> String {
     let mut sorted: Vec<(&Peer, &NodeError)> = failures.iter().collect();
     sorted.sort_by_key(|(_, failure)| matches!(failure, NodeError::Unreachable(_)));
+
     let mut peers_by_text: Vec<(String, Vec<String>)> = Vec::new();
     for (peer, failure) in sorted.into_iter().take(LISTED_PEERS_MAX) {
         match peers_by_text.iter_mut().find(|(text, _)| *text == failure.to_string()) {
@@ -286,6 +304,7 @@ fn describe_failures(failures: &BTreeMap<Peer, NodeError>) -> String {
             None => peers_by_text.push((failure.to_string(), vec![peer.to_string()])),
         }
     }
+
     let mut parts: Vec<String> =
         peers_by_text.into_iter().map(|(text, peers)| format!("{}: {text}", peers.join(", "))).collect();
     if failures.len() > LISTED_PEERS_MAX {
@@ -326,6 +345,7 @@ mod tests {
         NodeError::Unreachable("Connection refused".into())
     }
 
+    /// Returns the survey answer of node `n` of three voters. `leader` is 0 if the node knows no leader.
     fn answer(n: u64, leader: u64) -> (Peer, StatusResponse) {
         let member = |id| Member {
             node_id: id,
@@ -366,6 +386,7 @@ mod tests {
             &Fault::timed_out(crate::fault::Effect::Possible),
             &survey,
         );
+
         let found = "found 3 nodes, 1 answers; a quorum needs 2";
         assert_eq!(
             error.message,
@@ -421,9 +442,11 @@ mod tests {
         let board = || NodeError::Foreign(Reason::OtherCluster, RECOVERED.into());
         let alone = failures(&[("pi1", refused()), ("pi3", board())]);
         assert!(permanent_failure(&alone).unwrap().is_cluster_recovered());
+
         let electing =
             failures(&[("pi1", NodeError::Refused(Reason::NoLeader, "election".into())), ("pi3", board())]);
         assert_eq!(permanent_failure(&electing), None);
+
         for (answering, is_final) in [(0, true), (1, true), (2, false)] {
             let answers = (1..=answering).map(|id| answer(id, 0)).collect();
             let survey = Survey { answers, silent: vec![("pi3".parse().unwrap(), board())] };
@@ -448,6 +471,7 @@ mod tests {
             error.message,
             "pi2:50051, pi4:50051: it does not accept this login; pi1:50051: Connection refused"
         );
+
         let speaks = NodeError::Refused(Reason::NoLeader, "election".into());
         assert_eq!(
             permanent_failure(&failures(&[("pi2", out()), ("pi3", speaks)])),

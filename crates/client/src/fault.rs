@@ -1,4 +1,4 @@
-//! What a failed attempt means.
+//! Classifies failed attempts.
 //!
 //! The question is always whether the node may have executed the request. A status that carries an
 //! [`ErrorDetail`] comes from a rusty-kv node and says so itself. Everything else comes from a broken
@@ -25,18 +25,20 @@ pub struct Fault {
     /// Set if the request was not executed because its session is unknown or forgotten. A new session can be
     /// opened at this index.
     pub expired: Option<u64>,
-    /// The connection can no longer be used.
+    /// Whether the connection can no longer be used.
     pub broken: bool,
 }
 
-/// Whether the node may have started to execute what was sent.
+/// Whether a request that got no answer may have had an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
+    /// The request changes nothing, was not sent, or is safe to repeat. It counts as not executed.
     None,
+    /// The request may have changed the state, so its outcome is unknown.
     Possible,
 }
 
-/// The text of [`NodeError::LockedOut`] when a node of the login's own cluster says so.
+/// The text of [`NodeError::LockedOut`] when a node of the login's own cluster reports a revocation.
 pub const REVOKED: &str = "this login was revoked";
 /// The text of [`NodeError::Foreign`] for the node on which `cluster recover` was run.
 pub const RECOVERED: &str =
@@ -45,17 +47,18 @@ pub const RECOVERED: &str =
 /// Why a node cannot be used now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeError {
-    /// Nothing answers there.
+    /// Nothing answers at the address.
     Unreachable(String),
-    /// What answers there is not a rusty-kv node, or is a node of another cluster.
+    /// The server at the address is not a compatible rusty-kv node, or does not belong to this cluster.
     Foreign(Reason, String),
-    /// It belongs to a closed cluster that does not admit this user.
+    /// The node belongs to a closed cluster that does not admit this user.
     LockedOut(String),
-    /// It answered, but did not execute the request.
+    /// The node was reached, but it refused the request, or the attempt failed.
     Refused(Reason, String),
 }
 
 impl NodeError {
+    /// Returns whether `cluster recover` has moved this node to a new cluster.
     pub(crate) fn is_recovered(&self) -> bool {
         matches!(self, NodeError::Foreign(_, text) if text == RECOVERED)
     }
@@ -72,7 +75,7 @@ impl fmt::Display for NodeError {
 }
 
 impl Fault {
-    /// The attempt failed without an answer: it timed out, or the connection broke.
+    /// Creates the fault for an attempt without an answer: it timed out, or the connection broke.
     pub fn silent(effect: Effect, message: impl Into<String>) -> Fault {
         let outcome = match effect {
             Effect::None => Outcome::NotExecuted,
@@ -92,12 +95,13 @@ impl Fault {
         Fault { reason: Reason::TimedOut, ..Fault::silent(effect, "no answer in time") }
     }
 
-    /// Whether the client stopped waiting. A node's own timeout is a response, and leaves the connection usable.
+    /// Returns whether the client stopped waiting. A node's own timeout is a response, and leaves the
+    /// connection usable.
     pub(crate) fn is_client_timeout(&self) -> bool {
         self.reason == Reason::TimedOut && self.broken
     }
 
-    /// The node answered with something that this version cannot read.
+    /// Creates the fault for an answer that this version cannot read. `what` completes "its answer has ...".
     pub fn not_understood(what: &str) -> Fault {
         Fault {
             outcome: Outcome::Rejected,
@@ -109,12 +113,12 @@ impl Fault {
         }
     }
 
-    /// The same fault as the answer to a write: an answer that cannot be read may have been "done".
+    /// Marks the outcome as unknown, because an unreadable answer to a write may have meant "done".
     pub fn of_write(self) -> Fault {
         Fault { outcome: Outcome::Unknown, ..self }
     }
 
-    /// The node itself reports what became of the request.
+    /// Converts a node's own report of a failure. If the report leaves the outcome open, `effect` decides it.
     pub fn from_detail(detail: ErrorDetail, effect: Effect) -> Fault {
         let outcome = match (detail.outcome(), effect) {
             (Outcome::NotExecuted, _) => Outcome::NotExecuted,
@@ -122,6 +126,7 @@ impl Fault {
             (_, Effect::Possible) => Outcome::Unknown,
             (_, Effect::None) => Outcome::NotExecuted,
         };
+
         let expired = outcome == Outcome::NotExecuted && detail.reason() == Reason::SessionExpired;
         Fault {
             outcome,
@@ -137,6 +142,7 @@ impl Fault {
         }
     }
 
+    /// Classifies a gRPC status by its `ErrorDetail`, or by its code if it has none.
     pub fn of(status: &Status, effect: Effect) -> Fault {
         match details::read(status.details()) {
             Some(detail) => Fault::from_detail(detail, effect),
@@ -151,13 +157,13 @@ fn from_code(status: &Status, effect: Effect) -> Fault {
         (Outcome::NotExecuted, Reason::Unspecified)
     } else {
         match status.code() {
-            // No rusty-kv node answers like this, and a server that does has not executed anything: it lacks the
-            // method, or does not allow it to this client.
+            // A server that answers like this has executed nothing: it lacks the method, as an older
+            // node may, or does not allow it to this client.
             Code::Unimplemented => (Outcome::Rejected, Reason::ProtocolVersion),
             Code::InvalidArgument | Code::PermissionDenied | Code::Unauthenticated => {
                 (Outcome::Rejected, Reason::Unspecified)
             }
-            // The answer is too large to decode. The answer to a write may have been "done".
+            // The answer is too large to decode. This excludes writes, whose answer may have been "done".
             Code::OutOfRange if effect == Effect::None => (Outcome::Rejected, Reason::ProtocolVersion),
             _ => (Fault::silent(effect, "").outcome, Reason::Unspecified),
         }
@@ -169,8 +175,8 @@ fn never_connected(status: &Status) -> bool {
     causes(status).any(|error| error.is::<tonic::ConnectError>())
 }
 
-/// The last cause in the chain is the most specific one: "Connection refused", not "transport error". The
-/// words for a code are the least specific ones, so they stand only where nothing else was said.
+/// Returns the most specific description of a failure, which is the last cause in the chain: "Connection
+/// refused", not "transport error". Falls back to the status's message, and then to its code.
 pub fn root_cause(status: &Status) -> String {
     match causes(status).last() {
         Some(cause) => cause.to_string(),
@@ -187,6 +193,7 @@ fn causes(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'st
 mod tests {
     use super::*;
 
+    /// Returns a status whose details have the form of the first release.
     fn detailed(outcome: Outcome, reason: Reason) -> Status {
         let detail = ErrorDetail {
             outcome: outcome.into(),
@@ -255,6 +262,7 @@ mod tests {
                 "{code:?}"
             );
         }
+
         let garbage = Status::with_details(Code::Unavailable, "m", vec![0xff; 3].into());
         assert_eq!(Fault::of(&garbage, Effect::Possible).outcome, Outcome::Unknown);
     }

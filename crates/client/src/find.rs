@@ -1,4 +1,7 @@
-//! Finds out which cluster is meant and where its nodes are.
+//! Finds out which cluster the user means, and where its nodes are.
+//!
+//! To *browse* is to search by mDNS. A cluster is *proven* if one of its nodes has identified itself at a
+//! remembered address, and *in sight* if it is proven or a browse shows it.
 //!
 //! mDNS and remembered addresses are hints that complement each other: multicast gets lost on Wi-Fi, and
 //! addresses change. Both are tried at once. A remembered address counts only if the node there proves the
@@ -24,44 +27,46 @@ use crate::login::file::Login;
 
 /// Longest time to browse. A node that is up answers within 1.2 s, so two queries fit into this time.
 const BROWSE_TIME_MAX: Duration = Duration::from_secs(3);
-/// Duration of one query, which is one start of an mDNS engine. For a second after an announcement a node may
-/// not repeat the same records (RFC 6762, section 6) and answers with the rest only: a name without its text,
-/// or an IPv6 address alone. An engine does not ask again for what it received in part, so after that second
-/// a new engine asks.
+/// The duration of one query, each of which starts a new mDNS daemon.
+///
+/// For a second after an announcement, a node may not repeat the same records (RFC 6762, section 6), so its
+/// answer is partial: a name without its text, or an IPv6 address alone. A daemon does not ask again after a
+/// partial answer, so a new daemon asks once that second is over.
 const QUERY_TIME: Duration = Duration::from_millis(1_250);
-/// A query that begins with less time left would find no node.
+/// The least remaining time for which another query is started. A shorter query would find no node.
 const QUERY_TIME_MIN: Duration = Duration::from_millis(250);
 /// How long to wait for other nodes after the first one, so that a second cluster is not overlooked.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
-/// The same if the first node belongs to a cluster that was never used before. Another cluster may have
-/// formed within this second, and only the second query would find it. Losing a second once is better than
-/// writing to the wrong cluster.
+/// Replaces `SETTLE_TIME` if the first node belongs to a cluster that was never used before. Another cluster
+/// may have formed within this second, and only the second query would find it. Losing a second once is
+/// better than writing to the wrong cluster.
 const UNKNOWN_CLUSTER_SETTLE_TIME: Duration = QUERY_TIME.saturating_add(SETTLE_TIME);
 
 /// Possible causes when mDNS shows no node.
 const NO_NODE_HINT: &str = "check that rusty-kvd runs (with --interface lo only its own machine sees it, with \
                            --peers nobody), or name a node with --addr HOST";
 
-/// A node in sight, as it describes itself, unproven.
+/// A node as it announces itself by mDNS. None of this is verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
     pub node_id: u64,
     pub name: String,
     pub cluster_name: String,
-    /// `None` while it belongs to no cluster.
+    /// The id of the node's cluster; `None` while it belongs to none.
     pub cluster_id: Option<ClusterId>,
     pub state: String,
     pub addresses: Vec<Peer>,
 }
 
+/// The cluster that `find` has chosen, and the addresses of its nodes.
 #[doc(hidden)]
 pub struct Found {
     pub peers: Vec<Peer>,
-    /// `None` if only nodes without a cluster are in sight.
+    /// The cluster's id; `None` if only nodes without a cluster are in sight.
     pub cluster: Option<ClusterId>,
 }
 
-/// Browses for `time` and returns every matching node seen, sorted by cluster and name.
+/// Browses for `time` and returns every matching node, sorted by cluster and name. Fails if there is none.
 pub async fn discover(wanted: Option<&str>, time: Duration) -> Result<Vec<Seen>, Error> {
     let mut seen = matching(wanted, browse(time, |_| time).await?)?;
     seen.sort_by_cached_key(|node| {
@@ -70,14 +75,15 @@ pub async fn discover(wanted: Option<&str>, time: Duration) -> Result<Vec<Seen>,
     Ok(seen)
 }
 
-/// The addresses of all matching nodes, for a caller that can recognise the right cluster by its proof. Other
-/// clusters in sight do not matter to such a caller.
+/// Browses for the addresses of all matching nodes, even if they belong to several clusters. This is for a
+/// caller that can verify the cluster itself, as one with a token can.
 pub async fn all_addresses(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>, Error> {
     let time = BROWSE_TIME_MAX.min(time);
     let seen = browse(time, |_| UNKNOWN_CLUSTER_SETTLE_TIME).await?;
     Ok(matching(wanted, seen)?.into_iter().flat_map(|node| node.addresses).collect())
 }
 
+/// Keeps the nodes whose cluster matches `wanted`. If there are none, the error names the other clusters.
 fn matching(wanted: Option<&str>, seen: Vec<Seen>) -> Result<Vec<Seen>, Error> {
     let (matching, others): (Vec<Seen>, Vec<Seen>) =
         seen.into_iter().partition(|node| matches_cluster(wanted, &node.cluster_name, node.cluster_id));
@@ -88,7 +94,8 @@ fn matching(wanted: Option<&str>, seen: Vec<Seen>) -> Result<Vec<Seen>, Error> {
     }
 }
 
-/// Finds the one cluster that is meant, within `time`.
+/// Finds the one cluster that matches `wanted`, within about `time`. Fails if there are several, or if no
+/// matching node is in sight.
 #[doc(hidden)]
 pub async fn find(
     wanted: Option<&str>,
@@ -102,15 +109,16 @@ pub async fn find(
         known = with_login_addresses(known, login.cluster_id, &login.cluster_name, &login.peers);
     }
     known.retain(|cluster| matches_cluster(wanted, &cluster.name, Some(cluster.id)));
+
     let browse_time = BROWSE_TIME_MAX.min(time);
-    // If several clusters are remembered under one name, those that no longer exist prove nothing. With a
-    // login, multicast is not used as long as nodes prove themselves at their known addresses, because
-    // anybody can answer a multicast query.
+    // Skip the browse if exactly one remembered cluster answers; others of its name may no longer exist. With
+    // a login this is also safer, because anybody can answer a multicast query.
     if (wanted.is_some() || login.is_some())
         && let [cluster] = &probe_clusters(known.clone(), login, browse_time).await.0[..]
     {
         return Ok(Found { peers: cluster.peers.clone(), cluster: Some(cluster.id) });
     }
+
     let browse_time = browse_time.min(deadline.saturating_duration_since(Instant::now())).max(SETTLE_TIME);
     let known_ids: Vec<ClusterId> = known.iter().map(|cluster| cluster.id).collect();
     let settle = |node: &Seen| match node.cluster_id {
@@ -119,8 +127,8 @@ pub async fn find(
     };
     let ((proven, failures), seen) =
         tokio::join!(probe_clusters(known, login, browse_time), browse(browse_time, settle));
-    // A node at a known address that refuses this user says more than the fact that no node announces itself,
-    // so the refusal is reported.
+
+    // A node that locks this user out explains more than an empty browse, so report the lockout.
     let prefer_lockout = |error: Error| match error.kind {
         Kind::NotExecuted => explain::locked_out(&failures).unwrap_or(error),
         _ => error,
@@ -129,6 +137,7 @@ pub async fn find(
         Err(_) if !proven.is_empty() => Vec::new(),
         seen => seen.map_err(prefer_lockout)?,
     };
+
     let (proven, seen) = match login {
         Some(login) => only_login_cluster(login.cluster_id, proven, seen),
         None => (proven, seen),
@@ -139,9 +148,10 @@ pub async fn find(
         .map_err(prefer_lockout)
 }
 
-/// Selects the login whose cluster is in reach: at the given addresses, or else where the cluster was before,
-/// or else where mDNS finds it. `None` if no such cluster is in reach, for example because it was wiped and
-/// formed again, which makes it another cluster.
+/// Selects the login whose cluster is in reach. Tries the `given` addresses if that is `Some`, and otherwise
+/// the remembered ones and then mDNS. Fails if the clusters of several logins are in reach.
+///
+/// Returns `None` if none is, for example because the cluster was wiped and formed again with a new id.
 pub async fn reachable_login(
     logins: Vec<Login>,
     given: Option<&[Peer]>,
@@ -162,6 +172,7 @@ pub async fn reachable_login(
             probe_cluster(cluster, Some(login), time).await.ok().map(|cluster| cluster.id)
         });
     }
+
     let mut ids = Vec::new();
     let mut deadline = Instant::now() + time;
     while let Ok(Some(proven)) = timeout_at(deadline, probes.join_next()).await {
@@ -171,10 +182,12 @@ pub async fn reachable_login(
             deadline = deadline.min(Instant::now() + SETTLE_TIME);
         }
     }
+
     if ids.is_empty() && given.is_none() {
         let seen = browse(time, |_| SETTLE_TIME).await.unwrap_or_default();
         ids = seen.iter().filter_map(|node| node.cluster_id).collect();
     }
+
     let mut in_reach: Vec<Login> =
         logins.into_iter().filter(|login| ids.contains(&login.cluster_id)).collect();
     if in_reach.len() > 1 {
@@ -188,7 +201,7 @@ pub async fn reachable_login(
     Ok(in_reach.pop())
 }
 
-/// The addresses that the user's own cluster had at login count as remembered, too.
+/// Adds the addresses that are stored in a login to the remembered ones of its cluster `id`.
 fn with_login_addresses(
     mut known: Vec<KnownCluster>,
     id: ClusterId,
@@ -205,9 +218,10 @@ fn with_login_addresses(
     known
 }
 
-/// A user who has logged in means that cluster, if it is in sight: the login works for no other, and anybody
-/// can announce another cluster just to have the user refused. After a recovery the cluster has an id that no
-/// login knows; then all clusters in sight are considered.
+/// Drops all clusters but the login's, if that one is in sight. The login works for no other, and anybody can
+/// announce another cluster just to have the user refused.
+///
+/// After a recovery the cluster has an id that no login knows, so nothing is dropped.
 fn only_login_cluster(
     id: ClusterId,
     mut proven: Vec<KnownCluster>,
@@ -220,7 +234,8 @@ fn only_login_cluster(
     (proven, seen)
 }
 
-/// Combines the hints. Pure.
+/// Merges the proven clusters with the matching nodes from a browse, and returns the only cluster. Fails if
+/// there are several. If there is none, falls back to the nodes that have no cluster yet.
 fn choose_cluster(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<Seen>) -> Result<Found, Error> {
     let mut clusters: BTreeMap<ClusterId, KnownCluster> =
         proven.into_iter().map(|cluster| (cluster.id, cluster)).collect();
@@ -246,6 +261,7 @@ fn choose_cluster(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<See
             }
         }
     }
+
     let mut clusters: Vec<KnownCluster> = clusters.into_values().collect();
     if clusters.len() > 1 {
         return Err(ambiguous_cluster(&clusters));
@@ -257,7 +273,7 @@ fn choose_cluster(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<See
     }
 }
 
-/// The error if it is not clear which of these clusters is meant.
+/// Builds the error that asks the user to choose one of these clusters.
 #[doc(hidden)]
 pub fn ambiguous_cluster(clusters: &[KnownCluster]) -> Error {
     let describe = |cluster: &KnownCluster| {
@@ -273,7 +289,7 @@ pub fn ambiguous_cluster(clusters: &[KnownCluster]) -> Error {
     )
 }
 
-/// The error if no node in sight belongs to the wanted cluster, only to `others`.
+/// Builds the error for a wanted cluster that is not in sight. `others` names the clusters that are.
 fn not_in_sight(wanted: Option<&str>, mut others: Vec<String>) -> Error {
     others.sort();
     others.dedup();
@@ -287,12 +303,15 @@ fn not_in_sight(wanted: Option<&str>, mut others: Vec<String>) -> Error {
     )
 }
 
-/// `settle` returns how long to wait for other nodes after this first one.
+/// Collects the nodes that announce themselves, for at most `limit`. Fails if there are none.
+///
+/// `settle` gets the first node that has an address, and returns how much longer to wait for others.
 async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<Vec<Seen>, Error> {
     let to_error = |error: discovery::Error| Error::new(Kind::NotExecuted, error.to_string(), NO_NODE_HINT);
     let mut nodes: BTreeMap<u64, Seen> = BTreeMap::new();
     let mut deadline = Instant::now() + limit;
     let latest_deadline = deadline;
+
     loop {
         let discovery = Discovery::start(Scope::Everywhere).map_err(to_error)?;
         let mut browser = discovery.browse();
@@ -302,6 +321,7 @@ async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<V
                 Event::Gone(node_id) => drop(nodes.remove(&node_id)),
                 Event::Seen(sighting) => {
                     let node = from_sighting(sighting);
+                    // A partial answer must not erase the addresses from an earlier one.
                     if node.addresses.is_empty() && nodes.contains_key(&node.node_id) {
                         continue;
                     }
@@ -312,12 +332,14 @@ async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<V
                 }
             }
         }
-        // The browser ends before this time only if its engine failed.
+
+        // The browser ends before this time only if its daemon failed.
         sleep_until(deadline.min(query_end)).await;
         if deadline < Instant::now() + QUERY_TIME_MIN {
             break;
         }
     }
+
     if nodes.is_empty() {
         return Err(to_error(discovery::Error::Silence {
             interfaces: Scope::Everywhere.interfaces(),
@@ -341,12 +363,14 @@ fn from_sighting(sighting: Sighting) -> Seen {
     }
 }
 
-/// A link-local IPv6 address is useless without its interface, which a URL cannot contain.
+/// Returns whether this is a link-local IPv6 address. It is useless without its interface (the zone), which a
+/// URL cannot contain.
 fn needs_zone(address: &SocketAddr) -> bool {
     matches!(address, SocketAddr::V6(v6) if v6.ip().is_unicast_link_local())
 }
 
-/// The clusters that still answer at their known addresses, and why the nodes of the others cannot be used.
+/// Probes the remembered clusters in parallel. Returns those that still answer, and the failures at the
+/// addresses of the others.
 async fn probe_clusters(
     known: Vec<KnownCluster>,
     login: Option<&Login>,
@@ -354,6 +378,7 @@ async fn probe_clusters(
 ) -> (Vec<KnownCluster>, BTreeMap<Peer, NodeError>) {
     let mut probes: JoinSet<_> =
         known.into_iter().map(|cluster| probe_cluster(cluster, login.cloned(), time)).collect();
+
     let mut proven = Vec::new();
     let mut failures = BTreeMap::new();
     while let Some(joined) = probes.join_next().await {
@@ -365,7 +390,8 @@ async fn probe_clusters(
     (proven, failures)
 }
 
-/// Asks all remembered addresses of a cluster at once. The first that answers for the cluster is put first.
+/// Dials all remembered addresses of a cluster in parallel. Returns the cluster with the first address that
+/// answered for it in front, or the failures if none did within `time`.
 async fn probe_cluster(
     cluster: KnownCluster,
     login: Option<Login>,
@@ -382,6 +408,7 @@ async fn probe_cluster(
             (peer, node)
         });
     }
+
     let mut failures = BTreeMap::new();
     let first = async {
         while let Some(joined) = dials.join_next().await {
@@ -400,6 +427,7 @@ async fn probe_cluster(
         }
         return Err(failures);
     };
+
     let mut peers = vec![first.clone()];
     peers.extend(cluster.peers.iter().filter(|peer| **peer != first).cloned());
     Ok(KnownCluster { peers, ..cluster })
@@ -508,6 +536,7 @@ mod tests {
             others(),
         );
         assert_eq!(addresses(&choose_cluster(None, proven, seen).unwrap()), ["10.0.0.4:50051", "pi7:50051"]);
+
         let (proven, seen) = only_login_cluster(ClusterId([9; 16]), vec![], others());
         assert!(
             choose_cluster(None, proven, seen).is_err(),

@@ -1,8 +1,8 @@
-//! Where this user's files are.
+//! Locates and creates the current user's directories.
 //!
-//! Without HOME, as in services, the home directory that the system has on record for the user is used. Root
-//! may use the home directory of another user, as `sudo` can leave it set. Files made there are given to that
-//! user, who could not use them otherwise.
+//! Without `HOME`, as in services, the home directory comes from the system's user database. Under `sudo`,
+//! root may have another user's `HOME`. Files created there are given to that user, who could not use them
+//! otherwise.
 
 use std::fs::{DirBuilder, metadata};
 use std::io::{self, ErrorKind};
@@ -14,16 +14,19 @@ use atomic_file::Owner;
 const PROGRAM: &str = "rusty-kv";
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// The directory for the user's settings and credentials; `None` without a home directory.
+/// Returns the directory for the user's settings and credentials, or `None` without a home directory.
 pub fn config() -> Option<PathBuf> {
     xdg_dir("XDG_CONFIG_HOME", ".config")
 }
 
-/// The directory for what programs remember.
+/// Returns the directory for state that outlasts a run, such as cached addresses, or `None` without a home
+/// directory.
 pub fn state() -> Option<PathBuf> {
     xdg_dir("XDG_STATE_HOME", ".local/state")
 }
 
+/// Returns this program's directory below the path in the environment `variable`, or else below
+/// `default_in_home`. A relative path in the environment is ignored.
 fn xdg_dir(variable: &str, default_in_home: &str) -> Option<PathBuf> {
     let absolute = |path: PathBuf| Some(path).filter(|path| path.is_absolute());
     let from_variable = std::env::var_os(variable).map(PathBuf::from).and_then(absolute);
@@ -32,11 +35,13 @@ fn xdg_dir(variable: &str, default_in_home: &str) -> Option<PathBuf> {
     Some(dir.join(PROGRAM))
 }
 
-/// Makes a directory and its missing parents.
+/// Creates a directory and its missing parents, accessible only to their owner. Root gives each new directory
+/// to the owner of its parent.
 pub fn make(dir: &Path) -> io::Result<()> {
     if dir.is_dir() {
         return Ok(());
     }
+
     let parent = dir.parent().ok_or(ErrorKind::NotFound)?;
     make(parent)?;
     match DirBuilder::new().mode(DIRECTORY_MODE).create(dir) {
@@ -46,7 +51,7 @@ pub fn make(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// If root has made `path`, gives it to the owner of `dir`.
+/// Gives `path` to the owner of `dir`, if this process runs as root and `dir` belongs to another user.
 pub fn hand_over(path: &Path, dir: &Path) -> io::Result<()> {
     match owner_of_new_files(dir)? {
         Some(Owner { uid, gid }) => lchown(path, Some(uid), Some(gid)),
@@ -54,7 +59,8 @@ pub fn hand_over(path: &Path, dir: &Path) -> io::Result<()> {
     }
 }
 
-/// The owner of `dir`, if this process runs as root and `dir` belongs to another user.
+/// Returns the owner of `dir`, if this process runs as root and `dir` belongs to another user. `None` means
+/// that new files keep their default owner.
 pub(crate) fn owner_of_new_files(dir: &Path) -> io::Result<Option<Owner>> {
     if !rustix::process::geteuid().is_root() {
         return Ok(None);
@@ -76,9 +82,11 @@ mod tests {
         if is_root {
             lchown(home, Some(1234), Some(1235)).unwrap();
         }
+
         let dir = home.join(".local/state/rusty-kv");
         make(&dir).unwrap();
         make(&dir).unwrap();
+
         let owner = metadata(home).unwrap();
         for dir in dir.ancestors().take(3) {
             let meta = metadata(dir).unwrap();

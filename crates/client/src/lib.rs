@@ -102,9 +102,9 @@ pub use {
 
 /// Values up to this size travel in one message and live in the database; larger ones are streamed.
 pub const INLINE_VALUE_BYTES: usize = 64 * 1024;
-/// Longest key.
+/// The maximum length of a key.
 pub const KEY_BYTES: usize = 4096;
-/// Most bytes of a value in one message of a stream.
+/// The maximum number of a value's bytes in one message of a stream.
 pub const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Called as data moves, with the number of bytes done and the total if it is known.

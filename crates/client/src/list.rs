@@ -33,7 +33,9 @@ pub struct Item {
 pub struct Listing {
     client: Client,
     prefix: Bytes,
+    /// The key after which the listing continues. It advances with each key received.
     after: Bytes,
+    /// How many more keys may be listed; `None` if there is no limit.
     remaining: Option<u64>,
     wants_hashes: bool,
     now: Option<WallTime>,
@@ -64,12 +66,14 @@ impl Listing {
         Listing { wants_hashes: true, ..self }
     }
 
-    /// The time by the clock of the node that sent the last page, for computing the age of its values.
+    /// Returns the time by the clock of the node that sent the last page, for computing the age of its
+    /// values. `None` before the first page, or if the node sent no time.
     pub fn now(&self) -> Option<WallTime> {
         self.now
     }
 
-    /// The next keys, at least one; `None` at the end. The client's timeout applies to each page.
+    /// Returns the next page, which has at least one key, or `None` at the end. The client's timeout applies
+    /// to each page.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Item>>, Error> {
         let mut retry = self.client.retry();
         while !self.has_ended {
@@ -88,6 +92,7 @@ impl Listing {
                     }
                 }
             };
+
             let page = next_message(retry.attempt_deadline(), &mut stream).await;
             match page.and_then(|page| page.map(|page| self.accept(page)).transpose()) {
                 Ok(None) => self.has_ended = true,
@@ -112,6 +117,7 @@ impl Listing {
         }
     }
 
+    /// Validates a page, converts its items, and advances the listing past them.
     fn accept(&mut self, page: v1::ListResponse) -> Result<Vec<Item>, Fault> {
         let mut items = Vec::with_capacity(page.items.len());
         for item in page.items {
@@ -121,11 +127,13 @@ impl Listing {
                 Some(meta) if is_in_order => meta,
                 _ => return Err(Fault::not_understood("keys out of order")),
             };
+
             self.after = item.key.clone();
             let meta = Meta::from_wire(meta)?;
             let hash = if item.hash.is_empty() { meta.hash } else { Some(hash_from_wire(&item.hash)?) };
             items.push(Item { key: item.key, meta, written: item.written.map(WallTime::from_wire), hash });
         }
+
         self.now = page.now.map(WallTime::from_wire);
         if let Some(remaining) = &mut self.remaining {
             *remaining = remaining.saturating_sub(items.len() as u64);

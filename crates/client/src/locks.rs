@@ -1,4 +1,4 @@
-//! Locks that one holder in the cluster has at a time.
+//! Cluster-wide locks, each with one holder at a time. A lock's *lease* is how long it lasts without renewal.
 //!
 //! Invariants:
 //! - A [`Lock`] renews itself. Its lease counts from the time when its last successful renewal was sent. The
@@ -7,9 +7,9 @@
 //!   that whatever the lock protects can be ended in time.
 //! - Time is counted also while this machine sleeps.
 //!
-//! A program that was stopped by the system for a while may go on after the end of its lease for a moment.
-//! The fencing token protects against that: whatever the program writes to refuses a number smaller than one
-//! that it has seen.
+//! A program that the system has suspended may run on for a moment after its lease has ended. The *fencing
+//! token* protects against that: the resource that the program writes to must refuse a token that is smaller
+//! than one it has seen.
 
 use std::time::Duration;
 
@@ -33,9 +33,9 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(3);
 const WAIT_MAX: Duration = Duration::from_secs(50);
 /// Longest time between two readings of the clock, because timers stand still while the machine sleeps.
 const CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A lock is renewed after this part of its lease.
+/// A lock is renewed after `lease / RENEWAL_DIVISOR`.
 const RENEWAL_DIVISOR: u32 = 6;
-/// A node that does not answer for this part of the lease is given up for another one.
+/// A renewal moves on to another node after `lease / ATTEMPT_DIVISOR` without an answer.
 const ATTEMPT_DIVISOR: u32 = 8;
 
 /// A waiter for a lock. It keeps its position in the queue between calls.
@@ -47,7 +47,7 @@ pub struct LockQueue {
 /// The result of an attempt to acquire a lock.
 pub enum Answer {
     Taken(Box<Lock>),
-    /// Somebody else holds it. `None`: it was free, but others had waited for longer.
+    /// The lock was not acquired. Contains its holder, or `None` if it was free but others had waited longer.
     Held(Option<LockHolder>),
 }
 
@@ -58,7 +58,8 @@ pub struct LockHolder {
     pub since: Option<WallTime>,
 }
 
-/// A lock that this program holds. If this is dropped, the lock stays until the end of its lease.
+/// A lock that this program holds. Dropping it only stops the renewals, so the lock stays taken until its
+/// lease ends.
 pub struct Lock {
     client: Client,
     name: String,
@@ -68,28 +69,29 @@ pub struct Lock {
     renewal_task: JoinHandle<()>,
 }
 
-/// What is known of a lock.
+/// The state of a lease, as the renewal task last saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LeaseState {
-    /// Its last successful renewal was sent at this time since the machine's start.
+    /// The last successful request was sent at this time, by `since_boot`.
     Renewed(Duration),
-    /// The cluster has freed it.
+    /// The cluster has freed the lock.
     Lost,
 }
 
-/// The parts of a lease.
+/// The times within a lease at which its holder must react.
 #[derive(Clone, Copy, Debug)]
 struct LeaseTimes {
     lease: Duration,
 }
 
 impl LeaseTimes {
-    /// After this time without a renewal, whatever the lock protects should end.
+    /// Returns the time without a renewal after which the protected work should stop.
     fn expiring(self) -> Duration {
         self.lease * 3 / 4
     }
 
-    /// After this time it must have ended. The rest of the lease allows for clocks that run differently.
+    /// Returns the time without a renewal by which the protected work must have stopped. The rest of the
+    /// lease allows for clock drift.
     fn expired(self) -> Duration {
         self.lease * 9 / 10
     }
@@ -102,7 +104,7 @@ impl LockHolder {
 }
 
 impl LeaseState {
-    /// How much of `part` is left, which counts from the last renewal.
+    /// Returns the time left until `part` has passed since the last renewal; zero if the lock is lost.
     fn left(self, part: Duration, now: Duration) -> Duration {
         match self {
             LeaseState::Renewed(sent_at) => (sent_at + part).saturating_sub(now),
@@ -120,6 +122,7 @@ impl Client {
             let message = format!("cannot generate a random id for the lock: {error}");
             Error::new(Kind::NotExecuted, message, "try again")
         })?;
+
         let request = TakeLockRequest {
             name: name.into(),
             holder: holder.to_vec().into(),
@@ -132,8 +135,9 @@ impl Client {
 }
 
 impl LockQueue {
-    /// Waits for the lock, at most for about `timeout`, and not longer than a minute. Call it again to keep
-    /// waiting; the position in the queue is kept for some seconds.
+    /// Waits for the lock for up to about `timeout`. One attempt waits less than a minute, so this may return
+    /// `Answer::Held` earlier. Call it again to keep waiting; the position in the queue is kept for some
+    /// seconds.
     pub async fn acquire(&mut self, timeout: Duration) -> Result<Answer, Error> {
         let client = &self.client;
         let started = Instant::now();
@@ -145,6 +149,7 @@ impl LockQueue {
             let request = TakeLockRequest { wait_s: wait_s as u32, ..self.request.clone() };
             let sent_at = since_boot();
             let deadline = Instant::now() + Duration::from_secs(wait_s) + RESPONSE_MARGIN;
+
             // The same holder may ask again, whatever became of an earlier attempt.
             let answer = attempt(deadline, Effect::None, node.locks().take_lock(request)).await;
             let answer = match answer {
@@ -154,12 +159,15 @@ impl LockQueue {
                     continue;
                 }
             };
+
             let lock = match answer.lock {
                 Some(lock) if answer.taken => lock,
                 held => return Ok(Answer::Held(held.map(LockHolder::from_wire))),
             };
             let times = LeaseTimes { lease: Duration::from_secs(lock.lease_s.into()) };
-            // The lease counts from before the waiting, and may be over.
+
+            // The lease counts from when the request was sent, so it may be over after a long wait. Renew it
+            // first in that case, and queue again if the lock is already lost.
             let sent_at = if since_boot().saturating_sub(sent_at) < times.lease / RENEWAL_DIVISOR {
                 Some(sent_at)
             } else {
@@ -174,6 +182,7 @@ impl LockQueue {
 }
 
 impl Lock {
+    /// Wraps a newly acquired lock whose lease counts from `sent_at`, and starts its renewal task.
     fn begin(client: Client, name: String, fence: u64, times: LeaseTimes, sent_at: Duration) -> Lock {
         let (sender, state) = watch::channel(LeaseState::Renewed(sent_at));
         let renewal_task =
@@ -181,17 +190,19 @@ impl Lock {
         Lock { client, name, fence, times, state, renewal_task }
     }
 
-    /// The fencing token: a number that grows with every holder of the lock.
+    /// Returns the fencing token: a number that grows with every holder of the lock.
     pub fn fence(&self) -> u64 {
         self.fence
     }
 
-    /// Returns when the lock could not be renewed for so long that whatever it protects should end.
+    /// Waits until the protected work should stop: the lock is lost, or was not renewed for three quarters of
+    /// its lease.
     pub async fn expiring(&self) {
         self.wait_until_unrenewed_for(self.times.expiring()).await;
     }
 
-    /// Returns when whatever the lock protects must have ended, because others may get the lock soon.
+    /// Waits until the protected work must have stopped, because others may get the lock: it is lost, or was
+    /// not renewed for nine tenths of its lease.
     pub async fn expired(&self) {
         self.wait_until_unrenewed_for(self.times.expired()).await;
     }
@@ -210,9 +221,10 @@ impl Lock {
         }
     }
 
-    /// Releases the lock. After an error it stays until the end of its lease.
+    /// Releases the lock. After an error, the lock may stay taken until its lease ends.
     pub async fn release(self) -> Result<(), Error> {
         self.renewal_task.abort();
+
         let request = FreeLockRequest { name: self.name.clone(), fence: self.fence };
         let retry = Retry::new(&self.client.pool, self.client.options.timeout);
         // Freeing it twice has the same effect as freeing it once.
@@ -231,7 +243,7 @@ impl Drop for Lock {
     }
 }
 
-/// Renews a lock until it is lost.
+/// Renews a lock until it is lost, and publishes each result through `sender`.
 async fn keep_renewed(
     client: Client,
     name: String,
@@ -242,7 +254,7 @@ async fn keep_renewed(
     loop {
         sleep(lease / RENEWAL_DIVISOR).await;
         let renewed_at = loop {
-            // Longer than the lease, so that no time is spent on finding out what is wrong with the cluster.
+            // The timeout exceeds the lease, so that none of the lease is spent on diagnosing the cluster.
             match renew(&client, &name, fence, lease, 2 * lease).await {
                 Ok(renewed_at) => break renewed_at,
                 Err(error) => {
@@ -251,6 +263,7 @@ async fn keep_renewed(
                 }
             }
         };
+
         sender.send_replace(renewed_at.map_or(LeaseState::Lost, LeaseState::Renewed));
         if renewed_at.is_none() {
             return;
@@ -258,7 +271,8 @@ async fn keep_renewed(
     }
 }
 
-/// Returns when the successful request was sent, or `None` if the lock is lost.
+/// Renews a lock once, with retries. Returns the time at which the successful request was sent, or `None` if
+/// the lock is lost.
 async fn renew(
     client: &Client,
     name: &str,
@@ -279,7 +293,7 @@ async fn renew(
     }
 }
 
-/// The time since this machine was started, including the time in which it slept.
+/// Returns the time since this machine booted, including any time in which it slept.
 fn since_boot() -> Duration {
     let now = clock_gettime(ClockId::Boottime);
     Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec as u32)

@@ -1,4 +1,4 @@
-//! What is known of a key besides its value, and conditions on it.
+//! The metadata of keys, the conditions on writes, and their wire forms.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,9 +13,9 @@ pub struct Meta {
     pub create_revision: u64,
     /// Log index of the last write.
     pub modify_revision: u64,
-    /// In bytes.
+    /// The size of the value in bytes.
     pub size: u64,
-    /// BLAKE3; only for a value that is stored as a blob.
+    /// The BLAKE3 hash of the value; `None` unless the value is stored as a blob.
     pub hash: Option<[u8; 32]>,
 }
 
@@ -24,11 +24,12 @@ pub struct Meta {
 pub struct WallTime {
     /// Milliseconds since 1970.
     pub ms: u64,
-    /// The clock was synchronized. A board without a battery boots in the past and learns the time later.
+    /// Whether the clock was synchronized. A board without a battery boots in the past and learns the time
+    /// later.
     pub is_certain: bool,
 }
 
-/// A write happens only if this holds when it is applied.
+/// A condition on a key. The write happens only if the condition holds when the write is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     /// The key is absent.
@@ -57,18 +58,19 @@ impl WallTime {
         WallTime { ms: time.ms, is_certain: time.certain }
     }
 
-    /// The time, if the clock could be relied on.
+    /// Returns the time if the clock was synchronized.
     pub fn certain_ms(&self) -> Option<u64> {
         self.is_certain.then_some(self.ms)
     }
 
-    /// The time, unless the clock was evidently never set. Good enough to show, but not to delete by.
+    /// Returns the time, unless the clock was evidently never set. It is good enough for display, but not for
+    /// deciding what to delete.
     pub fn plausible_ms(&self) -> Option<u64> {
         (self.is_certain || self.ms >= rules::board::CLOCK_SET_FROM_MS).then_some(self.ms)
     }
 }
 
-/// Nanoseconds since 1970; `None` if they do not fit, as after the year 2262.
+/// Converts a time to nanoseconds since 1970. Returns `None` if they do not fit, as after the year 2262.
 pub(crate) fn mtime_to_wire(time: SystemTime) -> Option<i64> {
     match time.duration_since(UNIX_EPOCH) {
         Ok(after) => after.as_nanos().try_into().ok(),

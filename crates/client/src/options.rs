@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use crate::login::file::Login;
 
-/// How long calls may take, and which cluster is meant.
+/// The settings of a client: its time limits, its cluster and its login.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Limit for a call that moves at most 64 KiB, and for finding the cluster.
+    /// The time limit for a call that moves at most 64 KiB, and for finding the cluster.
     pub timeout: Duration,
-    /// Limit for a pause in an upload or download, when no byte moves and no answer arrives.
+    /// How long an upload or download may go without a byte moving or an answer arriving.
     pub stall: Duration,
     /// Name of the cluster, or the beginning of its id in hex; needed only where several are in sight.
     pub cluster: Option<String>,
-    /// Keep the addresses of the cluster's nodes in a file, for networks that lose multicast.
+    /// Whether to save the addresses of the cluster's nodes in a file, for networks that lose multicast.
     pub remember: bool,
     /// The user's login to a closed cluster; `None` for an open cluster.
     pub login: Option<Login>,

@@ -1,7 +1,8 @@
 //! Keeps a client usable for months, however little it is used.
 //!
-//! Every hour a task connects to one node, which renews the login and reports the members' addresses. If the cluster
-//! was found by mDNS and no known address leads to it any more, the task searches again. It ends with the pool.
+//! Every hour a task connects to one node, which renews the login if that is due, and reports the members'
+//! addresses. If the cluster was found by mDNS and no known address leads to it any more, the task searches
+//! again. The task ends when the pool is dropped.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,13 +13,13 @@ use tokio::time::{sleep, timeout};
 use crate::connection::pool::{LEARNED_PEERS_MAX, Pool};
 use crate::find::discover;
 
-/// Far less than the day that root's login lasts.
+/// The time between refreshes, which is far less than the day that root's login lasts.
 const PERIOD: Duration = Duration::from_secs(3_600);
-/// The shortest pause. After failures it doubles, up to `PERIOD`.
+/// The shortest pause between refreshes. After each failure the pause doubles, up to `PERIOD`.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 
-/// Starts the task. `may_search`: whether it may use mDNS.
+/// Spawns the refresh task for `pool`, and returns the shared pool. `may_search` allows the task to use mDNS.
 pub fn start_refresh(pool: Pool, may_search: bool) -> Arc<Pool> {
     let (sender, outages) = mpsc::channel(1);
     let pool = Arc::new(pool.reporting_outages(sender));
@@ -29,9 +30,11 @@ pub fn start_refresh(pool: Pool, may_search: bool) -> Arc<Pool> {
 async fn run(pool: Weak<Pool>, mut outages: mpsc::Receiver<()>, may_search: bool) {
     let mut retry_pause = None;
     loop {
+        // The wait ends early if the pool is dropped, or on an outage if a search is allowed.
         let needs_search = async { while outages.recv().await.is_some() && !may_search {} };
         let _due_either_way = timeout(retry_pause.unwrap_or(PERIOD), needs_search).await;
         sleep(PAUSE_MIN).await;
+
         let Some(pool) = pool.upgrade() else { return };
         retry_pause = if refresh(&pool, may_search).await {
             None
@@ -41,12 +44,15 @@ async fn run(pool: Weak<Pool>, mut outages: mpsc::Receiver<()>, may_search: bool
     }
 }
 
-/// Returns whether a node with a leader has answered, and the login is up to date.
+/// Probes the known addresses until a node reports a leader. If none does, searches for the cluster if that
+/// is allowed. Returns false if the refresh should be retried soon: no known node reported a leader, or the
+/// login still needs renewal.
 async fn refresh(pool: &Pool, may_search: bool) -> bool {
-    // The first request decides which cluster is meant.
+    // There is nothing to refresh until the first request has decided which cluster is meant.
     if pool.cluster().is_none() {
         return true;
     }
+
     for peer in pool.candidates() {
         if let Ok(status) = pool.probe(&peer).await
             && status.leader_id != 0
@@ -54,16 +60,19 @@ async fn refresh(pool: &Pool, may_search: bool) -> bool {
             return !pool.needs_renewal(&status);
         }
     }
+
     if may_search {
         search(pool).await;
     }
     false
 }
 
+/// Searches for the cluster by mDNS, and makes a node that reports a leader the pool's first candidate.
 /// Anybody can answer a query, so an address counts only after its node has identified itself.
 async fn search(pool: &Pool) {
     let mut nodes = discover(None, SEARCH_TIME).await.unwrap_or_default();
     nodes.retain(|node| node.cluster_id == pool.cluster() || pool.is_member(node.node_id));
+
     let mut recovered_peer = None;
     for peer in nodes.into_iter().flat_map(|node| node.addresses).take(LEARNED_PEERS_MAX) {
         match pool.probe(&peer).await {
@@ -72,7 +81,8 @@ async fn search(pool: &Pool) {
             Ok(_) | Err(_) => {}
         }
     }
-    // The next request then fails with that reason, instead of waiting.
+
+    // Point the next request at the recovered node, so that it fails with that reason instead of waiting.
     if let Some(peer) = recovered_peer {
         pool.promote(peer);
     }

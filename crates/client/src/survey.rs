@@ -10,10 +10,12 @@ use crate::fault::NodeError;
 pub struct Survey {
     /// One answer per node, with the address that answered.
     pub answers: Vec<(Peer, StatusResponse)>,
+    /// The addresses that gave no usable answer, each with the reason.
     pub silent: Vec<(Peer, NodeError)>,
 }
 
-/// Whether `peer` is the name or the address that this node shares with the others, and so not its own.
+/// Returns whether `peer` is the name or the address that this node shares with the others, and so not its
+/// own.
 pub(crate) fn is_failover_address(peer: &Peer, status: &StatusResponse) -> bool {
     status.shared.as_ref().is_some_and(|shared| {
         let host = peer.host.to_ascii_lowercase();
@@ -23,7 +25,7 @@ pub(crate) fn is_failover_address(peer: &Peer, status: &StatusResponse) -> bool 
 }
 
 impl Survey {
-    /// Why the node at one of these addresses has not answered.
+    /// Returns why a node has not answered: the failure of the first of its `addresses` that has one.
     pub fn why_silent(&self, addresses: &[String]) -> Option<&NodeError> {
         let failure_at = |address: &String| {
             self.silent.iter().find(|(peer, _)| peer.to_string() == *address).map(|(_, failure)| failure)

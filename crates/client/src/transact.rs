@@ -25,19 +25,19 @@ use crate::fault::{Effect, Fault};
 use crate::meta::Condition;
 use crate::transfer::source::{OpenedSource, Source};
 
-/// Conditions and writes, of which a cluster takes up to 128 each. Keys and values have at most 1 MiB
-/// together.
+/// A set of conditions and writes that is applied atomically. A cluster accepts up to 128 of each, with at
+/// most 1 MiB of keys and values in total.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Transaction(v1::TransactRequest);
 
-/// What must hold of a key.
+/// A condition on one key of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Check {
     Absent,
     Present,
     /// The key has this modify revision.
     Revision(u64),
-    /// The key has this value. A value of more than 64 KiB equals none.
+    /// The key has this value. A value of more than 64 KiB never matches.
     Value(Bytes),
 }
 
@@ -46,7 +46,7 @@ pub enum Check {
 pub enum Transacted {
     /// Everything was written, and has this modify revision.
     Done { revision: u64 },
-    /// Nothing was written. This is the first condition that did not hold, from 0.
+    /// Nothing was written. `place` is the index of the first condition that did not hold, from 0.
     ConditionFalse { place: usize },
 }
 
@@ -68,12 +68,12 @@ impl Transaction {
         self
     }
 
-    /// Writes a value of at most 64 KiB. A transaction names each key that it writes once.
+    /// Writes a value of at most 64 KiB. A transaction may write each key only once.
     pub fn set(self, key: &[u8], value: impl Into<Bytes>) -> Transaction {
         self.write(key, Some(value.into()), 0)
     }
 
-    /// Writes a value that is deleted after this time, which counts in whole seconds, rounded up.
+    /// Writes a value that is deleted after `ttl`, which is rounded up to whole seconds, and to at least one.
     pub fn set_for(self, key: &[u8], value: impl Into<Bytes>, ttl: Duration) -> Transaction {
         let ttl_s = ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0);
         self.write(key, Some(value.into()), ttl_s.max(1))
@@ -84,6 +84,7 @@ impl Transaction {
         self.write(key, None, 0)
     }
 
+    /// Adds a write. A `value` of `None` deletes the key, and a `ttl_s` of 0 means no expiry.
     fn write(mut self, key: &[u8], value: Option<Bytes>, ttl_s: u64) -> Transaction {
         self.0.writes.push(wire::Write { key: Bytes::copy_from_slice(key), value, ttl_s });
         self
@@ -96,6 +97,7 @@ impl Client {
         let request = &transaction.0;
         let conditions = request.conditions.iter().map(|condition| &condition.key);
         conditions.chain(request.writes.iter().map(|write| &write.key)).try_for_each(|key| check_key(key))?;
+
         let mut retry = Retry::for_write(&self.pool, self.options.timeout);
         let mut retry_session = None;
         loop {
@@ -104,6 +106,7 @@ impl Client {
             let request = v1::TransactRequest { session: Some(session.stamp()), ..request.clone() };
             let call = async { node.keys().transact(request).await };
             let answer = attempt(retry.attempt_deadline(), Effect::Possible, call).await;
+
             match answer.and_then(|answer| parse_response(&answer, transaction)) {
                 Ok(transacted) => {
                     let revision = if let Transacted::Done { revision } = transacted { revision } else { 0 };
@@ -119,7 +122,8 @@ impl Client {
         }
     }
 
-    /// How long a key has left; `None` if it is permanent or absent, or if the leader is older than 0.6.0.
+    /// Returns the time until a key expires. Returns `None` if the key is permanent or absent, or if the
+    /// leader is older than 0.6.0.
     pub async fn time_to_live(&self, key: &[u8]) -> Result<Option<Duration>, Error> {
         check_key(key)?;
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
@@ -133,7 +137,7 @@ impl Client {
         }
     }
 
-    /// Stores a value that is deleted after this time. Only small values can have one: others are refused.
+    /// Stores a value that is deleted after `ttl`. Values of more than 64 KiB are refused.
     pub async fn put_for(
         &self,
         key: &[u8],
@@ -142,6 +146,7 @@ impl Client {
         ttl: Duration,
     ) -> Result<Transacted, Error> {
         check_key(key)?;
+
         let is_large_file = match &source {
             Source::File(path) => {
                 path.metadata().is_ok_and(|file| file.len() > crate::INLINE_VALUE_BYTES as u64)
@@ -155,6 +160,7 @@ impl Client {
                         bucket set NAME --keep TIME`";
             return Err(Error::new(Kind::Rejected, message, next).because(Reason::ValueSize));
         };
+
         let transaction = match condition {
             None => Transaction::new(),
             Some(Condition::Absent) => Transaction::new().require(key, Check::Absent),
@@ -164,6 +170,7 @@ impl Client {
     }
 }
 
+/// Parses the response to a transaction, in which revision 0 means that a condition did not hold.
 fn parse_response(answer: &v1::TransactResponse, transaction: &Transaction) -> Result<Transacted, Fault> {
     let index = answer.false_condition as usize;
     match answer.revision {

@@ -1,4 +1,4 @@
-//! The cluster's alerts. Every node can list them, also without a quorum.
+//! Lists the cluster's alerts. Every member can list them, even without a quorum.
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -17,13 +17,14 @@ use crate::fault::Effect;
 use crate::login::admission::{local, refused, with_local_timeout};
 use crate::survey::Survey;
 
-/// A node that has not listed its alerts by then is passed over. It needs time to ask the others.
+/// How long to wait for one node's alerts before trying the next. The node needs time to ask the others.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Client {
-    /// The alerts that this user may see, the most severe first. Asks the nodes that answered
-    /// [`Client::survey`], beginning with the leader, and ends within `time`. Returns `None` if all of them
-    /// run a version without alerts.
+    /// Lists the alerts that this user may see, the most severe first.
+    ///
+    /// Asks the members that answered [`Client::survey`], beginning with the leader, and ends within `time`.
+    /// Returns `None` if all of them run a version without alerts.
     pub async fn list_alerts(
         &self,
         survey: &Survey,
@@ -36,6 +37,7 @@ impl Client {
             return Err(explain::no_leader(survey, Duration::ZERO));
         }
         members.sort_by_key(|(_, status)| Reverse((status.role() == Role::Leader, status.term)));
+
         let mut first_error = None;
         for (peer, _) in members {
             let attempt_deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT);
@@ -55,7 +57,7 @@ impl Client {
     }
 }
 
-/// The alerts as the node of this board sees them; `None` if its version has none.
+/// Lists the alerts as this board's node sees them. Returns `None` if it runs a version without alerts.
 pub async fn local_alerts(socket: &Path, time: Duration) -> Result<Option<ListAlertsResponse>, Error> {
     let call = async {
         match AlertsClient::new(local(socket).await?).list_alerts(ListAlertsRequest {}).await {

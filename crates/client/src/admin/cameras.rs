@@ -1,5 +1,7 @@
-//! Cameras. Any node answers these requests, from feature level 6 on. All of them are sent again if a response was
-//! lost; [`Client::add_camera`] then still returns the secret.
+//! Manages cameras. Any node answers these requests, from feature level 6 on.
+//!
+//! Every request is sent again if its response was lost; [`Client::add_camera`] then still returns the
+//! secret.
 
 use proto::v1::{self, Reason};
 
@@ -9,11 +11,14 @@ use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
 impl Client {
-    /// The `silent_after_s` of a camera that is not watched.
+    /// The value of `silent_after_s` with which a camera never counts as silent.
     pub const SILENT_AFTER_OFF_S: u64 = rules::SILENT_AFTER_OFF_S;
 
-    /// Adds a camera with its access key, and the bucket `cams` if it is missing. A camera that has lost its access
-    /// key gets a new one. `silent_after_s`: 0 lets the cluster choose. Returns `None` if the name is taken.
+    /// Adds a camera with its access key, and the bucket `cams` if it is missing. A camera that has lost its
+    /// access key gets a new one. Returns `None` if the name is taken.
+    ///
+    /// If `silent_after_s` is 0, the cluster chooses the time for a new camera, and an existing camera keeps
+    /// its setting.
     pub async fn add_camera(
         &self,
         name: &str,
@@ -22,15 +27,16 @@ impl Client {
         // Without an id, a retry finds the name taken, which does no harm.
         let request_id = getrandom::u64().unwrap_or(0);
         let request = v1::AddCameraRequest { name: name.into(), silent_after_s, request_id };
+
         let response = self.send_change(with_advice, request, async |node, request| {
             node.cameras().add_camera(request).await
         });
         response.await.map(|response| response.camera.is_some().then_some(response))
     }
 
-    /// The cameras whose folders this user may read.
+    /// Lists the cameras whose folders this user may read.
     pub async fn list_cameras(&self) -> Result<v1::ListCamerasResponse, Error> {
-        // Many folders that are not indexed yet may take longer than the usual attempt.
+        // One attempt may use all the time, because listing many folders that are not indexed yet is slow.
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
             Retry::deadline,
@@ -40,8 +46,8 @@ impl Client {
         response.await.map_err(with_advice)
     }
 
-    /// Changes when a camera counts as silent, from feature level 8 on. `silent_after_s`: 0 lets the cluster choose.
-    /// Returns false if there is no such camera.
+    /// Sets the time after which a camera counts as silent; 0 lets the cluster choose. Returns false if there
+    /// is no such camera. Needs feature level 8.
     pub async fn set_camera(&self, name: &str, silent_after_s: u64) -> Result<bool, Error> {
         let with_advice = |error: Error| match error.reason {
             Reason::Busy | Reason::ProtocolVersion => Error {
@@ -51,6 +57,7 @@ impl Client {
             },
             _ => error,
         };
+
         let request = v1::SetCameraRequest { name: name.into(), silent_after_s };
         let response = self.send_change(with_advice, request, async |node, request| {
             node.cameras().set_camera(request).await
@@ -58,7 +65,8 @@ impl Client {
         response.await.map(|response| response.found)
     }
 
-    /// Revokes a camera's access key, and keeps its pictures. Returns whether the last attempt found the camera.
+    /// Removes a camera and revokes its access key, but keeps its pictures. Returns whether the last attempt
+    /// found the camera.
     pub async fn remove_camera(&self, name: &str) -> Result<bool, Error> {
         let request = v1::RemoveCameraRequest { name: name.into() };
         let response = self.send_change(with_advice, request, async |node, request| {
@@ -78,6 +86,7 @@ impl Client {
     }
 }
 
+/// Replaces the general advice in `Error::next` where there is better advice for cameras.
 fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => {

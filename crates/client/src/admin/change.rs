@@ -10,7 +10,8 @@ use crate::error::Error;
 use crate::fault::Effect;
 
 impl Client {
-    /// `with_advice` adds the next step to an error.
+    /// Sends an idempotent change, and retries it even if an attempt's outcome is unknown. `with_advice` adds
+    /// the user's next step to the final error.
     pub(super) async fn send_change<Q: Clone, A>(
         &self,
         with_advice: fn(Error) -> Error,

@@ -1,4 +1,5 @@
-//! The logins of a closed cluster, from feature level 7 on. All but the making of a token can be repeated.
+//! Manages the logins of a closed cluster, from feature level 7 on. All requests are safe to retry, except
+//! the one that creates a token.
 
 use proto::v1::{self, Reason};
 
@@ -6,11 +7,11 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::fault::Effect;
 
-/// Logins in one request of a restore.
+/// The maximum number of logins in one `RestoreLogins` request.
 const LOGINS_PER_RESTORE: usize = 256;
 
 impl Client {
-    /// Like [`Client::new_token`], for a client's token whose logins get this name.
+    /// Creates a client token like [`Client::new_token`]. Logins that are made with it are called `name`.
     pub async fn new_named_token(
         &self,
         token: v1::NewTokenRequest,
@@ -23,7 +24,7 @@ impl Client {
         .await
     }
 
-    /// All logins, including revoked ones, the oldest first.
+    /// Lists all logins, including revoked ones, the oldest first.
     pub async fn list_logins(&self) -> Result<Vec<v1::Login>, Error> {
         let response = self.send_admin(Effect::None, v1::ListLoginsRequest {}, async |node, request| {
             node.logins().list_logins(request).await
@@ -36,6 +37,8 @@ impl Client {
         let response = self.send_admin(Effect::None, v1::RevokeLoginRequest { id }, async |node, request| {
             node.logins().revoke_login(request).await
         });
+
+        // A client that revokes its own login may see the success only as a refused retry.
         let is_own = self.options.login.as_ref().is_some_and(|login| login.id() == Some(id));
         match response.await {
             Err(error) if is_own && error.reason == Reason::NotAdmitted => Ok(true),
@@ -55,7 +58,7 @@ impl Client {
         }
     }
 
-    /// What the cluster knows of this client's login.
+    /// Returns the cluster's record of this client's login.
     pub async fn who_am_i(&self) -> Result<v1::WhoAmIResponse, Error> {
         self.send_admin(Effect::None, v1::WhoAmIRequest {}, async |node, request| {
             node.logins().who_am_i(request).await
@@ -63,7 +66,7 @@ impl Client {
         .await
     }
 
-    /// Adds the logins and revocations of a backup. No revocation is taken back.
+    /// Restores the logins and revocations of a backup. A login that the cluster has revoked stays revoked.
     pub async fn restore_logins(&self, logins: &[v1::Login]) -> Result<(), Error> {
         for batch in logins.chunks(LOGINS_PER_RESTORE) {
             let request = v1::RestoreLoginsRequest { logins: batch.to_vec() };

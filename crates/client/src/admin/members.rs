@@ -23,8 +23,8 @@ use crate::fault::{Effect, Fault};
 /// One change of the membership; nodes are named by their ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// The node becomes a learner, and with `as_voter` a voter once it has caught up. `address` is a hint
-    /// where the node is.
+    /// Adds a node as a learner. With `as_voter`, it becomes a voter once it has caught up. `address` is a
+    /// hint for reaching the node.
     Add {
         node_id: u64,
         as_voter: bool,
@@ -49,10 +49,11 @@ pub enum Change {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changed {
     pub stage: Stage,
-    /// What will still happen by itself, as text for the user; empty if nothing will.
+    /// The steps that the cluster will still take by itself, as text for the user; empty if there are none.
     pub next: String,
 }
 
+/// How far a membership change has progressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     Done,
@@ -64,7 +65,7 @@ pub enum Stage {
     Joint,
 }
 
-/// What a node removed from its log.
+/// The result of compacting a node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compacted {
     /// The log now begins after this index.
@@ -101,6 +102,7 @@ impl Client {
     pub async fn compact(&self, addresses: &[String]) -> Result<Compacted, Error> {
         let deadline = Instant::now() + self.options.timeout;
         let node = self.node_at(addresses, deadline).await?;
+
         let call = async { node.admin().compact(v1::CompactRequest {}).await };
         // Compacting twice has the same effect as compacting once.
         match attempt(deadline, Effect::None, call).await {
@@ -114,7 +116,7 @@ impl Client {
         }
     }
 
-    /// A connection to the node at one of these addresses.
+    /// Connects to one particular node by trying its addresses in order. If all fail, returns the last error.
     pub(crate) async fn node_at(&self, addresses: &[String], deadline: Instant) -> Result<Arc<Node>, Error> {
         let mut last_error =
             Error::new(Kind::NotExecuted, "no address of it is known", "name it with --addr HOST");
@@ -148,8 +150,7 @@ fn to_wire(change: &Change) -> WireChange {
     }
 }
 
-/// Reads the answer to a change. An answer that cannot be read may mean "done", so the outcome is then
-/// unknown.
+/// Parses the response to a change. An unknown stage may mean "done", so the outcome is then unknown.
 fn parse_change(response: v1::ChangeMemberResponse) -> Result<Changed, Fault> {
     let stage = match response.stage() {
         ChangeStage::Done => Stage::Done,

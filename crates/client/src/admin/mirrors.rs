@@ -1,5 +1,10 @@
-//! What `rusty-kv mirror` keeps in the cluster. Any node answers these requests, from feature level 8 on. All of them can
-//! be repeated, and are sent again if a response was lost.
+//! Reads and writes the state that `rusty-kv mirror` keeps in the cluster.
+//!
+//! A mirror copies the files below a prefix to a remote. Its *fingerprint* is a hash of the prefix and the
+//! remote, its *position* is the progress of the copying, and its *proof* records the checks of the remote.
+//!
+//! Any node answers these requests, from feature level 8 on. All of them are idempotent, and are sent again
+//! if a response was lost.
 
 use proto::v1::{self, Reason};
 
@@ -9,7 +14,7 @@ use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
 impl Client {
-    /// The mirrors whose files this user may read.
+    /// Lists the mirrors whose files this user may read.
     pub async fn list_mirrors(&self) -> Result<Vec<v1::Mirror>, Error> {
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
@@ -20,7 +25,8 @@ impl Client {
         response.await.map(|response| response.mirrors).map_err(with_advice)
     }
 
-    /// Records a mirror. One of this name keeps its position only if the fingerprint is the same.
+    /// Registers a mirror. An existing mirror of this name keeps its position only if the fingerprint is the
+    /// same.
     #[doc(hidden)]
     pub async fn start_mirror(&self, settings: v1::MirrorSettings) -> Result<(), Error> {
         let request = v1::StartMirrorRequest { settings: Some(settings) };
@@ -31,7 +37,8 @@ impl Client {
         .map(drop)
     }
 
-    /// One page of the files below `prefix` that got their keys at these revisions, from their end.
+    /// Lists the files below `prefix` that were written or moved in a range of revisions. Returns one page,
+    /// from the newest end of the range.
     #[doc(hidden)]
     pub async fn list_written_files(
         &self,
@@ -47,7 +54,7 @@ impl Client {
         response.await.map_err(with_advice)
     }
 
-    /// Fails if the mirror was removed, or has another fingerprint.
+    /// Saves a mirror's position. Fails if the mirror was removed, or has another fingerprint.
     #[doc(hidden)]
     pub async fn save_mirror(
         &self,
@@ -63,7 +70,8 @@ impl Client {
         .map(drop)
     }
 
-    /// Records what a check has found. Fails if the stored proof is not the expected one. It needs feature level 9.
+    /// Saves a mirror's proof. Fails if the stored proof is neither the expected nor the new one. Needs
+    /// feature level 9.
     #[doc(hidden)]
     pub async fn prove_mirror(&self, request: v1::ProveMirrorRequest) -> Result<(), Error> {
         self.send_change(with_advice, request, async |node, request| {
@@ -73,7 +81,7 @@ impl Client {
         .map(drop)
     }
 
-    /// Returns whether the last attempt found it. Fails while it has a worker.
+    /// Removes a mirror, and returns whether the last attempt found it. Fails while the mirror has a worker.
     pub async fn remove_mirror(&self, name: &str) -> Result<bool, Error> {
         let request = v1::RemoveMirrorRequest { name: name.into() };
         let response = self.send_change(with_advice, request, async |node, request| {
@@ -83,6 +91,7 @@ impl Client {
     }
 }
 
+/// Replaces the general advice in `Error::next` where there is better advice for mirrors.
 fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => "run the command again, which is safe",

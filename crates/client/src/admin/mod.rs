@@ -1,5 +1,7 @@
-//! Administrative requests: alerts, members, buckets and access keys, cameras, logins, mirrors, scrubbing, settings,
-//! tokens, trashes.
+//! The administrative methods of `Client`, with one module per subject.
+//!
+//! Most use `send_admin`, which stops at an attempt whose outcome is unknown, or `send_change`, which retries
+//! an idempotent change even then.
 
 pub mod alerts;
 pub mod cameras;

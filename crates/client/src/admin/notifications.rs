@@ -1,4 +1,6 @@
-//! The receivers of notifications. For administrators; any node answers, from feature level 7 on. Changes are sent
+//! Manages receivers: the URLs to which the cluster sends notifications.
+//!
+//! These requests are for administrators. Any node answers them, from feature level 7 on. Changes are sent
 //! again if a response was lost.
 
 use std::time::Duration;
@@ -14,8 +16,10 @@ use crate::fault::Effect;
 const RECEIVER_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Client {
-    /// Adds a receiver, or changes the one that has this URL. `after_s`: how long a condition lasts before the
-    /// receiver is notified; `None` for 2 minutes. A receiver that exists keeps what is unspecified.
+    /// Adds a receiver, or changes the one that has this URL. An existing receiver keeps the settings that
+    /// are left unspecified.
+    ///
+    /// `after_s` is how long a condition must last before the receiver is notified. The default is 2 minutes.
     pub async fn add_receiver(
         &self,
         url: &str,
@@ -29,7 +33,7 @@ impl Client {
         .await
     }
 
-    /// All receivers, with their URLs and the state of their deliveries.
+    /// Lists all receivers, with their URLs and the state of their deliveries.
     pub async fn list_receivers(&self) -> Result<Vec<v1::Receiver>, Error> {
         let response = self.send_admin(Effect::None, v1::ListReceiversRequest {}, async |node, request| {
             node.notifications().list_receivers(request).await
@@ -46,7 +50,8 @@ impl Client {
         response.await.map(|response| response.existed)
     }
 
-    /// Has one node send a test notification to this receiver, or to all. Waits up to 15 s longer than other calls.
+    /// Asks one node to send a test notification to the receiver `id`, or to all receivers if `id` is `None`.
+    /// Waits up to 15 s longer than other calls.
     pub async fn test_receivers(&self, id: Option<u64>) -> Result<Vec<Attempt>, Error> {
         let response = Retry::for_admin(&self.pool, self.options.timeout + RECEIVER_TIMEOUT).send(
             Effect::None,
@@ -58,6 +63,7 @@ impl Client {
     }
 }
 
+/// Replaces the general advice in `Error::next` where there is better advice for notifications.
 fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => "run the command again, or see `rusty-kv notify list`",

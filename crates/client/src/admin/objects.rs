@@ -1,8 +1,8 @@
-//! What HTTP clients need: buckets, access keys, and the authority for https.
+//! Manages buckets, access keys, and the certificate authority for https.
 //!
-//! Any node answers these requests. All but [`Client::new_access_key`] and [`Client::rotate_http_authority`] are
-//! sent again if an answer was lost. The answer then describes the state that the repeated request
-//! found.
+//! Any node answers these requests. All but [`Client::new_access_key`] and [`Client::rotate_http_authority`]
+//! are sent again if an answer was lost. The result then describes the last attempt: for example, a bucket
+//! that the first attempt created is reported as already existing.
 
 use std::sync::Arc;
 
@@ -20,17 +20,18 @@ use crate::fault::Effect;
 pub struct NewAccessKey {
     pub key: v1::AccessKey,
     pub secret: String,
-    /// Where the nodes serve HTTP, `host:port`; empty if the node that answered does not.
+    /// The nodes' HTTP addresses, as `host:port`; empty if the node that answered does not serve HTTP.
     pub addresses: Vec<String>,
 }
 
 impl Client {
-    /// Creates a bucket. Returns false if it was there before.
+    /// Creates a bucket. Returns false if it already existed.
     pub async fn create_bucket(&self, name: &str) -> Result<bool, Error> {
         self.create_bucket_with(name, false).await.map(|response| response.created)
     }
 
-    /// As [`Client::create_bucket`]. `with_trash` gives a new bucket a trash of 7 days, if the cluster supports that.
+    /// Creates a bucket like [`Client::create_bucket`]. `with_trash` gives a new bucket a trash of 7 days, if
+    /// the cluster supports that.
     pub async fn create_bucket_with(
         &self,
         name: &str,
@@ -43,7 +44,7 @@ impl Client {
         .await
     }
 
-    /// The buckets with keys that this user may read.
+    /// Lists the buckets in which this user may read keys.
     pub async fn list_buckets(&self) -> Result<Vec<v1::Bucket>, Error> {
         let response =
             self.send_objects_request(Effect::None, v1::ListBucketsRequest {}, async |node, request| {
@@ -61,7 +62,8 @@ impl Client {
         response.await.map(|response| response.changed)
     }
 
-    /// Makes a link that logs a browser in. `key_id`: the access key whose rights it gives, or nothing.
+    /// Creates a link that logs a browser in with the rights of the access key `key_id`. An empty `key_id`
+    /// means the access key named "page", which is created if it is missing.
     pub async fn new_link(&self, key_id: &str) -> Result<v1::NewLinkResponse, Error> {
         let request = v1::NewLinkRequest { key_id: key_id.into() };
         self.send_objects_request(Effect::None, request, async |node, request| {
@@ -70,7 +72,7 @@ impl Client {
         .await
     }
 
-    /// Deletes a bucket, which must have no keys. Returns whether there was one.
+    /// Deletes a bucket, which must have no keys. Returns whether it existed.
     pub async fn delete_bucket(&self, name: &str) -> Result<bool, Error> {
         let request = v1::DeleteBucketRequest { name: name.into() };
         let response = self.send_objects_request(Effect::None, request, async |node, request| {
@@ -79,7 +81,7 @@ impl Client {
         response.await.map(|response| response.deleted)
     }
 
-    /// Makes an access key. If the answer is lost, so is the secret, because this request is not repeated.
+    /// Creates an access key. If the answer is lost, so is the secret, because this request is not repeated.
     pub async fn new_access_key(&self, request: v1::NewAccessKeyRequest) -> Result<NewAccessKey, Error> {
         let response = self.send_objects_request(Effect::Possible, request, async |node, request| {
             node.objects().new_access_key(request).await
@@ -96,7 +98,8 @@ impl Client {
         self.list_access_keys_with_activity().await.map(|response| response.keys)
     }
 
-    /// The access keys, and from feature level 7 on their last use and their rotations.
+    /// Lists the access keys. From feature level 7 on, the response includes their last use and their
+    /// rotations.
     pub async fn list_access_keys_with_activity(&self) -> Result<v1::ListAccessKeysResponse, Error> {
         let response =
             self.send_objects_request(Effect::None, v1::ListAccessKeysRequest {}, async |node, request| {
@@ -105,9 +108,11 @@ impl Client {
         response.await
     }
 
-    /// Gives an access key a new secret, which is never returned again. The old one stops working. `rotations` is
-    /// from [`Client::list_access_keys_with_activity`]; a key that was rotated since is left alone, with
-    /// [`Reason::Changed`]. Needs feature level 7.
+    /// Gives an access key a new secret, which is never returned again. The old secret stops working. Needs
+    /// feature level 7.
+    ///
+    /// `rotations` is the key's count from [`Client::list_access_keys_with_activity`]. If the key was rotated
+    /// since, the call changes nothing and fails with [`Reason::Changed`].
     pub async fn rotate_access_key(
         &self,
         id: &str,
@@ -117,6 +122,7 @@ impl Client {
             Error::new(Kind::NotExecuted, format!("no random numbers: {error}"), "try again")
         })?;
         let request = v1::RotateAccessKeyRequest { id: id.into(), rotations, request_id: request_id.max(1) };
+
         let with_advice = |error: Error| {
             let next = match (error.kind, error.reason) {
                 (Kind::Unknown, _) => "the old secret may have stopped working; rotate the key again",
@@ -128,13 +134,14 @@ impl Client {
             };
             Error { next: next.into(), ..error }
         };
+
         self.send_change(with_advice, request, async |node, request| {
             node.objects().rotate_access_key(request).await
         })
         .await
     }
 
-    /// Revokes the access key with this id. Returns whether there was one.
+    /// Revokes the access key with this id. Returns whether it existed.
     pub async fn revoke_access_key(&self, id: &str) -> Result<bool, Error> {
         let request = v1::RevokeAccessKeyRequest { id: id.into() };
         let response = self.send_objects_request(Effect::None, request, async |node, request| {
@@ -143,12 +150,13 @@ impl Client {
         response.await.map(|response| response.revoked)
     }
 
-    /// The root certificate that devices trust for https: X.509, DER. Without a quorum, the last one that a node knows.
+    /// Returns the root certificate that devices trust for https, as X.509 in DER. Without a quorum, this is
+    /// the last root that the answering node knows.
     pub async fn http_authority(&self) -> Result<Bytes, Error> {
         Ok(self.http_authority_response().await?.certificate)
     }
 
-    /// The [root](Client::http_authority), and whether it may have been replaced.
+    /// Returns the [root certificate](Client::http_authority), and whether it may have been replaced.
     pub async fn http_authority_response(&self) -> Result<v1::GetHttpAuthorityResponse, Error> {
         let response =
             self.send_objects_request(Effect::None, v1::GetHttpAuthorityRequest {}, async |node, request| {
@@ -157,9 +165,10 @@ impl Client {
         response.await
     }
 
-    /// Replaces the authority for https on all nodes, if `old` is still its [root](Client::http_authority). From
-    /// then on, devices reject the nodes until they trust the new root. Returns false if it
-    /// was replaced before. Needs feature level 6.
+    /// Replaces the authority for https on all nodes, if `old` is still its [root](Client::http_authority).
+    /// From then on, devices reject the nodes until they trust the new root.
+    ///
+    /// Returns false if `old` was already replaced. Needs feature level 6.
     pub async fn rotate_http_authority(&self, old: Bytes) -> Result<bool, Error> {
         let request = v1::RotateHttpAuthorityRequest { old_certificate: old };
         let response = self.send_objects_request(Effect::Possible, request, async |node, request| {
@@ -183,7 +192,7 @@ impl Client {
     }
 }
 
-/// The advice for other requests of an operator is about the membership.
+/// Replaces the default advice for administrative requests, which is about membership changes.
 fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => {

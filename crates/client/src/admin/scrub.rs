@@ -20,6 +20,7 @@ impl Client {
     ) -> Result<ScrubNowResponse, Error> {
         let deadline = Instant::now() + self.options.timeout;
         let node = self.node_at(addresses, deadline).await?;
+
         let to_error = |fault: Fault| match (fault.outcome, fault.reason) {
             (Outcome::Rejected, Reason::ProtocolVersion) => {
                 let message = format!("{}: its version cannot verify files on request", node.peer);
@@ -28,6 +29,7 @@ impl Client {
             }
             _ => explain::refusal(&node.peer, &fault),
         };
+
         let mut scrub = node.scrub();
         let response = attempt(deadline, Effect::None, scrub.scrub_now(ScrubNowRequest {})).await;
         let mut answers = match response {
@@ -37,6 +39,7 @@ impl Client {
                 return Err(to_error(fault));
             }
         };
+
         loop {
             let deadline = Instant::now() + self.options.stall;
             let Some(answer) = next_message(deadline, &mut answers).await.map_err(to_error)? else {

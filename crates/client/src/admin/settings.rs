@@ -1,4 +1,4 @@
-//! The settings that cameras rely on. Each node's status reports them.
+//! Changes the cluster-wide settings that cameras rely on. Each node's status reports them.
 
 use proto::v1::{self, Reason};
 
@@ -8,10 +8,10 @@ use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
 impl Client {
-    /// Stores the shared address and name, the FTP port and the router id in the cluster, unless a board objects. It needs
-    /// an admin and feature level 9, and can be repeated.
+    /// Stores the shared address and name, the FTP port and the router id in the cluster, unless a board
+    /// objects. Safe to retry. Needs an administrator and feature level 9.
     pub async fn set_settings(&self, request: v1::SetSettingsRequest) -> Result<(), Error> {
-        // The boards' checks take longer than an ordinary attempt may.
+        // One attempt may use all the time, because the boards' checks outlast the usual attempt timeout.
         let response = Retry::for_write(&self.pool, self.options.timeout).send(
             Effect::Possible,
             Retry::deadline,
@@ -22,6 +22,7 @@ impl Client {
     }
 }
 
+/// Replaces the general advice in `Error::next` where there is better advice for settings.
 fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => "run the command again, which is safe",

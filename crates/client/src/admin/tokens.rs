@@ -1,4 +1,4 @@
-//! Access to a closed cluster: requests made by an administrator.
+//! Manages the tokens and the certificate authority of a closed cluster. For administrators.
 //!
 //! The requests go to the leader, wherever it is. A request that was not executed is sent again. One that can
 //! be repeated safely is also sent again if its answer was lost.
@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::fault::Effect;
 
 impl Client {
-    /// Makes a token. If the answer is lost, so is the token, because this request is not repeated.
+    /// Creates a token. If the answer is lost, so is the token, because this request is not repeated.
     pub async fn new_token(&self, request: v1::NewTokenRequest) -> Result<v1::NewTokenResponse, Error> {
         self.send_admin(Effect::Possible, request, async |node, request| {
             node.trust().new_token(request).await
@@ -30,7 +30,7 @@ impl Client {
         .await
     }
 
-    /// Revokes the token with this id. Returns whether there was one.
+    /// Revokes the token with this id. Returns whether it existed.
     pub async fn revoke_token(&self, id: u64) -> Result<bool, Error> {
         let request = v1::RevokeTokenRequest { id: id.to_be_bytes().to_vec().into() };
         let response = self.send_admin(Effect::None, request, async |node, request| {
@@ -51,7 +51,10 @@ impl Client {
         .await
     }
 
-    /// Sends a request until there is an answer, or until `effect` forbids another attempt.
+    /// Sends an administrative request, with retries.
+    ///
+    /// Pass `Effect::None` for a request that is safe to repeat. With `Effect::Possible`, an unanswered
+    /// attempt is not repeated, so it may use all the remaining time.
     pub(crate) async fn send_admin<Q: Clone, A>(
         &self,
         effect: Effect,

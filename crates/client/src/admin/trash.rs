@@ -1,5 +1,7 @@
-//! The trashes of the buckets. Any node answers these requests, from feature level 8 on. All of them can be repeated,
-//! and are sent again if a response was lost.
+//! Manages the trashes, in which buckets keep deleted and replaced values for a while.
+//!
+//! Any node answers these requests, from feature level 8 on. All of them are idempotent, and are sent again
+//! if a response was lost.
 
 use proto::v1::{self, Reason};
 
@@ -9,7 +11,7 @@ use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
 impl Client {
-    /// The trashes that this user may know of, also those of deleted buckets.
+    /// Lists the trashes that this user may see, including those of deleted buckets.
     pub async fn list_trashes(&self) -> Result<Vec<v1::BucketTrash>, Error> {
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
@@ -20,8 +22,8 @@ impl Client {
         response.await.map(|response| response.trashes).map_err(with_advice)
     }
 
-    /// Sets how long a bucket's trash keeps its entries. 0 turns it off, and `at_least` leaves a longer time as it is.
-    /// Returns whether the last attempt changed it.
+    /// Sets how long a bucket's trash keeps its entries; 0 turns the trash off and purges it. With
+    /// `at_least`, a longer time stays as it is. Returns whether the last attempt changed the setting.
     pub async fn set_trash(&self, bucket: &str, keep_s: u64, at_least: bool) -> Result<bool, Error> {
         let request = v1::SetTrashRequest { bucket: bucket.into(), keep_s, at_least };
         let response = self
@@ -29,7 +31,8 @@ impl Client {
         response.await.map(|response| response.changed)
     }
 
-    /// The page of entries that follows `after`: by key, and the oldest of each key first. The last page is empty.
+    /// Returns the page of entries that follows `after`, or the first page for `None`. Entries are sorted by
+    /// key, and then oldest first. An empty page ends the listing.
     pub async fn list_trash_entries(
         &self,
         prefix: &[u8],
@@ -37,6 +40,7 @@ impl Client {
     ) -> Result<v1::ListTrashEntriesResponse, Error> {
         let (after_key, after_id) = after.map(|entry| (entry.key.clone(), entry.id)).unwrap_or_default();
         let request = v1::ListTrashEntriesRequest { prefix: prefix.to_vec().into(), after_key, after_id };
+
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
             Retry::attempt_deadline,
@@ -46,8 +50,10 @@ impl Client {
         response.await.map_err(with_advice)
     }
 
-    /// Restores up to 64 entries of one bucket, and returns a result for each. If a key has other contents, `overwrite`
-    /// sends those to the trash; otherwise the value gets a free name beside them.
+    /// Restores up to 64 entries of one bucket, and returns a result for each.
+    ///
+    /// If a key now has other contents, `overwrite` moves those to the trash. Without it, the entry is
+    /// restored under a free name beside them.
     pub async fn restore_trash_entries(
         &self,
         bucket: &str,
@@ -61,7 +67,7 @@ impl Client {
         response.await.map(|response| response.entries)
     }
 
-    /// Deletes up to 250 entries of one bucket for good.
+    /// Permanently deletes up to 250 entries of one bucket.
     pub async fn purge_trash_entries(&self, bucket: &str, ids: Vec<u64>) -> Result<(), Error> {
         let request = v1::PurgeTrashEntriesRequest { bucket: bucket.into(), ids };
         let response = self.send_change(with_advice, request, async |node, request| {
@@ -71,6 +77,7 @@ impl Client {
     }
 }
 
+/// Replaces the general advice in `Error::next` where there is better advice for trashes.
 fn with_advice(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => "run the command again, which is safe",

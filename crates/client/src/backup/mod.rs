@@ -2,8 +2,8 @@
 //!
 //! - A [`Snapshot`] lives on the node that took it, and ends when that node stops or needs the disk space.
 //!   The caller then takes a newer one, and keeps what it has already read.
-//! - Everything that restores can be repeated: a key that has the same bytes already is left alone. So these
-//!   requests are sent again after any failure, and carry no session.
+//! - Restoring is idempotent: a key that already has the same bytes is left alone. So these requests carry no
+//!   session, and are sent again even if an answer was lost.
 
 mod restore;
 mod saved;
@@ -23,7 +23,8 @@ pub use saved::SavedValue;
 pub use snapshot::{Snapshot, SnapshotError};
 
 impl Client {
-    /// Sends a request that can be repeated until a node carries it out.
+    /// Sends an idempotent request, with retries. The time limit is `Options::stall`, and one attempt may use
+    /// it up.
     async fn send_idempotent<Q: Clone, A>(
         &self,
         request: Q,

@@ -24,7 +24,7 @@ use crate::{CHUNK_BYTES, Progress};
 const CHUNKS_IN_FLIGHT: usize = 4;
 
 impl Client {
-    /// Writes keys as they were, at most 64. The results have the order of the records.
+    /// Restores up to 64 keys. Returns one result per record, in the same order.
     pub async fn restore_keys(&self, request: v1::RestoreKeysRequest) -> Result<Vec<RestoreResult>, Error> {
         let answer = self
             .send_idempotent(request, async |node, request| node.backup().restore_keys(request).await)
@@ -32,7 +32,7 @@ impl Client {
         Ok(answer.results().collect())
     }
 
-    /// Brings access keys back, with their secrets.
+    /// Restores access keys, with their secrets.
     pub async fn restore_access_keys(
         &self,
         keys: Vec<v1::SecretAccessKey>,
@@ -44,7 +44,8 @@ impl Client {
         Ok(answer.results().collect())
     }
 
-    /// Gives a bucket its CORS rules. Other rules that it has are kept unless `overwrite`. Needs feature level 6.
+    /// Restores a bucket's CORS rules. If the bucket has different ones, they are replaced only with
+    /// `overwrite`. Needs feature level 6.
     pub async fn restore_cors(&self, cors: v1::BucketCors, overwrite: bool) -> Result<RestoreResult, Error> {
         let request = v1::RestoreCorsRequest { cors: Some(cors), overwrite };
         let answer = self
@@ -53,7 +54,7 @@ impl Client {
         Ok(answer.result())
     }
 
-    /// Makes the fences of all locks that are taken from now on larger than `floor`. Needs feature level 5.
+    /// Makes the fencing tokens of all future locks larger than `floor`. Needs feature level 5.
     pub async fn raise_fence(&self, floor: u64) -> Result<(), Error> {
         let request = v1::RaiseFenceRequest { floor };
         self.send_idempotent(request, async |node, request| node.backup().raise_fence(request).await)
@@ -61,7 +62,7 @@ impl Client {
             .map(drop)
     }
 
-    /// Writes a key whose large value is in a file.
+    /// Restores a key by streaming its large value from `file`. A retry sends the file from the start.
     pub async fn restore_value(
         &self,
         header: Header,
@@ -72,10 +73,12 @@ impl Client {
         let mut most_sent_bytes = 0;
         loop {
             let node = retry.next_node().await?;
+
             let reader = File::open(file).await.map_err(|error| unreadable(file, error))?;
             let (parts, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
             let (sent_bytes, mut sent_updates) = watch::channel(0);
             let send_task = tokio::spawn(send_parts(reader, header.clone(), parts, sent_bytes));
+
             let mut backup = node.backup();
             let mut call = std::pin::pin!(backup.restore_value(ReceiverStream::new(queue)));
             let answer = loop {
@@ -86,7 +89,7 @@ impl Client {
                     () = sleep_until(retry.deadline()) => break Err(Fault::timed_out(Effect::None)),
                     Ok(()) = sent_updates.changed() => {
                         let sent_bytes = *sent_updates.borrow_and_update();
-                        // Only what no attempt has sent before is progress.
+                        // Only bytes that no earlier attempt has sent extend the deadline.
                         if sent_bytes > most_sent_bytes {
                             most_sent_bytes = sent_bytes;
                             retry.extend(self.options.stall);
@@ -95,10 +98,11 @@ impl Client {
                     }
                 }
             };
+
             match answer {
                 Ok(answer) => return Ok(answer.into_inner().result()),
                 Err(fault) => {
-                    // If the file could not be read, the node got too few bytes and says so.
+                    // After a read error the node complains of too few bytes. Report the cause instead.
                     if send_task.is_finished()
                         && let Ok(Err(error)) = send_task.await
                     {
@@ -111,7 +115,8 @@ impl Client {
     }
 }
 
-/// Hands all parts of a value to the connection. Ends early if that takes no more.
+/// Sends the header and then the file's chunks to `parts`, and counts the bytes in `sent_bytes`. Stops
+/// without an error if the receiver is dropped.
 async fn send_parts(
     mut file: File,
     header: Header,
@@ -122,6 +127,7 @@ async fn send_parts(
     if parts.send(part(Part::Header(header))).await.is_err() {
         return Ok(());
     }
+
     loop {
         let chunk = read_up_to(&mut file, CHUNK_BYTES).await?;
         let bytes = chunk.len() as u64;

@@ -1,4 +1,4 @@
-//! Writes a value that a backup has saved to a file, without a cluster.
+//! Extracts a value from a backup, without a cluster.
 
 use proto::v1::BackupRecord;
 use rules::mtime;
@@ -16,15 +16,15 @@ pub struct SavedValue<'a, R> {
 }
 
 impl<'a, R> SavedValue<'a, R> {
-    /// A small value is in `record` itself, and a large one is read from `blob`.
+    /// Describes a saved value. A small value is in `record` itself, and a large one is read from `blob`.
     pub fn new(record: &'a BackupRecord, blob: Option<R>) -> Self {
         SavedValue { record, blob }
     }
 }
 
 impl Sink<'_> {
-    /// Writes a value of a backup. Fails with [`Kind::Verification`] if its blob cannot be read or has other
-    /// bytes. A file then stays as it was.
+    /// Writes a value from a backup to this sink. Fails with [`Kind::Verification`] if its blob is missing,
+    /// unreadable or damaged. An existing target file then stays unchanged.
     #[doc(hidden)]
     pub async fn write_saved(
         &mut self,
@@ -34,10 +34,13 @@ impl Sink<'_> {
         let SavedValue { record, blob } = value;
         let header = record.headers.iter().find(|header| header.name == mtime::HEADER);
         self.set_mtime(header.and_then(|header| mtime::parse_ns(&header.value)).map(mtime_from_wire));
+
+        // A record without a hash contains its value.
         if record.hash.is_empty() {
             self.write(&record.value).await?;
             return self.commit().await;
         }
+
         let mut blob = blob.ok_or_else(|| damaged("is missing"))?;
         let mut hasher = blake3::Hasher::new();
         let mut buffer = vec![0; CHUNK_BYTES];
@@ -51,6 +54,7 @@ impl Sink<'_> {
             self.write(chunk).await?;
             progress(hasher.count(), Some(record.size));
         }
+
         if hasher.finalize() != record.hash[..] {
             return Err(damaged("is damaged"));
         }

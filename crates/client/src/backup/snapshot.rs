@@ -1,4 +1,4 @@
-//! A point-in-time snapshot of the cluster, or of what one node has.
+//! Takes and reads point-in-time snapshots of the cluster, or of one node's possibly stale state.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use crate::options::Options;
 use crate::transfer::sink::Sink;
 use crate::{Progress, explain};
 
-/// A page of keys with long values and headers.
+/// The size limit for a response, which allows for a page of keys with long values and headers.
 const PAGE_MAX_BYTES: usize = 16 << 20;
 /// Maximum number of times that the transfer of one value is resumed after a transient failure.
 const INTERRUPTIONS_MAX: u32 = 20;
@@ -32,7 +32,7 @@ pub struct Snapshot {
     node: Arc<Node>,
     /// The snapshot's contents other than keys.
     pub head: v1::FreezeResponse,
-    /// The snapshot lasts as long as this stream.
+    /// Keeps the snapshot alive: the node releases it when this stream closes.
     _stream: Streaming<v1::FreezeResponse>,
 }
 
@@ -47,9 +47,11 @@ pub enum SnapshotError {
     Final(Error),
 }
 
-/// Why a transfer ended early.
+/// Why an attempt at a download ended early.
 enum AttemptError {
+    /// The node or the connection failed.
     Fault(Fault),
+    /// Writing to the sink failed.
     Local(Error),
 }
 
@@ -72,7 +74,8 @@ impl Client {
         }
     }
 
-    /// As [`Client::freeze`], but on a node that is not one of `avoided`, if such a node answers.
+    /// Takes a snapshot like [`Client::freeze`], but prefers a node whose id is not in `avoided`. Falls back
+    /// to any node.
     pub async fn freeze_avoiding(&self, avoided: &[u64]) -> Result<Snapshot, Error> {
         let candidates = if avoided.is_empty() { Vec::new() } else { self.pool.candidates() };
         for peer in candidates {
@@ -86,10 +89,12 @@ impl Client {
                 }
             }
         }
+
         self.freeze().await
     }
 
-    /// Tells the cluster which backups of a directory are protected. Returns false if it is too old to record that.
+    /// Tells the cluster which backups of a directory are protected. Returns false if the cluster's version
+    /// is too old to record that.
     #[doc(hidden)]
     pub async fn report_protected(&self, request: v1::ReportProtectedRequest) -> Result<bool, Error> {
         match self
@@ -110,6 +115,7 @@ impl Client {
     }
 }
 
+/// Asks `node` to take a snapshot. Returns the snapshot's head, and the stream that keeps it alive.
 async fn open_snapshot(
     node: &Node,
     deadline: Instant,
@@ -129,7 +135,7 @@ async fn first_message(
 }
 
 impl SnapshotError {
-    /// For a caller that takes no newer snapshot.
+    /// Returns the inner error, for a caller that will not retry with a newer snapshot.
     pub fn into_error(self) -> Error {
         let (SnapshotError::Over(error) | SnapshotError::Missing(error) | SnapshotError::Final(error)) = self;
         error
@@ -137,8 +143,8 @@ impl SnapshotError {
 }
 
 impl Snapshot {
-    /// Takes a snapshot of what the node at this local socket has. That needs no quorum, so it may lack acknowledged
-    /// writes, and have some that were never acknowledged.
+    /// Takes a snapshot of the state of the node at this local socket. This needs no quorum, so the snapshot
+    /// may lack acknowledged writes, and contain some that were never acknowledged.
     pub async fn stale(socket: &Path, options: Options) -> Result<Snapshot, Error> {
         let node = Arc::new(Node::local(local(socket).await?, local_status(socket, options.timeout).await?));
         let name = &node.identity.cluster_name;
@@ -148,6 +154,7 @@ impl Snapshot {
                 Error::new(Kind::Rejected, message, "leave out --cluster").because(Reason::OtherCluster)
             );
         }
+
         let deadline = Instant::now() + options.stall;
         let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
         let opening = async {
@@ -169,16 +176,19 @@ impl Snapshot {
                 _ => error,
             }
         })?;
+
+        // The client needs no addresses, because all reads go to `node`.
         let client = Client::connect(Targets::Given(Vec::new()), options).await?;
         Ok(Snapshot { client, node, head, _stream })
     }
 
-    /// As [`Snapshot::keys`], in the form of a listing with hashes.
+    /// Returns the same page as [`Snapshot::keys`], as the items of a listing with hashes.
     pub async fn items(&self, prefix: &[u8], after: &Bytes) -> Result<Vec<Item>, Error> {
         Ok(self.keys(prefix, after).await.map_err(SnapshotError::into_error)?.iter().map(item_of).collect())
     }
 
-    /// As [`Client::download`], for the value that the key has in this snapshot.
+    /// Downloads a key's value from this snapshot, like [`Client::download`]. Returns `None` if the snapshot
+    /// has no such key.
     pub async fn download_key(
         &self,
         key: &[u8],
@@ -186,9 +196,12 @@ impl Snapshot {
         progress: Progress<'_>,
     ) -> Result<Option<Meta>, Error> {
         check_key(key)?;
+
+        // A key sorts before all other keys that begin with it.
         let first =
             self.keys(key, &Bytes::new()).await.map_err(SnapshotError::into_error)?.into_iter().next();
         let Some(record) = first.filter(|record| record.key == key) else { return Ok(None) };
+
         sink.set_mtime(record.mtime_ns.map(mtime_from_wire));
         if record.hash.is_empty() {
             sink.write(&record.value).await?;
@@ -209,13 +222,15 @@ impl Snapshot {
         self.node.identity.node_id
     }
 
-    /// The next keys that follow `after`, in byte order; none at the end.
+    /// Returns the next page of keys that begin with `prefix` and follow `after`, in byte order. An empty
+    /// page ends the listing.
     pub async fn keys(&self, prefix: &[u8], after: &Bytes) -> Result<Vec<v1::BackupRecord>, SnapshotError> {
         let request = v1::ReadKeysRequest {
             moment: self.head.moment,
             prefix: Bytes::copy_from_slice(prefix),
             after: after.clone(),
         };
+
         let mut backup = self.node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
         match attempt(self.deadline(), Effect::None, backup.read_keys(request)).await {
             Ok(page) if page.records.first().is_none_or(|first| first.key > *after) => Ok(page.records),
@@ -224,7 +239,8 @@ impl Snapshot {
         }
     }
 
-    /// Writes a large value to `sink`, and verifies it.
+    /// Writes a large value to `sink`, and commits the sink once the hash is verified. Transient failures are
+    /// retried a limited number of times.
     pub async fn download(
         &self,
         record: &v1::BackupRecord,
@@ -245,13 +261,15 @@ impl Snapshot {
                 Err(AttemptError::Local(error)) => return Err(SnapshotError::Final(error)),
                 Err(AttemptError::Fault(fault)) => fault,
             };
+
             interruptions += 1;
             let is_transient =
                 matches!(fault.reason, Reason::TooSlow | Reason::Overloaded | Reason::HashMismatch);
             if !is_transient || interruptions > INTERRUPTIONS_MAX {
                 return Err(self.classify(fault).await);
             }
-            // By now the node has noticed the damage, and sends another node's copy.
+
+            // Start over. By now the node has noticed the damage, and sends another node's copy.
             if fault.reason == Reason::HashMismatch {
                 state = DownloadProgress { offset: 0, hasher: blake3::Hasher::new() };
                 if !sink.rewind().await.map_err(SnapshotError::Final)? {
@@ -262,6 +280,8 @@ impl Snapshot {
         }
     }
 
+    /// Makes one attempt to write the value to `sink`, from `state.offset` to its end. Advances `state` with
+    /// each chunk, so that the next attempt can resume.
     async fn download_remainder(
         &self,
         record: &v1::BackupRecord,
@@ -277,6 +297,7 @@ impl Snapshot {
         };
         let answer = attempt(self.deadline(), Effect::None, self.node.backup().read_value(request)).await;
         let mut stream = answer.map_err(AttemptError::Fault)?;
+
         while state.offset < record.size {
             let part = next_message(self.deadline(), &mut stream).await.map_err(AttemptError::Fault)?;
             let Some(v1::ReadValueResponse { chunk }) = part else {
@@ -286,6 +307,7 @@ impl Snapshot {
             if state.offset > record.size {
                 return Err(AttemptError::Fault(Fault::not_understood("more bytes than the value has")));
             }
+
             sink.write(&chunk).await.map_err(AttemptError::Local)?;
             state.hasher.update(&chunk);
             progress(state.offset, Some(record.size));
@@ -297,10 +319,13 @@ impl Snapshot {
         Instant::now() + self.client.options.stall
     }
 
+    /// Converts a fault to an error that says whether a newer snapshot can help. Also drops the connection if
+    /// it is broken.
     async fn classify(&self, fault: Fault) -> SnapshotError {
         if fault.broken {
             self.client.pool.disconnect(&self.node).await;
         }
+
         let error = explain::refusal(&self.node.peer, &fault);
         match fault.reason {
             Reason::BlobMissing | Reason::HashMismatch => SnapshotError::Missing(error),
@@ -310,6 +335,7 @@ impl Snapshot {
     }
 }
 
+/// Converts a record to the item of a listing. A small value's hash is computed here.
 fn item_of(record: &v1::BackupRecord) -> Item {
     let blob_hash = record.hash[..].try_into().ok();
     let meta = Meta {

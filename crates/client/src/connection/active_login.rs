@@ -1,10 +1,11 @@
-//! The login of a pool. It is renewed in passing when a node's status shows that it is time.
+//! Holds a pool's login, and renews it while connecting to a node whose status shows that this is due.
 //!
 //! Invariants:
 //! - Only one renewal runs at a time. Other connections continue with the old login, which stays valid long
 //!   enough.
 //! - A node that cannot renew the login costs only a moment: the next connection tries again.
-//! - Root's login lasts only a day, and its board may be cut off for longer. Then the node's socket gives a new one.
+//! - Root's login lasts only a day, and its board may be cut off for longer. A new login is then fetched from
+//!   the local node's socket.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -22,8 +23,10 @@ use crate::login::file::Login;
 
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The login that a pool presents on new connections.
 pub struct ActiveLogin {
     login: Mutex<Login>,
+    /// Held for the duration of a renewal.
     renewing: tokio::sync::Mutex<()>,
 }
 
@@ -36,10 +39,14 @@ impl ActiveLogin {
         self.login.lock().unwrap().clone()
     }
 
-    /// Replaces root's login after a node has refused it. Returns `None` if the refusal is final.
+    /// Fetches a new login for root from the local socket, after a node has refused the current one.
+    ///
+    /// Returns `None` if the refusal is final, as it is for any login that did not come from the socket. An
+    /// error means that a later attempt may succeed.
     pub async fn replace_local(&self) -> Result<Option<Login>, NodeError> {
         let old = self.current();
         let Some(socket) = &old.socket else { return Ok(None) };
+
         match log_in_locally(socket, RENEWAL_TIMEOUT).await {
             Ok(new) if new.cluster_id == old.cluster_id => {
                 *self.login.lock().unwrap() = new.clone();
@@ -54,14 +61,16 @@ impl ActiveLogin {
         }
     }
 
-    /// Renews the login at this node if the node's status shows that it is due.
+    /// Renews the login over `channel` if the node's status shows that this is due. On any failure, the old
+    /// login stays in use.
     pub async fn renew_if_due(&self, channel: &Channel, status: &StatusResponse) {
         let Ok(_guard) = self.renewing.try_lock() else { return };
         let old = self.current();
-        // A renewal is a write. Without a leader it would only delay the command that is to show what is wrong.
+        // A renewal is a write. Without a leader it would only delay commands that diagnose the outage.
         if status.leader_id == 0 || !old.needs_renewal(status) {
             return;
         }
+
         let Ok(key) = KeyPair::make() else { return };
         let Ok(csr) = key.csr() else { return };
         let mut node = TrustClient::new(channel.clone());

@@ -7,9 +7,10 @@ use std::time::Duration;
 const FIRST_MS: u64 = 20;
 const LONGEST_MS: u64 = 200;
 
-/// Doubling pauses, each drawn from the upper half of its range.
+/// Exponential backoff with jitter: each pause is drawn from the upper half of a range that doubles.
 #[derive(Debug)]
 pub struct Backoff {
+    /// The upper bound of the next pause.
     range_ms: u64,
 }
 
@@ -18,7 +19,8 @@ impl Backoff {
         Backoff { range_ms: FIRST_MS }
     }
 
-    /// The next pause. `random` is any evenly distributed number.
+    /// Returns the next pause, and doubles the range up to `LONGEST_MS`. `random` is any uniformly
+    /// distributed number.
     pub fn pause(&mut self, random: u32) -> Duration {
         let range = self.range_ms;
         self.range_ms = (range * 2).min(LONGEST_MS);

@@ -1,4 +1,5 @@
-//! Many calls at a time over one stream.
+//! Multiplexes small calls (set, get and delete) over one gRPC stream. Each call has a *tag*, a sequence
+//! number that the node repeats in its answer.
 //!
 //! Invariants:
 //! - A call ends with the answer that carries its tag, or with an error when the stream ends. In that case a
@@ -28,14 +29,14 @@ use crate::fault::{Effect, Fault};
 /// The number of calls without an answer that a node accepts on one stream.
 const CALLS_MAX: usize = 1_024;
 
-/// An open stream. It ends when this is dropped.
+/// A stream of calls to one node. Dropping it closes the stream.
 pub struct CallStream {
     queue: Arc<CallQueue>,
 }
 
 /// Why a call has no answer.
 pub enum CallError {
-    /// The node does not know this method, and has executed nothing.
+    /// The node does not support the stream, and has executed nothing.
     NoSuchMethod,
     Fault(Fault),
 }
@@ -43,6 +44,7 @@ pub enum CallError {
 /// Passes calls and their answers between the callers and the task that runs the stream.
 struct CallQueue {
     state: Mutex<QueueState>,
+    /// Limits the calls in progress to `CALLS_MAX`.
     permits: Semaphore,
 }
 
@@ -53,10 +55,11 @@ struct QueueState {
     unsent: VecDeque<CallRequest>,
     /// Every call without an answer, by its tag.
     waiting: BTreeMap<u64, oneshot::Sender<Answer>>,
-    /// Wakes the connection.
+    /// Wakes the connection when there is a request to send, or when the stream is closed.
     waker: Option<Waker>,
-    /// No further call will be made.
+    /// Whether the `CallStream` was dropped, so that no further call will be made.
     closed: bool,
+    /// How the stream ended; `None` while it is running.
     end: Option<StreamEnd>,
 }
 
@@ -65,12 +68,12 @@ struct QueueState {
 enum StreamEnd {
     /// The node, or something on the way to it, did not accept the stream.
     Refused(Status),
-    /// Calls may have been executed without an answer.
+    /// The stream broke off. Unanswered calls may have been executed.
     Broken(String),
 }
 
 impl CallStream {
-    /// Must be called in a runtime, which runs the stream until it ends.
+    /// Opens a stream, and spawns the task that runs it. Must be called within a Tokio runtime.
     pub fn open(channel: Channel) -> CallStream {
         let queue = Arc::new(CallQueue { state: Mutex::default(), permits: Semaphore::new(CALLS_MAX) });
         tokio::spawn(run_stream(queue.clone(), channel));
@@ -81,6 +84,8 @@ impl CallStream {
         self.queue.state.lock().unwrap().end.is_some()
     }
 
+    /// Sends a call and waits for its answer until `deadline`. `effect` matters only once the call was sent:
+    /// a call that fails earlier is known not to have been executed.
     pub async fn call(&self, call: Call, effect: Effect, deadline: Instant) -> Result<Answer, CallError> {
         let not_sent = || CallError::Fault(Fault::timed_out(Effect::None));
         let _permit = match self.queue.permits.try_acquire() {
@@ -90,6 +95,7 @@ impl CallStream {
                 .map_err(|_| not_sent())?
                 .expect("nobody closes it"),
         };
+
         let Some(mut pending) = self.queue.enqueue(call) else {
             return Err(self.queue.error_after_end(false, effect));
         };
@@ -127,8 +133,8 @@ struct PendingCall<'a> {
 }
 
 impl PendingCall<'_> {
-    /// Withdraws the call and returns whether it had already left. This is one step, so that a call reported
-    /// as not sent is not sent a moment later.
+    /// Withdraws the call, and returns whether the connection had already taken it. Both happen under one
+    /// lock, so that a call reported as not sent is not sent a moment later.
     fn withdraw(&self) -> bool {
         let mut state = self.queue.state.lock().unwrap();
         state.waiting.remove(&self.tag);
@@ -149,7 +155,7 @@ impl Drop for PendingCall<'_> {
 }
 
 impl CallQueue {
-    /// `None` if the stream has ended.
+    /// Queues a call under a new tag, and wakes the connection. Returns `None` if the stream has ended.
     fn enqueue(&self, call: Call) -> Option<PendingCall<'_>> {
         let (sender, answer) = oneshot::channel();
         let (tag, waker) = {
@@ -163,13 +169,14 @@ impl CallQueue {
             state.waiting.insert(tag, sender);
             (tag, state.waker.take())
         };
+
         if let Some(waker) = waker {
             waker.wake();
         }
         Some(PendingCall { queue: self, tag, answer, answered: false })
     }
 
-    /// What the end of the stream means for a call.
+    /// Returns the error for a call that has no answer because the stream ended. Panics if it has not ended.
     fn error_after_end(&self, was_sent: bool, effect: Effect) -> CallError {
         let effect = if was_sent { effect } else { Effect::None };
         match &self.state.lock().unwrap().end {
@@ -182,6 +189,8 @@ impl CallQueue {
         }
     }
 
+    /// Drains `answers`, and hands each to its caller. Fails if an answer is empty, or if its tag shows that
+    /// the call was never sent.
     fn deliver_answers(&self, answers: &mut Vec<CallResponse>) -> Result<(), StreamEnd> {
         let mut state = self.state.lock().unwrap();
         for CallResponse { tag, answer } in answers.drain(..) {
@@ -191,6 +200,7 @@ impl CallQueue {
                 Some(answer) if !never_sent => answer,
                 _ => return Err(StreamEnd::Broken("the node answered a call that was never sent".into())),
             };
+
             if let Some(caller) = state.waiting.remove(&tag) {
                 // A caller that has given up needs no answer.
                 let _ = caller.send(answer);
@@ -214,6 +224,7 @@ async fn run_stream(queue: Arc<CallQueue>, channel: Channel) {
     };
 }
 
+/// Delivers the node's answers in batches until the stream ends, and returns how it ended.
 async fn receive_answers(queue: &CallQueue, mut responses: Streaming<CallResponse>) -> StreamEnd {
     let mut answers = Vec::new();
     loop {
@@ -227,7 +238,8 @@ async fn receive_answers(queue: &CallQueue, mut responses: Streaming<CallRespons
     }
 }
 
-/// Ready with at least one answer, or when the stream ends.
+/// Moves the responses that have arrived into `answers`. Pending until there is at least one, or until the
+/// stream ends, in which case the result is `Some`.
 fn take_ready(
     responses: &mut Streaming<CallResponse>,
     answers: &mut Vec<CallResponse>,
@@ -263,10 +275,10 @@ impl Drop for EndGuard {
     }
 }
 
-/// The requests that the connection takes and sends.
+/// The outgoing half of the stream, from which the connection takes the requests.
 ///
-/// Several callers often get their answers together, and each then makes its next call. The connection is
-/// woken by the first of these, and lets the others come before it takes any, so that all leave together.
+/// Several callers often get their answers together, and each then makes its next call. The first of these
+/// calls wakes the connection, which yields once to the other callers, so that all requests leave together.
 struct RequestStream {
     queue: Arc<CallQueue>,
     /// Whether other callers have had their turn since the connection was woken.
@@ -279,15 +291,19 @@ impl Stream for RequestStream {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<CallRequest>> {
         let RequestStream { queue, has_gathered } = self.get_mut();
         let mut state = queue.state.lock().unwrap();
+
         // By now the waiting callers have been notified that the remaining requests were not sent.
         if state.end.is_some() {
             return Poll::Ready(None);
         }
+
+        // Yield once, so that other callers can add their requests. A lone call is not delayed.
         if !*has_gathered && !state.unsent.is_empty() && state.waiting.len() > 1 {
             *has_gathered = true;
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
+
         match state.unsent.pop_front() {
             Some(request) => Poll::Ready(Some(request)),
             None if state.closed => Poll::Ready(None),

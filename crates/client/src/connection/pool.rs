@@ -1,15 +1,20 @@
-//! Open connections, one or more per node, and what the nodes reported about themselves.
+//! Keeps the open connections, and the status that each node reported about itself.
+//!
+//! *Given* addresses are those that the pool was created with, and *learned* ones were reported or discovered
+//! later. A *lane* is the index of one of the parallel connections to a node. A node is *formed* if it
+//! belongs to a cluster.
 //!
 //! Invariants:
 //! - A node is used only after it has identified itself. The first formed node that answers determines the
 //!   cluster. From then on an address that answers for another cluster is refused. (DHCP may give a board's
 //!   old address to a board of another cluster.)
-//! - A channel ends with its connection. So each new connection presents the current login, and is checked again.
+//! - A channel never reconnects once its node is identified. So each new connection presents the current
+//!   login, and is checked again.
 //! - Given addresses may belong to several clusters by mistake. These clusters are recorded, so that the user
 //!   can be asked before one of them is used.
 //! - Learned addresses are hints: they are tried after the given ones, and checked in the same way.
-//! - A dial ends within `CONNECT_TIMEOUT + IDENTIFY_TIMEOUT`, so a board without power costs about a
-//!   second.
+//! - Connecting and identifying end within `CONNECT_TIMEOUT + IDENTIFY_TIMEOUT`, so a board without power
+//!   costs about a second. Renewing or replacing the login adds to that time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -54,23 +59,23 @@ use crate::login::file::Login;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(1);
-/// A node that stays silent this long on an open connection, even to pings, is given up. A node that loses
-/// power does not close its connections.
+/// How often a silent connection is pinged. A node that loses power does not close its connections.
 const PING_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a ping may stay unanswered before the connection is given up.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
-/// Longest time to wait for the given addresses to identify themselves, and the time to wait after the first
-/// has answered.
+/// The longest wait for the given addresses to identify themselves.
 const IDENTIFY_ALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to wait for the other given addresses after the first formed node has answered.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
-/// Most clusters that are recorded.
+/// The maximum number of entries in `PoolState::clusters_seen`.
 const CLUSTERS_SEEN_MAX: usize = 8;
-/// Most addresses kept besides the given ones; a cluster has at most 7 members.
+/// The maximum number of learned addresses. A cluster has at most 7 members.
 pub const LEARNED_PEERS_MAX: usize = 32;
 
 /// A node that is connected and has identified itself.
 pub struct Node {
     pub peer: Peer,
-    /// As reported when the connection was opened.
+    /// The status that the node reported when the connection was opened.
     pub identity: StatusResponse,
     lane: usize,
     channel: Channel,
@@ -79,18 +84,22 @@ pub struct Node {
 
 /// How small calls are sent to a node.
 enum CallTransport {
-    /// Not used yet.
+    /// No small call has been made yet.
     Unopened,
     Stream(Arc<CallStream>),
     /// The node does not support the stream.
     Unary,
 }
 
+/// The addresses of one cluster's nodes, and the connections to them. All clones of a `Client` share it.
 pub struct Pool {
     given: Vec<Peer>,
+    /// The name or id prefix that the cluster must match; `None` accepts any cluster.
     wanted_cluster: Option<String>,
+    /// Where the members' addresses are saved; `None` if they are not to be remembered.
     cache: Option<AddressCache>,
     login: Option<ActiveLogin>,
+    /// Tells the refresh task that a request has run out of time.
     outages: Option<mpsc::Sender<()>>,
     /// Number of connections to each node.
     lanes: usize,
@@ -111,15 +120,16 @@ struct PoolState {
     members: Vec<u64>,
     /// Matching clusters that answered at given addresses, each with the address that answered.
     clusters_seen: BTreeMap<ClusterId, KnownCluster>,
-    /// One slot for each lane.
+    /// The connections to each address, indexed by lane.
     slots: BTreeMap<Peer, Vec<Arc<ConnectionSlot>>>,
 }
 
-/// Locked while dialling, so that many callers open only one connection.
+/// Holds one connection, if it is open. It is locked while dialling, so that concurrent callers open only
+/// one.
 type ConnectionSlot = tokio::sync::Mutex<Option<Arc<Node>>>;
 
 impl Node {
-    /// The node of this board, at its own socket.
+    /// Wraps a channel to the local socket of this board's node.
     pub fn local(channel: Channel, identity: StatusResponse) -> Node {
         let peer = Peer { host: "localhost".into(), port: u16::try_from(identity.port).unwrap_or_default() };
         Node { peer, identity, lane: 0, channel, transport: Mutex::new(CallTransport::Unopened) }
@@ -189,6 +199,7 @@ impl Node {
         ScrubClient::new(self.channel.clone())
     }
 
+    /// Returns the id of the node's cluster, or `None` if the node is not formed.
     pub fn cluster(&self) -> Option<ClusterId> {
         ClusterId::from_wire(&self.identity.cluster_id)
     }
@@ -203,6 +214,7 @@ impl Node {
                 Err(CallError::NoSuchMethod) => *self.transport.lock().unwrap() = CallTransport::Unary,
             }
         }
+
         let mut kv = self.kv();
         match call {
             Call::Set(request) => attempt(deadline, effect, kv.set(request)).await.map(Answer::Set),
@@ -211,6 +223,8 @@ impl Node {
         }
     }
 
+    /// Returns the call stream, and opens a new one if none is running. Returns `None` if the node is known
+    /// not to support it.
     fn stream(&self) -> Option<Arc<CallStream>> {
         let mut transport = self.transport.lock().unwrap();
         match &*transport {
@@ -231,8 +245,10 @@ impl Node {
 }
 
 impl Pool {
-    /// `cluster` is the only cluster whose nodes may be used; `None` means the first that answers. `lanes` is
-    /// the number of connections to each node.
+    /// Creates a pool without connecting. `lanes` is the number of connections to each node.
+    ///
+    /// Only nodes of `cluster` are used. If it is `None`, the pool takes the first cluster that answers and
+    /// matches `wanted_cluster`.
     pub fn new(
         given: Vec<Peer>,
         wanted_cluster: Option<String>,
@@ -258,16 +274,18 @@ impl Pool {
         self.login.as_ref().is_none_or(|login| login.current().is_signed_by(authority))
     }
 
-    /// Connects as this user of a closed cluster.
+    /// Sets the login that connections present to a closed cluster.
     pub fn with_login(self, login: Option<Login>) -> Pool {
         Pool { login: login.map(ActiveLogin::new), ..self }
     }
 
-    /// `outages` gets a message when a request has run out of time, and is closed when the pool is dropped.
+    /// Sets the channel that gets a message when a request has run out of time. It closes when the pool is
+    /// dropped.
     pub fn reporting_outages(self, outages: mpsc::Sender<()>) -> Pool {
         Pool { outages: Some(outages), ..self }
     }
 
+    /// Tells the refresh task that a request has run out of time, so that it may search for the cluster.
     pub fn report_outage(&self) {
         if let Some(outages) = &self.outages {
             let _one_is_enough = outages.try_send(());
@@ -282,13 +300,16 @@ impl Pool {
         self.state.lock().unwrap().members.contains(&node_id)
     }
 
-    /// Asks the given addresses at once to identify themselves. Once a node has answered, the addresses that
-    /// it names as members' are no longer waited for: a board without power would cost its full timeout in
-    /// each call.
+    /// Dials all given addresses in parallel, to find out whether they belong to different clusters. Does
+    /// nothing if there are fewer than two.
+    ///
+    /// Once a node has answered, the addresses of its cluster's members are no longer waited for. Otherwise a
+    /// board without power would cost its full timeout in each call.
     pub async fn identify_nodes(self: &Arc<Pool>, time: Duration) {
         if self.given.len() < 2 {
             return;
         }
+
         let mut waiting: BTreeSet<Peer> = self.given.iter().cloned().collect();
         let mut dials = JoinSet::new();
         for peer in self.given.iter().cloned() {
@@ -298,6 +319,7 @@ impl Pool {
                 (peer, node)
             });
         }
+
         let mut deadline = Instant::now() + time.min(IDENTIFY_ALL_TIMEOUT);
         while !waiting.is_empty()
             && let Ok(Some(Ok((peer, node)))) = timeout_at(deadline, dials.join_next()).await
@@ -314,17 +336,18 @@ impl Pool {
         }
     }
 
-    /// The one cluster whose nodes are used; `None` until one of them has answered.
+    /// Returns the one cluster whose nodes are used, or `None` while that is undecided.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.state.lock().unwrap().cluster
     }
 
-    /// The matching clusters that answered at given addresses.
+    /// Returns the matching clusters that have answered at given addresses.
     pub fn clusters_seen(&self) -> Vec<KnownCluster> {
         self.state.lock().unwrap().clusters_seen.values().cloned().collect()
     }
 
-    /// Every address worth a try, the most promising first.
+    /// Returns all addresses in the order in which to try them: the presumed leader, the given addresses, and
+    /// then the learned ones.
     pub fn candidates(&self) -> Vec<Peer> {
         let state = self.state.lock().unwrap();
         let mut peers: Vec<Peer> = Vec::new();
@@ -336,7 +359,7 @@ impl Pool {
         peers
     }
 
-    /// The first candidate, if its connection is already open.
+    /// Returns the connection to the first candidate, if it is open and available without waiting.
     pub fn preferred_connection(&self, lane: usize) -> Option<Arc<Node>> {
         let state = self.state.lock().unwrap();
         let peer = state.preferred.iter().chain(&self.given).chain(&state.learned).next()?;
@@ -344,6 +367,7 @@ impl Pool {
         open.clone()
     }
 
+    /// Records `peer` as the presumed leader, which later requests try first.
     pub fn prefer(&self, peer: &Peer) {
         let mut state = self.state.lock().unwrap();
         if state.preferred.as_ref() != Some(peer) {
@@ -351,7 +375,7 @@ impl Pool {
         }
     }
 
-    /// Records an address as the most promising one, even if another has to be forgotten for it.
+    /// Learns an address and makes it the first candidate, even if that evicts another learned address.
     pub fn promote(&self, peer: Peer) {
         let mut state = self.state.lock().unwrap();
         state.learned.retain(|learned| *learned != peer);
@@ -360,7 +384,8 @@ impl Pool {
         state.preferred = Some(peer);
     }
 
-    /// Records addresses of members. Texts that are not addresses are skipped.
+    /// Adds members' addresses to the learned ones while there is room. Invalid and known addresses are
+    /// skipped.
     pub fn learn<'a>(&self, addresses: impl IntoIterator<Item = &'a String>) {
         let mut state = self.state.lock().unwrap();
         for peer in addresses.into_iter().filter_map(|address| address.parse::<Peer>().ok()) {
@@ -371,12 +396,13 @@ impl Pool {
         }
     }
 
-    /// The connection whose turn it is, out of those to a node.
+    /// Picks the lane for a new request, round-robin.
     pub fn next_lane(&self) -> usize {
         self.lane_counter.fetch_add(1, Ordering::Relaxed) % self.lanes
     }
 
-    /// The open connection to a node, or a new one.
+    /// Returns the connection to `peer` in this lane, and opens it if necessary. If that fails, `peer` is no
+    /// longer presumed to be the leader.
     pub async fn dial(&self, peer: &Peer, lane: usize) -> Result<Arc<Node>, NodeError> {
         let slot = {
             let mut state = self.state.lock().unwrap();
@@ -390,12 +416,14 @@ impl Pool {
         if let Some(node) = &*slot {
             return Ok(node.clone());
         }
+
         let result = self.open(peer, lane).await;
         if result.is_err() {
             let mut state = self.state.lock().unwrap();
             state.preferred = state.preferred.take().filter(|preferred| preferred != peer);
         }
         let node = result?;
+
         // The status of an unformed node changes within seconds, so it is asked again each time.
         if node.cluster().is_some() {
             *slot = Some(node.clone());
@@ -429,6 +457,7 @@ impl Pool {
         }))
     }
 
+    /// Connects to `peer`, fetches its status, checks its cluster, and renews the login if that is due.
     async fn handshake(&self, peer: &Peer) -> Result<(Channel, StatusResponse), NodeError> {
         let login = self.login.as_ref().map(ActiveLogin::current);
         // With a login, a node must prove its identity, even on this machine: while the node is down, any
@@ -440,6 +469,7 @@ impl Pool {
             connection = connect_and_identify(peer, Some(&new)).await;
         }
         let (channel, identity) = connection?;
+
         self.check_cluster(peer, &identity)?;
         if let Some(login) = &self.login {
             login.renew_if_due(&channel, &identity).await;
@@ -447,7 +477,8 @@ impl Pool {
         Ok((channel, identity))
     }
 
-    /// Refuses a node of another cluster, and learns addresses from one of the right cluster.
+    /// Refuses a node of another cluster, and learns the members' addresses from any other node. The first
+    /// matching node decides the pool's cluster, if that is still undecided.
     fn check_cluster(&self, peer: &Peer, identity: &StatusResponse) -> Result<(), NodeError> {
         let id = ClusterId::from_wire(&identity.cluster_id);
         let own_cluster = {
@@ -466,12 +497,14 @@ impl Pool {
             }
             state.cluster
         };
+
         if let Some(id) = id
             && Some(id) != own_cluster
         {
             let text = format!("belongs to cluster \"{}\" ({}…)", identity.cluster_name, id.short());
             return Err(NodeError::Foreign(Reason::OtherCluster, text));
         }
+
         if id.is_some() {
             self.sessions.observe(identity.applied_index);
         }
@@ -492,7 +525,10 @@ impl Pool {
 }
 
 impl PoolState {
-    /// Fails if a member reports another cluster id. Only `cluster recover` causes that: a wiped node gets a new id.
+    /// Records the name and the members of the pool's cluster from the status of a node of cluster `id`.
+    ///
+    /// Fails if a known member reports another cluster id. Only `cluster recover` causes that, because a
+    /// wiped node gets a new node id.
     fn track_members(&mut self, id: ClusterId, identity: &StatusResponse) -> Result<(), NodeError> {
         let is_own = self.cluster == Some(id);
         if !is_own && self.name == identity.cluster_name && self.members.contains(&identity.node_id) {
@@ -514,6 +550,7 @@ async fn connect_and_identify(
     let is_identified = Arc::new(AtomicBool::new(false));
     let connecting = timeout(CONNECT_TIMEOUT, connect(peer, login, is_identified.clone())).await;
     let channel = connecting.map_err(|_| NodeError::Unreachable("no answer".into()))??;
+
     let mut admin = AdminClient::new(channel.clone());
     let status_call = timeout(IDENTIFY_TIMEOUT, admin.status(StatusRequest {}));
     let answer =
@@ -523,6 +560,8 @@ async fn connect_and_identify(
     Ok((channel, identity))
 }
 
+/// Opens a channel, with TLS if there is a login. A TLS channel never reconnects, and a plain one only until
+/// `is_identified` is set.
 async fn connect(
     peer: &Peer,
     login: Option<&Login>,
@@ -535,6 +574,7 @@ async fn connect(
         .http2_keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .tcp_keepalive(Some(PING_INTERVAL));
+
     let connection = match login {
         None => dial::plain_until(endpoint, is_identified).await,
         Some(login) => {
@@ -549,7 +589,7 @@ async fn connect(
     })
 }
 
-/// Why a node does not identify itself.
+/// Classifies the failure of the status call by which a node identifies itself.
 fn identify_error(status: &Status) -> NodeError {
     let fault = Fault::of(status, Effect::None);
     match fault.reason {
@@ -563,8 +603,10 @@ fn identify_error(status: &Status) -> NodeError {
     }
 }
 
-/// A server may well answer there, but it is not of our cluster or does not accept this client. Waiting does
-/// not change that.
+/// Classifies a failure to connect. `why` is the message if the node is merely unreachable.
+///
+/// In the other cases a server answers, but it is not of our cluster or does not accept this client. Waiting
+/// does not change that.
 fn dial_error(cause: &Cause, why: String) -> NodeError {
     match cause {
         Cause::NotHttp2(_) => {

@@ -3,13 +3,13 @@
 //! A round tries every known address once. A node that is named as the leader is tried next. Between rounds
 //! there is a short random pause.
 //!
-//! A request that may have been executed is sent again only if it can be repeated: a read, or a write that
-//! carries a session. Once the outcome of an attempt is unknown, only an answer settles it. If a later
-//! attempt is refused, or finds the session forgotten, this says nothing about the earlier one, which may
-//! still wait in some node's log.
+//! A request that may have been executed is sent again only if it can be repeated: a read, an idempotent
+//! change, or a write that carries a session. Once the outcome of an attempt is unknown, only an answer
+//! settles it. If a later attempt is refused, or finds the session forgotten, this says nothing about the
+//! earlier one, which may still wait in some node's log.
 //!
-//! The last part of the time is reserved for finding out what is wrong with the cluster, because "timed out"
-//! does not help the user. For the same reason, a timeout does not replace what an earlier attempt has learned.
+//! The last part of the time is reserved for the *diagnosis*, a survey of the nodes, because "timed out" does
+//! not help the user. For the same reason, a timeout does not replace an earlier, more informative failure.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -40,6 +40,8 @@ const DIAGNOSIS_TIME: Duration = Duration::from_secs(1);
 /// cluster is full, or its membership is being changed.
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The retry state of one request. Call `next_node` before each attempt and `record_failure` after a failed
+/// one, or let `send` run that loop.
 pub struct Retry {
     pool: Arc<Pool>,
     /// Which of the connections to each node this request uses.
@@ -51,22 +53,25 @@ pub struct Retry {
     /// Addresses not yet tried in this round. `None` as long as nothing has failed, because most calls need
     /// only the first node.
     queue: Option<VecDeque<Peer>>,
+    /// Addresses already tried in this round.
     tried: Vec<Peer>,
     /// The last failure of each address.
     failures: BTreeMap<Peer, NodeError>,
+    /// When a node first refused for a reason to which `REFUSED_TIMEOUT` applies.
     refused_since: Option<Instant>,
     request_kind: RequestKind,
-    /// Whether the request carries a session.
+    /// Whether the request may be sent again after an attempt whose outcome is unknown.
     repeatable: bool,
     /// An attempt whose outcome is unknown.
     in_doubt: Option<(Peer, Fault)>,
     /// Whether the cluster has already forgotten a session of this request.
     has_reopened_session: bool,
-    /// A node that knows the call has said which others do not know it.
+    /// The refusal from a node that supports the call, which names the nodes that need an upgrade.
     upgrade_error: Option<Error>,
 }
 
 impl Retry {
+    /// Starts the clock for a request that must end within `time`, including the diagnosis.
     pub fn new(pool: &Arc<Pool>, time: Duration) -> Retry {
         let now = Instant::now();
         let mut retry = Retry {
@@ -90,17 +95,19 @@ impl Retry {
         retry
     }
 
-    /// For a write that carries a session.
+    /// Like `new`, for a write that is retried even if its outcome is unknown. The write must carry a
+    /// session, or be idempotent.
     pub fn for_write(pool: &Arc<Pool>, time: Duration) -> Retry {
         Retry { repeatable: true, ..Retry::new(pool, time) }
     }
 
-    /// For an operator's request to the cluster itself.
+    /// Like `new`, but an unknown outcome is worded for an administrative request.
     pub fn for_admin(pool: &Arc<Pool>, time: Duration) -> Retry {
         Retry { request_kind: RequestKind::Operation, ..Retry::new(pool, time) }
     }
 
-    /// Progress was made, so the time starts again, and earlier failures explain nothing.
+    /// Restarts the time limit after the request has made progress. Also resets the backoff, and forgets the
+    /// failures of each address, which no longer explain anything.
     pub fn extend(&mut self, time: Duration) {
         self.started_at = Instant::now();
         self.diagnose_until = self.started_at + time;
@@ -119,22 +126,27 @@ impl Retry {
         self.retry_until.min(Instant::now() + ATTEMPT_TIMEOUT)
     }
 
-    /// The next node of a formed cluster that answers; waits as needed.
+    /// Returns a connection to the next formed node to try, pausing between rounds. Fails when time runs out,
+    /// or when a round shows that waiting cannot help.
     pub async fn next_node(&mut self) -> Result<Arc<Node>, Error> {
         loop {
             if Instant::now() >= self.retry_until {
                 return Err(self.give_up().await);
             }
+
+            // Fast path: the first attempt uses an open connection without building the queue.
             if self.queue.is_none()
                 && let Some(node) = self.pool.preferred_connection(self.lane)
             {
                 return Ok(node);
             }
+
             let Some(peer) = self.queue.get_or_insert_with(|| self.pool.candidates().into()).pop_front()
             else {
                 self.end_round().await?;
                 continue;
             };
+
             self.tried.push(peer.clone());
             match timeout_at(self.retry_until, self.pool.dial(&peer, self.lane)).await {
                 Ok(Ok(node)) if node.cluster().is_some() => return Ok(node),
@@ -145,10 +157,12 @@ impl Retry {
         }
     }
 
-    /// The next node; the leader, if any node knows it. For streams, which are expensive to send twice.
+    /// Like `next_node`, but returns the leader that this node named when it was connected, if that leader is
+    /// reachable and untried in this round. This saves a redirect, which is expensive for a stream.
     pub async fn next_leader(&mut self) -> Result<Arc<Node>, Error> {
         let node = self.next_node().await?;
         self.queue_other_nodes(&node.peer);
+
         let identity = &node.identity;
         let leader = identity
             .members
@@ -163,6 +177,7 @@ impl Retry {
         if self.tried.contains(&leader) {
             return Ok(node);
         }
+
         match timeout_at(self.retry_until, self.pool.dial(&leader, self.lane)).await {
             Ok(Ok(leader_node)) if leader_node.cluster().is_some() => {
                 self.put_first(node.peer.clone());
@@ -192,11 +207,13 @@ impl Retry {
         }
     }
 
-    /// Records a failed attempt. `Err` if the request must not be sent again.
+    /// Records a failed attempt, and decides which node to try next. Returns the request's final error if it
+    /// must not be sent again.
     pub async fn record_failure(&mut self, node: &Arc<Node>, fault: Fault) -> Result<(), Error> {
         if fault.broken {
             self.pool.disconnect(node).await;
         }
+
         match fault.outcome {
             // This attempt was not executed. The earlier one may have been, and the session that recorded it
             // is forgotten.
@@ -227,6 +244,8 @@ impl Retry {
                 }
             }
         }
+
+        // These refusals may be permanent, so they are retried only briefly.
         let may_last = matches!(fault.reason, Reason::NoRoom | Reason::Busy | Reason::ProtocolVersion);
         if may_last && self.in_doubt.is_none() {
             let since = *self.refused_since.get_or_insert_with(Instant::now);
@@ -234,17 +253,21 @@ impl Retry {
                 return Err(explain::refusal(&node.peer, &fault));
             }
         }
+
         self.queue_other_nodes(&node.peer);
-        // A new session can be used at this node at once. If even that one is unknown, there is no hurry.
+        // Retry at this node at once, with a new session. If that one expires too, the node waits for its
+        // turn.
         if fault.expired.is_some() && !std::mem::replace(&mut self.has_reopened_session, true) {
             self.put_first(node.peer.clone());
         }
+
         let failure = NodeError::Refused(fault.reason, fault.message.clone());
         if fault.is_client_timeout() {
             self.skip_silent(node.peer.clone(), failure);
         } else {
             self.skip(node.peer.clone(), failure);
         }
+
         if let Some(leader) = fault.leader.and_then(|address| address.parse::<Peer>().ok()) {
             self.pool.prefer(&leader);
             // An address that was already tried waits for the next round, because two nodes may each take the
@@ -256,7 +279,8 @@ impl Retry {
         Ok(())
     }
 
-    /// The error of the request. If the outcome of an attempt is unknown, the error says only that.
+    /// Returns the error to report for the request: `error`, unless an attempt's outcome is unknown. That
+    /// takes precedence, and is reported with a diagnosis.
     pub async fn final_error(&self, error: Error) -> Error {
         match &self.in_doubt {
             Some((peer, fault)) => self.unknown_outcome(peer, fault, &self.diagnose().await),
@@ -264,7 +288,8 @@ impl Retry {
         }
     }
 
-    /// Queues the other candidates, because the first node was not enough.
+    /// Starts the first round with all candidates except `first`, which counts as tried. Does nothing if a
+    /// round has already started.
     fn queue_other_nodes(&mut self, first: &Peer) {
         if self.queue.is_none() {
             self.queue = Some(self.pool.candidates().into_iter().filter(|peer| peer != first).collect());
@@ -279,12 +304,14 @@ impl Retry {
         }
     }
 
+    /// Records why `peer` did not serve the request.
     fn skip(&mut self, peer: Peer, failure: NodeError) {
         log::debug!(peer:% = peer, miss:? = failure; "next node");
         self.failures.insert(peer, failure);
     }
 
-    /// For an attempt that timed out, perhaps only because the deadline cut it short.
+    /// Records a timeout at `peer`, unless its earlier failure says more. The attempt may have timed out only
+    /// because the deadline cut it short.
     fn skip_silent(&mut self, peer: Peer, failure: NodeError) {
         let is_outdated = match self.failures.get(&peer) {
             // A node that has redirected may have become the leader since.
@@ -298,6 +325,8 @@ impl Retry {
         }
     }
 
+    /// Builds the error for an attempt whose outcome is unknown, and appends any specific refusal of another
+    /// attempt.
     fn unknown_outcome(&self, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
         let mut error = explain::unknown(self.request_kind, peer, fault, survey);
         if let Some(refusal) = explain::best_refusal(&self.failures)
@@ -309,12 +338,15 @@ impl Retry {
         error
     }
 
+    /// Pauses, and then starts the next round. Fails instead if waiting cannot help and no attempt is in
+    /// doubt.
     async fn end_round(&mut self) -> Result<(), Error> {
         if self.in_doubt.is_none()
             && let Some(error) = explain::permanent_failure(&self.failures)
         {
             return Err(error);
         }
+
         let pause = self.backoff.pause(random());
         sleep(pause.min(self.retry_until.saturating_duration_since(Instant::now()))).await;
         self.queue = Some(self.pool.candidates().into());
@@ -322,6 +354,7 @@ impl Retry {
         Ok(())
     }
 
+    /// Reports an outage to the pool, and builds the error for a request that has run out of time.
     async fn give_up(&self) -> Error {
         self.pool.report_outage();
         let survey = self.diagnose().await;
@@ -331,6 +364,7 @@ impl Retry {
         }
     }
 
+    /// Surveys the nodes within the time that is reserved for the diagnosis.
     async fn diagnose(&self) -> Survey {
         let time_left = self.diagnose_until.saturating_duration_since(Instant::now());
         Survey::take(&self.pool, time_left.min(DIAGNOSIS_TIME)).await
@@ -350,7 +384,8 @@ pub async fn attempt<T>(
     }
 }
 
-/// The next message of a stream without effect; `None` at its end.
+/// Waits for the next message of a stream, and returns `None` at its end. The call must be safe to repeat,
+/// because a failure is judged with `Effect::None`.
 pub async fn next_message<T>(deadline: Instant, stream: &mut Streaming<T>) -> Result<Option<T>, Fault> {
     match timeout_at(deadline, stream.message()).await {
         Ok(Ok(message)) => Ok(message),

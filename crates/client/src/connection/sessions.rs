@@ -22,14 +22,15 @@ use proto::v1;
 
 use crate::error::{Error, Kind};
 
-/// Most sessions kept for later writes: as many as the calls of four full streams, and less than half of what
-/// a cluster remembers.
+/// The maximum number of idle sessions: enough for the calls of four full streams, and less than half of the
+/// number that a cluster remembers.
 const IDLE_MAX: usize = 4_096;
 
-/// The right to one write at a time.
+/// A session, which carries one write at a time.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Session {
     id: u64,
+    /// The newest applied index that was known when the session was opened.
     opened: u64,
     /// The serial number of the write in flight, or of the last one.
     serial: u64,
@@ -37,7 +38,7 @@ pub struct Session {
     last_used_index: u64,
 }
 
-/// The sessions of one cluster that carry no write.
+/// A pool of idle sessions for one cluster.
 #[derive(Default)]
 pub struct Sessions {
     state: Mutex<SessionsState>,
@@ -47,12 +48,12 @@ pub struct Sessions {
 struct SessionsState {
     /// The largest index that a node is known to have applied.
     applied: u64,
-    /// In the order of their last use.
+    /// The sessions that carry no write, the least recently used first.
     idle: VecDeque<Session>,
 }
 
 impl Session {
-    /// What each attempt at the write carries, so that the cluster recognises it.
+    /// Returns the stamp that each attempt at the write carries, by which the cluster recognises a retry.
     pub fn stamp(&self) -> v1::Session {
         v1::Session { id: self.id, opened: self.opened, serial: self.serial }
     }
@@ -65,7 +66,8 @@ impl Sessions {
         state.applied = state.applied.max(index);
     }
 
-    /// Takes a session for one write.
+    /// Takes the most recently used session and advances its serial number, or opens a new session if none is
+    /// idle.
     pub fn take(&self) -> Result<Session, Error> {
         let opened = {
             let mut state = self.state.lock().unwrap();
@@ -74,6 +76,7 @@ impl Sessions {
             }
             state.applied
         };
+
         let id = getrandom::u64().map_err(|error| {
             Error::new(
                 Kind::NotExecuted,
@@ -96,8 +99,8 @@ impl Sessions {
         }
     }
 
-    /// The session for the next attempt at a write, after one that failed. `expired`: what
-    /// [`replace`](Sessions::replace) needs, if the cluster has forgotten the session.
+    /// Returns the session for retrying a failed write, which is normally the same one. If the cluster has
+    /// forgotten it, `expired` has the index with which to [`replace`](Sessions::replace) it.
     pub fn for_retry(&self, session: Session, expired: Option<u64>) -> Result<Session, Error> {
         match expired {
             Some(index) => self.replace(&session, index),
@@ -129,10 +132,12 @@ mod tests {
         let b = sessions.take().unwrap();
         assert_ne!(a.id, b.id);
         assert_eq!((a.opened, a.serial, b.opened, b.serial), (7, 1, 7, 1));
+
         let first = a.id;
         let second = b.id;
         sessions.release(a, 8);
         sessions.release(b, 9);
+
         let again = sessions.take().unwrap();
         assert_eq!((again.id, again.opened, again.serial), (second, 7, 2));
         let other = sessions.take().unwrap();
@@ -171,6 +176,7 @@ mod tests {
         sessions.release(expiring, 11);
         let expiring = sessions.take().unwrap();
         sessions.release(after, 12);
+
         let new = sessions.replace(&expiring, 50).unwrap();
         assert_eq!((new.id, new.serial), (survivor, 2));
         let new = sessions.replace(&new, 50).unwrap();

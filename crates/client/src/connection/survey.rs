@@ -13,7 +13,8 @@ use crate::connection::pool::Pool;
 use crate::fault::NodeError;
 use crate::survey::Survey;
 
-/// A follower that has just started may know only where the leader is, and the leader knows where all are.
+/// The number of rounds after the first. A follower that has just started may know only the leader's address,
+/// and the leader knows those of all members.
 const FURTHER_ROUNDS: usize = 2;
 
 impl Survey {
@@ -25,6 +26,7 @@ impl Survey {
         let mut survey = Survey::default();
         let mut asked = pool.candidates();
         survey.query_peers(pool, &asked, time / 2).await;
+
         for _ in 0..FURTHER_ROUNDS {
             let time_left = deadline.saturating_duration_since(Instant::now());
             let further = survey.further_addresses(&asked);
@@ -34,7 +36,7 @@ impl Survey {
         survey
     }
 
-    /// The addresses of the members that have not answered, except those that were asked.
+    /// Returns the addresses of the members that have not answered, except those in `asked`.
     fn further_addresses(&self, asked: &[Peer]) -> Vec<Peer> {
         let answering_ids: BTreeSet<u64> = self.answers.iter().map(|(_, status)| status.node_id).collect();
         let members = self.answers.iter().flat_map(|(_, status)| &status.members);
@@ -48,6 +50,8 @@ impl Survey {
         Vec::from_iter(further)
     }
 
+    /// Asks `peers` for their status in parallel, and adds the results to the survey. A node that answers at
+    /// several addresses is recorded once.
     async fn query_peers(&mut self, pool: &Arc<Pool>, peers: &[Peer], time: Duration) {
         let mut queries = JoinSet::new();
         for peer in peers.iter().cloned() {
@@ -57,6 +61,7 @@ impl Survey {
                 (peer, answer.unwrap_or_else(|_| Err(NodeError::Unreachable("no answer".into()))))
             });
         }
+
         while let Some(joined) = queries.join_next().await {
             match joined.expect("asking a node does not panic") {
                 (peer, Ok(status))
@@ -68,11 +73,13 @@ impl Survey {
                 (peer, Err(failure)) => self.silent.push((peer, failure)),
             }
         }
+
         self.answers.sort_by_key(|(_, status)| status.node_id);
         self.silent.sort_by(|(a, _), (b, _)| a.cmp(b));
     }
 }
 
+/// Asks one node for its current status. Reconnects once if the pooled connection has ended.
 async fn fetch_status(pool: &Pool, peer: &Peer, time: Duration) -> Result<StatusResponse, NodeError> {
     let node = pool.dial(peer, 0).await?;
     let answer = match node.status(time).await {
@@ -83,6 +90,7 @@ async fn fetch_status(pool: &Pool, peer: &Peer, time: Duration) -> Result<Status
         }
         answer => answer,
     };
+
     if answer.is_err() {
         pool.disconnect(&node).await;
     }

@@ -1,5 +1,9 @@
-//! Ways to obtain a login: with a token, whose secret is proven to a node of the cluster that the token
-//! names, or as root on a board.
+//! Obtains a login to a closed cluster, in one of two ways:
+//!
+//! - With a token. The node proves that it belongs to the token's cluster, and the client then proves that it
+//!   knows the token's secret.
+//! - As root on a board, through the node's local socket. Helpers for other calls to that socket are here
+//!   too.
 
 use std::path::Path;
 use std::time::Duration;
@@ -21,18 +25,19 @@ use crate::login::file::Login;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(15);
-/// A node answers its own board at once or not at all.
+/// The longest wait at the local socket. A node answers its own board at once or not at all.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Most nodes dialled in one round, all at once. Anybody can announce nodes that never answer, so the next
-/// round continues with the nodes after them.
+/// The maximum number of nodes that one round dials, in parallel. Anybody can announce nodes that never
+/// answer, so the next round continues with the nodes after them.
 const DIALLED_MAX: usize = 32;
-/// Most leaders tried in one round because members named them.
+/// The maximum number of redirects to a leader that one round follows.
 const REDIRECTS_MAX: usize = 4;
-/// There are several rounds, so that an election can end in between.
+/// The number of rounds of dialling. There are several, so that an election can end in between.
 const ROUNDS: usize = 4;
 const ROUND_PAUSE: Duration = Duration::from_millis(700);
 
-/// Logs in at one of these nodes, or at the leader that they name, within this time.
+/// Exchanges a token for a login, at one of `peers` or at the leader that they name. Ends within `time`. The
+/// login is not stored.
 pub async fn log_in(token: &Token, name: &str, peers: &[Peer], time: Duration) -> Result<Login, Error> {
     let mut applicant = Applicant::new(token, name)?;
     let rounds = async {
@@ -47,22 +52,27 @@ pub async fn log_in(token: &Token, name: &str, peers: &[Peer], time: Duration) -
         }
         Ok(None)
     };
+
     let login = timeout(time, rounds).await.unwrap_or(Ok(None))?;
     login.ok_or(applicant.last_error)
 }
 
+/// The state of one `log_in` call, across all its attempts.
 struct Applicant<'a> {
     token: &'a Token,
     name: &'a str,
     key: KeyPair,
-    /// Every attempt sends the same request, so that the token is not used again if an answer was lost.
+    /// The certificate signing request. Every attempt sends the same one, so that a retry after a lost answer
+    /// does not count as another use of the token.
     csr: Vec<u8>,
     /// Why there is no login yet. A member's answer takes precedence over an address without a member.
     last_error: Error,
     reached_member: bool,
 }
 
+/// An error, and the leader's address if the node redirected to it.
 type ErrorWithLeader = (Error, Option<String>);
+/// A connection to a node that has proven that it belongs to the token's cluster.
 type PinnedConnection = (Peer, Channel, Proof);
 
 impl<'a> Applicant<'a> {
@@ -73,7 +83,8 @@ impl<'a> Applicant<'a> {
         Ok(Applicant { token, name, key, csr, last_error, reached_member: false })
     }
 
-    /// `None` if another attempt may succeed.
+    /// Runs one round: dials `peers` in parallel, and asks them for a login in the order in which they
+    /// connect. Returns `None` if another round may succeed. An error is final.
     async fn try_peers(&mut self, peers: impl Iterator<Item = Peer>) -> Result<Option<Login>, Error> {
         let ca_hash = self.token.ca_hash;
         let mut dials: JoinSet<Result<PinnedConnection, Error>> =
@@ -89,6 +100,7 @@ impl<'a> Applicant<'a> {
                     continue;
                 }
             };
+
             self.reached_member = true;
             match self.request_login(&peer, channel, &proof).await {
                 Ok(mut login) => {
@@ -114,6 +126,8 @@ impl<'a> Applicant<'a> {
         Ok(None)
     }
 
+    /// Proves the token's secret to one node, and checks that the resulting login trusts the token's
+    /// authority.
     async fn request_login(
         &self,
         peer: &Peer,
@@ -126,6 +140,7 @@ impl<'a> Applicant<'a> {
             csr: self.csr.clone().into(),
             who: Some(Who::Client(v1::ClientApplicant { name: self.name.into() })),
         };
+
         let mut client = TrustClient::new(channel);
         let answer = timeout(ADMIT_TIMEOUT, client.admit(request)).await;
         let answer = answer.map_err(|_| (unreachable(peer, "no answer"), None))?;
@@ -144,6 +159,7 @@ impl<'a> Applicant<'a> {
                 reason => (Error::new(Kind::NotExecuted, fault.message, "try again").because(reason), None),
             }
         })?;
+
         let login = Login::of(answer.into_inner(), &self.key).map_err(|error| (error, None))?;
         if !login.trusts(&self.token.ca_hash) {
             let message = "the node's certificate is of another authority than the token's";
@@ -158,6 +174,7 @@ async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<PinnedConnectio
     let endpoint = Endpoint::from_shared(format!("http://{peer}"))
         .map_err(|why| unreachable(&peer, &why.to_string()))?;
     let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
+
     let connection = dial::one_session(endpoint, trust::pinned_config(ca_hash), trust::joining_name()).await;
     let (channel, proof) = connection.map_err(|error| match dial::cause(&error) {
         Cause::Untrusted(_) => other_cluster_error(&peer),
@@ -197,10 +214,12 @@ async fn request_local_login(socket: &Path) -> Result<Login, Error> {
     let channel = local(socket).await?;
     let mut trust = TrustClient::new(channel.clone());
     let mut admin = AdminClient::new(channel);
+
     let key = KeyPair::make().map_err(key_error)?;
     let csr = key.csr().map_err(key_error)?;
     let answer = response_body(trust.local_login(v1::RenewRequest { csr: csr.into() }).await)?;
     let status = response_body(admin.status(v1::StatusRequest {}).await)?;
+
     let mut login = Login::of(answer, &key)?;
     let local_peer = Peer { host: "127.0.0.1".into(), port: u16::try_from(status.port).unwrap_or_default() };
     login.peers.insert(0, local_peer);
@@ -208,14 +227,14 @@ async fn request_local_login(socket: &Path) -> Result<Login, Error> {
     Ok(login)
 }
 
-/// The status of the node on this board, which it reports without needing other nodes.
+/// Fetches the status of this board's node, which needs no other nodes.
 pub async fn local_status(socket: &Path, time: Duration) -> Result<v1::StatusResponse, Error> {
     let call =
         async { response_body(AdminClient::new(local(socket).await?).status(v1::StatusRequest {}).await) };
     with_local_timeout(socket, time, call).await
 }
 
-/// The authorities of this board's cluster, with their private keys.
+/// Fetches the certificate authorities of this board's cluster, with their private keys.
 #[doc(hidden)]
 pub async fn saved_authority(socket: &Path, time: Duration) -> Result<v1::SavedAuthority, Error> {
     let call = async {
@@ -230,7 +249,8 @@ fn response_body<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result
     answer.map(tonic::Response::into_inner).map_err(|status| refused(&status))
 }
 
-/// The timeout is necessary because the kernel accepts connections even for a node that hangs.
+/// Waits for an answer from the local socket for `time`, but at most for `LOCAL_TIMEOUT`. A timeout is
+/// necessary because the kernel accepts connections even for a node that hangs.
 pub(crate) async fn with_local_timeout<T>(
     socket: &Path,
     time: Duration,
@@ -247,7 +267,7 @@ pub(crate) async fn with_local_timeout<T>(
     })
 }
 
-/// Connects to the node through its own socket.
+/// Connects to this board's node through its local socket.
 #[doc(hidden)]
 pub async fn local(socket: &Path) -> Result<Channel, Error> {
     let endpoint = Endpoint::from_static("http://local").connect_timeout(CONNECT_TIMEOUT);
@@ -264,7 +284,7 @@ pub async fn local(socket: &Path) -> Result<Channel, Error> {
     })
 }
 
-/// The error for a request that a node refused.
+/// Converts a node's refusal to an error, which is `Kind::Rejected` if retrying cannot help.
 #[doc(hidden)]
 pub fn refused(status: &tonic::Status) -> Error {
     let fault = Fault::of(status, Effect::None);
@@ -272,6 +292,7 @@ pub fn refused(status: &tonic::Status) -> Error {
     Error::new(kind, fault.message, "").because(fault.reason)
 }
 
+/// Returns whether retrying cannot help after a refusal for this reason.
 fn is_final(reason: Reason) -> bool {
     matches!(
         reason,

@@ -30,11 +30,13 @@ use crate::error::{Error, Kind};
 use crate::home;
 use crate::random::random;
 
-/// A larger file is not ours.
+/// A larger login file is reported as damaged without being read.
 const FILE_MAX_BYTES: u64 = 64 << 10;
 /// The bits for the group and for everybody in a file's mode.
 const GROUP_AND_OTHER_BITS: u32 = 0o077;
+/// The maximum number of addresses that a new login takes from the node's answer.
 const ADDRESSES_MAX: usize = 16;
+/// The version of the file format.
 const FORMAT: u32 = 1;
 
 /// A user's login to one cluster.
@@ -43,22 +45,24 @@ pub struct Login {
     /// The id in the cluster's certificates. After a recovery the nodes report another id.
     pub cluster_id: ClusterId,
     pub cluster_name: String,
-    /// Where the cluster's nodes were.
+    /// The addresses of the cluster's nodes when the user logged in.
     pub peers: Vec<Peer>,
     pub(super) credentials: Credentials,
+    /// The cluster time at the last issue or renewal, in seconds since 1970. TLS uses it as the current time.
     time_s: u64,
-    /// Where the login is stored, if it is.
+    /// The directory that the login was read from, if any. Renewals are saved there.
     store: Option<Logins>,
     /// The node's socket, if the login came from there.
     pub(crate) socket: Option<PathBuf>,
 }
 
-/// The logins of a user, by cluster.
+/// A directory that stores a user's logins, in one file per cluster.
 #[derive(Clone, Debug)]
 pub struct Logins {
     dir: PathBuf,
 }
 
+/// The TOML form of a login. The cluster's id is in the file's name.
 #[derive(Serialize, Deserialize)]
 struct OnDisk {
     format: u32,
@@ -68,7 +72,8 @@ struct OnDisk {
     stored: NodeCredentials,
 }
 
-/// The fields that a user's login and a node's credentials file have in common.
+/// The fields that a user's login and a node's credentials file have in common. The key and the certificates
+/// are in Base64.
 #[derive(Serialize, Deserialize)]
 struct NodeCredentials {
     time_s: u64,
@@ -96,6 +101,7 @@ impl Login {
             |why: &str| Error::new(Kind::Verification, format!("the node answered with {why}"), "");
         let certificate = answer.certificate.ok_or_else(|| bad_answer("no certificate"))?;
         let cluster_id = ClusterId::from_wire(&answer.cluster_id).ok_or_else(|| bad_answer("no cluster"))?;
+
         let login = Login {
             cluster_id,
             cluster_name: answer.cluster_name,
@@ -114,14 +120,15 @@ impl Login {
             store: None,
             socket: None,
         };
+
         match login.check() {
             Ok(()) => Ok(login),
             Err(why) => Err(bad_answer(&format!("an unusable certificate: {why}"))),
         }
     }
 
-    /// The login of a stopped node, made from `papers.toml` in its data directory. With it, other nodes
-    /// report their status and allow nothing else.
+    /// Makes a login for a stopped node from the text of `papers.toml` in its data directory. Returns `None`
+    /// if the text is invalid. With this login, other nodes report their status and allow nothing else.
     #[doc(hidden)]
     pub fn of_node(credentials_file: &str, cluster_name: &str, peers: Vec<Peer>) -> Option<Login> {
         let stored: NodeCredentials = toml::from_str(credentials_file).ok()?;
@@ -147,7 +154,7 @@ impl Login {
         self.tls().map(drop).map_err(|error| error.to_string())
     }
 
-    /// The id by which the cluster lists and revokes it; `None` for the login of a node.
+    /// Returns the id by which the cluster lists and revokes this login, or `None` for the login of a node.
     pub fn id(&self) -> Option<u64> {
         match self.credentials.subject().ok()?.who {
             Principal::Client { id, .. } => Some(id),
@@ -155,7 +162,7 @@ impl Login {
         }
     }
 
-    /// A key that this user may read, whether or not it exists.
+    /// Returns a key that this user may read, whether or not it exists.
     #[doc(hidden)]
     pub fn readable_key(&self) -> Vec<u8> {
         match self.credentials.subject() {
@@ -166,7 +173,7 @@ impl Login {
         }
     }
 
-    /// What its owner may do, in words.
+    /// Describes the login's role and key prefix, for display.
     pub fn grant(&self) -> String {
         match self.credentials.subject() {
             Ok(Subject { who: Principal::Client { grant, .. }, .. }) if grant.prefix.is_empty() => {
@@ -184,8 +191,9 @@ impl Login {
         self.credentials.authorities.iter().any(|authority| trust::hash_of(authority) == *ca_hash)
     }
 
-    /// Whether the certificate should be renewed, judging by a node's status: a twelfth of its lifetime is
-    /// over, or the cluster is about to replace its authority.
+    /// Returns whether the certificate should be renewed, judging by a node's status: a twelfth of its
+    /// lifetime is over, the newest authority has not signed it, or the cluster's list of authorities has
+    /// changed.
     pub fn needs_renewal(&self, status: &v1::StatusResponse) -> bool {
         let own_hashes =
             self.credentials.authorities.iter().map(|authority| trust::hash_of(authority).to_vec());
@@ -201,8 +209,8 @@ impl Login {
         self.credentials.signer().is_ok_and(|signer| signer == authority)
     }
 
-    /// The same user's login with a new key and the certificate that a node issued for it. It is stored where
-    /// the old one is, unless the user has logged out or in again since that was read.
+    /// Returns this login with a new key and the certificate that a node issued for it. Also replaces the
+    /// login's file, if it has one, unless the user has logged out or in again since the file was read.
     #[doc(hidden)]
     pub fn renewed(&self, certificate: v1::Certificate, key: &KeyPair) -> Result<Login, Error> {
         let answer = v1::AdmitResponse {
@@ -215,6 +223,7 @@ impl Login {
         login.peers.clone_from(&self.peers);
         login.store.clone_from(&self.store);
         login.socket.clone_from(&self.socket);
+
         if let Some(logins) = &self.store
             && logins.contains(self)
         {
@@ -223,7 +232,7 @@ impl Login {
         Ok(login)
     }
 
-    /// The TLS configuration of its connections.
+    /// Builds the TLS configuration for connections with this login.
     pub fn tls(&self) -> Result<Arc<rustls::ClientConfig>, trust::Error> {
         let now = UnixSecs(self.time_s);
         let clock: Clock = Arc::new(move || now);
@@ -241,7 +250,7 @@ impl fmt::Debug for Login {
 }
 
 impl Logins {
-    /// The user's own logins; `None` without a home directory.
+    /// Returns the current user's logins, or `None` if the user has no home directory.
     pub fn of_user() -> Option<Logins> {
         Some(Logins::at(home::config()?.join("logins")))
     }
@@ -250,13 +259,13 @@ impl Logins {
         Logins { dir }
     }
 
-    /// The logins that can be used, sorted by cluster.
+    /// Returns the usable logins, sorted by cluster id. Unlike `matching`, this skips unusable files.
     pub fn load(&self) -> Vec<Login> {
         self.read_all().into_values().filter_map(Result::ok).collect()
     }
 
-    /// The logins for the wanted cluster; several if `wanted` is ambiguous. The error names a file that
-    /// may be the right one but cannot be used.
+    /// Returns the logins for the wanted cluster, or all logins for `None`. There may be several if `wanted`
+    /// is ambiguous. Fails if a file that may be the right one cannot be used.
     pub fn matching(&self, wanted: Option<&str>) -> Result<Vec<Login>, Error> {
         let mut matching = Vec::new();
         let mut unusable = Vec::new();
@@ -269,8 +278,9 @@ impl Logins {
                 Err(error) => unusable.push((cluster_id, error)),
             }
         }
-        // The name of its cluster is inside the file that cannot be read. If no other login has the wanted
-        // name, this file may be the right one.
+
+        // An unusable file reveals its cluster's id, but not its name. So it may be the right one if the id
+        // matches, or if no usable login does.
         match unusable
             .into_iter()
             .find(|(cluster_id, _)| matching.is_empty() || matches_cluster(wanted, "", Some(*cluster_id)))
@@ -280,6 +290,7 @@ impl Logins {
         }
     }
 
+    /// Reads every file that is named after a cluster id. An unreadable directory counts as empty.
     fn read_all(&self) -> BTreeMap<ClusterId, Result<Login, Error>> {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let read_entry = |path: PathBuf| {
@@ -300,6 +311,7 @@ impl Logins {
         Ok(path)
     }
 
+    /// Returns whether the cluster's file still holds this login, or a renewal of it.
     fn contains(&self, login: &Login) -> bool {
         read(&self.path_of(login), login.cluster_id).is_ok_and(|stored| stored.id() == login.id())
     }
@@ -313,6 +325,7 @@ impl Logins {
         let path = self.path_of(login);
         let write_error = |error| Error::file(format!("cannot write {}", path.display()), error);
         home::make(&self.dir).map_err(write_error)?;
+
         let encode = |bytes: &Vec<u8>| BASE64.encode(bytes);
         let contents = OnDisk {
             format: FORMAT,
@@ -325,12 +338,14 @@ impl Logins {
                 authorities: login.credentials.authorities.iter().map(encode).collect(),
             },
         };
+
         let body = toml::to_string(&contents).expect("a login always has a form");
         replace(&self.dir, &path, body.as_bytes()).map_err(write_error)?;
         Ok(path)
     }
 }
 
+/// Reads and validates a login file. Refuses a file to which other users have any access.
 fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     let shown = path.display();
     let unreadable = |error: io::Error| {
@@ -342,6 +357,7 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
                     on one of the cluster's boards makes a token";
         Error::new(Kind::File, format!("the login {shown} is damaged: {why}"), next)
     };
+
     let meta = fs::metadata(path).map_err(unreadable)?;
     let mode = meta.permissions().mode() & 0o777;
     if mode & GROUP_AND_OTHER_BITS != 0 {
@@ -358,12 +374,14 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     if meta.len() > FILE_MAX_BYTES {
         return Err(damaged("it is far too large"));
     }
+
     let text = String::from_utf8(fs::read(path).map_err(unreadable)?)
         .map_err(|_| damaged("it is not UTF-8 text"))?;
     let contents: OnDisk = toml::from_str(&text).map_err(|error| damaged(error.message()))?;
     if contents.format != FORMAT {
         return Err(damaged("it is of a later version of this program"));
     }
+
     let credentials = contents.stored.credentials().map_err(|error| damaged(&error.to_string()))?;
     let peers = contents.addresses.iter().filter_map(|address| address.parse().ok()).collect();
     let login = Login {
@@ -379,6 +397,7 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     Ok(login)
 }
 
+/// Atomically replaces the file at `path`, which is in `dir`, with one that only its owner can read.
 pub(super) fn replace(dir: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = dir.join(format!(".{:08x}.tmp", random()));
     let options = Options {
