@@ -24,7 +24,7 @@ use crate::meta::{Meta, WallTime};
 
 /// Changes of keys that are already listed wait in memory until all are. If they are more than this, they
 /// come between the other keys.
-const CHANGES_WAITING_MAX_BYTES: usize = 64 << 20;
+const DEFERRED_MAX_BYTES: usize = 64 << 20;
 
 /// One change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ pub struct Watch {
     deferred: Vec<KeyChanged>,
     deferred_bytes: usize,
     /// All keys are listed, and the changes that waited for that are delivered next.
-    is_current: bool,
+    is_deferred_due: bool,
 }
 
 /// Where the next node goes on.
@@ -114,7 +114,7 @@ impl Client {
             batch: PendingBatch::default(),
             deferred: Vec::new(),
             deferred_bytes: 0,
-            is_current: false,
+            is_deferred_due: false,
         }
     }
 }
@@ -132,7 +132,7 @@ impl Watch {
     /// the client's timeout; after one that is not `Rejected`, the next call goes on where this one ended.
     pub async fn next(&mut self) -> Result<Watched, Error> {
         loop {
-            if std::mem::take(&mut self.is_current) {
+            if std::mem::take(&mut self.is_deferred_due) {
                 self.deferred_bytes = 0;
                 return Ok(Watched::Changes(std::mem::take(&mut self.deferred)));
             }
@@ -143,8 +143,8 @@ impl Watch {
                 },
                 Some((node, stream)) => match stream.message().await {
                     Ok(Some(response)) => response,
-                    ended => {
-                        if let Err(status) = ended {
+                    result => {
+                        if let Err(status) = result {
                             let fault = Fault::of(&status, Effect::None);
                             log::debug!(
                                 node:% = node.peer, why = fault.message.as_str();
@@ -190,8 +190,8 @@ impl Watch {
                         // All others have been asked since it said so the first time.
                         Some(_) if too_old.iter().any(|(peer, _)| *peer == node.peer) => {
                             let earliest = too_old.iter().map(|(_, begin_after)| *begin_after).min();
-                            let lists = matches!(self.position, ResumePoint::Listing(_));
-                            let begin_after = earliest.filter(|_| !lists).unwrap_or(0);
+                            let is_listing = matches!(self.position, ResumePoint::Listing(_));
+                            let begin_after = if is_listing { 0 } else { earliest.unwrap_or(0) };
                             return Ok(OpenResult::TooOld { begin_after });
                         }
                         Some(begin_after) => too_old.push((node.peer.clone(), begin_after)),
@@ -223,7 +223,9 @@ impl Watch {
         for change in changes {
             let change = parse_change(change)?;
             match &self.position {
-                ResumePoint::Listing(mark) if !self.batch.is_next(mark.as_ref(), &change) => {
+                ResumePoint::Listing(progress)
+                    if !self.batch.continues_listing(progress.as_ref(), &change) =>
+                {
                     self.batch.deferred.push(change);
                 }
                 _ => self.batch.changes.push(change),
@@ -240,13 +242,13 @@ impl Watch {
             _ => self.position = ResumePoint::After(complete),
         }
         if current {
-            self.is_current = true;
+            self.is_deferred_due = true;
             // The last page is empty, unless keys came after it was read. These are changes.
             self.deferred.extend(changes);
             self.deferred.sort_by_key(|change| change.revision);
             return Ok(Some(Watched::Current));
         }
-        if self.deferred_bytes > CHANGES_WAITING_MAX_BYTES {
+        if self.deferred_bytes > DEFERRED_MAX_BYTES {
             self.deferred_bytes = 0;
             changes.append(&mut self.deferred);
         }
@@ -262,8 +264,8 @@ enum OpenResult {
 impl PendingBatch {
     /// Whether this is the next key of a listing, and not a change of one that was listed. Only listed keys
     /// come in byte order.
-    fn is_next(&self, mark: Option<&Listed>, change: &KeyChanged) -> bool {
-        let last = self.changes.last().map(|last| &last.key).or(mark.map(|mark| &mark.key));
+    fn continues_listing(&self, progress: Option<&Listed>, change: &KeyChanged) -> bool {
+        let last = self.changes.last().map(|last| &last.key).or(progress.map(|progress| &progress.key));
         matches!(change.what, What::Put { .. }) && last.is_none_or(|last| change.key > *last)
     }
 }
@@ -351,7 +353,7 @@ mod tests {
         changes.iter().map(|change| (String::from_utf8_lossy(&change.key).into(), change.revision)).collect()
     }
 
-    fn these(keys: &[(&str, u64)]) -> Vec<(String, u64)> {
+    fn owned(keys: &[(&str, u64)]) -> Vec<(String, u64)> {
         keys.iter().map(|(key, revision)| ((*key).into(), *revision)).collect()
     }
 
@@ -365,7 +367,7 @@ mod tests {
         assert_eq!(watch.request().after, Some(4));
         assert_eq!(watch.accept(half).unwrap(), None);
         let rest = WatchResponse { changes: vec![deleted("b", 5)], complete: 7, ..Default::default() };
-        assert_eq!(changes_of(watch.accept(rest).unwrap()), these(&[("a", 5), ("b", 5)]));
+        assert_eq!(changes_of(watch.accept(rest).unwrap()), owned(&[("a", 5), ("b", 5)]));
         assert_eq!((watch.revision(), watch.request().after), (Some(7), Some(7)));
     }
 
@@ -373,9 +375,9 @@ mod tests {
     async fn all_keys_come_once_and_then_what_changed_meanwhile() {
         let mut watch = watch(Some(0)).await;
         let first = watch.accept(page(vec![put("a", 1), put("b", 2)], "b", 4)).unwrap();
-        assert_eq!(changes_of(first), these(&[("a", 1), ("b", 2)]));
+        assert_eq!(changes_of(first), owned(&[("a", 1), ("b", 2)]));
         let second = watch.accept(page(vec![put("c", 3), put("d", 6), deleted("a", 5), put("b", 7)], "d", 7));
-        assert_eq!(changes_of(second.unwrap()), these(&[("c", 3), ("d", 6)]));
+        assert_eq!(changes_of(second.unwrap()), owned(&[("c", 3), ("d", 6)]));
         assert_eq!(watch.revision(), None);
         let WatchRequest { after, listed, .. } = watch.request();
         assert_eq!((after, listed), (Some(0), Some(Listed { key: "d".into(), revision: 7 })));
@@ -387,7 +389,7 @@ mod tests {
         };
         assert_eq!(watch.accept(last).unwrap(), Some(Watched::Current));
         assert_eq!(watch.revision(), Some(4), "a watch from there delivers all remaining changes");
-        let meanwhile = these(&[("a", 5), ("b", 7), ("b", 8), ("e", 9)]);
+        let meanwhile = owned(&[("a", 5), ("b", 7), ("b", 8), ("e", 9)]);
         assert_eq!(changes_of(Some(watch.next().await.unwrap())), meanwhile);
         assert_eq!(watch.revision(), Some(9));
     }

@@ -30,7 +30,7 @@ pub async fn buckets(client: &Client) -> Result<Vec<v1::Bucket>, Error> {
         // A cluster has no buckets while a member is of the first release.
         Err(error) if matches!(error.reason, Reason::ProtocolVersion | Reason::Busy) => Ok(Vec::new()),
         Err(error) if error.kind == Kind::Rejected => Ok(Vec::new()),
-        listed => listed,
+        result => result,
     }
 }
 
@@ -56,7 +56,7 @@ pub fn deletes_oldest(bucket: &v1::Bucket) -> bool {
 fn loss(mut objects: Vec<AgedObject>, old: &BucketRules, rules: &BucketRules) -> RuleChangeLoss {
     objects.sort_unstable_by_key(|object| object.revision);
     let is_shorter = rules.keep_s > 0 && (old.keep_s == 0 || rules.keep_s < old.keep_s);
-    let mut left: u64 = objects.iter().map(|object| object.bytes).sum();
+    let mut remaining_bytes: u64 = objects.iter().map(|object| object.bytes).sum();
     let deletes_oldest = rules.when_full() == WhenFull::DeleteOldest && rules.max_bytes > 0;
     let mut loss = RuleChangeLoss::default();
     for object in objects {
@@ -64,12 +64,12 @@ fn loss(mut objects: Vec<AgedObject>, old: &BucketRules, rules: &BucketRules) ->
             Some(age_ms) => rules.keep_s > 0 && age_ms > rules.keep_s.saturating_mul(1_000),
             None => is_shorter,
         };
-        let is_too_much = deletes_oldest && left > rules.max_bytes;
-        if is_old || is_too_much {
-            left -= object.bytes;
+        let is_over_limit = deletes_oldest && remaining_bytes > rules.max_bytes;
+        if is_old || is_over_limit {
+            remaining_bytes -= object.bytes;
             loss.objects += 1;
             loss.bytes += object.bytes;
-            loss.uncertain += u64::from(object.age_ms.is_none() && !is_too_much);
+            loss.uncertain += u64::from(object.age_ms.is_none() && !is_over_limit);
         }
     }
     loss
@@ -85,7 +85,7 @@ pub async fn loss_by(
     if !can_delete(rules) {
         return Ok(RuleChangeLoss::default());
     }
-    Ok(loss(objects(client, buckets, name).await?, &rules_of(buckets, name), rules))
+    Ok(loss(list_objects(client, buckets, name).await?, &rules_of(buckets, name), rules))
 }
 
 pub fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
@@ -94,9 +94,9 @@ pub fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
 
 /// The objects of a bucket with their ages. One without a certain time counts from the day on which the
 /// cluster began to keep such times: that is when its first bucket was made, or now if this is the first.
-async fn objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<Vec<AgedObject>, Error> {
-    let made = buckets.iter().filter_map(|bucket| bucket.created).filter(|made| made.certain);
-    let first_date = made.map(|made| made.ms).min();
+async fn list_objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<Vec<AgedObject>, Error> {
+    let creation_times = buckets.iter().filter_map(|bucket| bucket.created).filter(|time| time.certain);
+    let first_date = creation_times.map(|time| time.ms).min();
     let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
     let mut objects = Vec::new();
     while let Some(page) = listing.next_page().await? {
@@ -125,16 +125,16 @@ mod tests {
             .rev()
             .map(|number| AgedObject { revision: number, bytes: 100, age_ms: Some((10 - number) * 60_000) })
             .collect();
-        let goes = |rules| {
+        let loss_with = |rules| {
             let loss = loss(objects.clone(), &BucketRules::default(), &rules);
             (loss.objects, loss.bytes)
         };
-        assert_eq!(goes(rules(0, 0, WhenFull::DeleteOldest)), (0, 0));
-        assert_eq!(goes(rules(300, 0, WhenFull::Refuse)), (5, 500));
-        assert_eq!(goes(rules(0, 250, WhenFull::Refuse)), (0, 0), "a full bucket refuses what is new");
-        assert_eq!(goes(rules(0, 250, WhenFull::DeleteOldest)), (8, 800));
-        assert_eq!(goes(rules(300, 250, WhenFull::DeleteOldest)), (8, 800));
-        assert_eq!(goes(rules(300, 5_000, WhenFull::DeleteOldest)), (5, 500));
+        assert_eq!(loss_with(rules(0, 0, WhenFull::DeleteOldest)), (0, 0));
+        assert_eq!(loss_with(rules(300, 0, WhenFull::Refuse)), (5, 500));
+        assert_eq!(loss_with(rules(0, 250, WhenFull::Refuse)), (0, 0), "a full bucket refuses what is new");
+        assert_eq!(loss_with(rules(0, 250, WhenFull::DeleteOldest)), (8, 800));
+        assert_eq!(loss_with(rules(300, 250, WhenFull::DeleteOldest)), (8, 800));
+        assert_eq!(loss_with(rules(300, 5_000, WhenFull::DeleteOldest)), (5, 500));
     }
 
     #[test]
@@ -151,8 +151,8 @@ mod tests {
             assert_eq!((loss.objects, loss.uncertain), (lost, uncertain), "from {old_s} s to {new_s} s");
         }
         let small = rules(30, 200, WhenFull::DeleteOldest);
-        let goes = loss(objects, &BucketRules::default(), &small);
-        assert_eq!((goes.objects, goes.uncertain), (3, 1), "the first goes for the size anyway");
+        let small_loss = loss(objects, &BucketRules::default(), &small);
+        assert_eq!((small_loss.objects, small_loss.uncertain), (3, 1), "the first goes for the size anyway");
     }
 
     #[test]

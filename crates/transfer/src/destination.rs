@@ -15,12 +15,12 @@ pub struct PathMapper {
     folder: Arc<Folder>,
     files: NestedKeyFilter,
     /// Names in lower case, if the folder is case-insensitive.
-    names: HashSet<String>,
+    lowercase_paths: HashSet<String>,
 }
 
 impl PathMapper {
     pub fn new(folder: Arc<Folder>) -> PathMapper {
-        PathMapper { folder, files: NestedKeyFilter::default(), names: HashSet::new() }
+        PathMapper { folder, files: NestedKeyFilter::default(), lowercase_paths: HashSet::new() }
     }
 
     /// The path of a key below the folder; `None` if it only stands for a folder, which is made. An error
@@ -36,7 +36,7 @@ impl PathMapper {
         if !self.files.accept(name) {
             return Err("another key is a file where this one needs a folder".into());
         }
-        if self.folder.ignores_case() && !self.names.insert(path.to_string_lossy().to_lowercase()) {
+        if self.folder.ignores_case() && !self.lowercase_paths.insert(path.to_string_lossy().to_lowercase()) {
             return Err("another key differs only in case, which this file system ignores".into());
         }
         Ok(Some(path))
@@ -61,8 +61,8 @@ pub fn existing(
 ) -> Result<ExistingFile, String> {
     match folder.look(path).map_err(|error| error.to_string())? {
         Found::Nothing => Ok(ExistingFile::Nothing),
-        Found::File { size: own_size } => {
-            let is_same = own_size == size && hash.is_some() && folder.hash(path).ok() == hash;
+        Found::File { size: file_size } => {
+            let is_same = file_size == size && hash.is_some() && folder.hash(path).ok() == hash;
             Ok(if is_same { ExistingFile::Same } else { ExistingFile::Different })
         }
         Found::Folder => Err("there is a folder with this name".into()),

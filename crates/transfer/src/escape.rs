@@ -11,12 +11,12 @@ const SEPARATORS: [char; 2] = ['\u{2028}', '\u{2029}'];
 
 /// A key for people: nothing in it moves the cursor, is hidden, or reverses the direction of the text.
 pub fn escape(key: &[u8]) -> String {
-    write(key, is_visible)
+    escape_with(key, is_visible)
 }
 
 /// A key for programs that read lines of text.
 pub fn escape_line(key: &[u8]) -> String {
-    write(key, |_, c| !c.is_control() && !SEPARATORS.contains(&c))
+    escape_with(key, |_, c| !c.is_control() && !SEPARATORS.contains(&c))
 }
 
 /// The key that an escaped text stands for; `None` if the text is not escaped.
@@ -46,11 +46,11 @@ pub fn is_bidi_control(c: char) -> bool {
 }
 
 /// `stands` decides whether a character may stay, given the one before it.
-fn write(key: &[u8], stands: impl Fn(Option<char>, char) -> bool) -> String {
+fn escape_with(key: &[u8], is_harmless: impl Fn(Option<char>, char) -> bool) -> String {
     // A name that looks escaped would be read back as another name.
     if let Ok(text) = str::from_utf8(key)
         && unescape(key).is_none()
-        && with_previous(text).all(|(before, c)| stands(before, c))
+        && with_previous(text).all(|(before, c)| is_harmless(before, c))
     {
         return text.into();
     }
@@ -59,11 +59,11 @@ fn write(key: &[u8], stands: impl Fn(Option<char>, char) -> bool) -> String {
         for (before, c) in with_previous(part.valid()) {
             match c {
                 '\\' => text.push_str("\\\\"),
-                c if stands(before, c) => text.push(c),
-                c => hex(c.encode_utf8(&mut [0; 4]).as_bytes(), &mut text),
+                c if is_harmless(before, c) => text.push(c),
+                c => push_hex(c.encode_utf8(&mut [0; 4]).as_bytes(), &mut text),
             }
         }
-        hex(part.invalid(), &mut text);
+        push_hex(part.invalid(), &mut text);
     }
     text
 }
@@ -75,15 +75,17 @@ fn with_previous(text: &str) -> impl Iterator<Item = (Option<char>, char)> {
 /// Whether the character is visible: not a control, format, private or unassigned character, nor a space that
 /// looks like a plain one. An accent needs a letter before it, and a joiner needs something to join.
 fn is_visible(before: Option<char>, c: char) -> bool {
+    if c.is_ascii() {
+        return !c.is_ascii_control();
+    }
     match before {
-        _ if c.is_ascii() => !c.is_ascii_control(),
         Some(before) if JOINERS.contains(&c) => !before.is_ascii(),
         Some(_) => format!("a{c}").escape_debug().count() == 2,
         None => c.escape_debug().count() == 1,
     }
 }
 
-fn hex(bytes: &[u8], text: &mut String) {
+fn push_hex(bytes: &[u8], text: &mut String) {
     for byte in bytes {
         text.push_str(&format!("\\x{byte:02x}"));
     }

@@ -25,7 +25,7 @@ mod tests {
 
     #[test]
     fn one_bad_file_stops_nothing_and_a_missing_cluster_does() {
-        for (kind, reason, is_hopeless) in [
+        for (kind, reason, expected) in [
             (Kind::File, Reason::Unspecified, false),
             (Kind::Rejected, Reason::KeySize, false),
             (Kind::Verification, Reason::HashMismatch, false),
@@ -35,11 +35,7 @@ mod tests {
             (Kind::Unknown, Reason::TimedOut, true),
             (Kind::Rejected, Reason::Permission, true),
         ] {
-            assert_eq!(
-                is_fatal(&Error::new(kind, "m", "").because(reason)),
-                is_hopeless,
-                "{kind:?} {reason:?}"
-            );
+            assert_eq!(is_fatal(&Error::new(kind, "m", "").because(reason)), expected, "{kind:?} {reason:?}");
         }
     }
 }

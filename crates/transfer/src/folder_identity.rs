@@ -53,23 +53,25 @@ impl PinnedFolder {
     }
 
     pub fn check(&self) -> Result<(), Error> {
-        let gone = if self.is_in_place() { self.disks_below.first_unmounted() } else { Some(&self.path) };
-        let Some(gone) = gone else { return Ok(()) };
+        let missing_path =
+            if self.is_in_place() { self.disks_below.first_unmounted() } else { Some(&self.path) };
+        let Some(missing_path) = missing_path else { return Ok(()) };
         Err(Error::new(
             Kind::File,
             format!(
                 "{} was unplugged, unmounted or renamed meanwhile, so files may be missing",
-                gone.display()
+                missing_path.display()
             ),
             "bring it back, and run the same command again",
         ))
     }
 
     fn is_in_place(&self) -> bool {
-        let Ok(found) = fs::metadata(&self.path) else { return false };
-        let is_found = |handle: &File| handle.metadata().is_ok_and(|own| own.ino() == found.ino());
-        found.dev() == self.device
-            && self.handle.as_ref().is_none_or(is_found)
+        let Ok(current) = fs::metadata(&self.path) else { return false };
+        let is_same_inode =
+            |handle: &File| handle.metadata().is_ok_and(|pinned| pinned.ino() == current.ino());
+        current.dev() == self.device
+            && self.handle.as_ref().is_none_or(is_same_inode)
             && self.block_device.as_ref().is_none_or(|device| device.exists())
     }
 }

@@ -14,12 +14,12 @@ use client::{Error, Kind};
 
 use crate::quote::quote;
 
-const MOUNTED: &str = "/proc/self/mountinfo";
-const CONFIGURED: &str = "/etc/fstab";
+const MOUNTINFO_PATH: &str = "/proc/self/mountinfo";
+const FSTAB_PATH: &str = "/etc/fstab";
 /// Desktops create `USER/LABEL` in these when a disk is plugged in, and remove it with the disk.
-const REMOVABLE: [&str; 2] = ["/media", "/run/media"];
+const REMOVABLE_ROOTS: [&str; 2] = ["/media", "/run/media"];
 /// Where disks are mounted by hand and by desktops, without a line in /etc/fstab.
-const FOR_DISKS: [&str; 3] = ["/mnt", "/media", "/run/media"];
+const USUAL_MOUNT_ROOTS: [&str; 3] = ["/mnt", "/media", "/run/media"];
 
 /// What is mounted where, at one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub struct MountTracker {
 impl MountTable {
     /// Empty if the system does not show it.
     pub fn read() -> MountTable {
-        MountTable::parse(&fs::read(MOUNTED).unwrap_or_default())
+        MountTable::parse(&fs::read(MOUNTINFO_PATH).unwrap_or_default())
     }
 
     /// A line is `ID PARENT DEVICE ROOT POINT OPTIONS... - TYPE ...`. Later mounts cover earlier ones.
@@ -87,7 +87,7 @@ impl MountTable {
 
     /// Whether a [resolved](resolve) path is where disks are usually mounted, but on none of them.
     pub fn lacks_unlisted_disk(&self, path: &Path) -> bool {
-        !self.0.is_empty() && FOR_DISKS.iter().any(|top| self.lacks_disk(Path::new(top), path))
+        !self.0.is_empty() && USUAL_MOUNT_ROOTS.iter().any(|top| self.lacks_disk(Path::new(top), path))
     }
 
     /// The mount point of fstab whose disk a resolved path should be on, and is not.
@@ -116,7 +116,7 @@ impl MountTable {
 
 impl MountTracker {
     pub fn read() -> MountTracker {
-        MountTracker::new(MountTable::read(), &fs::read(CONFIGURED).unwrap_or_default())
+        MountTracker::new(MountTable::read(), &fs::read(FSTAB_PATH).unwrap_or_default())
     }
 
     fn new(table: MountTable, fstab: &[u8]) -> MountTracker {
@@ -142,7 +142,7 @@ impl MountTracker {
     fn is_removable(&self, path: &Path) -> bool {
         let Some(parent) = path.parent() else { return false };
         let is_user = |name| name == "root" || Path::new("/home").join(name).is_dir();
-        REMOVABLE.iter().any(|base| parent.parent() == Some(Path::new(base)))
+        REMOVABLE_ROOTS.iter().any(|base| parent.parent() == Some(Path::new(base)))
             && !self.last.0.contains_key(parent)
             && parent.file_name().is_some_and(is_user)
     }
@@ -152,7 +152,7 @@ impl MountTracker {
 /// the system's disk, and be hidden when its own comes back.
 pub fn check_listed(dir: &Path) -> Result<(), Error> {
     let dir = resolve(dir);
-    let fstab = fs::read(CONFIGURED).unwrap_or_default();
+    let fstab = fs::read(FSTAB_PATH).unwrap_or_default();
     let Some(point) = MountTable::read().bare_point_of(&dir, &fstab) else { return Ok(()) };
     let message = format!("the disk of {} is not mounted at {}", dir.display(), point.display());
     let next = format!(
@@ -173,13 +173,13 @@ pub fn resolve(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.into());
     let resolved = path
         .ancestors()
-        .find_map(|above| Some(above.canonicalize().ok()?.join(path.strip_prefix(above).ok()?)));
+        .find_map(|ancestor| Some(ancestor.canonicalize().ok()?.join(path.strip_prefix(ancestor).ok()?)));
     resolved.map_or(path, |resolved| resolved.components().collect())
 }
 
 /// The second column of /etc/fstab.
-fn mount_points(table: &[u8]) -> Vec<PathBuf> {
-    let entries = rows(table).filter(|fields| fields.len() > 1 && !fields[0].starts_with(b"#"));
+fn mount_points(fstab: &[u8]) -> Vec<PathBuf> {
+    let entries = rows(fstab).filter(|fields| fields.len() > 1 && !fields[0].starts_with(b"#"));
     entries.map(|fields| unescape(fields[1])).filter(|point| point.is_absolute()).collect()
 }
 
@@ -192,7 +192,8 @@ fn rows(text: &[u8]) -> impl Iterator<Item = Vec<&[u8]>> {
 fn unescape(mut field: &[u8]) -> PathBuf {
     let mut path = Vec::new();
     while let [first, rest @ ..] = field {
-        let digits = rest.get(..3).filter(|_| *first == b'\\').and_then(|digits| str::from_utf8(digits).ok());
+        let digits =
+            if *first == b'\\' { rest.get(..3).and_then(|digits| str::from_utf8(digits).ok()) } else { None };
         let escaped = digits.and_then(|digits| u8::from_str_radix(digits, 8).ok());
         path.push(escaped.unwrap_or(*first));
         field = if escaped.is_some() { &rest[3..] } else { rest };

@@ -17,12 +17,15 @@ pub enum LocalTarget {
 
 /// The local path of a key, given without the prefix of the folder. An error says why there is none.
 pub fn target_of(name: &[u8]) -> Result<LocalTarget, &'static str> {
+    if name.is_empty() {
+        return Ok(LocalTarget::Folder(PathBuf::new()));
+    }
     let (parts, is_folder) = match name.strip_suffix(b"/") {
         Some(parts) => (parts, true),
-        None => (name, name.is_empty()),
+        None => (name, false),
     };
     let mut path = PathBuf::new();
-    for part in parts.split(|byte| *byte == b'/').filter(|_| !name.is_empty()) {
+    for part in parts.split(|byte| *byte == b'/') {
         match part {
             b"" => return Err("it has two slashes in a row, or one at its beginning"),
             b"." | b".." => return Err("a part of it is `.` or `..`"),
@@ -42,17 +45,17 @@ pub fn last_part(key: &[u8]) -> &[u8] {
 #[derive(Default)]
 pub struct NestedKeyFilter {
     /// Files that later keys may lie below. Each of these is the beginning of the next.
-    above: Vec<Vec<u8>>,
+    prefixes: Vec<Vec<u8>>,
 }
 
 impl NestedKeyFilter {
     /// Records a key that becomes a file, unless it lies below another one. Keys must come in byte order.
     pub fn accept(&mut self, key: &[u8]) -> bool {
-        self.above.retain(|file| key.starts_with(file));
-        if self.above.iter().any(|file| key.get(file.len()) == Some(&b'/')) {
+        self.prefixes.retain(|file| key.starts_with(file));
+        if self.prefixes.iter().any(|file| key.get(file.len()) == Some(&b'/')) {
             return false;
         }
-        self.above.push(key.to_vec());
+        self.prefixes.push(key.to_vec());
         true
     }
 }

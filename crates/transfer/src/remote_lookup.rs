@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use client::{Client, Error, Item, Value, WallTime};
 
 /// Keys that are listed at first, and at most. Each further listing is twice as long.
-const FIRST_KEYS: u64 = 8;
-const MOST_KEYS: u64 = 512;
+const FIRST_LISTING_KEYS: u64 = 8;
+const LISTING_KEYS_MAX: u64 = 512;
 
 pub struct RemoteLookup {
     client: Client,
@@ -17,8 +17,8 @@ pub struct RemoteLookup {
     /// Keys of the last listing that are still ahead.
     ahead: VecDeque<Item>,
     /// How far the listings have come; `None` at the end.
-    reached: Option<Vec<u8>>,
-    keys: u64,
+    listed_through: Option<Vec<u8>>,
+    listing_limit: u64,
     now: Option<WallTime>,
 }
 
@@ -28,8 +28,8 @@ impl RemoteLookup {
             client,
             prefix: prefix.into(),
             ahead: VecDeque::new(),
-            reached: Some(Vec::new()),
-            keys: FIRST_KEYS,
+            listed_through: Some(Vec::new()),
+            listing_limit: FIRST_LISTING_KEYS,
             now: None,
         }
     }
@@ -45,30 +45,34 @@ impl RemoteLookup {
             while self.ahead.front().is_some_and(|item| item.key < key) {
                 self.ahead.pop_front();
             }
-            let Some(reached) = self.reached.as_ref().filter(|reached| key > &reached[..]) else {
+            let Some(listed_through) = self.listed_through.as_ref().filter(|last| key > &last[..]) else {
                 return Ok(self.ahead.pop_front_if(|item| item.key == key));
             };
-            let after = key_before(key).max(reached.clone());
-            let mut listing = self.client.list(&self.prefix, &after, Some(self.keys)).with_hashes();
-            let mut found = 0;
+            let after = key_before(key).max(listed_through.clone());
+            let mut listing = self.client.list(&self.prefix, &after, Some(self.listing_limit)).with_hashes();
+            let mut key_count = 0;
             while let Some(page) = listing.next_page().await? {
-                found += page.len() as u64;
+                key_count += page.len() as u64;
                 self.ahead.extend(page);
                 self.now = listing.now();
             }
-            self.reached = self.ahead.back().filter(|_| found == self.keys).map(|last| last.key.to_vec());
-            self.keys = (2 * self.keys).min(MOST_KEYS);
+            self.listed_through = if key_count == self.listing_limit {
+                self.ahead.back().map(|last| last.key.to_vec())
+            } else {
+                None
+            };
+            self.listing_limit = (2 * self.listing_limit).min(LISTING_KEYS_MAX);
         }
     }
 }
 
 /// Whether a listed value has this hash.
-pub async fn has_hash(client: &Client, there: &Item, hash: [u8; 32]) -> Result<bool, Error> {
-    Ok(match there.hash {
+pub async fn has_hash(client: &Client, item: &Item, hash: [u8; 32]) -> Result<bool, Error> {
+    Ok(match item.hash {
         Some(listed) => listed == hash,
         // Nodes of earlier versions list no hashes of small values.
         None => {
-            matches!(client.get(&there.key).await?, Some(Value::Inline(_, value)) if blake3::hash(&value) == hash)
+            matches!(client.get(&item.key).await?, Some(Value::Inline(_, value)) if blake3::hash(&value) == hash)
         }
     })
 }

@@ -27,12 +27,12 @@ pub fn more_columns(lines: &[Vec<String>], widths: &mut Vec<usize>) -> String {
             *width = cell.chars().count().max(*width);
         }
     }
-    let line = |line: &Vec<String>| {
+    let format_line = |line: &Vec<String>| {
         let cells: Vec<String> =
             line.iter().zip(widths.iter()).map(|(cell, &width)| format!("{cell:width$}")).collect();
         format!("{}\n", cells.join("  ").trim_end())
     };
-    lines.iter().map(line).collect()
+    lines.iter().map(format_line).collect()
 }
 
 /// Sorts names as people count: `pi2` comes before `pi10`.

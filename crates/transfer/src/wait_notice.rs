@@ -10,8 +10,8 @@ const NOTICE_AFTER: Duration = Duration::from_secs(3);
 /// Calls `notify` if the cluster is slow to respond, and keeps waiting.
 pub async fn with_notice<T>(work: impl Future<Output = T>, notify: impl FnOnce(&str)) -> T {
     let mut work = std::pin::pin!(work);
-    if let Ok(done) = timeout(NOTICE_AFTER, &mut work).await {
-        return done;
+    if let Ok(output) = timeout(NOTICE_AFTER, &mut work).await {
+        return output;
     }
     notify("rusty-kv: the cluster does not answer yet; waiting for it");
     work.await

@@ -23,7 +23,7 @@ use crate::CHUNK_BYTES;
 /// older than this, any further change updates its time at once.
 const SETTLED_AGE: Duration = Duration::from_secs(60);
 /// File systems in memory, which never write pages to a disk.
-const IN_MEMORY: [u32; 2] = [0x0102_1994, 0x8584_58f6];
+const IN_MEMORY_FS_TYPES: [u32; 2] = [0x0102_1994, 0x8584_58f6];
 
 pub struct MonitoredFile {
     pub file: File,
@@ -60,7 +60,7 @@ impl MonitoredFile {
     /// changed by now.
     pub async fn settle(&mut self) -> io::Result<bool> {
         if !self.is_settled {
-            self.hash = Some(self.read_all().await?);
+            self.hash = Some(self.hash_content().await?);
         }
         Ok(self.before.has_content_of(&self.stamp().await?))
     }
@@ -72,17 +72,17 @@ impl MonitoredFile {
             return Ok(false);
         }
         if self.hash.is_none() && (!self.is_settled || now.ctime != self.before.ctime) {
-            self.hash = Some(self.read_all().await?);
+            self.hash = Some(self.hash_content().await?);
         }
         Ok(self.hash.is_none_or(|known| known == *hash))
     }
 
     /// Whether the system generates the content when it is read, so that the size says nothing about it, as
     /// in /proc and /sys.
-    pub async fn is_generated(&self, bytes: u64) -> io::Result<bool> {
+    pub async fn is_generated(&self, bytes_read: u64) -> io::Result<bool> {
         let now = self.stamp().await?;
         let is_untouched = now == self.before || now.size == 0 && self.before.size == 0;
-        Ok(bytes != self.before.size && is_untouched)
+        Ok(bytes_read != self.before.size && is_untouched)
     }
 
     async fn stamp(&self) -> io::Result<FileStamp> {
@@ -90,7 +90,7 @@ impl MonitoredFile {
     }
 
     /// The hash of as many bytes as the file had at first. Afterwards the file is at its first byte again.
-    async fn read_all(&mut self) -> io::Result<blake3::Hash> {
+    async fn hash_content(&mut self) -> io::Result<blake3::Hash> {
         self.file.seek(SeekFrom::Start(0)).await?;
         let mut hasher = blake3::Hasher::new();
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
@@ -133,7 +133,8 @@ fn read_at_most(file: &mut std::fs::File, size: u64) -> io::Result<Vec<u8>> {
 fn is_settled(file: impl AsFd, meta: &Metadata) -> io::Result<bool> {
     // A time in the future comes from another clock.
     let age = SystemTime::now().duration_since(meta.modified()?).unwrap_or_default();
-    let is_in_memory = || fstatfs(file).is_ok_and(|system| IN_MEMORY.contains(&(system.f_type as u32)));
+    let is_in_memory =
+        || fstatfs(file).is_ok_and(|system| IN_MEMORY_FS_TYPES.contains(&(system.f_type as u32)));
     Ok(age > SETTLED_AGE && !is_in_memory())
 }
 

@@ -58,7 +58,7 @@ impl Client {
         sink: &mut Sink<'_>,
         progress: Progress<'_>,
     ) -> Result<Option<Meta>, Error> {
-        let mut damaged = false;
+        let mut had_wrong_hash = false;
         for _ in 0..=RESTARTS_MAX {
             let Some((value, mtime_ns)) = self.get_within(key, self.options.stall).await? else {
                 return Ok(None);
@@ -77,11 +77,12 @@ impl Client {
                 Ok(false) if sink.rewind().await? => {}
                 Ok(false) => break,
                 Err(error) => {
-                    let may_retry = error.kind == Kind::Verification && !damaged && sink.rewind().await?;
+                    let may_retry =
+                        error.kind == Kind::Verification && !had_wrong_hash && sink.rewind().await?;
                     if !may_retry {
                         return Err(error);
                     }
-                    damaged = true;
+                    had_wrong_hash = true;
                 }
             }
         }
@@ -92,8 +93,8 @@ impl Client {
 
     /// The modification time that was stored with a key's value, if it has one.
     pub async fn modified(&self, key: &[u8]) -> Result<Option<std::time::SystemTime>, Error> {
-        let found = self.get_within(key, self.options.stall).await?;
-        Ok(found.and_then(|(_, mtime_ns)| mtime_ns).map(mtime_from_wire))
+        let stored = self.get_within(key, self.options.stall).await?;
+        Ok(stored.and_then(|(_, mtime_ns)| mtime_ns).map(mtime_from_wire))
     }
 
     /// Fetches one revision. Returns false if the key has another one by now.
@@ -105,7 +106,7 @@ impl Client {
         progress: Progress<'_>,
     ) -> Result<bool, Error> {
         let hash = meta.hash.expect("a value is large if and only if it has a hash");
-        let mut fetch = Download {
+        let mut download = Download {
             key: Bytes::copy_from_slice(key),
             meta,
             hash,
@@ -116,8 +117,8 @@ impl Client {
         let mut retry = Retry::new(&self.pool, self.options.stall);
         loop {
             let node = retry.next_node().await?;
-            match fetch.stream(&node, &mut retry, self.options.stall, progress).await {
-                Ok(()) => return fetch.finish().await.map(|()| true),
+            match download.stream(&node, &mut retry, self.options.stall, progress).await {
+                Ok(()) => return download.finish().await.map(|()| true),
                 Err(AttemptError::Fault(fault)) => retry.record_failure(&node, fault).await?,
                 Err(AttemptError::Changed) => return Ok(false),
                 Err(AttemptError::Local(error)) => return Err(error),
@@ -149,8 +150,8 @@ impl Download<'_, '_> {
             let Some(Part::Chunk(chunk)) = next_part(&mut stream, retry).await? else {
                 return Err(AttemptError::Fault(Fault::silent(Effect::None, "the stream ended early")));
             };
-            let rest = self.meta.size - self.offset;
-            if chunk.len() as u64 > rest {
+            let remaining_bytes = self.meta.size - self.offset;
+            if chunk.len() as u64 > remaining_bytes {
                 return Err(AttemptError::Fault(Fault::not_understood("more bytes than the value has")));
             }
             self.sink.write(&chunk).await.map_err(AttemptError::Local)?;
@@ -178,10 +179,10 @@ impl Download<'_, '_> {
     }
 
     async fn finish(self) -> Result<(), Error> {
-        let found = self.hasher.finalize();
-        if *found.as_bytes() != self.hash {
-            let wanted = blake3::Hash::from_bytes(self.hash);
-            let message = format!("the bytes received have the hash {found}, not {wanted}");
+        let actual = self.hasher.finalize();
+        if *actual.as_bytes() != self.hash {
+            let expected = blake3::Hash::from_bytes(self.hash);
+            let message = format!("the bytes received have the hash {actual}, not {expected}");
             let next = "do not use what was written; try again, perhaps from another node with --addr";
             return Err(Error::new(Kind::Verification, message, next).because(Reason::HashMismatch));
         }

@@ -4,7 +4,7 @@ use std::{io, path::Path};
 
 use rustix::io::Errno;
 
-const FORBIDDEN: &str = "\"*:<>?\\|";
+const FORBIDDEN_CHARS: &str = "\"*:<>?\\|";
 
 /// Replaces the error of creating `path` if its last name is the likely cause.
 pub(crate) fn explain(path: &Path, error: io::Error) -> io::Error {
@@ -15,13 +15,13 @@ pub(crate) fn explain(path: &Path, error: io::Error) -> io::Error {
         _ => false,
     };
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let forbidden = name.chars().find(|letter| FORBIDDEN.contains(*letter) || letter.is_control());
-    let which = match forbidden {
+    let forbidden = name.chars().find(|letter| FORBIDDEN_CHARS.contains(*letter) || letter.is_control());
+    let flaw = match forbidden {
         Some(letter) if is_refusal => format!("with {letter:?}"),
         None if is_refusal && name.ends_with(['.', ' ']) => "that ends in a dot or a space".into(),
         _ => return error,
     };
-    let message = format!("the disk does not allow a name {which}; rename the key, or use a disk with ext4");
+    let message = format!("the disk does not allow a name {flaw}; rename the key, or use a disk with ext4");
     io::Error::new(io::ErrorKind::InvalidFilename, message)
 }
 

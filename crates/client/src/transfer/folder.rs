@@ -34,7 +34,7 @@ use crate::transfer::sink::Sink;
 
 /// The bits for reading, writing and executing.
 const PERMISSIONS: u32 = 0o777;
-const DIRECTORY: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+const DIRECTORY_FLAGS: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
 pub struct Folder {
     root: OwnedFd,
@@ -63,7 +63,7 @@ pub(crate) struct FolderFile {
     partial: Option<PartialFile>,
     directory: OwnedFd,
     name: PathBuf,
-    written: Option<WallTime>,
+    written_at: Option<WallTime>,
     folder: Arc<Folder>,
 }
 
@@ -101,14 +101,14 @@ impl Folder {
 
     /// BLAKE3 of a file.
     pub fn hash(&self, path: &Path) -> io::Result<[u8; 32]> {
-        let directory = self.directory(path, false)?;
+        let directory = self.open_parent(path, false)?;
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         hash_of(File::from(openat(&directory, name_of(path)?, flags, Mode::empty())?))
     }
 
     /// Creates a folder in this one, with those above it.
     pub fn make(&self, path: &Path) -> io::Result<()> {
-        self.directory(&path.join("-"), true).map(drop)
+        self.open_parent(&path.join("-"), true).map(drop)
     }
 
     /// Opens a file of the folder for writing. `written`: when its value was written, which becomes its time
@@ -139,27 +139,27 @@ impl Folder {
         }
     }
 
-    fn create_file(self: &Arc<Folder>, path: &Path, written: Option<WallTime>) -> io::Result<FolderFile> {
-        let directory = self.directory(path, true).inspect_err(|error| self.record_if_full(error))?;
+    fn create_file(self: &Arc<Folder>, path: &Path, written_at: Option<WallTime>) -> io::Result<FolderFile> {
+        let directory = self.open_parent(path, true).inspect_err(|error| self.record_if_full(error))?;
         // This path leads to the directory that was opened, whatever lies under its name by now.
         let name = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(name_of(path)?);
         let exists = statat(&directory, name_of(path)?, AtFlags::SYMLINK_NOFOLLOW).is_ok();
         let partial = PartialFile::beside(&name, exists).inspect_err(|error| self.record_if_full(error))?;
         let writer = tokio::fs::File::from_std(partial.file.try_clone()?);
-        Ok(FolderFile { writer, partial: Some(partial), directory, name, written, folder: self.clone() })
+        Ok(FolderFile { writer, partial: Some(partial), directory, name, written_at, folder: self.clone() })
     }
 
     fn stat(&self, path: &Path) -> io::Result<Stat> {
-        let directory = self.directory(path, false)?;
+        let directory = self.open_parent(path, false)?;
         Ok(statat(&directory, name_of(path)?, AtFlags::SYMLINK_NOFOLLOW)?)
     }
 
     /// Opens the directory that holds `path`, step by step, so that no link leads out of the folder.
-    fn directory(&self, path: &Path, creates_missing: bool) -> io::Result<OwnedFd> {
+    fn open_parent(&self, path: &Path, creates_missing: bool) -> io::Result<OwnedFd> {
         let mut directory = self.root.try_clone()?;
         for component in path.parent().unwrap_or(Path::new("")).components() {
             let Component::Normal(name) = component else { return Err(ErrorKind::InvalidInput.into()) };
-            let open = || openat(&directory, name, DIRECTORY, Mode::empty());
+            let open = || openat(&directory, name, DIRECTORY_FLAGS, Mode::empty());
             let opened = match open() {
                 Err(Errno::NOENT) if creates_missing => {
                     match mkdirat(&directory, name, Mode::from(PERMISSIONS)) {
@@ -211,9 +211,9 @@ impl FolderFile {
             Err(Errno::NOENT) => {}
             Err(error) => return Err(error.into()),
         }
-        let written_ms = self.written.and_then(|written| written.plausible_ms());
-        let written = written_ms.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
-        try_set_mtime(&partial.file, mtime.or(written));
+        let written_ms = self.written_at.and_then(|written_at| written_at.plausible_ms());
+        let written_at = written_ms.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
+        try_set_mtime(&partial.file, mtime.or(written_at));
         partial.rename(&self.name)
     }
 }
@@ -225,7 +225,7 @@ pub fn hash_of(mut file: File) -> io::Result<[u8; 32]> {
     loop {
         match file.read(&mut buffer) {
             Ok(0) => return Ok(*hasher.finalize().as_bytes()),
-            Ok(bytes) => drop(hasher.update(&buffer[..bytes])),
+            Ok(len) => drop(hasher.update(&buffer[..len])),
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }

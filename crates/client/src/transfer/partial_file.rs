@@ -35,24 +35,24 @@ impl PartialFile {
     /// Makes a partial file in the directory of `destination`. Only its owner can read it if it is private.
     pub fn beside(destination: &Path, is_private: bool) -> io::Result<PartialFile> {
         let mode = if is_private { PRIVATE_MODE } else { MODE };
-        let mut made = None;
+        let mut partial = None;
         for slot in 0..SLOTS {
-            let path = path_of(destination, slot)?;
+            let path = slot_path(destination, slot)?;
             remove_leftover(&path);
-            if made.is_none() {
-                made = create(path, mode).map_err(|error| explain(destination, error))?;
+            if partial.is_none() {
+                partial = create(path, mode).map_err(|error| explain(destination, error))?;
             }
         }
-        if made.is_none() {
-            made = create(path_of(destination, random())?, mode)?;
+        if partial.is_none() {
+            partial = create(slot_path(destination, random())?, mode)?;
         }
-        made.ok_or_else(|| ErrorKind::AlreadyExists.into())
+        partial.ok_or_else(|| ErrorKind::AlreadyExists.into())
     }
 
     /// Makes a file without a name. Its disk space is freed when the program ends, however it ends.
     pub fn unnamed() -> io::Result<PartialFile> {
-        let named = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
-        let dir = named.map_or("/var/tmp".into(), PathBuf::from);
+        let tmpdir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
+        let dir = tmpdir.map_or("/var/tmp".into(), PathBuf::from);
         let path = dir.join(format!("rusty-kv-{:08x}.part", random()));
         let file =
             OpenOptions::new().read(true).write(true).create_new(true).mode(PRIVATE_MODE).open(&path)?;
@@ -85,13 +85,13 @@ pub fn try_set_mtime(file: &File, mtime: Option<SystemTime>) {
     let _best_effort = mtime.map(|mtime| file.set_modified(mtime));
 }
 
-fn path_of(destination: &Path, slot: u32) -> io::Result<PathBuf> {
+fn slot_path(destination: &Path, slot: u32) -> io::Result<PathBuf> {
     let name = destination.file_name().ok_or(ErrorKind::InvalidInput)?;
     let mut hasher = blake3::Hasher::new();
     hasher.update(name.as_encoded_bytes()).update(&slot.to_le_bytes());
-    let mark = &hasher.finalize().to_hex()[..8];
+    let tag = &hasher.finalize().to_hex()[..8];
     let name: String = name.to_string_lossy().chars().take(NAME_CHARS).collect();
-    Ok(destination.with_file_name(format!(".{mark}-{name}.part")))
+    Ok(destination.with_file_name(format!(".{tag}-{name}.part")))
 }
 
 /// `None` if another download uses this path.
@@ -167,7 +167,7 @@ mod tests {
         let photo = dir.join("photo");
         let other = dir.join("other");
         std::fs::write(&other, "precious").unwrap();
-        std::os::unix::fs::symlink(&other, path_of(&photo, 0).unwrap()).unwrap();
+        std::os::unix::fs::symlink(&other, slot_path(&photo, 0).unwrap()).unwrap();
         let partial = PartialFile::beside(&photo, false).unwrap();
         std::io::Write::write_all(&mut &partial.file, b"new").unwrap();
         assert_eq!(std::fs::read(&other).unwrap(), b"precious");

@@ -22,7 +22,7 @@ use crate::transfer::target::TargetFile;
 pub struct Sink<'a> {
     name: String,
     output: Output<'a>,
-    written: bool,
+    has_written: bool,
     failure: Option<ErrorKind>,
     keeps_mtime: bool,
     /// The modification time that the file gets.
@@ -89,7 +89,7 @@ impl<'a> Sink<'a> {
     }
 
     fn new(name: String, output: Output<'_>) -> Sink<'_> {
-        Sink { name, output, written: false, failure: None, keeps_mtime: false, mtime: None }
+        Sink { name, output, has_written: false, failure: None, keeps_mtime: false, mtime: None }
     }
 
     /// Gives the file the modification time that was stored with the value, if there is one
@@ -99,7 +99,7 @@ impl<'a> Sink<'a> {
     }
 
     pub(crate) fn set_mtime(&mut self, mtime: Option<SystemTime>) {
-        self.mtime = mtime.filter(|_| self.keeps_mtime);
+        self.mtime = if self.keeps_mtime { mtime } else { None };
     }
 
     /// Why the last write failed, if one did: a full disk needs another remedy than a file that is too large.
@@ -108,15 +108,15 @@ impl<'a> Sink<'a> {
     }
 
     pub(crate) async fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
-        let is_first = !self.written;
-        self.written |= !bytes.is_empty();
+        let is_first = !self.has_written;
+        self.has_written |= !bytes.is_empty();
         let result = match &mut self.output {
             Output::File(pending) => pending.writer.write_all(bytes).await,
             Output::FolderFile(folder_file) => folder_file.write(bytes).await,
             Output::Direct(direct) => direct.write(bytes, is_first).await,
             Output::Stream(stream) => stream.write_all(bytes).await,
         };
-        result.map_err(|error| self.failed(error))
+        result.map_err(|error| self.record_failure(error))
     }
 
     /// Starts again at the first byte. Returns false if bytes cannot be taken back.
@@ -125,13 +125,13 @@ impl<'a> Sink<'a> {
             Output::File(pending) => &mut pending.writer,
             Output::FolderFile(folder_file) => &mut folder_file.writer,
             Output::Direct(direct) if direct.is_regular => &mut direct.file,
-            Output::Direct(_) | Output::Stream(_) => return Ok(!self.written),
+            Output::Direct(_) | Output::Stream(_) => return Ok(!self.has_written),
         };
         let result = match file.rewind().await {
             Ok(_) => file.set_len(0).await,
             Err(error) => Err(error),
         };
-        result.map(|()| true).map_err(|error| self.failed(error))
+        result.map(|()| true).map_err(|error| self.record_failure(error))
     }
 
     /// Called when all bytes are written and verified. Makes them durable, then visible.
@@ -139,13 +139,13 @@ impl<'a> Sink<'a> {
         let result = match &mut self.output {
             Output::File(pending) => pending.commit(self.mtime).await,
             Output::FolderFile(folder_file) => folder_file.commit(self.mtime).await,
-            Output::Direct(direct) => direct.commit(!self.written).await,
+            Output::Direct(direct) => direct.commit(!self.has_written).await,
             Output::Stream(stream) => stream.flush().await,
         };
-        result.map_err(|error| self.failed(error))
+        result.map_err(|error| self.record_failure(error))
     }
 
-    fn failed(&mut self, error: io::Error) -> Error {
+    fn record_failure(&mut self, error: io::Error) -> Error {
         self.failure = Some(error.kind());
         let error = Error::file(format!("cannot write {}", self.name), error);
         // A named pipe must receive all bytes. Only a stream may end early without an error message, as in
@@ -155,13 +155,13 @@ impl<'a> Sink<'a> {
 }
 
 /// Opens what `path` names. `is_open` means that the path stands for a descriptor that is already open.
-fn open_output(path: &Path, is_open: bool) -> io::Result<Output<'static>> {
+fn open_output(path: &Path, is_descriptor: bool) -> io::Result<Output<'static>> {
     let existing = std::fs::metadata(path).ok();
     if existing.as_ref().is_some_and(|meta| meta.is_dir()) {
         return Err(ErrorKind::IsADirectory.into());
     }
     let is_regular = existing.is_none_or(|meta| meta.is_file());
-    if is_open || !is_regular {
+    if is_descriptor || !is_regular {
         let file = std::fs::File::options().write(true).open(path)?;
         return Ok(Output::Direct(DirectOutput { file: File::from_std(file), is_regular }));
     }

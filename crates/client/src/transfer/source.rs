@@ -114,8 +114,8 @@ impl ChunkReader {
         match &mut self.input {
             Input::Bytes(_) => Ok(true),
             Input::File(monitored) | Input::Generated(monitored) => {
-                let sought = monitored.file.rewind().await;
-                sought
+                let result = monitored.file.rewind().await;
+                result
                     .map(|_| true)
                     .map_err(|error| Error::file(format!("cannot read {} again", self.name), error))
             }
@@ -136,7 +136,7 @@ impl ChunkReader {
         };
         match is_consistent {
             Ok(true) => Ok(()),
-            Ok(false) => Err(changed(&self.name)),
+            Ok(false) => Err(changed_error(&self.name)),
             Err(error) => Err(Error::file(format!("cannot read {} again", self.name), error)),
         }
     }
@@ -145,7 +145,7 @@ impl ChunkReader {
     fn check_size(&self, at_end: bool) -> Result<(), Error> {
         let Some(size) = self.size else { return Ok(()) };
         if self.position > size || at_end && self.position < size {
-            return Err(changed(&self.name));
+            return Err(changed_error(&self.name));
         }
         Ok(())
     }
@@ -197,17 +197,17 @@ fn probe(path: &Path) -> std::io::Result<(ProbedFile, Metadata)> {
 
 /// Also returns the modification time of a regular file.
 pub(crate) async fn open_file(path: &Path) -> Result<(OpenedSource, Option<SystemTime>), Error> {
-    let own_path = path.to_path_buf();
-    let probed = spawn_blocking(move || probe(&own_path)).await.expect("reading a file does not panic");
+    let owned_path = path.to_path_buf();
+    let probed = spawn_blocking(move || probe(&owned_path)).await.expect("reading a file does not panic");
     let (probed, meta) =
         probed.map_err(|error| Error::file(format!("cannot read {}", path.display()), error))?;
-    let mtime = meta.modified().ok().filter(|_| meta.is_file());
+    let mtime = if meta.is_file() { meta.modified().ok() } else { None };
     Ok((open_probed(path, probed, meta).await?, mtime))
 }
 
 async fn open_probed(path: &Path, probed: ProbedFile, meta: Metadata) -> Result<OpenedSource, Error> {
     let name = path.display().to_string();
-    let failed = |error| Error::file(format!("cannot read {name}"), error);
+    let read_error = |error| Error::file(format!("cannot read {name}"), error);
     let file = match probed {
         ProbedFile::Buffered(bytes, _) if bytes.len() <= INLINE_VALUE_BYTES => {
             return Ok(OpenedSource::Inline(bytes));
@@ -224,48 +224,48 @@ async fn open_probed(path: &Path, probed: ProbedFile, meta: Metadata) -> Result<
     if !meta.is_file() {
         if stdio::descriptor(path) == Some(0) {
             // Fails if stdin is closed. What Rust has opened in its place would read as empty.
-            stdio::stdin().map_err(failed)?;
+            stdio::stdin().map_err(read_error)?;
         }
         return open_pipe(name, Box::new(file)).await;
     }
-    let mut monitored = MonitoredFile::new(file).await.map_err(failed)?;
-    let start = read_up_to(&mut monitored.file, INLINE_VALUE_BYTES + 1).await.map_err(failed)?;
-    if start.len() <= INLINE_VALUE_BYTES {
-        let is_generated = monitored.is_generated(start.len() as u64).await.map_err(failed)?;
+    let mut monitored = MonitoredFile::new(file).await.map_err(read_error)?;
+    let first_bytes = read_up_to(&mut monitored.file, INLINE_VALUE_BYTES + 1).await.map_err(read_error)?;
+    if first_bytes.len() <= INLINE_VALUE_BYTES {
+        let is_generated = monitored.is_generated(first_bytes.len() as u64).await.map_err(read_error)?;
         let is_consistent =
-            is_generated || monitored.is_consistent(&blake3::hash(&start)).await.map_err(failed)?;
-        return if is_consistent { Ok(OpenedSource::Inline(start)) } else { Err(changed(&name)) };
+            is_generated || monitored.is_consistent(&blake3::hash(&first_bytes)).await.map_err(read_error)?;
+        return if is_consistent { Ok(OpenedSource::Inline(first_bytes)) } else { Err(changed_error(&name)) };
     }
-    monitored.file.rewind().await.map_err(failed)?;
+    monitored.file.rewind().await.map_err(read_error)?;
     if monitored.size() == 0 {
         return Ok(OpenedSource::Large(ChunkReader::new(name, None, Input::Generated(Box::new(monitored)))));
     }
-    if monitored.settle().await.map_err(failed)? {
+    if monitored.settle().await.map_err(read_error)? {
         Ok(OpenedSource::Large(ChunkReader::new(
             name,
             Some(monitored.size()),
             Input::File(Box::new(monitored)),
         )))
     } else {
-        Err(changed(&name))
+        Err(changed_error(&name))
     }
 }
 
-fn changed(name: &str) -> Error {
+fn changed_error(name: &str) -> Error {
     Error::new(Kind::File, format!("{name} changed while it was read"), "upload it when nobody writes to it")
 }
 
 async fn open_pipe(name: String, mut pipe: Box<dyn AsyncRead + Send + Unpin>) -> Result<OpenedSource, Error> {
-    let start = read_up_to(&mut pipe, INLINE_VALUE_BYTES + 1)
+    let first_bytes = read_up_to(&mut pipe, INLINE_VALUE_BYTES + 1)
         .await
         .map_err(|error| Error::file(format!("cannot read {name}"), error))?;
-    if start.len() <= INLINE_VALUE_BYTES {
-        return Ok(OpenedSource::Inline(start));
+    if first_bytes.len() <= INLINE_VALUE_BYTES {
+        return Ok(OpenedSource::Inline(first_bytes));
     }
-    let kept_bytes = start.len();
+    let kept_bytes = first_bytes.len();
     let pipe = ReplayablePipe {
         pipe,
-        kept: vec![start],
+        kept: vec![first_bytes],
         kept_bytes,
         next: 0,
         has_overflowed: false,
@@ -348,8 +348,8 @@ mod tests {
         let mut received = Vec::new();
         loop {
             // Polls the read a few times and then drops it, as happens when an answer arrives meanwhile.
-            let cut = tokio::time::timeout(std::time::Duration::from_micros(300), reader.next()).await;
-            match cut {
+            let result = tokio::time::timeout(std::time::Duration::from_micros(300), reader.next()).await;
+            match result {
                 Err(_) => continue,
                 Ok(chunk) => match chunk.unwrap() {
                     Some(chunk) => received.extend_from_slice(&chunk),
@@ -395,7 +395,7 @@ mod tests {
 
     /// Reads a file that was written an hour ago or just now, while `meanwhile` happens to it. Returns
     /// whether the bytes read are accepted.
-    async fn is_taken(is_old: bool, meanwhile: impl FnOnce(&Path, SystemTime)) -> bool {
+    async fn is_accepted(is_old: bool, meanwhile: impl FnOnce(&Path, SystemTime)) -> bool {
         const HOUR: std::time::Duration = std::time::Duration::from_secs(3_600);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
@@ -409,8 +409,8 @@ mod tests {
         while let Some(chunk) = reader.next().await.unwrap() {
             hasher.update(&chunk);
         }
-        let taken = reader.confirm(&hasher.finalize()).await;
-        taken.map_err(|error| assert_eq!(error.kind, Kind::File)).is_ok()
+        let result = reader.confirm(&hasher.finalize()).await;
+        result.map_err(|error| assert_eq!(error.kind, Kind::File)).is_ok()
     }
 
     #[tokio::test]
@@ -418,15 +418,15 @@ mod tests {
         let writable = |path: &Path| std::fs::File::options().write(true).open(path).unwrap();
         let rewrite = |path: &Path| writable(path).write_all_at(&[2; 1_000_000], 0).unwrap();
         for is_old in [true, false] {
-            assert!(is_taken(is_old, |_, _| {}).await);
-            assert!(!is_taken(is_old, |path, _| rewrite(path)).await);
+            assert!(is_accepted(is_old, |_, _| {}).await);
+            assert!(!is_accepted(is_old, |path, _| rewrite(path)).await);
             // This is what a program does that copies times. It also looks like this if both changes fall
             // into one clock tick.
             let keep_time = |path: &Path, time| {
                 rewrite(path);
                 writable(path).set_modified(time).unwrap();
             };
-            assert!(!is_taken(is_old, keep_time).await);
+            assert!(!is_accepted(is_old, keep_time).await);
         }
     }
 
@@ -438,9 +438,9 @@ mod tests {
                 std::fs::write(&new, vec![2; 1_000_000]).unwrap();
                 std::fs::rename(new, path).unwrap();
             };
-            assert!(is_taken(is_old, replace).await);
+            assert!(is_accepted(is_old, replace).await);
             let readable = std::os::unix::fs::PermissionsExt::from_mode(0o444);
-            assert!(is_taken(is_old, |path, _| std::fs::set_permissions(path, readable).unwrap()).await);
+            assert!(is_accepted(is_old, |path, _| std::fs::set_permissions(path, readable).unwrap()).await);
         }
     }
 

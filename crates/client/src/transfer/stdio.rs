@@ -54,12 +54,12 @@ pub fn stderr() -> io::Result<File> {
 
 /// The number of the descriptor of this process that a path refers to: 1 for `/dev/stdout` and `/dev/fd/1`.
 pub fn descriptor(path: &Path) -> Option<u32> {
-    let own = canonicalize("/proc/self/fd").ok()?;
+    let fd_directory = canonicalize("/proc/self/fd").ok()?;
     let mut path = path.to_path_buf();
     for _ in 0..LINKS_MAX {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = parent.unwrap_or(Path::new("."));
-        if canonicalize(directory).ok()? == own {
+        if canonicalize(directory).ok()? == fd_directory {
             return path.file_name()?.to_str()?.parse().ok();
         }
         path = directory.join(read_link(&path).ok()?);

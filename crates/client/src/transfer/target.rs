@@ -63,35 +63,40 @@ impl TargetFile {
 
     /// Whether `partial` can replace the target. If so, it has the same owner and mode from here on.
     pub fn is_replaceable_by(&self, partial: &PartialFile) -> bool {
-        let Some(old) = self.existing.as_ref().filter(|_| partial.has_name()) else {
-            return partial.has_name();
-        };
+        if !partial.has_name() {
+            return false;
+        }
+        let Some(old) = &self.existing else { return true };
         let Ok(new) = partial.file.metadata() else { return false };
-        let has_owner = (new.uid(), new.gid()) == (old.uid(), old.gid());
-        let has_mode = |new: &Metadata| new.mode() & PERMISSIONS == old.mode() & PERMISSIONS;
-        let give_mode = || partial.file.set_permissions(Permissions::from_mode(old.mode() & PERMISSIONS));
+        let has_same_owner = (new.uid(), new.gid()) == (old.uid(), old.gid());
+        let has_same_mode = |new: &Metadata| new.mode() & PERMISSIONS == old.mode() & PERMISSIONS;
+        let copy_mode = || partial.file.set_permissions(Permissions::from_mode(old.mode() & PERMISSIONS));
         old.nlink() == 1
             && self.has_attributes_of(&partial.file)
-            && (has_owner || fchown(&partial.file, Some(old.uid()), Some(old.gid())).is_ok())
-            && (has_mode(&new) || give_mode().is_ok())
+            && (has_same_owner || fchown(&partial.file, Some(old.uid()), Some(old.gid())).is_ok())
+            && (has_same_mode(&new) || copy_mode().is_ok())
     }
 
     /// Compares the extended attributes, which include access control lists.
     fn has_attributes_of(&self, partial: &File) -> bool {
-        let mut old = vec![0; ATTRIBUTES_BYTES];
-        let mut new = vec![0; ATTRIBUTES_BYTES];
-        let old = listxattr(&self.path, &mut old[..]).map(|len| old[..len].to_vec()).unwrap_or_default();
-        let new = flistxattr(partial, &mut new[..]).map(|len| new[..len].to_vec()).unwrap_or_default();
+        let mut old_names = vec![0; ATTRIBUTES_BYTES];
+        let mut new_names = vec![0; ATTRIBUTES_BYTES];
+        let old_names = listxattr(&self.path, &mut old_names[..])
+            .map(|len| old_names[..len].to_vec())
+            .unwrap_or_default();
+        let new_names =
+            flistxattr(partial, &mut new_names[..]).map(|len| new_names[..len].to_vec()).unwrap_or_default();
         let mut old_value = vec![0; ATTRIBUTES_BYTES];
         let mut new_value = vec![0; ATTRIBUTES_BYTES];
-        let mut has_value_of = |name: &[u8]| {
+        let mut has_same_value = |name: &[u8]| {
             let old = getxattr(&self.path, name, &mut old_value[..]);
             let new = fgetxattr(partial, name, &mut new_value[..]);
             old.is_ok()
                 && old == new
                 && old_value[..old.unwrap_or_default()] == new_value[..new.unwrap_or_default()]
         };
-        old == new && old.split(|byte| *byte == 0).filter(|name| !name.is_empty()).all(&mut has_value_of)
+        old_names == new_names
+            && old_names.split(|byte| *byte == 0).filter(|name| !name.is_empty()).all(&mut has_same_value)
     }
 
     /// Moves the finished bytes into the target. This waits for the disk, and only the end of the process can
@@ -103,17 +108,17 @@ impl TargetFile {
         mtime: Option<SystemTime>,
     ) -> io::Result<()> {
         if !is_replaceable {
-            return self.copy(&mut partial.file, mtime);
+            return self.overwrite_from(&mut partial.file, mtime);
         }
         match partial.rename(&self.path) {
             Ok(()) => sync_directory(&self.path),
             // Something is mounted there, or the directory does not allow replacing files of other owners.
-            Err(_) if self.existing.is_some() => self.copy(&mut partial.file, mtime),
+            Err(_) if self.existing.is_some() => self.overwrite_from(&mut partial.file, mtime),
             Err(error) => Err(error),
         }
     }
 
-    fn copy(&self, partial: &mut File, mtime: Option<SystemTime>) -> io::Result<()> {
+    fn overwrite_from(&self, partial: &mut File, mtime: Option<SystemTime>) -> io::Result<()> {
         let mut file = self.open()?;
         let size = partial.metadata()?.len();
         // A disk that is too full is detected while the old bytes are still there.
@@ -147,10 +152,10 @@ fn resolve_links(path: &Path) -> io::Result<PathBuf> {
     for _ in 0..LINKS_MAX {
         match canonicalize(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {}
-            found => return found,
+            resolved => return resolved,
         }
-        let Ok(to) = read_link(&path) else { return Ok(path) };
-        path = path.parent().unwrap_or(Path::new("")).join(to);
+        let Ok(link_target) = read_link(&path) else { return Ok(path) };
+        path = path.parent().unwrap_or(Path::new("")).join(link_target);
     }
     Err(Errno::LOOP.into())
 }

@@ -127,7 +127,7 @@ impl Client {
             let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             header.session = Some(session.stamp());
             let mut sent = 0;
-            let ready = match self
+            let prepared = match self
                 .transfer(&node, header.clone(), &mut reader, &mut sent, &mut retry, &mut state)
                 .await
             {
@@ -144,7 +144,7 @@ impl Client {
                     prepare_retry(&mut state, &mut reader, sent, &last_error).await
                 }
             };
-            if let Err(error) = ready {
+            if let Err(error) = prepared {
                 return Err(retry.final_error(error).await);
             }
         }
@@ -160,17 +160,17 @@ impl Client {
         retry: &mut Retry,
         state: &mut UploadProgress<'_>,
     ) -> Result<Written, AttemptError> {
-        let (parts, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
+        let (sender, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
         let mut kv = node.kv();
         let mut call = std::pin::pin!(kv.upload(ReceiverStream::new(queue)));
-        let mut parts = Some(parts);
+        let mut sender = Some(sender);
         let mut effect = Effect::None;
-        let mut next = Some(Part::Header(header));
+        let mut next_part = Some(Part::Header(header));
         let known_hash = reader.hash;
         let mut hasher = blake3::Hasher::new();
         loop {
             let deadline = retry.deadline();
-            let stepping = next_step(&mut parts, &mut next, reader);
+            let stepping = next_step(&mut sender, &mut next_part, reader);
             tokio::select! {
                 biased;
                 answer = &mut call => {
@@ -186,7 +186,7 @@ impl Client {
                             hasher.update(&chunk);
                         }
                         *sent += chunk.len() as u64;
-                        next = Some(Part::Chunk(chunk));
+                        next_part = Some(Part::Chunk(chunk));
                         if state.record_sent(*sent, reader.size) {
                             retry.extend(self.options.stall);
                         }
@@ -195,7 +195,7 @@ impl Client {
                         let hash = known_hash.unwrap_or_else(|| hasher.finalize());
                         reader.confirm(&hash).await.map_err(AttemptError::Local)?;
                         let hash = Bytes::copy_from_slice(hash.as_bytes());
-                        next = Some(Part::End(End { hash }));
+                        next_part = Some(Part::End(End { hash }));
                     }
                 },
             }
@@ -216,18 +216,18 @@ enum UploadStep {
 /// Hands the waiting part to the connection, then reads the one after it. Stays pending forever once
 /// everything is handed over or the connection takes no more.
 async fn next_step(
-    parts: &mut Option<mpsc::Sender<v1::UploadRequest>>,
-    next: &mut Option<Part>,
+    open_sender: &mut Option<mpsc::Sender<v1::UploadRequest>>,
+    next_part: &mut Option<Part>,
     reader: &mut ChunkReader,
 ) -> Result<UploadStep, Error> {
-    let Some(sender) = parts else { return std::future::pending().await };
-    if next.is_some() {
+    let Some(sender) = open_sender else { return std::future::pending().await };
+    if next_part.is_some() {
         let Ok(permit) = sender.reserve().await else { return std::future::pending().await };
-        let part = next.take();
+        let part = next_part.take();
         let is_end = matches!(part, Some(Part::End(_)));
         permit.send(v1::UploadRequest { part });
         if is_end {
-            *parts = None;
+            *open_sender = None;
             return Ok(UploadStep::EndSent);
         }
         return Ok(UploadStep::PartSent);
@@ -238,12 +238,12 @@ async fn next_step(
 impl UploadProgress<'_> {
     /// Records that this attempt has sent `sent` bytes so far. Returns whether that is progress.
     fn record_sent(&mut self, sent: u64, size: Option<u64>) -> bool {
-        let further = sent > self.high_water;
-        if further {
+        let is_progress = sent > self.high_water;
+        if is_progress {
             self.high_water = sent;
             (self.progress)(sent, size);
         }
-        further
+        is_progress
     }
 
     /// Handles an attempt that failed after `sent` bytes. A long transfer gets its time again, a limited

@@ -30,14 +30,16 @@ pub fn blocked_warning(members: &[MemberView]) -> Option<String> {
         return None;
     }
     let is_older = |member: &MemberView| member.feature_level.is_some_and(|level| level < newest);
-    let is_off = |member: &MemberView| member.is_silent() && !is_older(member);
-    let named = |what: &str, includes: &dyn Fn(&MemberView) -> bool| {
+    let is_offline = |member: &MemberView| member.is_silent() && !is_older(member);
+    let step_for = |action: &str, includes: &dyn Fn(&MemberView) -> bool| {
         let labels: Vec<&str> =
             members.iter().filter(|member| includes(member)).map(|member| member.label.as_str()).collect();
-        (!labels.is_empty()).then(|| format!("{what} {}", labels.join(", ")))
+        (!labels.is_empty()).then(|| format!("{action} {}", labels.join(", ")))
     };
-    let steps: Vec<String> =
-        [named("upgrade", &is_older), named("start or remove", &is_off)].into_iter().flatten().collect();
+    let steps: Vec<String> = [step_for("upgrade", &is_older), step_for("start or remove", &is_offline)]
+        .into_iter()
+        .flatten()
+        .collect();
     (!steps.is_empty())
         .then(|| format!("new features wait until all members have the new version: {}", steps.join("; ")))
 }

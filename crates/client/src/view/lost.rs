@@ -31,9 +31,9 @@ impl UploadView {
 
 /// Lost values that at least one node reports. If the reports differ, the one with the most keys is used.
 pub(super) fn lost(survey: &Survey) -> Vec<LostView> {
-    let mut lost: BTreeMap<Vec<u8>, Vec<Vec<u8>>> = BTreeMap::new();
+    let mut keys_by_hash: BTreeMap<Vec<u8>, Vec<Vec<u8>>> = BTreeMap::new();
     for blob in survey.answers.iter().flat_map(|(_, status)| &status.blobs_lost) {
-        let keys = lost.entry(blob.hash.to_vec()).or_default();
+        let keys = keys_by_hash.entry(blob.hash.to_vec()).or_default();
         if blob.keys.len() > keys.len() {
             *keys = blob.keys.iter().map(|key| key.to_vec()).collect();
         }
@@ -46,5 +46,5 @@ pub(super) fn lost(survey: &Survey) -> Vec<LostView> {
         uploads.dedup();
         uploads
     };
-    lost.into_iter().map(|(hash, keys)| LostView { uploads: uploads(&hash), hash, keys }).collect()
+    keys_by_hash.into_iter().map(|(hash, keys)| LostView { uploads: uploads(&hash), hash, keys }).collect()
 }

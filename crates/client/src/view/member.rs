@@ -92,8 +92,9 @@ impl MemberView {
 
     /// How many entries it lacks, if the leader has seen it lag for long. On a slow link, a few can take minutes.
     pub(super) fn stays_behind(&self, leader: &MemberView) -> Option<u64> {
-        let seen = leader.status.as_ref()?.members.iter().find(|member| member.node_id == self.node_id)?;
-        self.behind.filter(|behind| seen.stays_behind && *behind > 0)
+        let leader_report =
+            leader.status.as_ref()?.members.iter().find(|member| member.node_id == self.node_id)?;
+        self.behind.filter(|behind| leader_report.stays_behind && *behind > 0)
     }
 
     /// For how many seconds its disk has not finished a write, if that is longer than SD cards need.
@@ -118,13 +119,13 @@ impl MemberView {
         }
         let Some(refill) = status.refill else { return Some(files) };
         let percent = refill.fetched.saturating_mul(100) / refill.total.max(1);
-        let left = match refill.left_s {
+        let time_left = match refill.left_s {
             None => String::new(),
             Some(seconds @ 0..120) => format!(", about {seconds} s left"),
             Some(seconds @ 120..7_200) => format!(", about {} min left", seconds / 60),
             Some(seconds) => format!(", about {:.1} h left", seconds as f64 / 3_600.0),
         };
-        Some(format!("{files} ({percent} % done{left})"))
+        Some(format!("{files} ({percent} % done{time_left})"))
     }
 
     pub(super) fn is_low_on_space(&self) -> bool {

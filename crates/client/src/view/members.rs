@@ -36,11 +36,13 @@ pub(super) fn members(best_informed: &StatusResponse, survey: &Survey) -> Vec<Me
 fn assign_labels(views: &mut [MemberView]) {
     let names: Vec<String> = views.iter().map(|member| member.name.clone()).collect();
     for member in views {
-        let alone = names.iter().filter(|name| **name == member.name).count() == 1;
-        member.label = match (member.name.is_empty(), alone) {
-            (true, _) => short_id(member.node_id),
-            (false, true) => member.name.clone(),
-            (false, false) => format!("{} ({})", member.name, short_id(member.node_id)),
+        let is_unique = names.iter().filter(|name| **name == member.name).count() == 1;
+        member.label = if member.name.is_empty() {
+            short_id(member.node_id)
+        } else if is_unique {
+            member.name.clone()
+        } else {
+            format!("{} ({})", member.name, short_id(member.node_id))
         };
     }
 }
@@ -76,15 +78,17 @@ fn member_view(
     }
     let mut seen = Vec::new();
     addresses.retain(|address| {
-        !seen.contains(address) && {
+        let is_new = !seen.contains(address);
+        if is_new {
             seen.push(address.clone());
-            true
         }
+        is_new
     });
-    let own = status.as_ref().map(|status| best_informed.commit_index.saturating_sub(status.durable_index));
+    let durable_lag =
+        status.as_ref().map(|status| best_informed.commit_index.saturating_sub(status.durable_index));
     // The two answers were given at slightly different times, and a busy cluster writes much in between. The
     // smaller number is therefore closer to the truth.
-    let behind = match (own, member.lag) {
+    let behind = match (durable_lag, member.lag) {
         (Some(own), Some(reported)) => Some(own.min(reported)),
         (own, reported) => own.or(reported),
     };
@@ -94,7 +98,7 @@ fn member_view(
         .filter(|name| !name.is_empty())
         .unwrap_or(&member.name)
         .clone();
-    let applied =
+    let applied_lag =
         status.as_ref().map(|status| best_informed.commit_index.saturating_sub(status.applied_index));
     MemberView {
         node_id: member.node_id,
@@ -106,12 +110,13 @@ fn member_view(
         behind,
         whole_index: member.whole_index,
         snapshot_under_way: member.snapshot_under_way,
-        why_silent: answer
-            .is_none()
-            .then(|| survey.why_silent(&addresses).map(ToString::to_string))
-            .flatten(),
+        why_silent: if answer.is_none() {
+            survey.why_silent(&addresses).map(ToString::to_string)
+        } else {
+            None
+        },
         addresses,
-        lag: applied
+        lag: applied_lag
             .max(member.lag)
             .or(member.durable_index.map(|durable| best_informed.last_index.saturating_sub(durable))),
         last_contact_ms: if member.node_id == best_informed.node_id {
@@ -126,17 +131,20 @@ fn member_view(
 
 /// The current leader: a node that answers as such, or else one that another node heard from recently.
 pub(super) fn leader(members: &[MemberView]) -> Option<&MemberView> {
-    let answers =
+    let answers_as_leader =
         |member: &&MemberView| member.status.as_ref().is_some_and(|status| status.role() == Role::Leader);
-    let by_itself =
-        members.iter().filter(answers).max_by_key(|member| member.status.as_ref().map(|status| status.term));
-    let reported = || {
+    let answering_leader = members
+        .iter()
+        .filter(answers_as_leader)
+        .max_by_key(|member| member.status.as_ref().map(|status| status.term));
+    let reported_leader = || {
         let statuses = members.iter().filter_map(|member| member.status.as_ref());
-        let led = statuses.filter(|status| status.leader_id != 0).max_by_key(|status| status.term)?;
-        let heard = led.members.iter().find(|member| member.node_id == led.leader_id)?.last_contact_ms?;
-        let leader = members.iter().find(|member| member.node_id == led.leader_id)?;
+        let witness = statuses.filter(|status| status.leader_id != 0).max_by_key(|status| status.term)?;
+        let last_contact_ms =
+            witness.members.iter().find(|member| member.node_id == witness.leader_id)?.last_contact_ms?;
+        let leader = members.iter().find(|member| member.node_id == witness.leader_id)?;
         // If this node answers and does not lead, the other node's report is out of date.
-        (heard <= CONTACT_FRESH_MS && leader.status.is_none()).then_some(leader)
+        (last_contact_ms <= CONTACT_FRESH_MS && leader.status.is_none()).then_some(leader)
     };
-    by_itself.or_else(reported)
+    answering_leader.or_else(reported_leader)
 }

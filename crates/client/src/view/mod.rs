@@ -74,26 +74,28 @@ pub struct Wait {
 
 impl ClusterView {
     pub fn of(survey: &Survey) -> ClusterView {
-        let formed =
+        let cluster_statuses =
             || survey.answers.iter().map(|(_, status)| status).filter(|status| !status.cluster_id.is_empty());
-        let best =
-            formed().max_by_key(|status| (status.role() == Role::Leader, status.term, status.last_index));
-        let members = best.map(|best| members::members(best, survey)).unwrap_or_default();
+        let best_informed = cluster_statuses()
+            .max_by_key(|status| (status.role() == Role::Leader, status.term, status.last_index));
+        let members = best_informed.map(|status| members::members(status, survey)).unwrap_or_default();
         let leader = members::leader(&members);
         ClusterView {
-            name: best
+            name: best_informed
                 .or(survey.answers.first().map(|(_, status)| status))
                 .map(|status| status.cluster_name.clone())
                 .unwrap_or_default(),
-            id: best.and_then(|best| ClusterId::from_wire(&best.cluster_id)),
+            id: best_informed.and_then(|status| ClusterId::from_wire(&status.cluster_id)),
             leader_id: leader.map(|leader| leader.node_id),
-            closed: best.is_some_and(|best| best.closed),
+            closed: best_informed.is_some_and(|status| status.closed),
             feature_level: features::active_level(&members),
             pending: pending::pending(survey, &members),
             verdict: verdict::verdict(&members, leader),
             warnings: warnings::warnings(&members),
             waits: waits(survey, &members),
-            change: best.map(|best| best.membership_change.clone()).filter(|change| !change.is_empty()),
+            change: best_informed
+                .map(|status| status.membership_change.clone())
+                .filter(|change| !change.is_empty()),
             lost: lost::lost(survey),
             members,
         }

@@ -29,16 +29,16 @@ impl ClusterView {
         }
         let others = || self.voters().filter(|voter| voter.node_id != node_id);
         why.extend(others().filter_map(|voter| why_unreliable(voter, leader)));
-        why.extend(others().filter(|voter| !agrees(voter, leader)).map(|voter| {
+        why.extend(others().filter(|voter| !agrees_on_membership(voter, leader)).map(|voter| {
             let voter = &voter.label;
             let leader = &leader.label;
             format!("{voter} knows another membership than the leader {leader}")
         }));
         for half in halves(&self.members) {
-            let left = half.iter().filter(|voter| voter.node_id != node_id).count();
-            if left < quorum(half.len()) {
+            let remaining = half.iter().filter(|voter| voter.node_id != node_id).count();
+            if remaining < quorum(half.len()) {
                 why.push(format!(
-                    "{left} of {} voters would be left, a quorum needs {}",
+                    "{remaining} of {} voters would be left, a quorum needs {}",
                     half.len(),
                     quorum(half.len())
                 ));
@@ -93,7 +93,7 @@ fn why_unreliable(voter: &MemberView, leader: &MemberView) -> Option<String> {
     rules::health::is_far_behind(lag).then(|| format!("{label} is {lag} entries behind"))
 }
 
-fn agrees(voter: &MemberView, leader: &MemberView) -> bool {
+fn agrees_on_membership(voter: &MemberView, leader: &MemberView) -> bool {
     match (&voter.status, &leader.status) {
         (Some(voter), Some(leader)) => membership(voter) == membership(leader),
         _ => true,
@@ -148,11 +148,11 @@ mod tests {
     }
 
     /// The report of node `n`.
-    fn of(survey: &mut Survey, n: usize) -> &mut StatusResponse {
+    fn status_of(survey: &mut Survey, n: usize) -> &mut StatusResponse {
         &mut survey.answers[n - 1].1
     }
 
-    fn everybody(survey: &mut Survey, mut change: impl FnMut(&mut StatusResponse)) {
+    fn change_all(survey: &mut Survey, mut change: impl FnMut(&mut StatusResponse)) {
         survey.answers.iter_mut().for_each(|(_, status)| change(status));
     }
 
@@ -179,22 +179,34 @@ mod tests {
         type Trouble = fn(&mut Survey);
         let table: [(Trouble, &str); 11] = [
             (|all| drop(all.answers.pop()), "pi3 does not answer"),
-            (|all| of(all, 3).suspect = "its log ends at 7".into(), "pi3 is suspect: its log ends at 7"),
-            (|all| of(all, 3).alarm = "its state differs".into(), "pi3 raises an alarm: its state differs"),
-            (|all| of(all, 3).disk_waits_ms = 7_000, "the disk of pi3 has not finished a write for 7 s"),
-            (|all| of(all, 3).room_low = true, "pi3 is short of disk space"),
             (
-                |all| of(all, 1).members[2].last_contact_ms = Some(9_000),
+                |all| status_of(all, 3).suspect = "its log ends at 7".into(),
+                "pi3 is suspect: its log ends at 7",
+            ),
+            (
+                |all| status_of(all, 3).alarm = "its state differs".into(),
+                "pi3 raises an alarm: its state differs",
+            ),
+            (
+                |all| status_of(all, 3).disk_waits_ms = 7_000,
+                "the disk of pi3 has not finished a write for 7 s",
+            ),
+            (|all| status_of(all, 3).room_low = true, "pi3 is short of disk space"),
+            (
+                |all| status_of(all, 1).members[2].last_contact_ms = Some(9_000),
                 "the leader pi1 has not heard pi3 lately",
             ),
-            (|all| of(all, 1).members[2].last_contact_ms = None, "the leader pi1 has not heard pi3 lately"),
-            (|all| of(all, 3).durable_index = 3_999, "pi3 is 1001 entries behind"),
-            (|all| drop(of(all, 3).members.pop()), "pi3 knows another membership than the leader pi1"),
             (
-                |all| of(all, 3).membership_change = "pi4 becomes a voter".into(),
+                |all| status_of(all, 1).members[2].last_contact_ms = None,
+                "the leader pi1 has not heard pi3 lately",
+            ),
+            (|all| status_of(all, 3).durable_index = 3_999, "pi3 is 1001 entries behind"),
+            (|all| drop(status_of(all, 3).members.pop()), "pi3 knows another membership than the leader pi1"),
+            (
+                |all| status_of(all, 3).membership_change = "pi4 becomes a voter".into(),
                 "the membership is being changed: pi4 becomes a voter",
             ),
-            (|all| everybody(all, |status| status.role = Role::Follower.into()), "no leader answers"),
+            (|all| change_all(all, |status| status.role = Role::Follower.into()), "no leader answers"),
         ];
         for (trouble, why) in table {
             let mut survey = all_well(3);
@@ -206,14 +218,14 @@ mod tests {
     #[test]
     fn small_lag_allows_a_stop() {
         let mut survey = all_well(3);
-        of(&mut survey, 3).durable_index = 4_000;
+        status_of(&mut survey, 3).durable_index = 4_000;
         assert_eq!(objections(&survey, 2), [""; 0]);
     }
 
     #[test]
     fn faulty_node_may_be_stopped() {
         let mut survey = all_well(3);
-        of(&mut survey, 2).suspect = "forgot".into();
+        status_of(&mut survey, 2).suspect = "forgot".into();
         assert_eq!(objections(&survey, 2), [""; 0]);
         survey.answers.remove(1);
         assert_eq!(objections(&survey, 2), [""; 0]);
@@ -234,7 +246,7 @@ mod tests {
             (LearnerIntent::Replace, &["pi9 is about to become a voter"]),
         ] {
             let mut survey = all_well(3);
-            everybody(&mut survey, |status| status.members.push(learner(9, intent)));
+            change_all(&mut survey, |status| status.members.push(learner(9, intent)));
             assert_eq!(objections(&survey, 2), why);
             assert_eq!(objections(&survey, 9), why);
         }
@@ -243,7 +255,7 @@ mod tests {
     #[test]
     fn while_voters_are_changed_nobody_may_be_stopped() {
         let mut survey = all_well(4);
-        everybody(&mut survey, |status| {
+        change_all(&mut survey, |status| {
             status.members.iter_mut().take(3).for_each(|member| member.outgoing_voter = true)
         });
         assert_eq!(objections(&survey, 2), ["the membership is being changed"]);
@@ -252,7 +264,7 @@ mod tests {
     #[test]
     fn a_learner_may_be_stopped_also_while_a_voter_is_down() {
         let mut survey = all_well(3);
-        everybody(&mut survey, |status| status.members.push(learner(9, LearnerIntent::Stay)));
+        change_all(&mut survey, |status| status.members.push(learner(9, LearnerIntent::Stay)));
         survey.answers.pop();
         assert_eq!(objections(&survey, 9), [""; 0]);
     }

@@ -41,7 +41,7 @@ fn survey(statuses: Vec<StatusResponse>) -> Survey {
     Survey { answers, silent: Vec::new() }
 }
 
-fn lost(status: &mut StatusResponse, id: u64) {
+fn lose_contact(status: &mut StatusResponse, id: u64) {
     status.members.iter_mut().find(|member| member.node_id == id).unwrap().last_contact_ms = Some(60_000);
 }
 
@@ -56,7 +56,7 @@ fn all_three_are_up() {
 #[test]
 fn one_of_three_lost_power_a_minute_ago() {
     let mut leader = node(2, 3, 2);
-    lost(&mut leader, 3);
+    lose_contact(&mut leader, 3);
     leader.members[2].durable_index = Some(4);
     let view = ClusterView::of(&survey(vec![node(1, 3, 2), leader]));
     assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: vec!["pi3 does not answer".into()] });
@@ -84,8 +84,8 @@ fn only_one_of_three_is_left() {
 #[test]
 fn a_leader_that_lost_its_quorum_and_does_not_know_yet_serves_nobody() {
     let mut leader = node(2, 3, 2);
-    lost(&mut leader, 1);
-    lost(&mut leader, 3);
+    lose_contact(&mut leader, 1);
+    lose_contact(&mut leader, 3);
     assert!(matches!(ClusterView::of(&survey(vec![leader])).verdict, Verdict::Unavailable { .. }));
 }
 
@@ -119,15 +119,15 @@ fn the_leader_is_up_but_this_machine_does_not_reach_it() {
 fn the_leader_died_a_while_ago_and_the_rest_still_name_it() {
     let mut one = node(1, 3, 2);
     let mut three = node(3, 3, 2);
-    lost(&mut one, 2);
-    lost(&mut three, 2);
+    lose_contact(&mut one, 2);
+    lose_contact(&mut three, 2);
     assert!(matches!(ClusterView::of(&survey(vec![one, three])).verdict, Verdict::Unavailable { .. }));
 }
 
 #[test]
 fn a_follower_cut_off_from_its_leader_counts_as_lost() {
     let mut leader = node(2, 3, 2);
-    lost(&mut leader, 3);
+    lose_contact(&mut leader, 3);
     let view = ClusterView::of(&survey(vec![node(1, 3, 2), leader, node(3, 3, 2)]));
     let why = vec!["pi3 answers, but the leader pi2 has not heard it lately".into()];
     assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why });
@@ -220,7 +220,7 @@ fn a_refill_that_cannot_continue_names_the_cause_instead_of_a_time() {
 }
 
 /// Voters 1 to 3 become 3 to 5; node 3 leads.
-fn changing() -> Vec<StatusResponse> {
+fn joint_phase() -> Vec<StatusResponse> {
     let mut nodes: Vec<StatusResponse> = (1..=5).map(|n| node(n, 5, 3)).collect();
     for member in nodes.iter_mut().flat_map(|status| &mut status.members) {
         let kind = if member.node_id < 3 { MemberKind::Outgoing } else { MemberKind::Voter };
@@ -231,11 +231,11 @@ fn changing() -> Vec<StatusResponse> {
 
 #[test]
 fn while_voters_are_changed_each_half_needs_a_quorum_of_its_own() {
-    assert_eq!(ClusterView::of(&survey(changing())).verdict, Verdict::Healthy { can_lose: 1 });
+    assert_eq!(ClusterView::of(&survey(joint_phase())).verdict, Verdict::Healthy { can_lose: 1 });
     // Three of five voters are up, but only one of the new three.
-    let mut nodes = changing();
+    let mut nodes = joint_phase();
     nodes.truncate(3);
-    [4, 5].into_iter().for_each(|id| lost(&mut nodes[2], id));
+    [4, 5].into_iter().for_each(|id| lose_contact(&mut nodes[2], id));
     let Verdict::Unavailable { why } = ClusterView::of(&survey(nodes)).verdict else { panic!("it serves") };
     assert_eq!(why[0], "1 of 3 new voters is up, a quorum needs 2");
 }

@@ -41,11 +41,11 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
     let halves = halves(members);
     let mut faults = own_faults(members, &voters);
     let Some(leader) = leader else {
-        let short = short_of_quorum(&halves, |voter| voter.status.is_some());
-        return unavailable(short.unwrap_or("no leader is elected".into()), faults);
+        let shortfall = short_of_quorum(&halves, |voter| voter.status.is_some());
+        return unavailable(shortfall.unwrap_or("no leader is elected".into()), faults);
     };
-    if let Some(short) = short_of_quorum(&halves, |voter| is_present(voter, leader)) {
-        return unavailable(short, faults);
+    if let Some(shortfall) = short_of_quorum(&halves, |voter| is_present(voter, leader)) {
+        return unavailable(shortfall, faults);
     }
     if short_of_quorum(&halves, |voter| is_present(voter, leader) && voter.disk_hangs().is_none()).is_some() {
         let why = "nothing can be written: fewer than a quorum of voters have a working disk";
@@ -114,15 +114,16 @@ pub fn halves(members: &[MemberView]) -> Vec<Vec<&MemberView>> {
 }
 
 /// `1 of 3 voters is up, a quorum needs 2`, for the first half that lacks a quorum.
-fn short_of_quorum(halves: &[Vec<&MemberView>], up: impl Fn(&MemberView) -> bool) -> Option<String> {
-    let short = |(half, name): (&Vec<&MemberView>, &str)| {
-        let all = half.len();
-        let up = half.iter().filter(|voter| up(voter)).count();
-        let is = if up == 1 { "is" } else { "are" };
-        (up < quorum(all)).then(|| format!("{up} of {all} {name} {is} up, a quorum needs {}", quorum(all)))
+fn short_of_quorum(halves: &[Vec<&MemberView>], is_up: impl Fn(&MemberView) -> bool) -> Option<String> {
+    let shortfall = |(half, name): (&Vec<&MemberView>, &str)| {
+        let total = half.len();
+        let up = half.iter().filter(|voter| is_up(voter)).count();
+        let verb = if up == 1 { "is" } else { "are" };
+        (up < quorum(total))
+            .then(|| format!("{up} of {total} {name} {verb} up, a quorum needs {}", quorum(total)))
     };
     let names = if halves.len() == 1 { ["voters", ""] } else { ["new voters", "old voters"] };
-    halves.iter().zip(names).find_map(short)
+    halves.iter().zip(names).find_map(shortfall)
 }
 
 fn silence(voter: &MemberView) -> Option<String> {
@@ -156,10 +157,12 @@ fn alarm(member: &MemberView) -> Option<String> {
 fn damage(member: &MemberView) -> Option<String> {
     let status = member.status.as_ref()?;
     let label = &member.label;
-    match status.values_damaged {
-        _ if status.database_damaged => Some(format!(
+    if status.database_damaged {
+        return Some(format!(
             "the database of {label} is damaged; it fetches a copy from the leader once the others can do without it"
-        )),
+        ));
+    }
+    match status.values_damaged {
         0 => None,
         1 => Some(format!("{label} has 1 damaged value")),
         values => Some(format!("{label} has {values} damaged values")),
@@ -167,19 +170,20 @@ fn damage(member: &MemberView) -> Option<String> {
 }
 
 fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<HealthFault> {
-    let (node_ids, low): (Vec<u64>, Vec<&str>) = voters
+    let (node_ids, labels): (Vec<u64>, Vec<&str>) = voters
         .iter()
         .filter(|voter| voter.is_low_on_space())
         .map(|voter| (voter.node_id, voter.label.as_str()))
         .unzip();
-    if low.is_empty() {
+    if labels.is_empty() {
         return None;
     }
     let with_space =
         voters.iter().filter(|voter| is_present(voter, leader) && !voter.is_low_on_space()).count();
-    let refused = leader.is_low_on_space() || with_space < quorum(voters.len());
-    let names = low.join(", ");
-    let effect = if refused { "; new values are refused until space is freed (deletes work)" } else { "" };
+    let refuses_values = leader.is_low_on_space() || with_space < quorum(voters.len());
+    let names = labels.join(", ");
+    let effect =
+        if refuses_values { "; new values are refused until space is freed (deletes work)" } else { "" };
     Some(HealthFault {
         condition: Condition::DiskFull,
         node_ids,
@@ -196,9 +200,10 @@ fn differing_states(members: &[MemberView]) -> Vec<HealthFault> {
     for (label, status) in answers.filter(|(_, status)| !status.state_hash.is_empty()) {
         at_index.entry(status.applied_index).or_default().push((label, &status.state_hash));
     }
-    let differing = at_index.into_iter().filter(|(_, same)| same.iter().any(|(_, hash)| *hash != same[0].1));
-    let text = |(index, same): (u64, Vec<(&str, &[u8])>)| {
-        let labels: Vec<&str> = same.into_iter().map(|(label, _)| label).collect();
+    let differing =
+        at_index.into_iter().filter(|(_, states)| states.iter().any(|(_, hash)| *hash != states[0].1));
+    let text = |(index, states): (u64, Vec<(&str, &[u8])>)| {
+        let labels: Vec<&str> = states.into_iter().map(|(label, _)| label).collect();
         format!("the states of {} differ at index {index}; stop writing and report this", labels.join(", "))
     };
     differing

@@ -29,8 +29,8 @@ pub fn warnings(members: &[MemberView]) -> Vec<String> {
                 .into(),
         );
     }
-    let ends_soon = |left: Option<u64>| left.is_some_and(|left| left < CERTIFICATE_WARNING_S);
-    for (label, status) in answers.iter().filter(|(_, status)| ends_soon(status.certificate_left_s)) {
+    let expires_soon = |left: Option<u64>| left.is_some_and(|left| left < CERTIFICATE_WARNING_S);
+    for (label, status) in answers.iter().filter(|(_, status)| expires_soon(status.certificate_left_s)) {
         let days = status.certificate_left_s.unwrap_or_default() / DAY_S;
         warnings.push(format!(
             "the certificate of {label} expires in {days} days and was not renewed; its log says why"

@@ -56,9 +56,9 @@ impl<'a> EvictingBuckets<'a> {
 
     /// Reads again what the buckets hold.
     pub async fn refresh(&mut self) -> Result<(), Error> {
-        for now in self.client.list_buckets().await? {
-            if let Some(known) = self.buckets.iter_mut().find(|known| known.name == now.name) {
-                known.usage = now.usage;
+        for current in self.client.list_buckets().await? {
+            if let Some(known) = self.buckets.iter_mut().find(|known| known.name == current.name) {
+                known.usage = current.usage;
             }
         }
         Ok(())
@@ -77,7 +77,7 @@ impl<'a> EvictingBuckets<'a> {
         self.buckets
             .iter()
             .position(|bucket| is_inside(bucket) && max_bytes(bucket).is_none_or(|max| size <= max))
-            .map(|at| at as u32)
+            .map(|index| index as u32)
     }
 
     /// For each of the files, whether it has to be skipped. `time_of` dates a stored file, given the node's time. `own_prefix` is what
@@ -89,22 +89,26 @@ impl<'a> EvictingBuckets<'a> {
         time_of: impl Fn(&Item, Option<WallTime>) -> u64,
     ) -> Result<Vec<bool>, Error> {
         let mut skipped = vec![false; incoming.len()];
-        if incoming.iter().all(|one| one.file.time_ms == NEW) {
+        if incoming.iter().all(|candidate| candidate.file.time_ms == NEW) {
             return Ok(skipped);
         }
         let mut newest_first: Vec<usize> = (0..incoming.len()).collect();
-        newest_first.sort_unstable_by_key(|at| (Reverse(incoming[*at].file.time_ms), *at));
-        let total = |files: &[usize]| files.iter().map(|at| incoming[*at].file.bytes).sum();
+        newest_first.sort_unstable_by_key(|index| (Reverse(incoming[*index].file.time_ms), *index));
+        let total = |files: &[usize]| files.iter().map(|index| incoming[*index].file.bytes).sum();
         // Each bucket's own size, and then the disks, which all of them share.
-        for only in (0..self.buckets.len()).map(Some).chain([None]) {
-            let is_concerned = |at: &usize| {
-                !skipped[*at]
-                    && only.map_or(incoming[*at].needs_disk, |only| incoming[*at].bucket as usize == only)
+        for scope in (0..self.buckets.len()).map(Some).chain([None]) {
+            let is_in_scope = |index: &usize| {
+                !skipped[*index]
+                    && scope.map_or(incoming[*index].needs_disk, |bucket| {
+                        incoming[*index].bucket as usize == bucket
+                    })
             };
-            let files: Vec<usize> = newest_first.iter().copied().filter(is_concerned).collect();
-            let (space, buckets) = match only {
-                _ if files.is_empty() => continue,
-                Some(only) => (space_of(&self.buckets[only]), &self.buckets[only..=only]),
+            let files: Vec<usize> = newest_first.iter().copied().filter(is_in_scope).collect();
+            if files.is_empty() {
+                continue;
+            }
+            let (space, buckets) = match scope {
+                Some(bucket) => (space_of(&self.buckets[bucket]), &self.buckets[bucket..=bucket]),
                 None => (self.space_of_disks(total(&files)).await, &self.buckets[..]),
             };
             let Some(mut space) = space.filter(|space| space.evicted_bytes(total(&files)) > 0) else {
@@ -112,15 +116,15 @@ impl<'a> EvictingBuckets<'a> {
             };
             let victims =
                 self.victims(buckets, space.evicted_bytes(total(&files)), own_prefix, &time_of).await?;
-            if only.is_some() {
+            if scope.is_some() {
                 // The listing is exact, unless the user may see only a part.
                 let used = victims.listed_bytes();
                 space.free_bytes = space.free_bytes.max(signed(space.capacity_bytes) - signed(used));
             }
             let stored = victims.in_order_of_deletion();
-            let accepted = space.accepts(&stored, files.iter().map(|at| incoming[*at].file));
-            for at in &files[accepted..] {
-                skipped[*at] = incoming[*at].file.time_ms != NEW;
+            let accepted = space.accepts(&stored, files.iter().map(|index| incoming[*index].file));
+            for index in &files[accepted..] {
+                skipped[*index] = incoming[*index].file.time_ms != NEW;
             }
         }
         Ok(skipped)
@@ -172,7 +176,7 @@ impl<'a> EvictingBuckets<'a> {
                         list(own_prefix).await?;
                     }
                 }
-                listed => listed?,
+                result => result?,
             }
         }
         if is_partial {

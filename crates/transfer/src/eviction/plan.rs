@@ -62,7 +62,7 @@ mod tests {
     type Plan = fn(SpaceLimit, &[DatedFile], &[DatedFile]) -> usize;
 
     /// A bucket whose files were written in any order, and files to store, the newest first.
-    fn case(seed: u64) -> (SpaceLimit, Vec<DatedFile>, Vec<DatedFile>) {
+    fn random_case(seed: u64) -> (SpaceLimit, Vec<DatedFile>, Vec<DatedFile>) {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut files = |most: u64| -> Vec<DatedFile> {
             (0..random.u64(..most))
@@ -100,20 +100,20 @@ mod tests {
     }
 
     fn harms(plan: Plan, seed: u64) -> bool {
-        let (space, stored, incoming) = case(seed);
+        let (space, stored, incoming) = random_case(seed);
         evicts_newer(&stored, &incoming[..plan(space, &stored, &incoming)])
     }
 
-    fn real(space: SpaceLimit, stored: &[DatedFile], incoming: &[DatedFile]) -> usize {
+    fn real_plan(space: SpaceLimit, stored: &[DatedFile], incoming: &[DatedFile]) -> usize {
         space.accepts(stored, incoming.iter().copied())
     }
 
     #[test]
     fn skips_exactly_what_would_evict_newer_files() {
         for seed in 0..SEEDS {
-            assert!(!harms(real, seed), "seed {seed}");
-            let (space, stored, incoming) = case(seed);
-            if let Some(one_more) = incoming.get(..real(space, &stored, &incoming) + 1) {
+            assert!(!harms(real_plan, seed), "seed {seed}");
+            let (space, stored, incoming) = random_case(seed);
+            if let Some(one_more) = incoming.get(..real_plan(space, &stored, &incoming) + 1) {
                 assert!(total(one_more) > MAX_BYTES || evicts_newer(&stored, one_more), "seed {seed}");
             }
         }
@@ -124,12 +124,12 @@ mod tests {
         let planted: [(&str, Plan); 3] = [
             ("stores everything", |_, _, incoming| incoming.len()),
             ("forgets the slack", |space, stored, incoming| {
-                real(SpaceLimit { slack_bytes: 0, ..space }, stored, incoming)
+                real_plan(SpaceLimit { slack_bytes: 0, ..space }, stored, incoming)
             }),
             ("expects deletion by date", |space, stored, incoming| {
                 let mut by_date = stored.to_vec();
                 by_date.sort_by_key(|file| file.time_ms);
-                real(space, &by_date, incoming)
+                real_plan(space, &by_date, incoming)
             }),
         ];
         for (bug, plan) in planted {
