@@ -1,11 +1,11 @@
 //! Watches keys: every change in order, once, whichever nodes fail meanwhile.
 //!
 //! The changes of one revision are atomic, and are delivered together. After a broken connection, a watch
-//! goes on at any node after the last revision that it knows completely. A node keeps only the latest
-//! changes. If none of them still knows all that are missing, the watch says so instead of leaving any out.
+//! resumes at any node after the last revision that it knows completely. A node keeps only the latest
+//! changes. If no node still has all the missing ones, the watch says so instead of leaving any out.
 //!
-//! A watch that begins with the keys as they are delivers each of them once, then [`Watched::Current`], then
-//! the changes that came meanwhile.
+//! A watch can begin with an *initial listing*. It then delivers each existing key once, then
+//! [`Watched::Current`], then the changes that came meanwhile, which are *deferred* until that point.
 
 use std::sync::Arc;
 
@@ -22,24 +22,24 @@ use crate::explain;
 use crate::fault::{Effect, Fault};
 use crate::meta::{Meta, WallTime};
 
-/// Changes of keys that are already listed wait in memory until all are. If they are more than this, they
-/// come between the other keys.
+/// The memory limit for deferred changes. Beyond it, they are delivered in the middle of the initial listing.
 const DEFERRED_MAX_BYTES: usize = 64 << 20;
 
 /// One change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyChanged {
     pub key: Bytes,
-    /// Changes of the same revision happened at once.
+    /// The revision of the change. Changes with the same revision happened atomically.
     pub revision: u64,
     pub what: What,
 }
 
+/// The kind of a change: the key was written, or deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
     Put {
         meta: Meta,
-        /// `None` for a value that is stored as a blob, which [`Client::download`] fetches.
+        /// The new value; `None` if it is stored as a blob, which [`Client::download`] fetches.
         value: Option<Bytes>,
         /// When the value was written; `None` if that is not known.
         written: Option<WallTime>,
@@ -50,23 +50,24 @@ pub enum What {
 /// Why a key was deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
+    /// A client deleted the key.
     Request,
-    /// Its time to live was over.
+    /// The key's time to live ran out.
     Expired,
-    /// The rules of its bucket.
+    /// The retention rules of its bucket deleted the key.
     Retention,
 }
 
 /// An event of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Watched {
-    /// These changes, in order; all changes of a revision or none. There may be none at all: then the watch
-    /// has only learnt how far it is.
+    /// The next changes, in order. The changes of one revision are never split. The list is empty if the
+    /// watch has only learnt how far it has come.
     Changes(Vec<KeyChanged>),
-    /// All existing keys have been delivered. From here on there are changes.
+    /// The initial listing is complete. Only changes follow.
     Current,
-    /// Changes are missing that no node knows any more. A new watch can begin after this revision; 0: with
-    /// the keys as they are.
+    /// The watch has missed changes that no node keeps any more. A new watch can begin after the revision
+    /// `begin_after`; 0 means that it must begin with an initial listing.
     TooOld { begin_after: u64 },
 }
 
@@ -76,22 +77,27 @@ pub struct Watch {
     prefix: Bytes,
     position: ResumePoint,
     stream: Option<(Arc<Node>, Streaming<WatchResponse>)>,
-    /// Received since the last mark, from which the next node would go on.
+    /// The changes received since `position`. They are dropped on reconnecting, because the next node resumes
+    /// from there.
     batch: PendingBatch,
-    /// Changes of listed keys, until all keys are listed.
+    /// Changes to keys that were already listed, held back until the initial listing is complete.
     deferred: Vec<KeyChanged>,
     deferred_bytes: usize,
-    /// All keys are listed, and the changes that waited for that are delivered next.
+    /// Whether `Current` was just delivered, so that `deferred` is delivered next.
     is_deferred_due: bool,
 }
 
-/// Where the next node goes on.
+/// The position from which a new stream resumes the watch.
 enum ResumePoint {
+    /// At the node's current revision.
     Now,
+    /// In the initial listing; `None` means at its start.
     Listing(Option<Listed>),
+    /// After this revision.
     After(u64),
 }
 
+/// Changes that were received, but whose revision or page of the listing is not complete yet.
 #[derive(Default)]
 struct PendingBatch {
     changes: Vec<KeyChanged>,
@@ -99,8 +105,9 @@ struct PendingBatch {
 }
 
 impl Client {
-    /// Watches the keys with this prefix. `from`: the revision after which to begin; 0: with the keys as they
-    /// are; `None`: from now on. Nothing is sent yet.
+    /// Watches the keys with this prefix, beginning after the revision `from`. `Some(0)` begins with a
+    /// listing of the existing keys, and `None` begins now. Nothing is sent before the first call of
+    /// `Watch::next`.
     pub fn watch(&self, prefix: &[u8], from: Option<u64>) -> Watch {
         Watch {
             client: self.clone(),
@@ -120,22 +127,24 @@ impl Client {
 }
 
 impl Watch {
-    /// Everything up to this revision has been delivered; `None` before that is known, or while keys are
-    /// listed.
+    /// Returns the revision up to which every change has been delivered; `None` before that is known, and
+    /// during the initial listing.
     pub fn revision(&self) -> Option<u64> {
         let ResumePoint::After(revision) = self.position else { return None };
         // After `Current`, the changes that came during the listing are still to be delivered.
         Some(self.deferred.first().map_or(revision, |next| next.revision - 1))
     }
 
-    /// Waits for what comes next, however long it takes. An error means that no node could be watched within
-    /// the client's timeout; after one that is not `Rejected`, the next call goes on where this one ended.
+    /// Waits for the next event, however long it takes. An error means that no node could be watched within
+    /// the client's timeout, or that a response was not understood. After an error that is not `Rejected`,
+    /// the next call resumes where this one ended.
     pub async fn next(&mut self) -> Result<Watched, Error> {
         loop {
             if std::mem::take(&mut self.is_deferred_due) {
                 self.deferred_bytes = 0;
                 return Ok(Watched::Changes(std::mem::take(&mut self.deferred)));
             }
+
             let response = match &mut self.stream {
                 None => match self.open().await? {
                     OpenResult::FirstResponse(first) => first,
@@ -159,6 +168,7 @@ impl Watch {
                     }
                 },
             };
+
             match self.accept(response) {
                 Ok(None) => {}
                 Ok(Some(event)) => return Ok(event),
@@ -170,13 +180,14 @@ impl Watch {
         }
     }
 
-    /// Opens a stream at a node that knows all that is missing, and returns its first message, which comes at
-    /// once.
+    /// Opens a stream at a node that still has all the missing changes, and returns its first message, which
+    /// comes at once. Returns `TooOld` if no node has them.
     async fn open(&mut self) -> Result<OpenResult, Error> {
         self.batch = PendingBatch::default();
         let mut retry = self.client.retry();
-        // What the nodes said since one of them gave another answer.
+        // The nodes that have answered "too old" in a row, each with its `begin_after`.
         let mut too_old = Vec::new();
+
         loop {
             let node = retry.next_node().await?;
             let opened = timeout_at(retry.attempt_deadline(), open_stream(&node, self.request())).await;
@@ -187,7 +198,7 @@ impl Watch {
                 }
                 Ok(Err(status)) => {
                     match begin_after(&status) {
-                        // All others have been asked since it said so the first time.
+                        // The same node says so again, so all others have been asked in between.
                         Some(_) if too_old.iter().any(|(peer, _)| *peer == node.peer) => {
                             let earliest = too_old.iter().map(|(_, begin_after)| *begin_after).min();
                             let is_listing = matches!(self.position, ResumePoint::Listing(_));
@@ -204,6 +215,7 @@ impl Watch {
                     Fault::timed_out(Effect::None)
                 }
             };
+
             retry.record_failure(&node, fault).await?;
         }
     }
@@ -217,7 +229,7 @@ impl Watch {
         WatchRequest { prefix: self.prefix.clone(), after, listed }
     }
 
-    /// Takes a message, and returns the event that it completes, if any.
+    /// Processes a response, and returns the event that it completes, if any.
     fn accept(&mut self, response: WatchResponse) -> Result<Option<Watched>, Fault> {
         let WatchResponse { changes, complete, current, listed } = response;
         for change in changes {
@@ -234,6 +246,8 @@ impl Watch {
         if complete == 0 && listed.is_none() {
             return Ok(None);
         }
+
+        // The batch is complete, so the resume point moves past it.
         let PendingBatch { mut changes, deferred } = std::mem::take(&mut self.batch);
         self.deferred_bytes += deferred.iter().map(KeyChanged::size).sum::<usize>();
         self.deferred.extend(deferred);
@@ -241,6 +255,7 @@ impl Watch {
             Some(listed) if complete == 0 => self.position = ResumePoint::Listing(Some(listed)),
             _ => self.position = ResumePoint::After(complete),
         }
+
         if current {
             self.is_deferred_due = true;
             // The last page is empty, unless keys came after it was read. These are changes.
@@ -248,6 +263,7 @@ impl Watch {
             self.deferred.sort_by_key(|change| change.revision);
             return Ok(Some(Watched::Current));
         }
+
         if self.deferred_bytes > DEFERRED_MAX_BYTES {
             self.deferred_bytes = 0;
             changes.append(&mut self.deferred);
@@ -262,8 +278,8 @@ enum OpenResult {
 }
 
 impl PendingBatch {
-    /// Whether this is the next key of a listing, and not a change of one that was listed. Only listed keys
-    /// come in byte order.
+    /// Whether `change` is the next key of the initial listing, and not a change to a key that was already
+    /// listed. Only the listing comes in byte order.
     fn continues_listing(&self, progress: Option<&Listed>, change: &KeyChanged) -> bool {
         let last = self.changes.last().map(|last| &last.key).or(progress.map(|progress| &progress.key));
         matches!(change.what, What::Put { .. }) && last.is_none_or(|last| change.key > *last)
@@ -271,12 +287,14 @@ impl PendingBatch {
 }
 
 impl KeyChanged {
+    /// Estimates the bytes of memory that the change takes.
     fn size(&self) -> usize {
         let value = if let What::Put { value: Some(value), .. } = &self.what { value.len() } else { 0 };
         size_of::<KeyChanged>() + self.key.len() + value
     }
 }
 
+/// Starts a watch at one node, and waits for its first response.
 async fn open_stream(
     node: &Node,
     request: WatchRequest,
@@ -286,8 +304,7 @@ async fn open_stream(
     first.map(|first| (stream, first)).ok_or_else(|| Status::unavailable("the watch ended at once"))
 }
 
-/// The revision after which this node knows all changes, if it said that it does not know some that are
-/// needed.
+/// If `status` refuses a watch as too old, returns the revision after which that node has all changes.
 fn begin_after(status: &Status) -> Option<u64> {
     let detail = details::read(status.details()).filter(|detail| detail.reason() == Reason::TooOld)?;
     Some(detail.begin_after)
@@ -344,6 +361,7 @@ mod tests {
         }
     }
 
+    /// A page of the initial listing, which has reached `key` at `revision`.
     fn page(changes: Vec<KeyChange>, key: &'static str, revision: u64) -> WatchResponse {
         WatchResponse { changes, listed: Some(Listed { key: key.into(), revision }), ..Default::default() }
     }
@@ -362,10 +380,12 @@ mod tests {
         let mut watch = watch(Some(4)).await;
         let half = WatchResponse { changes: vec![put("a", 5)], ..Default::default() };
         assert_eq!(watch.accept(half.clone()).unwrap(), None);
+
         // The stream breaks here, and `open` starts again.
         watch.batch = PendingBatch::default();
         assert_eq!(watch.request().after, Some(4));
         assert_eq!(watch.accept(half).unwrap(), None);
+
         let rest = WatchResponse { changes: vec![deleted("b", 5)], complete: 7, ..Default::default() };
         assert_eq!(changes_of(watch.accept(rest).unwrap()), owned(&[("a", 5), ("b", 5)]));
         assert_eq!((watch.revision(), watch.request().after), (Some(7), Some(7)));
@@ -376,11 +396,13 @@ mod tests {
         let mut watch = watch(Some(0)).await;
         let first = watch.accept(page(vec![put("a", 1), put("b", 2)], "b", 4)).unwrap();
         assert_eq!(changes_of(first), owned(&[("a", 1), ("b", 2)]));
+
         let second = watch.accept(page(vec![put("c", 3), put("d", 6), deleted("a", 5), put("b", 7)], "d", 7));
         assert_eq!(changes_of(second.unwrap()), owned(&[("c", 3), ("d", 6)]));
         assert_eq!(watch.revision(), None);
         let WatchRequest { after, listed, .. } = watch.request();
         assert_eq!((after, listed), (Some(0), Some(Listed { key: "d".into(), revision: 7 })));
+
         let last = WatchResponse {
             changes: vec![put("e", 9), deleted("b", 8)],
             complete: 9,
@@ -389,6 +411,7 @@ mod tests {
         };
         assert_eq!(watch.accept(last).unwrap(), Some(Watched::Current));
         assert_eq!(watch.revision(), Some(4), "a watch from there delivers all remaining changes");
+
         let meanwhile = owned(&[("a", 5), ("b", 7), ("b", 8), ("e", 9)]);
         assert_eq!(changes_of(Some(watch.next().await.unwrap())), meanwhile);
         assert_eq!(watch.revision(), Some(9));

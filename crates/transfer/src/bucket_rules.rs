@@ -1,4 +1,4 @@
-//! What a bucket loses at once when its rules change.
+//! Reads the retention rules of buckets, and predicts how much a bucket loses at once when they change.
 //!
 //! The cluster decides by itself what it deletes, and when. This predicts it, as exactly as the dates of the
 //! objects allow.
@@ -7,7 +7,7 @@ use client::{Client, Error, Kind, Reason};
 use proto::v1::{self, BucketRules, WhenFull};
 use rules::cli_values::Retention;
 
-/// An object, as far as rules look at it.
+/// The attributes of an object that retention rules depend on.
 #[derive(Clone, Copy, Debug)]
 struct AgedObject {
     revision: u64,
@@ -16,15 +16,16 @@ struct AgedObject {
     age_ms: Option<u64>,
 }
 
+/// The number and total size of the objects that new rules would delete at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RuleChangeLoss {
     pub objects: u64,
     pub bytes: u64,
-    /// How many of them may be too old: their age is not certain.
+    /// How many of `objects` are counted only because their age is not certain.
     pub uncertain: u64,
 }
 
-/// The buckets that this user may see.
+/// Returns the buckets that this user may see. A cluster that rejects the call counts as having none.
 pub async fn buckets(client: &Client) -> Result<Vec<v1::Bucket>, Error> {
     match client.list_buckets().await {
         // A cluster has no buckets while a member is of the first release.
@@ -39,6 +40,7 @@ pub fn can_delete(rules: &BucketRules) -> bool {
     rules.keep_s > 0 || rules.max_bytes > 0 && rules.when_full() == WhenFull::DeleteOldest
 }
 
+/// Converts rules from their wire form.
 pub fn retention_of(rules: BucketRules) -> Retention {
     Retention {
         keep_s: rules.keep_s,
@@ -47,17 +49,19 @@ pub fn retention_of(rules: BucketRules) -> Retention {
     }
 }
 
+/// Whether the bucket deletes its oldest objects when it is full, instead of refusing new ones.
 pub fn deletes_oldest(bucket: &v1::Bucket) -> bool {
     bucket.rules.is_some_and(|rules| rules.when_full() == WhenFull::DeleteOldest)
 }
 
-/// What is deleted when `rules` replace `old`. An object of uncertain age counts as too old if the new rules
-/// keep objects for a shorter time: without a synchronized clock, nothing proves that it is young.
+/// Computes the loss when `rules` replace `old`. An object of uncertain age counts as too old if the new
+/// rules keep objects for a shorter time: without a synchronized clock, nothing proves that it is young.
 fn loss(mut objects: Vec<AgedObject>, old: &BucketRules, rules: &BucketRules) -> RuleChangeLoss {
     objects.sort_unstable_by_key(|object| object.revision);
     let is_shorter = rules.keep_s > 0 && (old.keep_s == 0 || rules.keep_s < old.keep_s);
     let mut remaining_bytes: u64 = objects.iter().map(|object| object.bytes).sum();
     let deletes_oldest = rules.when_full() == WhenFull::DeleteOldest && rules.max_bytes > 0;
+
     let mut loss = RuleChangeLoss::default();
     for object in objects {
         let is_old = match object.age_ms {
@@ -75,7 +79,8 @@ fn loss(mut objects: Vec<AgedObject>, old: &BucketRules, rules: &BucketRules) ->
     loss
 }
 
-/// What the bucket would lose at once with these rules. `buckets`: all, as they are now.
+/// Predicts how much the bucket `name` would lose at once under `rules`. `buckets` is the current list of all
+/// buckets.
 pub async fn loss_by(
     client: &Client,
     buckets: &[v1::Bucket],
@@ -88,15 +93,17 @@ pub async fn loss_by(
     Ok(loss(list_objects(client, buckets, name).await?, &rules_of(buckets, name), rules))
 }
 
+/// Returns the rules of the bucket `name`. For an unknown bucket, returns the default, which deletes nothing.
 pub fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
     buckets.iter().find(|bucket| bucket.name == name).and_then(|bucket| bucket.rules).unwrap_or_default()
 }
 
-/// The objects of a bucket with their ages. One without a certain time counts from the day on which the
-/// cluster began to keep such times: that is when its first bucket was made, or now if this is the first.
+/// Lists the objects of a bucket with their ages. An object without a certain time counts from when the
+/// cluster began to keep such times: the creation of its first bucket, or now if it has no bucket yet.
 async fn list_objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<Vec<AgedObject>, Error> {
     let creation_times = buckets.iter().filter_map(|bucket| bucket.created).filter(|time| time.certain);
     let first_date = creation_times.map(|time| time.ms).min();
+
     let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
     let mut objects = Vec::new();
     while let Some(page) = listing.next_page().await? {
@@ -129,6 +136,7 @@ mod tests {
             let loss = loss(objects.clone(), &BucketRules::default(), &rules);
             (loss.objects, loss.bytes)
         };
+
         assert_eq!(loss_with(rules(0, 0, WhenFull::DeleteOldest)), (0, 0));
         assert_eq!(loss_with(rules(300, 0, WhenFull::Refuse)), (5, 500));
         assert_eq!(loss_with(rules(0, 250, WhenFull::Refuse)), (0, 0), "a full bucket refuses what is new");
@@ -143,6 +151,7 @@ mod tests {
         let objects =
             (0..).zip(objects).map(|(revision, age_ms)| AgedObject { revision, bytes: 100, age_ms });
         let objects: Vec<AgedObject> = objects.collect();
+
         for (old_s, new_s, lost, uncertain) in
             [(0, 30, 3, 2), (60, 30, 3, 2), (30, 30, 1, 0), (0, 90, 2, 2), (30, 90, 0, 0), (30, 0, 0, 0)]
         {
@@ -150,6 +159,7 @@ mod tests {
             let loss = loss(objects.clone(), &old, &new);
             assert_eq!((loss.objects, loss.uncertain), (lost, uncertain), "from {old_s} s to {new_s} s");
         }
+
         let small = rules(30, 200, WhenFull::DeleteOldest);
         let small_loss = loss(objects, &BucketRules::default(), &small);
         assert_eq!((small_loss.objects, small_loss.uncertain), (3, 1), "the first goes for the size anyway");

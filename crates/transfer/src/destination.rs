@@ -1,4 +1,4 @@
-//! Where in a folder each key is written, and what is there already.
+//! Maps keys to paths in a download folder, and compares values with the files that are there already.
 
 use std::{
     collections::HashSet,
@@ -14,7 +14,7 @@ use crate::names::{LocalTarget, NestedKeyFilter, target_of};
 pub struct PathMapper {
     folder: Arc<Folder>,
     files: NestedKeyFilter,
-    /// Names in lower case, if the folder is case-insensitive.
+    /// The paths handed out so far. Filled only if the folder is case-insensitive.
     lowercase_paths: HashSet<String>,
 }
 
@@ -23,8 +23,8 @@ impl PathMapper {
         PathMapper { folder, files: NestedKeyFilter::default(), lowercase_paths: HashSet::new() }
     }
 
-    /// The path of a key below the folder; `None` if it only stands for a folder, which is made. An error
-    /// says why the key cannot be a file.
+    /// Returns the relative path for `name`, a key without the folder's prefix. If the key only stands for a
+    /// folder, creates that folder and returns `None`. An error says why the key cannot be a file.
     pub fn map(&mut self, name: &[u8], size: u64) -> Result<Option<PathBuf>, String> {
         let path = match target_of(name)? {
             LocalTarget::File(path) => path,
@@ -33,6 +33,7 @@ impl PathMapper {
                 return self.folder.make(&path).map(|()| None).map_err(|error| error.to_string());
             }
         };
+
         if !self.files.accept(name) {
             return Err("another key is a file where this one needs a folder".into());
         }
@@ -43,16 +44,17 @@ impl PathMapper {
     }
 }
 
-/// What a folder has in the place of a value.
+/// How the file at a value's destination compares with the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExistingFile {
     Nothing,
     Same,
-    /// Also if the file cannot be read, or the hash of the value is not known.
+    /// The file differs or cannot be read, or the hash of the value is not known.
     Different,
 }
 
-/// Reads the file if it has this size. An error says why no file can be written there.
+/// Compares the file at `path` with a value of this size and hash. The file is read only if the sizes match.
+/// An error says why no file can be written there.
 pub fn existing(
     folder: &Folder,
     path: &Path,

@@ -4,22 +4,24 @@
 //! `\xNN`. [`unescape`] reverses this, and so does `printf '%b'`. More characters are harmful on a terminal
 //! than in a file or a pipe.
 
-/// They join letters or pictures into one, as in Persian and in the emoji of a family.
+/// The zero-width non-joiner and joiner, which control how letters or emoji combine, as in Persian and in the
+/// emoji of a family.
 const JOINERS: [char; 2] = ['\u{200c}', '\u{200d}'];
-/// Programs that read lines may take them for the end of a line.
+/// Unicode's line and paragraph separators. Programs that read lines may take them for the end of a line.
 const SEPARATORS: [char; 2] = ['\u{2028}', '\u{2029}'];
 
-/// A key for people: nothing in it moves the cursor, is hidden, or reverses the direction of the text.
+/// Escapes a key for a terminal: nothing in the result moves the cursor, is hidden, or reverses the direction
+/// of the text.
 pub fn escape(key: &[u8]) -> String {
     escape_with(key, is_visible)
 }
 
-/// A key for programs that read lines of text.
+/// Escapes a key for programs that read lines of text.
 pub fn escape_line(key: &[u8]) -> String {
     escape_with(key, |_, c| !c.is_control() && !SEPARATORS.contains(&c))
 }
 
-/// The key that an escaped text stands for; `None` if the text is not escaped.
+/// Returns the key that an escaped text stands for; `None` if the text has no escape, or an invalid one.
 pub fn unescape(text: &[u8]) -> Option<Vec<u8>> {
     let mut key = Vec::with_capacity(text.len());
     let mut rest = text.iter().copied();
@@ -37,6 +39,8 @@ pub fn unescape(text: &[u8]) -> Option<Vec<u8>> {
             _ => return None,
         }
     }
+
+    // Decoding an escape shortens the text, so an equal length means that there was none.
     (key.len() < text.len()).then_some(key)
 }
 
@@ -45,15 +49,16 @@ pub fn is_bidi_control(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// `stands` decides whether a character may stay, given the one before it.
+/// Escapes invalid UTF-8, and each character that `is_harmless` rejects, given the character before it.
 fn escape_with(key: &[u8], is_harmless: impl Fn(Option<char>, char) -> bool) -> String {
-    // A name that looks escaped would be read back as another name.
+    // A harmless name stays as it is, unless it looks escaped: it would be read back as another name.
     if let Ok(text) = str::from_utf8(key)
         && unescape(key).is_none()
         && with_previous(text).all(|(before, c)| is_harmless(before, c))
     {
         return text.into();
     }
+
     let mut text = String::with_capacity(key.len());
     for part in key.utf8_chunks() {
         for (before, c) in with_previous(part.valid()) {
@@ -80,6 +85,7 @@ fn is_visible(before: Option<char>, c: char) -> bool {
     }
     match before {
         Some(before) if JOINERS.contains(&c) => !before.is_ascii(),
+        // `escape_debug` leaves printable characters alone, but escapes an accent that comes first.
         Some(_) => format!("a{c}").escape_debug().count() == 2,
         None => c.escape_debug().count() == 1,
     }

@@ -1,4 +1,4 @@
-//! Which errors end a transfer of many files.
+//! Decides which errors end a transfer of many files.
 
 use client::{Error, Kind, Reason};
 

@@ -1,7 +1,8 @@
 //! Notices that the folder of a running command has gone: renamed, replaced, unmounted or unplugged.
 //!
-//! Such a folder gives no errors. Its files look deleted, its mount point looks empty, and an open handle still accepts
-//! writes. So a command checks its folder before it reports success, and before it deletes anything.
+//! Such a folder gives no errors. Its files look deleted, its mount point looks empty, and an open handle
+//! still accepts writes. So a command checks its folder before it reports success, and before it deletes
+//! anything.
 
 use std::{
     fs::{self, File},
@@ -15,12 +16,15 @@ use rustix::fs::{Mode, OFlags, major, minor, open};
 
 use crate::mounts::{MountTable, resolve};
 
+/// The identity of a folder when it was opened, to check later that its path still leads to it.
 pub struct PinnedFolder {
     path: PathBuf,
     device: u64,
-    /// FAT and FUSE keep the number of an inode only while it is open.
+    /// Keeps the folder open, because FAT and FUSE keep an inode's number only that long. `None` after
+    /// `without_handle`.
     handle: Option<File>,
-    /// A card that is pulled may stay mounted, and FAT then lists its folders as empty.
+    /// The disk's entry in `/sys/dev/block`, if it has one. This reveals a pulled card, which may stay
+    /// mounted while FAT lists its folders as empty.
     block_device: Option<PathBuf>,
     disks_below: MountTable,
 }
@@ -40,7 +44,7 @@ impl PinnedFolder {
         })
     }
 
-    /// Also checks the disks that are mounted below it. `is_used` gets their relative paths.
+    /// Also pins the disks that are mounted below the folder. `is_used` selects them by their relative paths.
     pub fn with_disks_below(self, is_used: impl Fn(&Path) -> bool) -> PinnedFolder {
         let root = resolve(&self.path);
         let disks_below = MountTable::read().filter(|point| point.strip_prefix(&root).is_ok_and(&is_used));
@@ -52,6 +56,7 @@ impl PinnedFolder {
         PinnedFolder { handle: None, ..self }
     }
 
+    /// Fails if the folder, or a pinned disk below it, is no longer in its place.
     pub fn check(&self) -> Result<(), Error> {
         let missing_path =
             if self.is_in_place() { self.disks_below.first_unmounted() } else { Some(&self.path) };

@@ -1,10 +1,20 @@
-//! What backups have in common with the commands that copy many files. Nothing here prints.
+//! Code shared by backups and by the commands that copy many files. Nothing here prints.
 //!
-//! - `names`, `destination`: which file a key becomes; `mounts`: which disks are mounted;
-//! - `folder_identity`: whether a folder is still there;
-//! - `remote_lookup`: which keys the cluster has; `bucket_rules`, `eviction`: what its buckets would delete;
-//! - `failure`: which errors end a transfer; `wait_notice`: when to say that the cluster does not answer;
-//! - `escape`, `quote`, `text`: keys, commands and sizes in messages.
+//! Local files:
+//! - `names` turns keys into relative paths, and `destination` places them in a download folder.
+//! - `mounts` reads the mount table, to recognize a missing disk.
+//! - `folder_identity` notices that a folder was renamed or unplugged during a command.
+//!
+//! The cluster:
+//! - `remote_lookup` finds out which keys are stored already.
+//! - `bucket_rules` predicts how much a change of a bucket's rules would delete.
+//! - `eviction` keeps old files from pushing newer ones out of a bucket.
+//! - `failure` decides which errors end the whole transfer.
+//!
+//! Messages:
+//! - `escape` makes keys safe to print, and `quote` makes words safe for a shell.
+//! - `text` formats tables, sizes and times.
+//! - `wait_notice` decides when to say that the cluster does not answer.
 
 pub mod bucket_rules;
 pub mod destination;

@@ -1,7 +1,11 @@
 //! The mount points of this machine, and which of them cannot be relied on to hold their usual disk.
 //!
-//! Each command has its own policy. Those that write a copy refuse a missing disk ([`check_listed`]), `sync` keeps the
-//! keys of its files ([`MountTracker`]), and `capture` continues and moves its pictures when the disk is back ([`depth`]).
+//! Each command has its own policy. Those that write a copy refuse a missing disk ([`check_listed`]), `sync`
+//! keeps the keys of its files ([`MountTracker`]), and `capture` continues and moves its pictures when the
+//! disk is back ([`depth`]).
+//!
+//! A disk is *listed* if it has a line in /etc/fstab. Its mount point is *bare* while nothing is mounted
+//! there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -16,37 +20,39 @@ use crate::quote::quote;
 
 const MOUNTINFO_PATH: &str = "/proc/self/mountinfo";
 const FSTAB_PATH: &str = "/etc/fstab";
-/// Desktops create `USER/LABEL` in these when a disk is plugged in, and remove it with the disk.
+/// The directories in which desktops create `USER/LABEL` when a disk is plugged in, and remove it with the
+/// disk.
 const REMOVABLE_ROOTS: [&str; 2] = ["/media", "/run/media"];
-/// Where disks are mounted by hand and by desktops, without a line in /etc/fstab.
+/// The directories in which disks are mounted by hand and by desktops, without a line in /etc/fstab.
 const USUAL_MOUNT_ROOTS: [&str; 3] = ["/mnt", "/media", "/run/media"];
 
-/// What is mounted where, at one time.
+/// A snapshot of the system's mounts, by mount point.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MountTable(BTreeMap<PathBuf, MountKind>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum MountKind {
-    /// Its mount id and device number.
+    /// An ordinary mount, identified by its mount id and device number.
     Disk(Vec<u8>),
-    /// An automounter mounts it on access, and the access fails if the disk is missing.
+    /// An automounter mounts the disk on access, and the access fails if the disk is missing.
     OnDemand,
 }
 
 /// Follows the mount table while a command runs.
 pub struct MountTracker {
     last: MountTable,
-    /// Configured but not mounted at the start, or mounted or unmounted since.
+    /// The mount points that were bare at the start, or were mounted or unmounted since.
     unreliable: BTreeSet<PathBuf>,
 }
 
 impl MountTable {
-    /// Empty if the system does not show it.
+    /// Reads the current mounts. The table is empty if the system does not show them.
     pub fn read() -> MountTable {
         MountTable::parse(&fs::read(MOUNTINFO_PATH).unwrap_or_default())
     }
 
-    /// A line is `ID PARENT DEVICE ROOT POINT OPTIONS... - TYPE ...`. Later mounts cover earlier ones.
+    /// Parses mountinfo, whose lines are `ID PARENT DEVICE ROOT POINT OPTIONS... - TYPE ...`. Later mounts
+    /// cover earlier ones, except that an automounter's mount point stays `OnDemand`.
     fn parse(text: &[u8]) -> MountTable {
         let mut table = BTreeMap::new();
         for fields in rows(text) {
@@ -54,6 +60,7 @@ impl MountTable {
             let is_on_demand = rest.windows(2).any(|pair| pair[0] == b"-" && pair[1] == b"autofs");
             let mount =
                 if is_on_demand { MountKind::OnDemand } else { MountKind::Disk([*id, *device].join(&b' ')) };
+
             let point = unescape(point);
             if table.get(&point) != Some(&MountKind::OnDemand) {
                 table.insert(point, mount);
@@ -62,7 +69,7 @@ impl MountTable {
         MountTable(table)
     }
 
-    /// Only the mounts at and below this absolute path.
+    /// Keeps only the mounts at and below this absolute path.
     pub fn below(self, folder: &Path) -> MountTable {
         self.filter(|point| point.starts_with(folder))
     }
@@ -72,7 +79,7 @@ impl MountTable {
         self
     }
 
-    /// One of these mount points that no longer has the same disk.
+    /// Reads the mounts again, and returns the first of these mount points that no longer has the same disk.
     pub fn first_unmounted(&self) -> Option<&PathBuf> {
         if self.0.is_empty() {
             return None;
@@ -90,7 +97,7 @@ impl MountTable {
         !self.0.is_empty() && USUAL_MOUNT_ROOTS.iter().any(|top| self.lacks_disk(Path::new(top), path))
     }
 
-    /// The mount point of fstab whose disk a resolved path should be on, and is not.
+    /// Returns the bare mount point whose disk a resolved path belongs on, if there is one.
     fn bare_point_of(&self, path: &Path, fstab: &[u8]) -> Option<PathBuf> {
         self.bare_points(fstab).into_iter().find(|point| self.lacks_disk(point, path))
     }
@@ -106,7 +113,7 @@ impl MountTable {
             .into_iter()
             // Without a table nothing is known, and in a chroot `/` is not listed.
             .filter(|point| !self.0.is_empty() && point.parent().is_some())
-            // A mounted one is not touched, because its server may hang.
+            // A mounted path is not resolved, because its server may hang.
             .filter(|point| !self.0.contains_key(point))
             .map(|point| resolve(&point))
             .filter(|point| !self.0.contains_key(point))
@@ -115,6 +122,7 @@ impl MountTable {
 }
 
 impl MountTracker {
+    /// Starts tracking, from the current mounts and /etc/fstab.
     pub fn read() -> MountTracker {
         MountTracker::new(MountTable::read(), &fs::read(FSTAB_PATH).unwrap_or_default())
     }
@@ -123,6 +131,7 @@ impl MountTracker {
         MountTracker { unreliable: table.bare_points(fstab), last: table }
     }
 
+    /// Marks every mount point that differs between the last table and `now` as unreliable, for good.
     pub fn update(&mut self, now: MountTable) {
         let changed = self
             .last
@@ -133,12 +142,14 @@ impl MountTracker {
         self.last = now;
     }
 
-    /// The unreliable mount point at or above a missing path, which is absolute and has no links.
+    /// Returns the unreliable mount point at or above a missing path, if there is one. The path must be
+    /// absolute and free of links.
     pub fn unreliable_for(&self, missing: &Path) -> Option<PathBuf> {
         let known = missing.ancestors().find(|point| self.unreliable.contains(*point));
         known.or_else(|| self.is_removable(missing).then_some(missing)).map(PathBuf::from)
     }
 
+    /// Whether `path` looks like a mount point that a desktop creates, such as `/media/USER/LABEL`.
     fn is_removable(&self, path: &Path) -> bool {
         let Some(parent) = path.parent() else { return false };
         let is_user = |name| name == "root" || Path::new("/home").join(name).is_dir();
@@ -148,12 +159,13 @@ impl MountTracker {
     }
 }
 
-/// Fails if `dir`, which need not exist, belongs on a disk of /etc/fstab that is not mounted. A copy there would fill
-/// the system's disk, and be hidden when its own comes back.
+/// Fails if `dir`, which need not exist, belongs on a disk of /etc/fstab that is not mounted. A copy there
+/// would fill the system's disk, and be hidden when the right disk comes back.
 pub fn check_listed(dir: &Path) -> Result<(), Error> {
     let dir = resolve(dir);
     let fstab = fs::read(FSTAB_PATH).unwrap_or_default();
     let Some(point) = MountTable::read().bare_point_of(&dir, &fstab) else { return Ok(()) };
+
     let message = format!("the disk of {} is not mounted at {}", dir.display(), point.display());
     let next = format!(
         "plug it in and run `sudo mount {}`; if it is no longer used, remove its line from /etc/fstab",
@@ -162,13 +174,13 @@ pub fn check_listed(dir: &Path) -> Result<(), Error> {
     Err(Error::new(Kind::File, message, next))
 }
 
-/// How many directories are above the mount point of `path`, which is on this device.
+/// Returns how many directories are above the mount point of `path`, which must be on `device`.
 pub fn depth(path: &Path, device: u64) -> io::Result<usize> {
     let is_on_other_disk = |dir: &&Path| fs::metadata(dir).is_ok_and(|dir| dir.dev() != device);
     Ok(fs::canonicalize(path)?.ancestors().filter(is_on_other_disk).count())
 }
 
-/// The absolute path without links, as far as it exists.
+/// Makes a path absolute, and resolves the links in the part of it that exists.
 pub fn resolve(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.into());
     let resolved = path
@@ -177,18 +189,19 @@ pub fn resolve(path: &Path) -> PathBuf {
     resolved.map_or(path, |resolved| resolved.components().collect())
 }
 
-/// The second column of /etc/fstab.
+/// Returns the absolute paths in the second column of /etc/fstab.
 fn mount_points(fstab: &[u8]) -> Vec<PathBuf> {
     let entries = rows(fstab).filter(|fields| fields.len() > 1 && !fields[0].starts_with(b"#"));
     entries.map(|fields| unescape(fields[1])).filter(|point| point.is_absolute()).collect()
 }
 
+/// Splits a table into lines, and each line into its fields.
 fn rows(text: &[u8]) -> impl Iterator<Item = Vec<&[u8]>> {
     let lines = text.split(|byte| *byte == b'\n');
     lines.map(|line| line.split(u8::is_ascii_whitespace).filter(|field| !field.is_empty()).collect())
 }
 
-/// Both tables write a space as `\040`.
+/// Decodes the octal escapes in a path. Both mountinfo and fstab write a space as `\040`.
 fn unescape(mut field: &[u8]) -> PathBuf {
     let mut path = Vec::new();
     while let [first, rest @ ..] = field {
@@ -214,6 +227,7 @@ mod tests {
         MountTable::parse(lines.concat().as_bytes())
     }
 
+    /// The unreliable mount point for a missing path, as text.
     fn point(mounts: &MountTracker, missing: &str) -> Option<String> {
         mounts.unreliable_for(Path::new(missing)).map(|point| point.display().to_string())
     }

@@ -1,4 +1,4 @@
-//! Which file a key becomes, and which key a file. Pure.
+//! Turns keys into paths below a download folder. Does no I/O.
 //!
 //! A key is a path below the folder, part by part. Some keys cannot be files there: those with an empty part
 //! or with `..`, and those below a key that is a file itself.
@@ -7,15 +7,15 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
-/// What a key becomes below the folder.
+/// The file or folder that a key becomes, as a relative path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LocalTarget {
     File(PathBuf),
-    /// S3 clients create keys that end in a slash, to show a folder that is still empty.
+    /// The key is empty or ends in a slash. S3 clients create such keys to show a folder that is still empty.
     Folder(PathBuf),
 }
 
-/// The local path of a key, given without the prefix of the folder. An error says why there is none.
+/// Returns the local path for `name`, a key without the folder's prefix. An error says why there is none.
 pub fn target_of(name: &[u8]) -> Result<LocalTarget, &'static str> {
     if name.is_empty() {
         return Ok(LocalTarget::Folder(PathBuf::new()));
@@ -24,6 +24,7 @@ pub fn target_of(name: &[u8]) -> Result<LocalTarget, &'static str> {
         Some(parts) => (parts, true),
         None => (name, false),
     };
+
     let mut path = PathBuf::new();
     for part in parts.split(|byte| *byte == b'/') {
         match part {
@@ -33,6 +34,7 @@ pub fn target_of(name: &[u8]) -> Result<LocalTarget, &'static str> {
             _ => path.push(OsStr::from_bytes(part)),
         }
     }
+
     Ok(if is_folder { LocalTarget::Folder(path) } else { LocalTarget::File(path) })
 }
 
@@ -44,12 +46,13 @@ pub fn last_part(key: &[u8]) -> &[u8] {
 /// Finds keys that lie below another one, like `a/b` below `a`: a file cannot have files in it.
 #[derive(Default)]
 pub struct NestedKeyFilter {
-    /// Files that later keys may lie below. Each of these is the beginning of the next.
+    /// The accepted keys that later keys may lie below. Each is a prefix of the next.
     prefixes: Vec<Vec<u8>>,
 }
 
 impl NestedKeyFilter {
-    /// Records a key that becomes a file, unless it lies below another one. Keys must come in byte order.
+    /// Records that a key becomes a file. Returns false instead if it lies below an accepted key. Keys must
+    /// come in byte order.
     pub fn accept(&mut self, key: &[u8]) -> bool {
         self.prefixes.retain(|file| key.starts_with(file));
         if self.prefixes.iter().any(|file| key.get(file.len()) == Some(&b'/')) {

@@ -1,6 +1,6 @@
 //! Quotes words in suggested commands.
 
-/// The word, quoted so that a shell takes it for one word and expands nothing in it.
+/// Quotes a word, if necessary, so that a shell takes it for one word and expands nothing in it.
 pub fn quote(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "-_./,:+@%".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {

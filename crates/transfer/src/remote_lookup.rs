@@ -1,4 +1,4 @@
-//! What the cluster has already, looked up key by key.
+//! Looks up, key by key, which values the cluster has already.
 //!
 //! The keys come in byte order, so one listing serves many of them, and a few files cost little however many
 //! keys there are.
@@ -7,17 +7,19 @@ use std::collections::VecDeque;
 
 use client::{Client, Error, Item, Value, WallTime};
 
-/// Keys that are listed at first, and at most. Each further listing is twice as long.
+/// The length of the first listing. Each further one is twice as long, up to `LISTING_KEYS_MAX`.
 const FIRST_LISTING_KEYS: u64 = 8;
 const LISTING_KEYS_MAX: u64 = 512;
 
+/// A cursor over the keys with a prefix, which only moves forward.
 pub struct RemoteLookup {
     client: Client,
     prefix: Vec<u8>,
-    /// Keys of the last listing that are still ahead.
+    /// The listed keys that no lookup has passed yet.
     ahead: VecDeque<Item>,
-    /// How far the listings have come; `None` at the end.
+    /// The last key listed: empty before the first listing, and `None` once a listing has reached the end.
     listed_through: Option<Vec<u8>>,
+    /// How many keys the next listing asks for.
     listing_limit: u64,
     now: Option<WallTime>,
 }
@@ -39,7 +41,8 @@ impl RemoteLookup {
         self.now
     }
 
-    /// What is known of this key, which must begin with the prefix and come after all that were asked before.
+    /// Returns the listing's entry for `key`, or `None` if there is no such key. The key must begin with the
+    /// prefix, and come after all that were looked up before.
     pub async fn find(&mut self, key: &[u8]) -> Result<Option<Item>, Error> {
         loop {
             while self.ahead.front().is_some_and(|item| item.key < key) {
@@ -48,6 +51,8 @@ impl RemoteLookup {
             let Some(listed_through) = self.listed_through.as_ref().filter(|last| key > &last[..]) else {
                 return Ok(self.ahead.pop_front_if(|item| item.key == key));
             };
+
+            // The listings have not reached the key yet. Skip ahead, and list from just before it.
             let after = key_before(key).max(listed_through.clone());
             let mut listing = self.client.list(&self.prefix, &after, Some(self.listing_limit)).with_hashes();
             let mut key_count = 0;
@@ -56,6 +61,7 @@ impl RemoteLookup {
                 self.ahead.extend(page);
                 self.now = listing.now();
             }
+
             self.listed_through = if key_count == self.listing_limit {
                 self.ahead.back().map(|last| last.key.to_vec())
             } else {
@@ -66,7 +72,7 @@ impl RemoteLookup {
     }
 }
 
-/// Whether a listed value has this hash.
+/// Returns whether a listed value has this hash. Fetches the value if the listing has no hash for it.
 pub async fn has_hash(client: &Client, item: &Item, hash: [u8; 32]) -> Result<bool, Error> {
     Ok(match item.hash {
         Some(listed) => listed == hash,
@@ -77,7 +83,8 @@ pub async fn has_hash(client: &Client, item: &Item, hash: [u8; 32]) -> Result<bo
     })
 }
 
-/// A key that comes before this one, with hardly any other in between: text has no byte 255.
+/// Returns a key that sorts just before `key`. Hardly any other lies in between, because text has no byte
+/// 255.
 fn key_before(key: &[u8]) -> Vec<u8> {
     match key.split_last() {
         Some((0, rest)) => rest.into(),

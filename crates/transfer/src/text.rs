@@ -1,4 +1,4 @@
-//! Tables, names, sizes and times as people read them.
+//! Formats tables, names, sizes and times for people.
 
 use std::time::Duration;
 
@@ -9,17 +9,18 @@ use super::escape::escape;
 
 pub use rules::cli_values::span;
 
-/// Left-aligned columns, as wide as they need to be.
+/// Formats a heading and rows as left-aligned columns, each as wide as its longest cell.
 pub fn table<const N: usize>(head: [&str; N], rows: Vec<[String; N]>) -> String {
     columns(&std::iter::once(head.map(String::from)).chain(rows).map(Vec::from).collect::<Vec<_>>())
 }
 
-/// The same for lines of equal length, of which the first is the heading.
+/// Like `table`, for a number of columns that is known only at run time. The first line is the heading.
 pub fn columns(lines: &[Vec<String>]) -> String {
     more_columns(lines, &mut Vec::new())
 }
 
-/// The next lines of a table that is printed in parts. `widths` are those of its columns so far, and only grow.
+/// Formats the next lines of a table that is printed in parts. `widths` has the widths of its columns so far,
+/// which only grow.
 pub fn more_columns(lines: &[Vec<String>], widths: &mut Vec<usize>) -> String {
     for line in lines {
         widths.resize(widths.len().max(line.len()), 0);
@@ -27,6 +28,7 @@ pub fn more_columns(lines: &[Vec<String>], widths: &mut Vec<usize>) -> String {
             *width = cell.chars().count().max(*width);
         }
     }
+
     let format_line = |line: &Vec<String>| {
         let cells: Vec<String> =
             line.iter().zip(widths.iter()).map(|(cell, &width)| format!("{cell:width$}")).collect();
@@ -35,7 +37,7 @@ pub fn more_columns(lines: &[Vec<String>], widths: &mut Vec<usize>) -> String {
     lines.iter().map(format_line).collect()
 }
 
-/// Sorts names as people count: `pi2` comes before `pi10`.
+/// Returns a sort key that orders names as people count: `pi2` comes before `pi10`.
 pub fn natural_order(name: &str) -> (String, Option<u64>) {
     let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());
     (stem.to_lowercase(), name[stem.len()..].parse().ok())
@@ -46,15 +48,17 @@ pub fn name_or_id(name: &str, node_id: u64) -> String {
     if name.is_empty() { short_id(node_id) } else { clean(name) }
 }
 
+/// Escapes text so that it is safe to print on a terminal.
 pub fn clean(text: &str) -> String {
     escape(text.as_bytes())
 }
 
-/// `1 byte`, `2 bytes`.
+/// Formats a count with its noun: `1 byte`, `2 bytes`.
 pub fn counted(n: u64, noun: &str) -> String {
     format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
 }
 
+/// Formats a size in whole units, or from 1 GiB on with one decimal: `512 MiB`, `3.0 GiB`.
 pub fn size(bytes: u64) -> String {
     const STEP: f64 = 1024.0;
     let mut size = bytes as f64;
@@ -67,14 +71,17 @@ pub fn size(bytes: u64) -> String {
     format!("{size:.1} GiB")
 }
 
-/// With one decimal, for comparing files and folders. [`size`] is coarser, and scripts may rely on its form.
+/// Formats a size with one decimal, for comparing files and folders. [`size`] is coarser, and scripts may
+/// rely on its form.
 pub fn precise_size(bytes: u64) -> String {
     const STEP: f64 = 1024.0;
     if bytes < 1024 {
         return format!("{bytes} B");
     }
+
     let mut size = bytes as f64 / STEP;
     for unit in ["KiB", "MiB", "GiB"] {
+        // A size that would be rounded to 1024.0 gets the next unit.
         if size < STEP - 0.05 {
             return format!("{size:.1} {unit}");
         }
@@ -83,11 +90,12 @@ pub fn precise_size(bytes: u64) -> String {
     format!("{size:.1} TiB")
 }
 
-/// How fast bytes moved: `12.3 MB/s`.
+/// Formats a transfer rate: `12.3 MB/s`.
 pub fn rate(bytes: u64, time: Duration) -> String {
     format!("{:.1} MB/s", bytes as f64 / 1e6 / time.as_secs_f64().max(0.001))
 }
 
+/// Formats a duration in a single unit, rounded down: `61 s`, `10 min`.
 pub fn age(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms} ms"),

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-/// An election takes less.
+/// How long to wait before the notice. An election takes less time, and so causes none.
 const NOTICE_AFTER: Duration = Duration::from_secs(3);
 
-/// Calls `notify` if the cluster is slow to respond, and keeps waiting.
+/// Awaits `work`. If that takes long, calls `notify` once with a message for the user, and keeps waiting.
 pub async fn with_notice<T>(work: impl Future<Output = T>, notify: impl FnOnce(&str)) -> T {
     let mut work = std::pin::pin!(work);
     if let Ok(output) = timeout(NOTICE_AFTER, &mut work).await {

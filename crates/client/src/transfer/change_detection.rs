@@ -5,6 +5,8 @@
 //! same time, a program that writes through a memory mapping leaves the time as it is until the system has
 //! written the pages to the disk, and a copying program may restore the old time. Where this cannot be
 //! excluded, the file is read twice, and both readings must agree.
+//!
+//! A file is *settled* if its timestamps will show every further change, so that one reading is enough.
 
 use std::fs::Metadata;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -19,18 +21,20 @@ use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
 use crate::CHUNK_BYTES;
 
-/// Linux writes changed pages to the disk after 30 s and looks for them every 5 s. If a file's last change is
-/// older than this, any further change updates its time at once.
+/// How old a file's last change must be for the file to be settled. Linux writes changed pages to the disk
+/// after 30 s and looks for them every 5 s. After that, any further change updates the file's time at once.
 const SETTLED_AGE: Duration = Duration::from_secs(60);
-/// File systems in memory, which never write pages to a disk.
+/// The magic numbers of tmpfs and ramfs. They never write pages to a disk, so their files never settle.
 const IN_MEMORY_FS_TYPES: [u32; 2] = [0x0102_1994, 0x8584_58f6];
 
+/// An open file that can tell whether it changed while it was read.
 pub struct MonitoredFile {
     pub file: File,
+    /// The file's attributes when monitoring began.
     before: FileStamp,
     /// Whether the file's times will show every change.
     is_settled: bool,
-    /// The hash of all its bytes, if they were already read once.
+    /// The hash from a separate reading of the whole file; `None` if none was needed so far.
     hash: Option<blake3::Hash>,
 }
 
@@ -51,13 +55,13 @@ impl MonitoredFile {
         Ok(MonitoredFile { file, before: FileStamp::of(&meta), is_settled, hash: None })
     }
 
-    /// The size that the file system reports.
+    /// The size that the file system reported when monitoring began.
     pub fn size(&self) -> u64 {
         self.before.size
     }
 
-    /// Reads the file once beforehand if its times will not show every change. Returns false if it has
-    /// changed by now.
+    /// Hashes the file in advance unless it is settled, so that the next reading can be compared with this
+    /// one. Returns false if its size or modification time has changed already.
     pub async fn settle(&mut self) -> io::Result<bool> {
         if !self.is_settled {
             self.hash = Some(self.hash_content().await?);
@@ -65,20 +69,23 @@ impl MonitoredFile {
         Ok(self.before.has_content_of(&self.stamp().await?))
     }
 
-    /// Whether bytes with this hash were the file's complete content at some point.
+    /// Returns whether bytes with this hash were the file's complete content at some point. If the timestamps
+    /// cannot prove that, compares with a separate reading.
     pub async fn is_consistent(&mut self, hash: &blake3::Hash) -> io::Result<bool> {
         let now = self.stamp().await?;
         if !self.before.has_content_of(&now) {
             return Ok(false);
         }
+
+        // A new ctime alone may be a harmless rename, or a write that restored the old mtime.
         if self.hash.is_none() && (!self.is_settled || now.ctime != self.before.ctime) {
             self.hash = Some(self.hash_content().await?);
         }
         Ok(self.hash.is_none_or(|known| known == *hash))
     }
 
-    /// Whether the system generates the content when it is read, so that the size says nothing about it, as
-    /// in /proc and /sys.
+    /// Returns whether the system generates the content on each read, as in /proc and /sys. Such a file
+    /// yields another number of bytes than its size, although nobody has written to it.
     pub async fn is_generated(&self, bytes_read: u64) -> io::Result<bool> {
         let now = self.stamp().await?;
         let is_untouched = now == self.before || now.size == 0 && self.before.size == 0;
@@ -89,7 +96,7 @@ impl MonitoredFile {
         self.file.metadata().await.map(|meta| FileStamp::of(&meta))
     }
 
-    /// The hash of as many bytes as the file had at first. Afterwards the file is at its first byte again.
+    /// Hashes the file up to its original size, and rewinds it.
     async fn hash_content(&mut self) -> io::Result<blake3::Hash> {
         self.file.seek(SeekFrom::Start(0)).await?;
         let mut hasher = blake3::Hasher::new();
@@ -104,14 +111,16 @@ impl MonitoredFile {
     }
 }
 
-/// Reads a whole file at once, with the hash of its bytes. Returns `None` if it has changed meanwhile, or has
-/// another size than it says.
+/// Reads a whole file into memory, and returns its bytes and their hash. Returns `None` if the file changed
+/// meanwhile, or if the number of bytes differs from its reported size.
 pub fn read_stable(file: &mut std::fs::File) -> io::Result<Option<(Bytes, blake3::Hash)>> {
     let meta = file.metadata()?;
     let before = FileStamp::of(&meta);
     let is_settled = is_settled(&*file, &meta)?;
+
     let bytes = read_at_most(file, before.size)?;
     let hash = blake3::hash(&bytes);
+
     let now = FileStamp::of(&file.metadata()?);
     let mut is_consistent = bytes.len() as u64 == before.size && before.has_content_of(&now);
     if is_consistent && (!is_settled || now.ctime != before.ctime) {
@@ -119,10 +128,11 @@ pub fn read_stable(file: &mut std::fs::File) -> io::Result<Option<(Bytes, blake3
         let is_same = read_at_most(file, before.size)? == bytes;
         is_consistent = is_same && before.has_content_of(&FileStamp::of(&file.metadata()?));
     }
+
     Ok(is_consistent.then(|| (bytes.into(), hash)))
 }
 
-/// All bytes of a file, or one more than `size` if it has more.
+/// Reads at most `size + 1` bytes. The extra byte reveals a file that is longer than expected.
 fn read_at_most(file: &mut std::fs::File, size: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(size as usize + 1);
     file.take(size + 1).read_to_end(&mut bytes)?;
@@ -147,7 +157,8 @@ impl FileStamp {
         }
     }
 
-    /// A file that is renamed, or replaced by another, keeps its content.
+    /// Whether both stamps indicate the same content. Ignores `ctime`, because an open file that is renamed,
+    /// or replaced by another, keeps its content.
     fn has_content_of(&self, other: &FileStamp) -> bool {
         (self.size, self.mtime) == (other.size, other.mtime)
     }

@@ -14,7 +14,7 @@ use crate::meta::{Condition, Meta};
 /// The result of a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Copied {
-    /// What became of the key that was to get the value.
+    /// The result of the write to the destination key.
     Written(Written),
     /// The source has another revision by now, or is gone.
     SourceChanged,
@@ -25,12 +25,13 @@ pub enum Copied {
 pub enum Moved {
     /// The new key has the value, and the old one is deleted.
     Done(Meta),
-    /// The old key was left as it is.
+    /// The result of a plain copy: the old key was not deleted.
     Copied(Copied),
 }
 
 impl Client {
-    /// Gives `to` the value that `from` has at this revision. Nodes after 0.6.0 take 0 for the current one.
+    /// Copies the value of `from` to `to`, if `from` still has this revision and `to` meets `condition`.
+    /// Nodes after 0.6.0 take revision 0 to mean the current one.
     pub async fn copy(
         &self,
         from: &[u8],
@@ -41,8 +42,9 @@ impl Client {
         Ok(self.send_copy(from, revision, to, condition, false).await?.0)
     }
 
-    /// As [`Client::copy`], for a move. Within one bucket, a cluster at feature level 8 deletes `from` in the same
-    /// write, and the value keeps its age. Otherwise the caller deletes `from`.
+    /// Copies like [`Client::copy`], as the first step of a move. Within one bucket, a cluster at feature
+    /// level 8 deletes `from` in the same write, and the value keeps its age. Otherwise the caller deletes
+    /// `from`.
     pub async fn copy_to_move(
         &self,
         from: &[u8],
@@ -56,7 +58,8 @@ impl Client {
         })
     }
 
-    /// Also returns whether `from` was deleted.
+    /// Sends the copy request to the leader, with retries. Returns the result, and whether `from` was
+    /// deleted.
     async fn send_copy(
         &self,
         from: &[u8],
@@ -67,6 +70,7 @@ impl Client {
     ) -> Result<(Copied, bool), Error> {
         check_key(from)?;
         check_key(to)?;
+
         let request = CopyRequest {
             from: Bytes::copy_from_slice(from),
             revision,
@@ -75,6 +79,7 @@ impl Client {
             session: None,
             is_move,
         };
+
         let mut retry = Retry::for_write(&self.pool, self.options.stall);
         let mut retry_session = None;
         loop {
@@ -82,8 +87,10 @@ impl Client {
             let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let request = CopyRequest { session: Some(session.stamp()), ..request.clone() };
             let call = async { node.kv().copy(request).await };
-            // The leader may have to ask the other nodes for the value first, so this gets all the time.
+            // The leader may have to ask the other nodes for the value first, so one attempt may use the
+            // whole deadline.
             let answer = attempt(retry.deadline(), Effect::Possible, call).await;
+
             match answer
                 .and_then(|answer| Ok((parse_write_result(answer.result(), answer.meta)?, answer.moved)))
             {

@@ -27,26 +27,30 @@ use crate::fault::{Effect, Fault};
 use crate::meta::{Meta, mtime_from_wire};
 use crate::transfer::sink::Sink;
 
-/// A node that is silent this long in the middle of a stream is given up for another one.
+/// How long a node may be silent in the middle of a stream before the download moves to another node.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// How often a download starts again because the key was written meanwhile.
+/// How often a download may start over, because the key was written meanwhile or the hash was wrong.
 const RESTARTS_MAX: u32 = 8;
 
 /// A value that is being downloaded.
 struct Download<'a, 'b> {
     key: Bytes,
     meta: Meta,
+    /// The hash that the complete value must have.
     hash: [u8; 32],
     sink: &'a mut Sink<'b>,
+    /// The number of bytes written to the sink, and so the position at which the next attempt resumes.
     offset: u64,
     hasher: blake3::Hasher,
 }
 
 /// Why a stream ended early.
 enum AttemptError {
+    /// The node or the connection to it failed.
     Fault(Fault),
     /// The key now has another revision.
     Changed,
+    /// The sink failed, so another node would not help.
     Local(Error),
 }
 
@@ -64,6 +68,7 @@ impl Client {
                 return Ok(None);
             };
             sink.set_mtime(mtime_ns.map(mtime_from_wire));
+
             let meta = match value {
                 Value::Inline(meta, bytes) => {
                     sink.write(&bytes).await?;
@@ -72,8 +77,10 @@ impl Client {
                 }
                 Value::Large(meta) => meta,
             };
+
             match self.fetch(key, meta, sink, progress).await {
                 Ok(true) => return Ok(Some(meta)),
+                // The key was written meanwhile. Start over if the sink can take its bytes back.
                 Ok(false) if sink.rewind().await? => {}
                 Ok(false) => break,
                 Err(error) => {
@@ -86,18 +93,21 @@ impl Client {
                 }
             }
         }
+
         let message = "the value was changed while it was being read";
         Err(Error::new(Kind::NotExecuted, message, "try again when nobody writes to this key")
             .because(Reason::Changed))
     }
 
-    /// The modification time that was stored with a key's value, if it has one.
+    /// Returns the modification time that was stored with a key's value; `None` if there is no such key, or
+    /// no such time.
     pub async fn modified(&self, key: &[u8]) -> Result<Option<std::time::SystemTime>, Error> {
         let stored = self.get_within(key, self.options.stall).await?;
         Ok(stored.and_then(|(_, mtime_ns)| mtime_ns).map(mtime_from_wire))
     }
 
-    /// Fetches one revision. Returns false if the key has another one by now.
+    /// Downloads one revision of a large value, verifies it and commits the sink. Returns false if the key no
+    /// longer has that revision.
     async fn fetch(
         &self,
         key: &[u8],
@@ -114,6 +124,7 @@ impl Client {
             offset: 0,
             hasher: blake3::Hasher::new(),
         };
+
         let mut retry = Retry::new(&self.pool, self.options.stall);
         loop {
             let node = retry.next_node().await?;
@@ -146,6 +157,7 @@ impl Download<'_, '_> {
         let mut stream = answer.map_err(attempt_error)?;
         let head = next_part(&mut stream, retry).await?;
         self.check_head(head)?;
+
         while self.offset < self.meta.size {
             let Some(Part::Chunk(chunk)) = next_part(&mut stream, retry).await? else {
                 return Err(AttemptError::Fault(Fault::silent(Effect::None, "the stream ended early")));
@@ -154,9 +166,11 @@ impl Download<'_, '_> {
             if chunk.len() as u64 > remaining_bytes {
                 return Err(AttemptError::Fault(Fault::not_understood("more bytes than the value has")));
             }
+
             self.sink.write(&chunk).await.map_err(AttemptError::Local)?;
             self.hasher.update(&chunk);
             self.offset += chunk.len() as u64;
+
             if !chunk.is_empty() {
                 retry.extend(stall);
                 progress(self.offset, Some(self.meta.size));
@@ -165,6 +179,7 @@ impl Download<'_, '_> {
         Ok(())
     }
 
+    /// Checks that the first message of a stream is a head with the pinned revision.
     fn check_head(&self, part: Option<Part>) -> Result<(), AttemptError> {
         let Some(Part::Head(head)) = part else {
             return Err(AttemptError::Fault(Fault::silent(
@@ -178,6 +193,7 @@ impl Download<'_, '_> {
         }
     }
 
+    /// Verifies the hash of the received bytes, and then commits the sink.
     async fn finish(self) -> Result<(), Error> {
         let actual = self.hasher.finalize();
         if *actual.as_bytes() != self.hash {

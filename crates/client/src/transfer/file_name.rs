@@ -1,4 +1,4 @@
-//! Explains the errors with which FAT, exFAT and NTFS refuse a name. Each driver has another one.
+//! Explains the errors with which FAT, exFAT and NTFS refuse a name. Each driver uses a different error code.
 
 use std::{io, path::Path};
 
@@ -6,7 +6,8 @@ use rustix::io::Errno;
 
 const FORBIDDEN_CHARS: &str = "\"*:<>?\\|";
 
-/// Replaces the error of creating `path` if its last name is the likely cause.
+/// Returns a clearer error for a failure to create `path`, if its last component is the likely cause.
+/// Otherwise returns `error` unchanged.
 pub(crate) fn explain(path: &Path, error: io::Error) -> io::Error {
     let has_folder = path.parent().is_none_or(|folder| Path::new(".").join(folder).is_dir());
     let is_refusal = match Errno::from_io_error(&error) {
@@ -14,6 +15,7 @@ pub(crate) fn explain(path: &Path, error: io::Error) -> io::Error {
         Some(Errno::NOENT) => has_folder,
         _ => false,
     };
+
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let forbidden = name.chars().find(|letter| FORBIDDEN_CHARS.contains(*letter) || letter.is_control());
     let flaw = match forbidden {
@@ -21,6 +23,7 @@ pub(crate) fn explain(path: &Path, error: io::Error) -> io::Error {
         None if is_refusal && name.ends_with(['.', ' ']) => "that ends in a dot or a space".into(),
         _ => return error,
     };
+
     let message = format!("the disk does not allow a name {flaw}; rename the key, or use a disk with ext4");
     io::Error::new(io::ErrorKind::InvalidFilename, message)
 }

@@ -36,15 +36,17 @@ use crate::transfer::sink::Sink;
 const PERMISSIONS: u32 = 0o777;
 const DIRECTORY_FLAGS: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
+/// An open folder that downloads are written into. The paths of its files are relative to the folder, and
+/// cannot lead out of it.
 pub struct Folder {
     root: OwnedFd,
     path: PathBuf,
-    /// A write failed because the disk is full.
+    /// Whether a write has failed because the disk is full, or the quota is used up.
     is_full: AtomicBool,
     ignores_case: bool,
 }
 
-/// What lies at a path in the folder.
+/// The kind of entry at a path in the folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
     Nothing,
@@ -56,13 +58,16 @@ pub enum Found {
     Other,
 }
 
-/// Bytes that wait to become a file of the folder.
+/// A file of the folder that is being downloaded. It gets its name on `commit`.
 pub(crate) struct FolderFile {
     pub writer: tokio::fs::File,
-    /// `None` once it has become the file. It is dropped before `directory`, through which its path leads.
+    /// The temporary file; `None` after `commit`. It is declared before `directory` so that it is dropped
+    /// first, because its path leads through that descriptor.
     partial: Option<PartialFile>,
     directory: OwnedFd,
+    /// The final path, as `/proc/self/fd/DIRECTORY/NAME`.
     name: PathBuf,
+    /// When the value was written to the cluster, if that is known.
     written_at: Option<WallTime>,
     folder: Arc<Folder>,
 }
@@ -76,7 +81,7 @@ impl Folder {
         Ok(Folder { root, path: path.into(), is_full: AtomicBool::new(false), ignores_case })
     }
 
-    /// Whether names that differ only in capital letters are the same file, as on most memory sticks.
+    /// Whether names that differ only in case are the same file, as on most memory sticks.
     pub fn ignores_case(&self) -> bool {
         self.ignores_case
     }
@@ -86,7 +91,7 @@ impl Folder {
         self.is_full.load(Ordering::Relaxed)
     }
 
-    /// What lies at this path, without following a link.
+    /// Returns the kind of entry at `path`, without following links.
     pub fn look(&self, path: &Path) -> io::Result<Found> {
         match self.stat(path) {
             Ok(stat) => Ok(match FileType::from_raw_mode(stat.st_mode) {
@@ -99,20 +104,21 @@ impl Folder {
         }
     }
 
-    /// BLAKE3 of a file.
+    /// Returns the BLAKE3 hash of the file at `path`.
     pub fn hash(&self, path: &Path) -> io::Result<[u8; 32]> {
         let directory = self.open_parent(path, false)?;
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         hash_of(File::from(openat(&directory, name_of(path)?, flags, Mode::empty())?))
     }
 
-    /// Creates a folder in this one, with those above it.
+    /// Creates a subfolder, and any missing parents.
     pub fn make(&self, path: &Path) -> io::Result<()> {
+        // The dummy name makes `path` itself a parent.
         self.open_parent(&path.join("-"), true).map(drop)
     }
 
-    /// Opens a file of the folder for writing. `written`: when its value was written, which becomes its time
-    /// unless [`Sink::with_mtime`] finds another.
+    /// Opens a file of the folder for writing, and creates any missing parents. `written` is when the value
+    /// was written. It becomes the file's modification time, unless [`Sink::with_mtime`] finds a stored one.
     pub async fn sink(
         self: &Arc<Folder>,
         path: &Path,
@@ -131,8 +137,9 @@ impl Folder {
     /// Makes all files durable.
     pub fn sync(&self) -> io::Result<()> {
         syncfs(&self.root)?;
-        // `syncfs` does nothing on ntfs-3g and sends no flush on FAT. Some network file systems reject this
-        // call.
+
+        // `syncfs` does nothing on ntfs-3g and sends no flush on FAT, so `fsync` follows. Some network file
+        // systems reject that call.
         match fsync(&self.root) {
             Ok(()) | Err(Errno::INVAL | Errno::NOTSUP) => Ok(()),
             Err(error) => Err(error.into()),
@@ -141,8 +148,9 @@ impl Folder {
 
     fn create_file(self: &Arc<Folder>, path: &Path, written_at: Option<WallTime>) -> io::Result<FolderFile> {
         let directory = self.open_parent(path, true).inspect_err(|error| self.record_if_full(error))?;
-        // This path leads to the directory that was opened, whatever lies under its name by now.
+        // This path leads to the directory that was opened, even if that is renamed or replaced meanwhile.
         let name = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(name_of(path)?);
+
         let exists = statat(&directory, name_of(path)?, AtFlags::SYMLINK_NOFOLLOW).is_ok();
         let partial = PartialFile::beside(&name, exists).inspect_err(|error| self.record_if_full(error))?;
         let writer = tokio::fs::File::from_std(partial.file.try_clone()?);
@@ -154,11 +162,13 @@ impl Folder {
         Ok(statat(&directory, name_of(path)?, AtFlags::SYMLINK_NOFOLLOW)?)
     }
 
-    /// Opens the directory that holds `path`, step by step, so that no link leads out of the folder.
+    /// Opens the directory that holds `path`, one component at a time, so that no link leads out of the
+    /// folder.
     fn open_parent(&self, path: &Path, creates_missing: bool) -> io::Result<OwnedFd> {
         let mut directory = self.root.try_clone()?;
         for component in path.parent().unwrap_or(Path::new("")).components() {
             let Component::Normal(name) = component else { return Err(ErrorKind::InvalidInput.into()) };
+
             let open = || openat(&directory, name, DIRECTORY_FLAGS, Mode::empty());
             let opened = match open() {
                 Err(Errno::NOENT) if creates_missing => {
@@ -169,6 +179,7 @@ impl Folder {
                 }
                 opened => opened,
             };
+
             directory = opened.map_err(|error| match error {
                 Errno::NOTDIR | Errno::LOOP => io::Error::new(
                     ErrorKind::NotADirectory,
@@ -192,9 +203,12 @@ impl FolderFile {
         self.writer.write_all(bytes).await.inspect_err(|error| self.folder.record_if_full(error))
     }
 
+    /// Gives the file its final name, without syncing it. Only a regular file is replaced, and its mode is
+    /// kept. Without `mtime`, the file gets the time at which its value was written, if that is plausible.
     pub async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
         self.writer.flush().await.inspect_err(|error| self.folder.record_if_full(error))?;
         let mut partial = self.partial.take().ok_or(ErrorKind::NotFound)?;
+
         match statat(&self.directory, name_of(&self.name)?, AtFlags::SYMLINK_NOFOLLOW) {
             Ok(old) => match FileType::from_raw_mode(old.st_mode) {
                 FileType::RegularFile => {
@@ -211,6 +225,7 @@ impl FolderFile {
             Err(Errno::NOENT) => {}
             Err(error) => return Err(error.into()),
         }
+
         let written_ms = self.written_at.and_then(|written_at| written_at.plausible_ms());
         let written_at = written_ms.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
         try_set_mtime(&partial.file, mtime.or(written_at));
@@ -218,7 +233,7 @@ impl FolderFile {
     }
 }
 
-/// BLAKE3 of the file's bytes from where it stands.
+/// Returns the BLAKE3 hash of a file, from its current position to its end.
 pub fn hash_of(mut file: File) -> io::Result<[u8; 32]> {
     let mut hasher = blake3::Hasher::new();
     let mut buffer = vec![0; CHUNK_BYTES];
@@ -236,14 +251,15 @@ fn name_of(path: &Path) -> io::Result<&OsStr> {
     path.file_name().ok_or_else(|| ErrorKind::InvalidInput.into())
 }
 
-/// Finds out with a file that exists for a moment. Where none can be made, nothing will be overwritten
-/// either.
+/// Probes with a temporary file whether the directory is case-insensitive. Returns false if that file cannot
+/// be created: then nothing will be overwritten either.
 fn ignores_case(directory: &OwnedFd) -> bool {
     let name = format!(".rusty-kv-{:08x}-a", random());
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     if openat(directory.as_fd(), &name, flags, Mode::RUSR | Mode::WUSR).is_err() {
         return false;
     }
+
     let is_found = statat(directory, name.to_uppercase(), AtFlags::SYMLINK_NOFOLLOW).is_ok();
     let _best_effort = unlinkat(directory, &name, AtFlags::empty());
     is_found
@@ -267,11 +283,13 @@ mod tests {
         let dir = temp.path();
         let folder = Arc::new(Folder::open(&dir.join("new/one")).unwrap());
         write(&folder, "2026/12/a.jpg", b"image").await.unwrap();
+
         let path = dir.join("new/one/2026/12/a.jpg");
         assert_eq!(std::fs::read(&path).unwrap(), b"image");
         let time = std::fs::metadata(&path).unwrap().modified().unwrap();
         assert_eq!(time, SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000));
         assert_eq!(names(&dir.join("new/one")), ["2026"], "nothing else is left");
+
         assert_eq!(folder.look(Path::new("2026/12/a.jpg")).unwrap(), Found::File { size: 5 });
         assert_eq!(folder.look(Path::new("2026/11/a.jpg")).unwrap(), Found::Nothing);
         assert_eq!(folder.look(Path::new("2026")).unwrap(), Found::Folder);
@@ -300,10 +318,12 @@ mod tests {
         std::fs::write(dir.join("out/file"), "precious").unwrap();
         std::os::unix::fs::symlink("../out", dir.join("in/folder")).unwrap();
         std::os::unix::fs::symlink("../out/file", dir.join("in/file")).unwrap();
+
         let folder = Arc::new(Folder::open(&dir.join("in")).unwrap());
         for path in ["folder/file", "file", "../out/file", "folder/../../out/file", "/etc/rusty-kv-test"] {
             write(&folder, path, b"new").await.unwrap_err();
         }
+
         assert_eq!(std::fs::read(dir.join("out/file")).unwrap(), b"precious");
         assert_eq!(names(&dir.join("out")), ["file"]);
         assert!(dir.join("in/file").is_symlink());

@@ -1,4 +1,10 @@
 //! Transfers of large values between files and the cluster.
+//!
+//! - `upload` sends the bytes of a `source`; `change_detection` notices if a file changes meanwhile.
+//! - `download` writes a value to a `sink`. The bytes for a file wait in a `partial_file`, and once verified
+//!   become the `target`, or a file of a `folder`.
+//! - `copy` copies a value inside the cluster.
+//! - `stdio` detects closed standard streams, and `file_name` explains why a disk refuses a name.
 
 pub mod change_detection;
 pub mod copy;

@@ -3,6 +3,8 @@
 //! The file lies next to the file that it will become, under a name made from that file's name. It is locked
 //! as long as the download runs. The next download of the same file can therefore recognise what a killed
 //! download has left behind, and removes only that.
+//!
+//! Each destination has a few such names, its *slots*, so that several downloads of it can run at once.
 
 use std::fs::{File, OpenOptions, remove_file, rename, symlink_metadata};
 use std::io::{self, ErrorKind};
@@ -16,7 +18,7 @@ use rustix::io::Errno;
 use crate::random::random;
 use crate::transfer::file_name::explain;
 
-/// Most simultaneous downloads of one file whose leftover partial files are found again.
+/// The number of slots. Further simultaneous downloads get random names, whose leftovers are not found again.
 const SLOTS: u32 = 8;
 /// How much of the file's name is used in the name of its partial file. The whole name may be too long to
 /// extend.
@@ -24,17 +26,20 @@ const NAME_CHARS: usize = 32;
 const MODE: u32 = 0o666;
 const PRIVATE_MODE: u32 = 0o600;
 
-/// Removed when dropped, unless it was renamed.
+/// The temporary file of a download. It is removed when dropped, unless it was renamed.
 pub struct PartialFile {
     pub file: File,
-    /// `None` once the file has no name of its own.
+    /// The temporary name; `None` after `rename`, and for an unnamed file.
     path: Option<PathBuf>,
 }
 
 impl PartialFile {
-    /// Makes a partial file in the directory of `destination`. Only its owner can read it if it is private.
+    /// Creates a partial file in the directory of `destination`, and removes the leftovers of killed
+    /// downloads. With `is_private`, only the file's owner can read it.
     pub fn beside(destination: &Path, is_private: bool) -> io::Result<PartialFile> {
         let mode = if is_private { PRIVATE_MODE } else { MODE };
+
+        // Take the first free slot, but clean up all of them.
         let mut partial = None;
         for slot in 0..SLOTS {
             let path = slot_path(destination, slot)?;
@@ -43,13 +48,15 @@ impl PartialFile {
                 partial = create(path, mode).map_err(|error| explain(destination, error))?;
             }
         }
+
         if partial.is_none() {
             partial = create(slot_path(destination, random())?, mode)?;
         }
         partial.ok_or_else(|| ErrorKind::AlreadyExists.into())
     }
 
-    /// Makes a file without a name. Its disk space is freed when the program ends, however it ends.
+    /// Creates a file without a name, in `$TMPDIR` or else `/var/tmp`. Its disk space is freed when the
+    /// program ends, however it ends.
     pub fn unnamed() -> io::Result<PartialFile> {
         let tmpdir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
         let dir = tmpdir.map_or("/var/tmp".into(), PathBuf::from);
@@ -64,7 +71,7 @@ impl PartialFile {
         self.path.is_some()
     }
 
-    /// Gives it the name of the finished file. This fails for a file without a name.
+    /// Gives the file its final name. Fails for an unnamed file.
     pub fn rename(&mut self, to: &Path) -> io::Result<()> {
         rename(self.path.as_ref().ok_or(ErrorKind::NotFound)?, to).map_err(|error| explain(to, error))?;
         self.path = None;
@@ -80,11 +87,13 @@ impl Drop for PartialFile {
     }
 }
 
-/// A file system that cannot keep the time is no reason to lose the file.
+/// Sets the modification time, if one is given. Errors are ignored: a file system that cannot keep the time
+/// is no reason to lose the file.
 pub fn try_set_mtime(file: &File, mtime: Option<SystemTime>) {
     let _best_effort = mtime.map(|mtime| file.set_modified(mtime));
 }
 
+/// Returns the path of a slot, `.TAG-NAME.part`. The tag is a hash of the full file name and the slot.
 fn slot_path(destination: &Path, slot: u32) -> io::Result<PathBuf> {
     let name = destination.file_name().ok_or(ErrorKind::InvalidInput)?;
     let mut hasher = blake3::Hasher::new();
@@ -94,19 +103,20 @@ fn slot_path(destination: &Path, slot: u32) -> io::Result<PathBuf> {
     Ok(destination.with_file_name(format!(".{tag}-{name}.part")))
 }
 
-/// `None` if another download uses this path.
+/// Creates and locks a partial file at `path`. Returns `None` if the path is taken.
 fn create(path: PathBuf, mode: u32) -> io::Result<Option<PartialFile>> {
     let file = match OpenOptions::new().read(true).write(true).create_new(true).mode(mode).open(&path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(None),
         file => file?,
     };
+
     // Another download that looks for leftovers may have taken this file for one before it was locked. On a
     // file system without locks, a leftover looks like a running download, so nothing is removed there.
     let is_taken = flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK);
     Ok((!is_taken && is_at(&file, &path)).then_some(PartialFile { file, path: Some(path) }))
 }
 
-/// Removes what a killed download has left at this path.
+/// Removes the file at `path`, unless a running download holds its lock.
 fn remove_leftover(path: &Path) {
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits() as i32;
     let Ok(file) = OpenOptions::new().read(true).write(true).custom_flags(flags).open(path) else { return };
@@ -168,6 +178,7 @@ mod tests {
         let other = dir.join("other");
         std::fs::write(&other, "precious").unwrap();
         std::os::unix::fs::symlink(&other, slot_path(&photo, 0).unwrap()).unwrap();
+
         let partial = PartialFile::beside(&photo, false).unwrap();
         std::io::Write::write_all(&mut &partial.file, b"new").unwrap();
         assert_eq!(std::fs::read(&other).unwrap(), b"precious");

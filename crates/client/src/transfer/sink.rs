@@ -20,8 +20,10 @@ use crate::transfer::target::TargetFile;
 
 /// An output that takes a value's bytes in order.
 pub struct Sink<'a> {
+    /// The name of the output in error messages.
     name: String,
     output: Output<'a>,
+    /// Whether any bytes have been passed to `write`.
     has_written: bool,
     failure: Option<ErrorKind>,
     keeps_mtime: bool,
@@ -36,10 +38,10 @@ enum Output<'a> {
     Stream(Box<dyn AsyncWrite + Send + Unpin + 'a>),
 }
 
-/// Bytes that wait to become a file.
+/// A download to a regular file, whose bytes wait in a partial file until they are verified.
 struct PendingOutput {
     writer: File,
-    /// `None` once it has become the file.
+    /// The file that `writer` writes to; `None` after `commit`.
     partial: Option<PartialFile>,
     target: TargetFile,
 }
@@ -51,8 +53,8 @@ struct DirectOutput {
 }
 
 impl<'a> Sink<'a> {
-    /// Writes to a file, whose directory must exist. An existing file keeps its owner, its mode and its other
-    /// names, and links to it are followed.
+    /// Writes to a file, whose directory must exist. An existing file keeps its owner, its mode and its hard
+    /// links. Symbolic links are followed.
     pub async fn file(path: &Path) -> Result<Sink<'static>, Error> {
         let name = path.display().to_string();
         let stream = |stream: io::Result<std::fs::File>| {
@@ -60,6 +62,7 @@ impl<'a> Sink<'a> {
             Ok(Sink::stream(&name, File::from_std(stream)))
         };
         let path = path.to_path_buf();
+
         // If stdout is redirected to a log, opening it by name would overwrite the log from its beginning.
         match stdio::descriptor(&path) {
             Some(1) => stream(stdio::stdout()),
@@ -78,7 +81,7 @@ impl<'a> Sink<'a> {
         }
     }
 
-    /// A stream, for instance stdout; `name` is for messages.
+    /// Writes to a stream, such as stdout. `name` identifies the stream in error messages.
     pub fn stream(name: &str, stream: impl AsyncWrite + Send + Unpin + 'a) -> Sink<'a> {
         Sink::new(name.into(), Output::Stream(Box::new(stream)))
     }
@@ -98,11 +101,13 @@ impl<'a> Sink<'a> {
         Sink { keeps_mtime: true, ..self }
     }
 
+    /// Records the modification time that was stored with the value. Has no effect without `with_mtime`.
     pub(crate) fn set_mtime(&mut self, mtime: Option<SystemTime>) {
         self.mtime = if self.keeps_mtime { mtime } else { None };
     }
 
-    /// Why the last write failed, if one did: a full disk needs another remedy than a file that is too large.
+    /// Returns the kind of the latest I/O error, if there was one. A full disk needs another remedy than a
+    /// file that is too large.
     pub fn failure(&self) -> Option<ErrorKind> {
         self.failure
     }
@@ -127,6 +132,7 @@ impl<'a> Sink<'a> {
             Output::Direct(direct) if direct.is_regular => &mut direct.file,
             Output::Direct(_) | Output::Stream(_) => return Ok(!self.has_written),
         };
+
         let result = match file.rewind().await {
             Ok(_) => file.set_len(0).await,
             Err(error) => Err(error),
@@ -134,7 +140,8 @@ impl<'a> Sink<'a> {
         result.map(|()| true).map_err(|error| self.record_failure(error))
     }
 
-    /// Called when all bytes are written and verified. Makes them durable, then visible.
+    /// Completes the output once all bytes are written and verified. A single file is made durable, then
+    /// visible. A file of a `Folder` is durable only after `Folder::sync`.
     pub(crate) async fn commit(&mut self) -> Result<(), Error> {
         let result = match &mut self.output {
             Output::File(pending) => pending.commit(self.mtime).await,
@@ -145,6 +152,7 @@ impl<'a> Sink<'a> {
         result.map_err(|error| self.record_failure(error))
     }
 
+    /// Remembers the kind of an I/O error, and converts the error for the caller.
     fn record_failure(&mut self, error: io::Error) -> Error {
         self.failure = Some(error.kind());
         let error = Error::file(format!("cannot write {}", self.name), error);
@@ -154,17 +162,20 @@ impl<'a> Sink<'a> {
     }
 }
 
-/// Opens what `path` names. `is_open` means that the path stands for a descriptor that is already open.
+/// Opens the kind of output that suits `path`. `is_descriptor` means that the path stands for an open file
+/// descriptor, whose file must be written in place.
 fn open_output(path: &Path, is_descriptor: bool) -> io::Result<Output<'static>> {
     let existing = std::fs::metadata(path).ok();
     if existing.as_ref().is_some_and(|meta| meta.is_dir()) {
         return Err(ErrorKind::IsADirectory.into());
     }
+
     let is_regular = existing.is_none_or(|meta| meta.is_file());
     if is_descriptor || !is_regular {
         let file = std::fs::File::options().write(true).open(path)?;
         return Ok(Output::Direct(DirectOutput { file: File::from_std(file), is_regular }));
     }
+
     let target = TargetFile::find(path)?;
     Ok(match target.create_partial()? {
         Some(partial) => {
@@ -180,6 +191,7 @@ impl PendingOutput {
         self.writer.flush().await?;
         let partial = self.partial.take().ok_or(ErrorKind::NotFound)?;
         try_set_mtime(&partial.file, mtime);
+
         let is_replaceable = self.target.is_replaceable_by(&partial);
         if is_replaceable {
             self.writer.sync_all().await?;
@@ -189,7 +201,8 @@ impl PendingOutput {
 }
 
 impl DirectOutput {
-    /// The old bytes of a file stay until the first new ones have arrived.
+    /// Writes the next bytes. A regular file is truncated only on the first write, so that it keeps its old
+    /// content until new bytes have arrived.
     async fn write(&mut self, bytes: &[u8], is_first: bool) -> io::Result<()> {
         if is_first && self.is_regular {
             self.file.set_len(0).await?;
@@ -198,8 +211,10 @@ impl DirectOutput {
     }
 
     async fn commit(&mut self, is_empty: bool) -> io::Result<()> {
+        // An empty value must truncate the old file too.
         self.write(b"", is_empty).await?;
         self.file.flush().await?;
+
         match self.file.sync_all().await {
             // Pipes and most devices store nothing that could be synced.
             Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
@@ -212,6 +227,7 @@ impl DirectOutput {
 pub(crate) mod tests {
     use super::*;
 
+    /// Returns the names of the entries in `dir`.
     pub fn names(dir: &Path) -> Vec<String> {
         let entries = std::fs::read_dir(dir).unwrap();
         entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
@@ -225,6 +241,7 @@ pub(crate) mod tests {
         let mut sink = Sink::file(&path).await.unwrap();
         sink.write(b"wrong start").await.unwrap();
         assert!(!path.exists());
+
         assert!(sink.rewind().await.unwrap());
         sink.write(b"image").await.unwrap();
         sink.commit().await.unwrap();
@@ -238,6 +255,7 @@ pub(crate) mod tests {
         let dir = temp.path();
         let path = dir.join("photo");
         std::fs::write(&path, "old").unwrap();
+
         let mut sink = Sink::file(&path).await.unwrap();
         sink.write(b"new").await.unwrap();
         drop(sink);
@@ -253,6 +271,7 @@ pub(crate) mod tests {
         let link = dir.join("link");
         std::fs::write(&long, "old").unwrap();
         std::os::unix::fs::symlink(&long, &link).unwrap();
+
         let mut sink = Sink::file(&link).await.unwrap();
         sink.write(b"new").await.unwrap();
         sink.commit().await.unwrap();

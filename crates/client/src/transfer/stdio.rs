@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::io::{Errno, fcntl_getfd};
 use rustix::stdio;
 
-/// Most links followed from `/dev/stdout` to the descriptor; there are two.
+/// The most symbolic links that are followed to find a descriptor. `/dev/stdout` has two.
 const LINKS_MAX: usize = 8;
 
 static STDIN_CLOSED: AtomicBool = AtomicBool::new(false);
@@ -32,12 +32,12 @@ extern "C" fn record_closed_streams() {
     STDOUT_CLOSED.store(fcntl_getfd(stdio::stdout()).is_err(), Ordering::Relaxed);
 }
 
-/// Stdin, without a buffer of its own.
+/// Returns an unbuffered duplicate of stdin. Fails if the program was started with stdin closed.
 pub fn stdin() -> io::Result<File> {
     duplicate_if_open(&STDIN_CLOSED, stdio::stdin())
 }
 
-/// Stdout, without a buffer of its own.
+/// Returns an unbuffered duplicate of stdout. Fails if the program was started with stdout closed.
 pub fn stdout() -> io::Result<File> {
     duplicate_if_open(&STDOUT_CLOSED, stdio::stdout())
 }
@@ -47,14 +47,17 @@ pub fn is_stdout_closed() -> bool {
     STDOUT_CLOSED.load(Ordering::Relaxed)
 }
 
-/// Stderr, without a buffer of its own.
+/// Returns an unbuffered duplicate of stderr.
 pub fn stderr() -> io::Result<File> {
     stdio::stderr().try_clone_to_owned().map(File::from)
 }
 
-/// The number of the descriptor of this process that a path refers to: 1 for `/dev/stdout` and `/dev/fd/1`.
+/// Returns the file descriptor of this process that `path` stands for, such as 1 for `/dev/stdout` and
+/// `/dev/fd/1`; `None` for an ordinary path.
 pub fn descriptor(path: &Path) -> Option<u32> {
     let fd_directory = canonicalize("/proc/self/fd").ok()?;
+
+    // Follow one link at a time: resolving the whole path would lead past the descriptor, to its file.
     let mut path = path.to_path_buf();
     for _ in 0..LINKS_MAX {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());

@@ -1,6 +1,6 @@
 //! The file that a download replaces or creates.
 //!
-//! Only the content of an existing file should change. It keeps its mode, its owner, its other names, and any
+//! Only the content of an existing file should change. It keeps its mode, its owner, its hard links, and any
 //! mount on it. If a new file can have all of that, it replaces the old one atomically. Otherwise the bytes
 //! are copied into the old file once they are verified.
 
@@ -17,9 +17,9 @@ use rustix::io::Errno;
 
 use crate::transfer::partial_file::{PartialFile, try_set_mtime};
 
-/// Most symbolic links followed in a row; Linux follows no more, either.
+/// The most symbolic links that are followed in a row, as in Linux.
 const LINKS_MAX: usize = 40;
-/// More than the names of a file's extended attributes take.
+/// The buffer size for the names of a file's extended attributes, or for one value. Linux allows no more.
 const ATTRIBUTES_BYTES: usize = 64 * 1024;
 /// The unit in which the system counts a file's space.
 const BLOCK_BYTES: u64 = 512;
@@ -27,14 +27,16 @@ const BLOCK_BYTES: u64 = 512;
 /// change a program must not be able to give it the rights of its owner.
 const PERMISSIONS: u32 = 0o777;
 
+/// The destination of a download, which need not exist yet.
 pub struct TargetFile {
     /// The path after all symbolic links were followed.
     path: PathBuf,
+    /// The file's metadata before the download; `None` if there was no file.
     existing: Option<Metadata>,
 }
 
 impl TargetFile {
-    /// Fails if the file exists and must not be written.
+    /// Resolves `path` to the file that it names. Fails if that file exists and is not writable.
     pub fn find(path: &Path) -> io::Result<TargetFile> {
         let path = resolve_links(path)?;
         let existing = match metadata(&path) {
@@ -47,8 +49,8 @@ impl TargetFile {
         Ok(TargetFile { path, existing })
     }
 
-    /// The file in which the bytes wait until they are verified. `None` if no such file can be made, so that
-    /// they must go directly into the target.
+    /// Creates the file in which the bytes wait until they are verified. Returns `None` if that is impossible
+    /// but the target exists, so that the bytes can go directly into the target.
     pub fn create_partial(&self) -> io::Result<Option<PartialFile>> {
         match PartialFile::beside(&self.path, self.existing.is_some()) {
             Err(_) if self.existing.is_some() => Ok(PartialFile::unnamed().ok()),
@@ -61,13 +63,15 @@ impl TargetFile {
         OpenOptions::new().write(true).create(true).truncate(false).open(&self.path)
     }
 
-    /// Whether `partial` can replace the target. If so, it has the same owner and mode from here on.
+    /// Tries to give `partial` the owner and mode of the target. Returns whether it can then be renamed over
+    /// the target without changing anything but the content.
     pub fn is_replaceable_by(&self, partial: &PartialFile) -> bool {
         if !partial.has_name() {
             return false;
         }
         let Some(old) = &self.existing else { return true };
         let Ok(new) = partial.file.metadata() else { return false };
+
         let has_same_owner = (new.uid(), new.gid()) == (old.uid(), old.gid());
         let has_same_mode = |new: &Metadata| new.mode() & PERMISSIONS == old.mode() & PERMISSIONS;
         let copy_mode = || partial.file.set_permissions(Permissions::from_mode(old.mode() & PERMISSIONS));
@@ -77,7 +81,8 @@ impl TargetFile {
             && (has_same_mode(&new) || copy_mode().is_ok())
     }
 
-    /// Compares the extended attributes, which include access control lists.
+    /// Whether the target and `partial` have the same extended attributes, which include access control
+    /// lists.
     fn has_attributes_of(&self, partial: &File) -> bool {
         let mut old_names = vec![0; ATTRIBUTES_BYTES];
         let mut new_names = vec![0; ATTRIBUTES_BYTES];
@@ -86,6 +91,7 @@ impl TargetFile {
             .unwrap_or_default();
         let new_names =
             flistxattr(partial, &mut new_names[..]).map(|len| new_names[..len].to_vec()).unwrap_or_default();
+
         let mut old_value = vec![0; ATTRIBUTES_BYTES];
         let mut new_value = vec![0; ATTRIBUTES_BYTES];
         let mut has_same_value = |name: &[u8]| {
@@ -95,12 +101,13 @@ impl TargetFile {
                 && old == new
                 && old_value[..old.unwrap_or_default()] == new_value[..new.unwrap_or_default()]
         };
+
         old_names == new_names
             && old_names.split(|byte| *byte == 0).filter(|name| !name.is_empty()).all(&mut has_same_value)
     }
 
-    /// Moves the finished bytes into the target. This waits for the disk, and only the end of the process can
-    /// interrupt it, so that a copy is not left half done.
+    /// Moves the finished bytes into the target: by a rename if possible, or else by a copy. This blocks on
+    /// the disk, so that only the end of the process can interrupt it and leave a copy half done.
     pub fn commit(
         &self,
         mut partial: PartialFile,
@@ -110,6 +117,7 @@ impl TargetFile {
         if !is_replaceable {
             return self.overwrite_from(&mut partial.file, mtime);
         }
+
         match partial.rename(&self.path) {
             Ok(()) => sync_directory(&self.path),
             // Something is mounted there, or the directory does not allow replacing files of other owners.
@@ -118,10 +126,12 @@ impl TargetFile {
         }
     }
 
+    /// Copies the bytes of `partial` into the target in place, and syncs the target.
     fn overwrite_from(&self, partial: &mut File, mtime: Option<SystemTime>) -> io::Result<()> {
         let mut file = self.open()?;
         let size = partial.metadata()?.len();
-        // A disk that is too full is detected while the old bytes are still there.
+
+        // Reserve the space first, to detect a full disk while the old bytes are still intact.
         let old = file.metadata()?;
         let has_space = match fallocate(&file, FallocateFlags::KEEP_SIZE, 0, size) {
             _ if size == 0 => true,
@@ -138,6 +148,7 @@ impl TargetFile {
         if !has_space {
             return Err(Errno::NOSPC.into());
         }
+
         partial.rewind()?;
         io::copy(partial, &mut file)?;
         file.set_len(size)?;

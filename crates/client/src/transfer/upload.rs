@@ -30,14 +30,14 @@ use crate::{CHUNK_BYTES, Progress};
 
 /// Chunks buffered between the reader and the connection.
 const CHUNKS_IN_FLIGHT: usize = 4;
-/// A failed transfer counts as a restart only from this size on. A node that does not lead is sent less
-/// before it says so.
+/// A failed transfer counts as a restart only if it has sent this many bytes. A node that is not the leader
+/// refuses the upload earlier.
 const RESTART_MIN_BYTES: u64 = 8 * 1024 * 1024;
 const RESTARTS_MAX: u32 = 3;
 
 /// The progress of an upload over all attempts.
 struct UploadProgress<'a> {
-    /// Most bytes that any attempt since the last restart has sent. Only more than that is progress.
+    /// The most bytes that any attempt since the last restart has sent. Only more than that is progress.
     high_water: u64,
     restarts: u32,
     progress: Progress<'a>,
@@ -47,28 +47,30 @@ struct UploadProgress<'a> {
 enum AttemptError {
     /// The node or the connection to it failed.
     Fault(Fault),
-    /// Something failed here, so there is nothing to retry.
+    /// The source could not be read, or has changed, so a retry would not help.
     Local(Error),
 }
 
-/// A value that was read as far as is needed to know how it is sent.
+/// A value that is ready to be sent: enough of it was read to choose between one message and a stream.
 pub struct Ready {
     opened: OpenedSource,
     mtime_ns: Option<i64>,
 }
 
 impl Ready {
+    /// Opens a source whose value is stored without a modification time.
     pub async fn of(source: Source) -> Result<Ready, Error> {
         Ok(Ready { opened: source.open().await?, mtime_ns: None })
     }
 
-    /// A file that is stored with its modification time, as rclone stores it. Older nodes store only the bytes.
+    /// Opens a file that is stored with its modification time, as rclone stores it. Older nodes store only
+    /// the bytes.
     pub async fn with_mtime(path: &Path) -> Result<Ready, Error> {
         let (opened, mtime) = open_file(path).await?;
         Ok(Ready { opened, mtime_ns: mtime.and_then(mtime_to_wire) })
     }
 
-    /// Whether it is sent as a stream of its own, of which a node takes a few at a time.
+    /// Whether the value needs a stream of its own. A node accepts only a few such streams at a time.
     pub fn is_large(&self) -> bool {
         matches!(self.opened, OpenedSource::Large(_))
     }
@@ -104,6 +106,7 @@ impl Client {
         }
     }
 
+    /// Streams a large value to the leader. Each retry starts again at the first byte.
     async fn upload(
         &self,
         key: &[u8],
@@ -119,6 +122,7 @@ impl Client {
             session: None,
             mtime_ns,
         };
+
         let mut state = UploadProgress { high_water: 0, restarts: 0, progress };
         let mut retry = Retry::for_write(&self.pool, self.options.stall);
         let mut retry_session = None;
@@ -126,6 +130,7 @@ impl Client {
             let node = retry.next_leader().await?;
             let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             header.session = Some(session.stamp());
+
             let mut sent = 0;
             let prepared = match self
                 .transfer(&node, header.clone(), &mut reader, &mut sent, &mut retry, &mut state)
@@ -150,7 +155,8 @@ impl Client {
         }
     }
 
-    /// Makes one attempt at one node.
+    /// Makes one attempt at one node: sends the header, the chunks and the end marker, and waits for the
+    /// answer. `sent` counts the bytes taken from `reader`, even if the attempt fails.
     async fn transfer(
         &self,
         node: &Arc<Node>,
@@ -163,11 +169,14 @@ impl Client {
         let (sender, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
         let mut kv = node.kv();
         let mut call = std::pin::pin!(kv.upload(ReceiverStream::new(queue)));
+
         let mut sender = Some(sender);
         let mut effect = Effect::None;
         let mut next_part = Some(Part::Header(header));
         let known_hash = reader.hash;
         let mut hasher = blake3::Hasher::new();
+
+        // The node may answer before it has all bytes, for instance to say that it is not the leader.
         loop {
             let deadline = retry.deadline();
             let stepping = next_step(&mut sender, &mut next_part, reader);
@@ -209,29 +218,34 @@ enum UploadStep {
     Chunk(Bytes),
     /// The source is at its end; the end marker follows.
     End,
+    /// The header or a chunk was handed to the connection.
     PartSent,
+    /// The end marker was handed to the connection, so the upload may take effect.
     EndSent,
 }
 
-/// Hands the waiting part to the connection, then reads the one after it. Stays pending forever once
-/// everything is handed over or the connection takes no more.
+/// Hands the waiting part to the connection or, if none waits, reads the next chunk. Stays pending forever
+/// once everything is handed over or the connection takes no more.
 async fn next_step(
     open_sender: &mut Option<mpsc::Sender<v1::UploadRequest>>,
     next_part: &mut Option<Part>,
     reader: &mut ChunkReader,
 ) -> Result<UploadStep, Error> {
     let Some(sender) = open_sender else { return std::future::pending().await };
+
     if next_part.is_some() {
         let Ok(permit) = sender.reserve().await else { return std::future::pending().await };
         let part = next_part.take();
         let is_end = matches!(part, Some(Part::End(_)));
         permit.send(v1::UploadRequest { part });
         if is_end {
+            // Dropping the sender ends the request stream.
             *open_sender = None;
             return Ok(UploadStep::EndSent);
         }
         return Ok(UploadStep::PartSent);
     }
+
     Ok(reader.next().await?.map_or(UploadStep::End, UploadStep::Chunk))
 }
 
@@ -246,8 +260,8 @@ impl UploadProgress<'_> {
         is_progress
     }
 
-    /// Handles an attempt that failed after `sent` bytes. A long transfer gets its time again, a limited
-    /// number of times.
+    /// Handles an attempt that failed after `sent` bytes. After a long transfer, progress counts from zero
+    /// again, so that sending the same bytes is not a stall. Fails if that has happened too often.
     fn restart(&mut self, sent: u64, last_error: &str) -> Result<(), Error> {
         if sent < RESTART_MIN_BYTES {
             return Ok(());
@@ -261,13 +275,15 @@ impl UploadProgress<'_> {
                 "try again when the cluster is stable; `rusty-kv status` shows its state",
             ));
         }
+
         self.restarts += 1;
         self.high_water = 0;
         Ok(())
     }
 }
 
-/// Prepares the next attempt.
+/// Rewinds the source for the next attempt. Fails after too many restarts, or if the source cannot be read
+/// again.
 async fn prepare_retry(
     state: &mut UploadProgress<'_>,
     reader: &mut ChunkReader,
@@ -278,6 +294,7 @@ async fn prepare_retry(
     if reader.rewind().await? {
         return Ok(());
     }
+
     let message =
         format!("the upload was not executed ({last_error}), and its input cannot be read a second time");
     let next = "run the command again, or upload from a file, which is retried by itself";

@@ -10,8 +10,8 @@ pub fn active_level(members: &[MemberView]) -> u32 {
     statuses.map(|status| status.feature_level).max().unwrap_or(0)
 }
 
-/// The highest feature level that a member understands: as it says itself, or else as `listed`, which is what
-/// another node says of it.
+/// Returns the highest feature level that a member understands; `None` if unknown. The member's `own` status
+/// takes precedence over `listed`, which is another node's report about it.
 pub fn supported_level(listed: &Member, own: Option<&StatusResponse>) -> Option<u32> {
     let itself = own.and_then(|status| status.members.iter().find(|member| member.node_id == listed.node_id));
     match itself {
@@ -21,14 +21,15 @@ pub fn supported_level(listed: &Member, own: Option<&StatusResponse>) -> Option<
     }
 }
 
-/// A warning that names the members for which new features wait; `None` if they wait for nobody, or only for
-/// the nodes to notice that all understand them.
+/// Returns a warning that names the members for which new features wait; `None` if they wait for nobody, or
+/// only for the nodes to notice that all understand them.
 pub fn blocked_warning(members: &[MemberView]) -> Option<String> {
     let answering = members.iter().filter(|member| member.status.is_some());
     let newest = answering.filter_map(|member| member.feature_level).max()?;
     if newest <= active_level(members) {
         return None;
     }
+
     let is_older = |member: &MemberView| member.feature_level.is_some_and(|level| level < newest);
     let is_offline = |member: &MemberView| member.is_silent() && !is_older(member);
     let step_for = |action: &str, includes: &dyn Fn(&MemberView) -> bool| {
@@ -40,6 +41,7 @@ pub fn blocked_warning(members: &[MemberView]) -> Option<String> {
         .into_iter()
         .flatten()
         .collect();
+
     (!steps.is_empty())
         .then(|| format!("new features wait until all members have the new version: {}", steps.join("; ")))
 }
@@ -54,8 +56,8 @@ mod tests {
 
     const JUST_NOW: Option<u64> = Some(40);
 
-    /// Three members as pi1 sees them, which leads. For each, the level that it understands if that is known,
-    /// and the time since it was heard. `active_level` is the cluster's level.
+    /// The status of pi1, the leader of three members. Each pair has a member's supported level, if known,
+    /// and the milliseconds since it was heard. `active_level` is the cluster's level.
     fn leader(active_level: u32, members: [(Option<u32>, Option<u64>); 3]) -> StatusResponse {
         let member = |(id, (feature_level, last_contact_ms))| Member {
             node_id: id,
@@ -136,6 +138,7 @@ mod tests {
             role: Role::Follower.into(),
             ..leader(0, [(None, JUST_NOW), (None, JUST_NOW), (None, Some(0))])
         };
+
         let view = view(vec![leader(0, members), upgraded, released]);
         let levels: Vec<Option<u32>> = view.members.iter().map(|member| member.feature_level).collect();
         assert_eq!(levels, [Some(1), Some(1), Some(0)]);

@@ -8,18 +8,18 @@ use crate::survey::Survey;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostView {
     pub hash: Vec<u8>,
-    /// Some of the keys that refer to it.
+    /// Some of the keys that refer to the value.
     pub keys: Vec<Vec<u8>>,
-    /// Some of the uploads that have it as a part and are not complete.
+    /// Some of the incomplete multipart uploads that have the value as a part.
     pub uploads: Vec<UploadView>,
 }
 
-/// An upload in parts that is not complete.
+/// A multipart upload that is not complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UploadView {
-    /// Its id in S3 begins with this number.
+    /// The number with which the upload's S3 id begins.
     pub number: u64,
-    /// What it is to be stored under.
+    /// The key under which the completed upload will be stored.
     pub key: Vec<u8>,
 }
 
@@ -29,7 +29,7 @@ impl UploadView {
     }
 }
 
-/// Lost values that at least one node reports. If the reports differ, the one with the most keys is used.
+/// Returns the lost values that any node reports. If the reports differ, the one with the most keys is used.
 pub(super) fn lost(survey: &Survey) -> Vec<LostView> {
     let mut keys_by_hash: BTreeMap<Vec<u8>, Vec<Vec<u8>>> = BTreeMap::new();
     for blob in survey.answers.iter().flat_map(|(_, status)| &status.blobs_lost) {
@@ -38,6 +38,7 @@ pub(super) fn lost(survey: &Survey) -> Vec<LostView> {
             *keys = blob.keys.iter().map(|key| key.to_vec()).collect();
         }
     }
+
     let parts = survey.answers.iter().flat_map(|(_, status)| &status.parts_lost);
     let uploads = |hash: &[u8]| {
         let mut uploads: Vec<UploadView> =
@@ -46,5 +47,6 @@ pub(super) fn lost(survey: &Survey) -> Vec<LostView> {
         uploads.dedup();
         uploads
     };
+
     keys_by_hash.into_iter().map(|(hash, keys)| LostView { uploads: uploads(&hash), hash, keys }).collect()
 }

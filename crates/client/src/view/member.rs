@@ -3,7 +3,7 @@
 use proto::v1::{LearnerIntent, Member, MemberKind, StatusResponse};
 use rules::health::{is_far_behind, is_hung, thresholds::CONTACT_FRESH_MS};
 
-/// A member's part in the membership.
+/// A member's role in the membership: voter, learner, or outgoing voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     Voter,
@@ -15,7 +15,9 @@ pub enum Standing {
 /// What happens to a learner once it has caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intent {
+    /// It stays a learner.
     Stay,
+    /// It becomes a voter.
     Promote,
     /// It replaces the node with this id.
     Replace(u64),
@@ -25,32 +27,33 @@ pub enum Intent {
 #[derive(Clone, Debug)]
 pub struct MemberView {
     pub node_id: u64,
-    /// The last name reported for it by any node; empty if there never was one.
+    /// The last name that any node reported for the member; empty if there never was one.
     pub name: String,
-    /// The name, followed by the beginning of the id if another member has the same name. Without a name,
-    /// only the beginning of the id.
+    /// The name to display, followed by the beginning of the id if another member has the same name. Without
+    /// a name, only the beginning of the id.
     pub label: String,
     pub addresses: Vec<String>,
-    /// Whether it counts towards a quorum, in either half.
+    /// Whether the member counts towards a quorum, of the old voters or of the new ones.
     pub voter: bool,
     pub standing: Standing,
-    /// Whether it counts in the old half while the voters are being changed.
+    /// Whether the member is one of the old voters while the voters are being changed.
     pub outgoing_voter: bool,
-    /// Its own report; `None` if it does not answer.
+    /// The member's own report; `None` if it does not answer.
     pub status: Option<StatusResponse>,
-    /// Why it does not answer, if an attempt revealed the reason.
+    /// Why the member does not answer, if an attempt revealed the reason.
     pub why_silent: Option<String>,
-    /// Entries that it has yet to apply or to make durable, whichever number is larger; `None` if unknown.
+    /// How many entries the member has yet to apply or to make durable, whichever is more; `None` if unknown.
     pub lag: Option<u64>,
-    /// Entries that it has yet to make durable, as far as it or the leader knows.
+    /// How many entries the member has yet to make durable; `None` if neither it nor the leader says.
     pub behind: Option<u64>,
-    /// The applied index through which it lacks no value.
+    /// The applied index up to which the member has every blob; `None` if unknown.
     pub whole_index: Option<u64>,
-    /// Whether it is fetching a snapshot.
+    /// Whether the member is fetching a snapshot.
     pub snapshot_under_way: bool,
-    /// Milliseconds since the best-informed node heard from it; `None` if it never did.
+    /// Milliseconds since the best-informed node, usually the leader, heard from the member; `None` if it
+    /// never did.
     pub last_contact_ms: Option<u64>,
-    /// The highest feature level that it understands; `None` if unknown.
+    /// The highest feature level that the member understands; `None` if unknown.
     pub feature_level: Option<u32>,
 }
 
@@ -69,40 +72,44 @@ impl Standing {
         }
     }
 
-    /// Whether it is a learner that is to become a voter.
+    /// Whether the member is a learner that is to become a voter.
     pub fn will_vote(self) -> bool {
         matches!(self, Standing::Learner(Intent::Promote | Intent::Replace(_)))
     }
 }
 
 impl MemberView {
+    /// Whether the best-informed node has heard from the member recently enough to rely on it.
     pub fn heard_lately(&self) -> bool {
         self.last_contact_ms.is_some_and(|ms| ms <= CONTACT_FRESH_MS)
     }
 
-    /// Whether it neither answers here nor was heard lately by the best-informed node.
+    /// Whether the member neither answers this client nor was heard lately by the best-informed node.
     pub fn is_silent(&self) -> bool {
         self.status.is_none() && !self.heard_lately()
     }
 
-    /// How many entries it lacks, if these are too many for it to stand in for another voter.
+    /// Returns how many entries the member lacks, if these are too many for it to stand in for another voter.
     pub fn far_behind(&self) -> Option<u64> {
         self.behind.filter(|behind| is_far_behind(*behind))
     }
 
-    /// How many entries it lacks, if the leader has seen it lag for long. On a slow link, a few can take minutes.
+    /// Returns how many entries the member lacks, if the leader has seen it lag for long. On a slow link,
+    /// even a few entries can take minutes.
     pub(super) fn stays_behind(&self, leader: &MemberView) -> Option<u64> {
         let leader_report =
             leader.status.as_ref()?.members.iter().find(|member| member.node_id == self.node_id)?;
         self.behind.filter(|behind| leader_report.stays_behind && *behind > 0)
     }
 
-    /// For how many seconds its disk has not finished a write, if that is longer than SD cards need.
+    /// Returns how many seconds the member's current disk write has taken, if that is longer than SD cards
+    /// need.
     pub fn disk_hangs(&self) -> Option<u64> {
         self.status.as_ref().map(|status| status.disk_waits_ms).filter(|ms| is_hung(*ms)).map(|ms| ms / 1_000)
     }
 
-    /// What it has yet to fetch, for display: `1800 files (40 % done, about 9 min left)`.
+    /// Describes the blobs that the member has yet to fetch: `1800 files (40 % done, about 9 min left)`.
+    /// Returns `None` if it lacks none, or does not answer.
     #[doc(hidden)]
     pub fn files_to_fetch(&self) -> Option<String> {
         let status = self.status.as_ref()?;
@@ -111,12 +118,15 @@ impl MemberView {
             1 => "1 file".to_owned(),
             missing => format!("{missing} files"),
         };
+
+        // If the fetch cannot continue, name the cause instead of a time.
         if status.room_low {
             return Some(format!("{files}, but its disk is full"));
         }
         if status.blobs_lost.len() as u64 >= status.blobs_missing {
             return Some(format!("{files}, of which no board has an intact copy"));
         }
+
         let Some(refill) = status.refill else { return Some(files) };
         let percent = refill.fetched.saturating_mul(100) / refill.total.max(1);
         let time_left = match refill.left_s {
@@ -132,13 +142,14 @@ impl MemberView {
         self.status.as_ref().is_some_and(|status| status.room_low)
     }
 
-    /// Why it must not be counted, according to its own report.
+    /// Returns why the member reports itself as suspect, if it does. A suspect node has lost synced data, or
+    /// its state has diverged, so it must not be counted.
     pub fn suspect(&self) -> Option<&str> {
         self.status.as_ref().map(|status| status.suspect.as_str()).filter(|why| !why.is_empty())
     }
 }
 
-/// The first half of an id, which is enough for display.
+/// Formats the first half of a node id as eight hex digits, which is enough for display.
 pub fn short_id(node_id: u64) -> String {
     format!("{:08x}", node_id >> 32)
 }

@@ -9,6 +9,8 @@ use rules::health::thresholds::CONTACT_FRESH_MS;
 use super::member::{MemberView, Standing, short_id};
 use crate::survey::{Survey, is_failover_address};
 
+/// Returns a view of each member that the best-informed node lists, sorted by node id. A node that lists no
+/// members counts as the only voter.
 pub(super) fn members(best_informed: &StatusResponse, survey: &Survey) -> Vec<MemberView> {
     let own = Member {
         node_id: best_informed.node_id,
@@ -19,6 +21,7 @@ pub(super) fn members(best_informed: &StatusResponse, survey: &Survey) -> Vec<Me
     };
     let alone = [own];
     let listed = if best_informed.members.is_empty() { &alone[..] } else { &best_informed.members };
+
     let mut views: Vec<MemberView> = listed
         .iter()
         .map(|member| {
@@ -28,11 +31,13 @@ pub(super) fn members(best_informed: &StatusResponse, survey: &Survey) -> Vec<Me
             member_view(member, answer, best_informed, survey)
         })
         .collect();
+
     views.sort_by_key(|member| member.node_id);
     assign_labels(&mut views);
     views
 }
 
+/// Gives each member a label that tells it from the others.
 fn assign_labels(views: &mut [MemberView]) {
     let names: Vec<String> = views.iter().map(|member| member.name.clone()).collect();
     for member in views {
@@ -47,8 +52,8 @@ fn assign_labels(views: &mut [MemberView]) {
     }
 }
 
-/// The name that other nodes report for this one. If it died before it was heard from, only the nodes that it
-/// had contacted know its name.
+/// Returns the name that any node reports for `node_id`, or an empty string. If the node died before it was
+/// heard from, only the nodes that it had contacted know its name.
 fn reported_name(node_id: u64, survey: &Survey) -> String {
     let statuses = || survey.answers.iter().map(|(_, status)| status);
     let as_member =
@@ -58,6 +63,8 @@ fn reported_name(node_id: u64, survey: &Survey) -> String {
     reported.map(|(_, name)| name.clone()).unwrap_or_default()
 }
 
+/// Combines the best-informed node's entry for a member with the member's own `answer`, if there is one. The
+/// label is left empty, for `assign_labels`.
 fn member_view(
     member: &Member,
     answer: Option<&(Peer, StatusResponse)>,
@@ -65,9 +72,11 @@ fn member_view(
     survey: &Survey,
 ) -> MemberView {
     let status = answer.map(|(_, status)| status.clone());
+
     let mut addresses = member.addresses.clone();
     match answer {
-        // It may lead to another node by now. A node does not list its own addresses, but the others do.
+        // The shared failover address comes last, because it may lead to another node by now. A node does not
+        // list its own addresses, but the others do.
         Some((peer, status)) if is_failover_address(peer, status) => {
             let listed = survey.answers.iter().flat_map(|(_, other)| &other.members);
             let own = listed.filter(|listed| listed.node_id == member.node_id);
@@ -76,6 +85,8 @@ fn member_view(
         Some((peer, _)) => addresses.insert(0, peer.to_string()),
         None => {}
     }
+
+    // Drop duplicates, but keep the order.
     let mut seen = Vec::new();
     addresses.retain(|address| {
         let is_new = !seen.contains(address);
@@ -84,6 +95,7 @@ fn member_view(
         }
         is_new
     });
+
     let durable_lag =
         status.as_ref().map(|status| best_informed.commit_index.saturating_sub(status.durable_index));
     // The two answers were given at slightly different times, and a busy cluster writes much in between. The
@@ -92,6 +104,7 @@ fn member_view(
         (Some(own), Some(reported)) => Some(own.min(reported)),
         (own, reported) => own.or(reported),
     };
+
     let name = status
         .as_ref()
         .map(|status| &status.name)
@@ -100,6 +113,7 @@ fn member_view(
         .clone();
     let applied_lag =
         status.as_ref().map(|status| best_informed.commit_index.saturating_sub(status.applied_index));
+
     MemberView {
         node_id: member.node_id,
         name: if name.is_empty() { reported_name(member.node_id, survey) } else { name },
@@ -137,6 +151,7 @@ pub(super) fn leader(members: &[MemberView]) -> Option<&MemberView> {
         .iter()
         .filter(answers_as_leader)
         .max_by_key(|member| member.status.as_ref().map(|status| status.term));
+
     let reported_leader = || {
         let statuses = members.iter().filter_map(|member| member.status.as_ref());
         let witness = statuses.filter(|status| status.leader_id != 0).max_by_key(|status| status.term)?;
@@ -146,5 +161,6 @@ pub(super) fn leader(members: &[MemberView]) -> Option<&MemberView> {
         // If this node answers and does not lead, the other node's report is out of date.
         (last_contact_ms <= CONTACT_FRESH_MS && leader.status.is_none()).then_some(leader)
     };
+
     answering_leader.or_else(reported_leader)
 }

@@ -1,4 +1,5 @@
-//! Combines the nodes' answers into one view of the cluster and one verdict. Pure.
+//! Combines the nodes' answers into one view of the cluster and one verdict. Does no I/O. A node *answers
+//! here* if this client has received its status.
 //!
 //! - The list of members is that of the best-informed node: the leader of the highest term, or without a
 //!   leader the node with the highest term and the longest log.
@@ -36,35 +37,38 @@ pub use verdict::{Verdict, quorum};
 
 #[doc(hidden)]
 pub const DAY_S: u64 = 86_400;
-/// A board's certificate lasts 100 years and is renewed when about a third of that is left (`renew_at` in
-/// crates/trust), so it should never come this close to expiry.
+/// The remaining lifetime below which a board's certificate causes a warning. A certificate lasts 100 years
+/// and is renewed when about a third of that is left (`renew_at` in crates/trust), so it should never come
+/// this close to expiry.
 pub const CERTIFICATE_WARNING_S: u64 = 60 * DAY_S;
 
-/// The cluster as seen from here.
+/// The cluster as this client sees it.
 #[derive(Clone, Debug)]
 pub struct ClusterView {
     pub name: String,
-    /// `None` while no node that answers belongs to a cluster.
+    /// The cluster's id; `None` while no node that answers belongs to a cluster.
     pub id: Option<ClusterId>,
+    /// The current leader, even if only other nodes can reach it; `None` if there is no sign of one.
     pub leader_id: Option<u64>,
-    /// New nodes and users need a token.
+    /// Whether the cluster is closed, so that new nodes and users need a token.
     pub closed: bool,
-    /// The active feature level; 0 as in the first release.
+    /// The active feature level; 0 is that of the first release.
     pub feature_level: u32,
-    /// By node id.
+    /// All members, sorted by node id.
     pub members: Vec<MemberView>,
     /// Nodes that belong to no cluster.
     pub pending: Vec<PendingView>,
     pub verdict: Verdict,
-    /// Text for the user, each item a sentence.
+    /// Problems that do not change the verdict, as sentences for the user.
     pub warnings: Vec<String>,
     pub waits: Vec<Wait>,
     /// The membership change in progress, as text for the user.
     pub change: Option<String>,
+    /// The large values that no voter holds.
     pub lost: Vec<LostView>,
 }
 
-/// What a node waits for.
+/// A node's report that it waits for something, such as other nodes to form a cluster with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wait {
     pub node_id: u64,
@@ -73,6 +77,7 @@ pub struct Wait {
 }
 
 impl ClusterView {
+    /// Builds the view from the answers to a survey.
     pub fn of(survey: &Survey) -> ClusterView {
         let cluster_statuses =
             || survey.answers.iter().map(|(_, status)| status).filter(|status| !status.cluster_id.is_empty());
@@ -80,6 +85,7 @@ impl ClusterView {
             .max_by_key(|status| (status.role() == Role::Leader, status.term, status.last_index));
         let members = best_informed.map(|status| members::members(status, survey)).unwrap_or_default();
         let leader = members::leader(&members);
+
         ClusterView {
             name: best_informed
                 .or(survey.answers.first().map(|(_, status)| status))
@@ -115,7 +121,7 @@ impl ClusterView {
     }
 
     /// When a member went down, in milliseconds since 1970; `None` while it is up, or if no node knows. The
-    /// leader's report counts, because the others may not have heard of its return yet.
+    /// leader's report takes precedence, because the others may not have heard of the member's return yet.
     pub fn down_since_ms(&self, node_id: u64) -> Option<u64> {
         let reported_by = |witness: &MemberView| {
             let members = &witness.status.as_ref()?.members;
@@ -150,6 +156,7 @@ fn waits(survey: &Survey, members: &[MemberView]) -> Vec<Wait> {
             |member| member.label.clone(),
         )
     };
+
     let waiting =
         survey.answers.iter().map(|(_, status)| status).filter(|status| !status.waits_for.is_empty());
     waiting

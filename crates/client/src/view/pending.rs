@@ -11,13 +11,15 @@ pub struct PendingView {
     pub node_id: u64,
     pub name: String,
     pub address: String,
+    /// Why the node is not a member, as text for the user.
     pub why: String,
-    /// Whether it was a member and has been removed. Its id can never be a member again.
+    /// Whether the node was a member and has been removed. Its id can never be a member again.
     pub removed: bool,
-    /// The silent voter that most likely ran on this board before.
+    /// The id of the silent voter that most likely ran on this board before, if there is one.
     pub earlier: Option<u64>,
 }
 
+/// Returns the pending nodes, sorted by id: those that other nodes report, and those that answer themselves.
 pub(super) fn pending(survey: &Survey, members: &[MemberView]) -> Vec<PendingView> {
     let mut pending: BTreeMap<u64, PendingView> = BTreeMap::new();
     for reported in survey.answers.iter().flat_map(|(_, status)| &status.pending) {
@@ -26,6 +28,7 @@ pub(super) fn pending(survey: &Survey, members: &[MemberView]) -> Vec<PendingVie
         if known.is_some_and(|known| known.removed) {
             continue;
         }
+
         let view = PendingView {
             node_id: reported.node_id,
             name: reported.name.clone(),
@@ -38,6 +41,8 @@ pub(super) fn pending(survey: &Survey, members: &[MemberView]) -> Vec<PendingVie
         };
         pending.insert(reported.node_id, view);
     }
+
+    // A node's own answer overrides the reports about it, except that only the others know its predecessor.
     for (peer, status) in survey.answers.iter().filter(|(_, status)| status.cluster_id.is_empty()) {
         let why = if status.waits_for.is_empty() {
             "belongs to no cluster".into()
@@ -55,8 +60,11 @@ pub(super) fn pending(survey: &Survey, members: &[MemberView]) -> Vec<PendingVie
         };
         pending.insert(status.node_id, view);
     }
+
     pending.retain(|node_id, _| members.iter().all(|member| member.node_id != *node_id));
     let mut pending: Vec<PendingView> = pending.into_values().collect();
+
+    // Guess a missing predecessor by its name, and forget one that is no longer a member.
     for node in pending.iter_mut().filter(|node| !node.removed) {
         node.earlier = node
             .earlier
@@ -66,15 +74,16 @@ pub(super) fn pending(survey: &Survey, members: &[MemberView]) -> Vec<PendingVie
     pending
 }
 
-/// The silent voter that a board with this name was before it was wiped: the board keeps its name and gets a
-/// new id. The nodes recognise a board by more than its name, so their answer counts first if there is one.
+/// Finds the silent voter that a board with this name was before it was wiped: the board keeps its name and
+/// gets a new id. The nodes recognise a board by more than its name, so prefer their answer if there is one.
 #[doc(hidden)]
 pub fn predecessor<'a>(name: &str, members: &'a [MemberView]) -> Option<&'a MemberView> {
     members.iter().find(|member| member.voter && member.name == name && member.is_silent())
 }
 
-/// The voter that a pending node should replace, judging by its name. The user is shown the command for
-/// it, so there must be no doubt: no other member has the name, and the voter is not leaving already.
+/// Returns the voter that a pending node should replace, judging by its name. The user is shown the command
+/// for the replacement, so there must be no doubt: no other member has the name, and the voter is not leaving
+/// already.
 fn replaced_voter(name: &str, members: &[MemberView]) -> Option<u64> {
     let old = predecessor(name, members).filter(|old| old.standing == Standing::Voter)?;
     let is_sole = members.iter().filter(|member| member.name == name).count() == 1;

@@ -7,10 +7,10 @@
 //!   raises no alarm, has free disk space, has a disk that finishes its writes, and holds nearly all
 //!   committed entries.
 //! - All of them know the same membership, and no membership change is in progress or waits for a learner.
-//! - In each half the other voters form a quorum.
+//! - The other voters form a quorum: among both the old and the new voters, if these are being changed.
 //!
-//! A node that does not vote may be stopped whenever no membership change is in progress or waits for a
-//! learner.
+//! A node that does not vote may be stopped whenever a leader answers, and no membership change is in
+//! progress or waits for a learner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,13 +20,14 @@ use crate::view::verdict::{halves, quorum};
 use crate::view::{ClusterView, MemberView, Standing};
 
 impl ClusterView {
-    /// Why this node must not be stopped now, as sentences for the user; empty if it may be stopped.
+    /// Returns the reasons not to stop this node now, as sentences for the user; empty if it may be stopped.
     pub fn why_not_stop(&self, node_id: u64) -> Vec<String> {
         let Some(leader) = self.leader() else { return vec!["no leader answers".into()] };
         let mut why = pending_changes(self);
         if !self.member(node_id).is_some_and(|member| member.voter) {
             return why;
         }
+
         let others = || self.voters().filter(|voter| voter.node_id != node_id);
         why.extend(others().filter_map(|voter| why_unreliable(voter, leader)));
         why.extend(others().filter(|voter| !agrees_on_membership(voter, leader)).map(|voter| {
@@ -34,6 +35,7 @@ impl ClusterView {
             let leader = &leader.label;
             format!("{voter} knows another membership than the leader {leader}")
         }));
+
         for half in halves(&self.members) {
             let remaining = half.iter().filter(|voter| voter.node_id != node_id).count();
             if remaining < quorum(half.len()) {
@@ -48,6 +50,7 @@ impl ClusterView {
     }
 }
 
+/// Describes each membership change that is in progress, or that waits for a learner to catch up.
 fn pending_changes(view: &ClusterView) -> Vec<String> {
     let reported: BTreeSet<&str> = view
         .members
@@ -60,15 +63,17 @@ fn pending_changes(view: &ClusterView) -> Vec<String> {
     if why.is_empty() && view.is_joint() {
         why.push("the membership is being changed".into());
     }
+
     let waiting = view.members.iter().filter(|member| member.standing.will_vote());
     why.extend(waiting.map(|learner| format!("{} is about to become a voter", learner.label)));
     why
 }
 
-/// Why this voter cannot be relied on.
+/// Returns the first reason why this voter cannot be relied on, or `None` if it can.
 fn why_unreliable(voter: &MemberView, leader: &MemberView) -> Option<String> {
     let label = &voter.label;
     let Some(status) = &voter.status else { return Some(format!("{label} does not answer")) };
+
     if let Some(why) = voter.suspect() {
         return Some(format!("{label} is suspect: {why}"));
     }
@@ -81,18 +86,22 @@ fn why_unreliable(voter: &MemberView, leader: &MemberView) -> Option<String> {
     if status.room_low {
         return Some(format!("{label} is short of disk space"));
     }
+
     if voter.node_id != leader.node_id && !voter.heard_lately() {
         return Some(format!("the leader {} has not heard {label} lately", leader.label));
     }
     if let Some(entries) = voter.stays_behind(leader) {
         return Some(format!("{label} is {entries} entries behind"));
     }
-    // Unlike `far_behind`, this does not believe the leader if it knows of a smaller lag.
+
+    // Unlike `far_behind`, this goes by the voter's own report, even if the leader reports a smaller lag.
     let committed = leader.status.as_ref().map_or(0, |status| status.commit_index);
     let lag = committed.saturating_sub(status.durable_index);
     rules::health::is_far_behind(lag).then(|| format!("{label} is {lag} entries behind"))
 }
 
+/// Whether the voter reports the same membership as the leader. True if either does not answer, which is
+/// reported separately.
 fn agrees_on_membership(voter: &MemberView, leader: &MemberView) -> bool {
     match (&voter.status, &leader.status) {
         (Some(voter), Some(leader)) => membership(voter) == membership(leader),
@@ -100,7 +109,7 @@ fn agrees_on_membership(voter: &MemberView, leader: &MemberView) -> bool {
     }
 }
 
-/// What each member is, and whether it belongs to the old half.
+/// Returns, by node id, each member's standing and whether it is one of the old voters.
 fn membership(status: &StatusResponse) -> BTreeMap<u64, (Standing, bool)> {
     status
         .members
@@ -143,6 +152,7 @@ mod tests {
             members: (1..=voters).map(member).collect(),
             ..StatusResponse::default()
         };
+
         let answers = (1..=voters).map(|node_id| (format!("pi{node_id}").parse().unwrap(), status(node_id)));
         Survey { answers: answers.collect(), silent: Vec::new() }
     }
@@ -208,6 +218,7 @@ mod tests {
             ),
             (|all| change_all(all, |status| status.role = Role::Follower.into()), "no leader answers"),
         ];
+
         for (trouble, why) in table {
             let mut survey = all_well(3);
             trouble(&mut survey);

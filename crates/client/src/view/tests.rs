@@ -4,7 +4,8 @@ use super::*;
 
 const ID: &[u8] = &[7; 16];
 
-/// Node `n` of `voters`, which are named pi1 and so on. It is at index 10 and hears from all others.
+/// The status of node `n` of `voters`, which are named pi1 and so on. The node is at index 10 and hears from
+/// all others. A `leader` of 0 means that there is none.
 fn node(n: u64, voters: u64, leader: u64) -> StatusResponse {
     let member = |id| Member {
         node_id: id,
@@ -41,6 +42,7 @@ fn survey(statuses: Vec<StatusResponse>) -> Survey {
     Survey { answers, silent: Vec::new() }
 }
 
+/// Makes `status` say that member `id` was last heard a minute ago.
 fn lose_contact(status: &mut StatusResponse, id: u64) {
     status.members.iter_mut().find(|member| member.node_id == id).unwrap().last_contact_ms = Some(60_000);
 }
@@ -162,6 +164,7 @@ fn hung_disks_do_not_count_towards_quorum() {
         ids.iter().for_each(|index| nodes[*index].disk_waits_ms = ms);
         ClusterView::of(&survey(nodes)).verdict
     };
+
     assert_eq!(hanging(&[0, 2], 4_999), Verdict::Healthy { can_lose: 1 });
     let why = vec!["the disk of pi3 has not finished a write for 7 s".into()];
     assert_eq!(hanging(&[2], 7_100), Verdict::Degraded { can_lose: 0, why });
@@ -186,6 +189,7 @@ fn warnings_do_not_change_the_verdict() {
     nodes[1].certificate_left_s = Some(9 * DAY_S);
     nodes[3].certificate_left_s = Some(CERTIFICATE_WARNING_S);
     nodes[3].authorities = vec![vec![1; 32].into(), vec![2; 32].into()];
+
     let view = ClusterView::of(&survey(nodes));
     assert_eq!(view.verdict, Verdict::Healthy { can_lose: 1 });
     assert!(!view.warnings.iter().any(|warning| warning.contains("of pi4 expires")), "{:?}", view.warnings);
@@ -219,7 +223,7 @@ fn a_refill_that_cannot_continue_names_the_cause_instead_of_a_time() {
     }
 }
 
-/// Voters 1 to 3 become 3 to 5; node 3 leads.
+/// The statuses of five nodes while the voters change from nodes 1 to 3 to nodes 3 to 5. Node 3 leads.
 fn joint_phase() -> Vec<StatusResponse> {
     let mut nodes: Vec<StatusResponse> = (1..=5).map(|n| node(n, 5, 3)).collect();
     for member in nodes.iter_mut().flat_map(|status| &mut status.members) {
@@ -232,6 +236,7 @@ fn joint_phase() -> Vec<StatusResponse> {
 #[test]
 fn while_voters_are_changed_each_half_needs_a_quorum_of_its_own() {
     assert_eq!(ClusterView::of(&survey(joint_phase())).verdict, Verdict::Healthy { can_lose: 1 });
+
     // Three of five voters are up, but only one of the new three.
     let mut nodes = joint_phase();
     nodes.truncate(3);
@@ -263,6 +268,7 @@ fn lagging_voter_only_degrades() {
         }
         nodes
     };
+
     assert_eq!(ClusterView::of(&survey(behind(1_000, &[2]))).verdict, Verdict::Healthy { can_lose: 1 });
     let why = vec!["pi3 is 1001 entries behind".into()];
     assert_eq!(ClusterView::of(&survey(behind(1_001, &[2]))).verdict, Verdict::Degraded { can_lose: 0, why });
@@ -270,6 +276,7 @@ fn lagging_voter_only_degrades() {
         ClusterView::of(&survey(behind(5_000, &[0, 2]))).verdict,
         Verdict::Degraded { can_lose: 0, .. }
     ));
+
     let mut slow = behind(60, &[2]);
     slow[1].members[2].stays_behind = true;
     let other = slow[0].node_id;
@@ -277,7 +284,8 @@ fn lagging_voter_only_degrades() {
     let why = vec!["pi3 is 60 entries behind".to_owned()];
     assert_eq!(view.why_not_stop(other), why);
     assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why });
-    // It was asked a moment before the leader was, and has received all entries since.
+
+    // pi3 was asked a moment before the leader was, and has received all entries since.
     let mut asked_early = behind(5_000, &[2]);
     asked_early[1].members[2].lag = Some(3);
     assert_eq!(ClusterView::of(&survey(asked_early)).verdict, Verdict::Healthy { can_lose: 1 });
@@ -303,6 +311,7 @@ fn lost_value_is_reported_once() {
     let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();
     nodes[0].blobs_lost = vec![blob(&[b"a"])];
     nodes[1].blobs_lost = vec![blob(&[b"a", b"b"])];
+
     let lost = ClusterView::of(&survey(nodes)).lost;
     let keys = vec![b"a".to_vec(), b"b".to_vec()];
     assert_eq!(lost, [LostView { hash: vec![9; 32], keys, uploads: Vec::new() }]);
@@ -324,6 +333,7 @@ fn nodes_that_wait_to_form_are_shown_with_what_they_wait_for() {
         why: "other name".into(),
         ..Default::default()
     });
+
     let view = ClusterView::of(&survey(vec![first, blank(2)]));
     assert_eq!(view.verdict, Verdict::Unavailable { why: vec!["no cluster is formed yet".into()] });
     assert_eq!(view.pending.iter().map(|node| node.node_id).collect::<Vec<_>>(), [1, 2, 9]);

@@ -1,6 +1,7 @@
-//! Whether the cluster serves, and what keeps it from being healthy.
+//! Decides whether the cluster serves, and what keeps it from being healthy.
 //!
-//! Each reason is a [`Condition`] as it shows at this moment, and its declaration decides whether a voter still counts.
+//! Each reason is a [`Condition`] as it shows at this moment. The condition's declaration decides whether an
+//! affected voter can still be relied on. A *half* is a group of voters that needs a quorum of its own.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,8 @@ use rules::health::{Condition, Effect};
 
 use crate::view::{MemberView, Standing};
 
-/// The state of the whole cluster, and the reasons for it.
+/// The state of the whole cluster. `can_lose` is how many more voters may fail without the loss of the
+/// quorum, and `why` has the reasons as sentences for the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// All is well.
@@ -22,24 +24,29 @@ pub enum Verdict {
 /// A reason why the cluster is not healthy.
 struct HealthFault {
     condition: Condition,
+    /// The affected members; empty if the fault cannot be attributed to any.
     node_ids: Vec<u64>,
     text: String,
 }
 
 impl HealthFault {
+    /// Whether this fault keeps `voter` from counting towards `can_lose`.
     fn disables(&self, voter: &MemberView) -> bool {
         self.condition.spec().effect == Effect::DisablesVoter && self.node_ids.contains(&voter.node_id)
     }
 }
 
-/// `leader` is the current leader.
+/// Judges the cluster by the reports of its members. `leader` is the current leader, if one is known.
 pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
     let voters: Vec<&MemberView> = members.iter().filter(|member| member.voter).collect();
     if voters.is_empty() {
         return Verdict::Unavailable { why: vec!["no cluster is formed yet".into()] };
     }
+
     let halves = halves(members);
     let mut faults = own_faults(members, &voters);
+
+    // To serve, the cluster needs a leader, and a quorum of voters that are present and can write.
     let Some(leader) = leader else {
         let shortfall = short_of_quorum(&halves, |voter| voter.status.is_some());
         return unavailable(shortfall.unwrap_or("no leader is elected".into()), faults);
@@ -51,24 +58,29 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
         let why = "nothing can be written: fewer than a quorum of voters have a working disk";
         return unavailable(why.into(), faults);
     }
+
+    // The cluster serves, so further faults only degrade it.
     faults.extend(faults_where(Condition::BoardDown, &voters, |voter| unheard(voter, leader)));
     faults.extend(faults_where(Condition::MemberBehind, &voters, |voter| lagging(voter, leader)));
     faults.extend(low_space(&voters, leader));
+
     let spare = halves.iter().map(|half| {
         let reliable = half.iter().filter(|voter| !faults.iter().any(|fault| fault.disables(voter)));
         reliable.count().saturating_sub(quorum(half.len()))
     });
     let can_lose = spare.min().unwrap_or(0);
+
     let why: Vec<String> = faults.into_iter().map(|fault| fault.text).collect();
     if why.is_empty() { Verdict::Healthy { can_lose } } else { Verdict::Degraded { can_lose, why } }
 }
 
+/// Builds an `Unavailable` verdict with `why` as its first reason, followed by the faults.
 fn unavailable(why: String, faults: Vec<HealthFault>) -> Verdict {
     let others = faults.into_iter().map(|fault| fault.text);
     Verdict::Unavailable { why: std::iter::once(why).chain(others).collect() }
 }
 
-/// The faults that show without a leader.
+/// Returns the faults that can be detected without a leader.
 fn own_faults(members: &[MemberView], voters: &[&MemberView]) -> Vec<HealthFault> {
     let all: Vec<&MemberView> = members.iter().collect();
     let faults = [
@@ -94,26 +106,28 @@ fn faults_where(
     members.iter().filter_map(fault).collect()
 }
 
-/// Without the leader's own report, only the leader and the nodes that answer here are known to be up.
+/// Whether the voter is in touch with the leader, and not suspect. Without the leader's own report, only the
+/// leader and the nodes that answer this client are known to be up.
 fn is_present(voter: &MemberView, leader: &MemberView) -> bool {
     let is_in_touch = if leader.status.is_some() { voter.heard_lately() } else { voter.status.is_some() };
     (is_in_touch || voter.node_id == leader.node_id) && voter.suspect().is_none()
 }
 
-/// The number of voters that must be up.
+/// Returns how many of `voters` must be up: a majority.
 pub fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// The voters in the groups that each need a quorum: all voters together, or the new and the old ones
-/// separately while the voters are being changed.
+/// Splits the voters into the groups that each need a quorum: all voters together, or the new and the old
+/// ones separately while the voters are being changed.
 pub fn halves(members: &[MemberView]) -> Vec<Vec<&MemberView>> {
     let new = members.iter().filter(|member| member.standing == Standing::Voter).collect();
     let old: Vec<&MemberView> = members.iter().filter(|member| member.outgoing_voter).collect();
     if old.is_empty() { vec![new] } else { vec![new, old] }
 }
 
-/// `1 of 3 voters is up, a quorum needs 2`, for the first half that lacks a quorum.
+/// Describes the first half that lacks a quorum, as in `1 of 3 voters is up, a quorum needs 2`. Returns
+/// `None` if every half has one.
 fn short_of_quorum(halves: &[Vec<&MemberView>], is_up: impl Fn(&MemberView) -> bool) -> Option<String> {
     let shortfall = |(half, name): (&Vec<&MemberView>, &str)| {
         let total = half.len();
@@ -157,6 +171,7 @@ fn alarm(member: &MemberView) -> Option<String> {
 fn damage(member: &MemberView) -> Option<String> {
     let status = member.status.as_ref()?;
     let label = &member.label;
+
     if status.database_damaged {
         return Some(format!(
             "the database of {label} is damaged; it fetches a copy from the leader once the others can do without it"
@@ -169,6 +184,7 @@ fn damage(member: &MemberView) -> Option<String> {
     }
 }
 
+/// Returns one fault for all voters that are short of disk space, or `None` if none is.
 fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<HealthFault> {
     let (node_ids, labels): (Vec<u64>, Vec<&str>) = voters
         .iter()
@@ -178,6 +194,7 @@ fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<HealthFault>
     if labels.is_empty() {
         return None;
     }
+
     let with_space =
         voters.iter().filter(|voter| is_present(voter, leader) && !voter.is_low_on_space()).count();
     let refuses_values = leader.is_low_on_space() || with_space < quorum(voters.len());
@@ -191,7 +208,8 @@ fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<HealthFault>
     })
 }
 
-/// Equal logs must lead to equal states. Two hashes at one index mean a fault of memory, disk or program.
+/// Returns a fault for each applied index at which members report different state hashes. Equal logs must
+/// lead to equal states, so that means a fault of memory, disk or program.
 fn differing_states(members: &[MemberView]) -> Vec<HealthFault> {
     let answers = members
         .iter()
@@ -200,6 +218,7 @@ fn differing_states(members: &[MemberView]) -> Vec<HealthFault> {
     for (label, status) in answers.filter(|(_, status)| !status.state_hash.is_empty()) {
         at_index.entry(status.applied_index).or_default().push((label, &status.state_hash));
     }
+
     let differing =
         at_index.into_iter().filter(|(_, states)| states.iter().any(|(_, hash)| *hash != states[0].1));
     let text = |(index, states): (u64, Vec<(&str, &[u8])>)| {

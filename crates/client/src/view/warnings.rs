@@ -1,12 +1,13 @@
-//! What an operator should know but does not change the verdict.
+//! Warnings: problems that an operator should know of, but that do not change the verdict.
 
 use proto::v1::StatusResponse;
 
 use crate::view::{CERTIFICATE_WARNING_S, DAY_S, MemberView, Standing, features, quorum};
 
-/// Each warning is a sentence.
+/// Returns all warnings, each as a sentence for the user.
 pub fn warnings(members: &[MemberView]) -> Vec<String> {
     let mut warnings = Vec::new();
+
     let voters = members.iter().filter(|member| member.standing == Standing::Voter).count();
     if voters > 0 && voters % 2 == 0 {
         let spare = voters - quorum(voters);
@@ -15,6 +16,7 @@ pub fn warnings(members: &[MemberView]) -> Vec<String> {
             voters - 1
         ));
     }
+
     let answers: Vec<(&str, &StatusResponse)> = members
         .iter()
         .filter_map(|member| member.status.as_ref().map(|status| (member.label.as_str(), status)))
@@ -29,6 +31,7 @@ pub fn warnings(members: &[MemberView]) -> Vec<String> {
                 .into(),
         );
     }
+
     let expires_soon = |left: Option<u64>| left.is_some_and(|left| left < CERTIFICATE_WARNING_S);
     for (label, status) in answers.iter().filter(|(_, status)| expires_soon(status.certificate_left_s)) {
         let days = status.certificate_left_s.unwrap_or_default() / DAY_S;
@@ -36,6 +39,7 @@ pub fn warnings(members: &[MemberView]) -> Vec<String> {
             "the certificate of {label} expires in {days} days and was not renewed; its log says why"
         ));
     }
+
     for member in members {
         warnings.extend(
             member.files_to_fetch().map(|files| format!("{} has yet to fetch {files}", member.label)),

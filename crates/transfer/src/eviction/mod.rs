@@ -1,9 +1,11 @@
 //! Keeps old files from evicting newer ones.
 //!
-//! A bucket with `delete-oldest` deletes in the order of the writes. So a file that the rule has deleted, and that
-//! `sync` or `restore` brings back, would count as the newest and push out today's pictures. Such files are
-//! skipped. Keys are listed only if the files do not fit anyway. That takes 24 bytes of memory for each key that
-//! they would evict.
+//! A bucket with `delete-oldest` deletes in the order of the writes. So a file that the rule has deleted, and
+//! that `sync` or `restore` brings back, would count as the newest and push out today's pictures. Such files
+//! are skipped.
+//!
+//! The stored files that the incoming ones would evict are the *victims*. Keys are listed only if the
+//! incoming files do not fit, and each victim takes 24 bytes of memory.
 
 mod plan;
 mod victims;
@@ -19,16 +21,17 @@ use victims::VictimPicker;
 use crate::bucket_rules::{buckets, deletes_oldest};
 use client::{Client, Error, Item, WallTime};
 
-/// The time of a file that is new in any case. It is never skipped, and never evicted for an old one.
+/// The `time_ms` of a file that always counts as new. It is never skipped, and never evicted for an old one.
 pub const NEW: u64 = u64::MAX;
-/// What to do about skipped files.
+/// The advice to show the user when files were skipped.
 pub const NEXT: &str = "raise the bucket's --max, free disk space, or add --evict-newer";
 
-/// Nodes delete before their low mark: by a margin, and by what arrives in some seconds. Each is at most this.
+/// The cap on each of the two reserves by which nodes start deleting before their low mark: a margin, and the
+/// bytes expected in the next seconds.
 const RESERVE_MAX_BYTES: u64 = 1 << 30;
-/// How much of a short burst of uploads the nodes expect to follow.
+/// After a short burst of uploads, the nodes expect this multiple of its size to follow.
 const BURST_FACTOR: u64 = 3;
-/// For asking all nodes for their free space.
+/// How long to wait for the nodes to report their free space.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The buckets that delete their oldest files.
@@ -40,21 +43,23 @@ pub struct EvictingBuckets<'a> {
 /// A file that would make a bucket grow by `file.bytes`.
 #[derive(Clone, Copy, Debug)]
 pub struct IncomingFile {
-    /// From [`EvictingBuckets::bucket_of`].
+    /// The bucket's index, from [`EvictingBuckets::bucket_of`].
     pub bucket: u32,
     pub file: DatedFile,
-    /// False if its bytes are on the disks already, so that only the size of the bucket matters.
+    /// Whether the file takes more disk space. If its bytes are on the disks already, only the bucket's size
+    /// limit matters.
     pub needs_disk: bool,
 }
 
 impl<'a> EvictingBuckets<'a> {
+    /// Asks the cluster for the buckets with `delete-oldest` that this user may see.
     pub async fn find(client: &'a Client) -> Result<EvictingBuckets<'a>, Error> {
         let mut buckets = buckets(client).await?;
         buckets.retain(deletes_oldest);
         Ok(EvictingBuckets { client, buckets })
     }
 
-    /// Reads again what the buckets hold.
+    /// Updates the usage of the known buckets.
     pub async fn refresh(&mut self) -> Result<(), Error> {
         for current in self.client.list_buckets().await? {
             if let Some(known) = self.buckets.iter_mut().find(|known| known.name == current.name) {
@@ -68,8 +73,8 @@ impl<'a> EvictingBuckets<'a> {
         self.buckets.is_empty()
     }
 
-    /// Which of these buckets a file would be stored in. `None` also if it is larger than the bucket, because the
-    /// node then rejects it.
+    /// Returns the index of the bucket that a file would be stored in. Returns `None` if the key is in none
+    /// of these buckets, or if the file is larger than its bucket, because the node then rejects it.
     pub fn bucket_of(&self, key: &[u8], size: u64) -> Option<u32> {
         let is_inside = |bucket: &Bucket| {
             key.strip_prefix(bucket.name.as_bytes()).is_some_and(|rest| rest.starts_with(b"/"))
@@ -80,8 +85,10 @@ impl<'a> EvictingBuckets<'a> {
             .map(|index| index as u32)
     }
 
-    /// For each of the files, whether it has to be skipped. `time_of` dates a stored file, given the node's time. `own_prefix` is what
-    /// the user can list in any case.
+    /// Returns, for each incoming file, whether it must be skipped so that no newer file is evicted.
+    ///
+    /// `time_of` dates a stored file, given the node's time. `own_prefix` is listed instead of its whole
+    /// bucket if the user may not list that.
     pub async fn skipped(
         &self,
         incoming: &[IncomingFile],
@@ -92,10 +99,12 @@ impl<'a> EvictingBuckets<'a> {
         if incoming.iter().all(|candidate| candidate.file.time_ms == NEW) {
             return Ok(skipped);
         }
+
         let mut newest_first: Vec<usize> = (0..incoming.len()).collect();
         newest_first.sort_unstable_by_key(|index| (Reverse(incoming[*index].file.time_ms), *index));
         let total = |files: &[usize]| files.iter().map(|index| incoming[*index].file.bytes).sum();
-        // Each bucket's own size, and then the disks, which all of them share.
+
+        // Check the size limit of each bucket (`Some`), and then the disks that all of them share (`None`).
         for scope in (0..self.buckets.len()).map(Some).chain([None]) {
             let is_in_scope = |index: &usize| {
                 !skipped[*index]
@@ -114,6 +123,7 @@ impl<'a> EvictingBuckets<'a> {
             let Some(mut space) = space.filter(|space| space.evicted_bytes(total(&files)) > 0) else {
                 continue;
             };
+
             let victims =
                 self.victims(buckets, space.evicted_bytes(total(&files)), own_prefix, &time_of).await?;
             if scope.is_some() {
@@ -121,6 +131,7 @@ impl<'a> EvictingBuckets<'a> {
                 let used = victims.listed_bytes();
                 space.free_bytes = space.free_bytes.max(signed(space.capacity_bytes) - signed(used));
             }
+
             let stored = victims.in_order_of_deletion();
             let accepted = space.accepts(&stored, files.iter().map(|index| incoming[*index].file));
             for index in &files[accepted..] {
@@ -130,6 +141,7 @@ impl<'a> EvictingBuckets<'a> {
         Ok(skipped)
     }
 
+    /// Estimates how much the fullest member can take before eviction starts: nothing, if no member answers.
     async fn space_of_disks(&self, incoming_bytes: u64) -> Option<SpaceLimit> {
         let survey = self.client.survey(SURVEY_TIMEOUT).await;
         let burst_bytes = incoming_bytes.saturating_mul(BURST_FACTOR).min(RESERVE_MAX_BYTES);
@@ -139,6 +151,7 @@ impl<'a> EvictingBuckets<'a> {
             let reserve_bytes = status.low_mark_bytes.min(RESERVE_MAX_BYTES) + burst_bytes;
             status.available_bytes().saturating_sub(reserve_bytes)
         });
+
         Some(SpaceLimit {
             free_bytes: signed(free.min().unwrap_or(0)),
             slack_bytes: 0,
@@ -146,8 +159,8 @@ impl<'a> EvictingBuckets<'a> {
         })
     }
 
-    /// The files of these buckets that would go to free so many bytes. Those that the user may not list come last,
-    /// as new.
+    /// Finds the files of these buckets that would be deleted to free `evicted_bytes`. Files that the user
+    /// may not list count as new, and as the last to be deleted.
     async fn victims(
         &self,
         buckets: &[Bucket],
@@ -166,6 +179,7 @@ impl<'a> EvictingBuckets<'a> {
             }
             Ok::<_, Error>(())
         };
+
         let mut is_partial = false;
         for bucket in buckets {
             let prefix = format!("{}/", bucket.name).into_bytes();
@@ -179,6 +193,7 @@ impl<'a> EvictingBuckets<'a> {
                 result => result?,
             }
         }
+
         if is_partial {
             victims.add(u64::MAX, DatedFile { bytes: u64::MAX, time_ms: NEW });
         }
@@ -186,10 +201,12 @@ impl<'a> EvictingBuckets<'a> {
     }
 }
 
+/// Returns the bucket's size limit, or `None` if it has none.
 pub fn max_bytes(bucket: &Bucket) -> Option<u64> {
     bucket.rules.map(|rules| rules.max_bytes).filter(|max| *max > 0)
 }
 
+/// Returns the space that the bucket's size limit leaves, or `None` if it has no limit.
 fn space_of(bucket: &Bucket) -> Option<SpaceLimit> {
     let max = max_bytes(bucket)?;
     // A bucket that is still being counted may be full.

@@ -1,6 +1,6 @@
-//! Decides which files can be stored without evicting newer ones. Pure.
+//! Decides which files can be stored without evicting newer ones. Does no I/O.
 
-/// A file that is stored, or is to be.
+/// The size and time of a stored or incoming file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DatedFile {
     pub bytes: u64,
@@ -11,16 +11,16 @@ pub struct DatedFile {
 /// A limit beyond which the oldest files are deleted: a bucket's size, or the disks.
 #[derive(Clone, Copy, Debug)]
 pub struct SpaceLimit {
-    /// What can be added before anything is deleted. Negative if deletions are already due.
+    /// How many bytes can be added before anything is deleted. Negative if deletions are already due.
     pub free_bytes: i64,
-    /// So much more than the excess is deleted then.
+    /// How many bytes an eviction deletes in addition to the excess.
     pub slack_bytes: u64,
-    /// New files beyond this would evict each other.
+    /// The total size beyond which the incoming files would evict each other.
     pub capacity_bytes: u64,
 }
 
 impl SpaceLimit {
-    /// How much is deleted if this much is added.
+    /// Returns how many bytes are deleted if `added_bytes` are stored.
     pub fn evicted_bytes(&self, added_bytes: u64) -> u64 {
         match u64::try_from(i128::from(added_bytes) - i128::from(self.free_bytes)) {
             Ok(excess) if excess > 0 => excess.saturating_add(self.slack_bytes),
@@ -28,13 +28,15 @@ impl SpaceLimit {
         }
     }
 
-    /// How many of the `incoming` files, which are sorted from the newest to the oldest, evict none that is newer
-    /// than any of them. `stored` is in the order of deletion.
+    /// Returns how many of the first `incoming` files can be stored without evicting a file that is newer
+    /// than any of them. `incoming` is sorted from the newest to the oldest, and `stored` in the order of
+    /// deletion.
     pub fn accepts(&self, stored: &[DatedFile], incoming: impl Iterator<Item = DatedFile>) -> usize {
         let mut victims = stored.iter();
         let mut added = 0_u64;
         let mut freed = 0_u64;
         let mut newest_victim_ms = 0;
+
         let fits = |file: &DatedFile| {
             added = added.saturating_add(file.bytes);
             while freed < self.evicted_bytes(added)
@@ -59,9 +61,11 @@ mod tests {
     const MAX_BYTES: u64 = 2_560;
     const SLACK_BYTES: u64 = 100;
 
+    /// Given the stored and the incoming files, returns how many of the incoming ones to accept.
     type Plan = fn(SpaceLimit, &[DatedFile], &[DatedFile]) -> usize;
 
-    /// A bucket whose files were written in any order, and files to store, the newest first.
+    /// Generates a bucket's limit, its files in the order of their writes, and incoming files, the newest
+    /// first.
     fn random_case(seed: u64) -> (SpaceLimit, Vec<DatedFile>, Vec<DatedFile>) {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut files = |most: u64| -> Vec<DatedFile> {
@@ -71,6 +75,7 @@ mod tests {
         };
         let mut stored = files(30);
         let mut incoming = files(30);
+
         while total(&stored) > MAX_BYTES {
             stored.pop();
         }
@@ -78,6 +83,7 @@ mod tests {
             stored.sort_by_key(|file| file.time_ms);
         }
         incoming.sort_by_key(|file| std::cmp::Reverse(file.time_ms));
+
         let free_bytes = (MAX_BYTES - total(&stored)) as i64;
         (SpaceLimit { free_bytes, slack_bytes: SLACK_BYTES, capacity_bytes: MAX_BYTES }, stored, incoming)
     }
@@ -86,7 +92,8 @@ mod tests {
         files.into_iter().map(|file| file.bytes).sum()
     }
 
-    /// Stores the files, the oldest first, and lets the bucket's rule act.
+    /// Simulates storing `sent`, the oldest first. Returns whether the bucket then evicts a stored file that
+    /// is newer than one of them.
     fn evicts_newer(stored: &[DatedFile], sent: &[DatedFile]) -> bool {
         let mut bucket: VecDeque<DatedFile> = stored.iter().chain(sent.iter().rev()).copied().collect();
         let mut evicted = 0;
@@ -96,9 +103,11 @@ mod tests {
                 evicted += 1;
             }
         }
+
         stored.iter().take(evicted).any(|victim| sent.iter().any(|file| file.time_ms < victim.time_ms))
     }
 
+    /// Whether `plan` lets a newer file be evicted in the case for this seed.
     fn harms(plan: Plan, seed: u64) -> bool {
         let (space, stored, incoming) = random_case(seed);
         evicts_newer(&stored, &incoming[..plan(space, &stored, &incoming)])
@@ -132,6 +141,7 @@ mod tests {
                 real_plan(space, &by_date, incoming)
             }),
         ];
+
         for (bug, plan) in planted {
             assert!((0..SEEDS).any(|seed| harms(plan, seed)), "{bug}");
         }

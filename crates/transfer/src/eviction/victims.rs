@@ -1,35 +1,40 @@
-//! Picks from a listing the files that would be deleted first, and holds only those in memory. Pure.
+//! Picks from a listing the files that would be deleted first, and holds only those in memory. Does no I/O.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
 use super::DatedFile;
 
+/// Collects the files with the lowest revisions that together free `wanted_bytes`.
 pub struct VictimPicker {
     wanted_bytes: u64,
-    /// The one that would be deleted last is on top.
+    /// The victims so far. The one that would be deleted last is on top.
     kept: BinaryHeap<Victim>,
     kept_bytes: u128,
     listed_bytes: u64,
 }
 
+/// A stored file. The derived order is the order of deletion.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Victim {
     revision: u64,
-    /// The files of a transaction share their revision. To be safe, the newest counts as the first to go.
+    /// Breaks ties between the files of a transaction, which share their revision. To be safe, the newest
+    /// counts as the first to be deleted.
     time_ms: Reverse<u64>,
     bytes: u64,
 }
 
 impl VictimPicker {
-    /// For a deletion of at most so many bytes.
+    /// Creates a picker for an eviction of up to `wanted_bytes`.
     pub fn new(wanted_bytes: u64) -> VictimPicker {
         VictimPicker { wanted_bytes, kept: BinaryHeap::new(), kept_bytes: 0, listed_bytes: 0 }
     }
 
+    /// Adds a listed file, and drops the victims that are no longer needed to free `wanted_bytes`.
     pub fn add(&mut self, revision: u64, file: DatedFile) {
         self.listed_bytes = self.listed_bytes.saturating_add(file.bytes);
         self.kept_bytes += u128::from(file.bytes);
         self.kept.push(Victim { revision, time_ms: Reverse(file.time_ms), bytes: file.bytes });
+
         while let Some(last) = self.kept.peek()
             && self.kept_bytes - u128::from(last.bytes) >= u128::from(self.wanted_bytes)
         {
@@ -38,7 +43,7 @@ impl VictimPicker {
         }
     }
 
-    /// The size of all files that were added.
+    /// The total size of all files that were added, including the dropped ones.
     pub fn listed_bytes(&self) -> u64 {
         self.listed_bytes
     }
