@@ -36,31 +36,31 @@ pub struct CompactReport {
 pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let view = formed_cluster(&client).await?;
-    let among = node_name::members(&view);
+    let members = node_name::members(&view);
     let wanted = match &args.node {
         None => None,
-        Some(wanted) => match find_node(wanted, &among)? {
-            None => return Ok(report_unknown_node(console, wanted, &among)),
+        Some(wanted) => match find_node(wanted, &members)? {
+            None => return Ok(report_unknown_node(console, wanted, &members)),
             Some(node) => Some(node.node_id),
         },
     };
     let is_asked = |member: &&MemberView| wanted.map_or(member.status.is_some(), |id| member.node_id == id);
     let mut exit = Exit::Done;
     for member in view.members.iter().filter(is_asked) {
-        let done = client.compact(&member.addresses).await;
+        let result = client.compact(&member.addresses).await;
         console.json(&CompactReport {
             node_id: json_output::node_id(member.node_id),
             name: member.name.clone(),
-            mark_index: done.as_ref().ok().map(|done| done.mark_index),
-            freed_entries: done.as_ref().ok().map(|done| done.freed_entries),
-            error: done.as_ref().err().map(Error::to_string),
+            mark_index: result.as_ref().ok().map(|response| response.mark_index),
+            freed_entries: result.as_ref().ok().map(|response| response.freed_entries),
+            error: result.as_ref().err().map(Error::to_string),
         })?;
-        match done {
-            Ok(done) => console.message(&format!(
+        match result {
+            Ok(response) => console.message(&format!(
                 "{}: freed {}, the log starts after {}",
                 member.label,
-                counted_entries(done.freed_entries),
-                done.mark_index
+                counted_entries(response.freed_entries),
+                response.mark_index
             )),
             Err(error) => {
                 exit =

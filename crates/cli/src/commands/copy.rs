@@ -38,9 +38,9 @@ use client::{
 use proto::v1::Reason;
 
 /// Keys that are copied at a time.
-const KEYS_MAX: usize = 16;
+const CONCURRENT_COPIES_MAX: usize = 16;
 /// How often a key is copied again because it was written meanwhile.
-const CHANGES_MAX: u32 = 8;
+const ATTEMPTS_MAX: u32 = 8;
 
 #[derive(clap::Args)]
 pub struct Copy {
@@ -71,7 +71,7 @@ pub enum CopyAction {
 }
 
 impl CopyAction {
-    fn done(self) -> &'static str {
+    fn past_tense(self) -> &'static str {
         match self {
             CopyAction::Copy => "copied",
             CopyAction::Move => "moved",
@@ -96,7 +96,7 @@ enum CopyOutcome {
     /// The new key has different contents, so both stay as they are.
     Kept(Option<Meta>),
     /// There is nothing to copy any more.
-    Gone,
+    SourceAbsent,
 }
 
 #[derive(Default)]
@@ -143,15 +143,16 @@ pub async fn copy(
     if from == to {
         return Err(Error::new(Kind::Usage, "both keys are the same", "give the copy another name"));
     }
-    if let Some(source) = current(&client, &from).await?
+    if let Some(source) = fetch_item(&client, &from).await?
         && let target = TargetKey::find(&client, &to, name).await?
         && let Some(exit) = copy_single(&client, source, &target, options, console).await?
     {
         return Ok(exit);
     }
-    let hint = match is_folder(&client, &from, console).await {
-        true => format!("; {}/ means the keys below it", quote(&escape(&from))),
-        false => upload_hint.unwrap_or_default(),
+    let hint = if is_folder(&client, &from, console).await {
+        format!("; {}/ means the keys below it", quote(&escape(&from)))
+    } else {
+        upload_hint.unwrap_or_default()
     };
     Ok(console.no("absent", &format!("there is no key {}{hint}", escape(&from))))
 }
@@ -171,7 +172,8 @@ async fn copy_single(
         console.message(&format!("{from} is in this folder already"));
         return Ok(Some(Exit::Done));
     }
-    if let Some(old) = target.old.as_ref().filter(|_| options.may_ask)
+    if options.may_ask
+        && let Some(old) = &target.old
         && must_ask(client, to).await?
         && differ(client, &source, old).await
         && !target.changes().confirm(console).await?
@@ -181,11 +183,15 @@ async fn copy_single(
     let outcome = copy_key(client, &source, to, target.old.as_ref(), options).await?;
     let printed = outcome.print(to, console);
     match outcome {
-        CopyOutcome::Gone => Ok(None),
+        CopyOutcome::SourceAbsent => Ok(None),
         CopyOutcome::Kept(_) => console.answer(Exit::No, printed).map(Some),
         CopyOutcome::Written { replaced, .. } => {
             let hint = local_path::download_hint(to).unwrap_or_default();
-            console.message(&format!("{} {from} to the key {}{hint}", options.action.done(), escape(to)));
+            console.message(&format!(
+                "{} {from} to the key {}{hint}",
+                options.action.past_tense(),
+                escape(to)
+            ));
             if replaced {
                 let source = (options.action == CopyAction::Move).then_some(&source.key[..]);
                 target.changes().moved_from(source).report_replaced(client, console).await;
@@ -236,7 +242,7 @@ async fn copy_prefix(
             tally.replaced.listed_at(listing.now());
             for item in page {
                 eviction_guard.take(item.meta.size)?;
-                if tasks.len() >= KEYS_MAX
+                if tasks.len() >= CONCURRENT_COPIES_MAX
                     && let Some(joined) = tasks.join_next().await
                 {
                     tally.record_result(joined, console)?;
@@ -255,9 +261,9 @@ async fn copy_prefix(
     while let Some(joined) = tasks.join_next().await {
         result = result.and(tally.record_result(joined, console));
     }
-    let done = options.action.done();
+    let verb = options.action.past_tense();
     let keys = counted(tally.done, "key");
-    let summary = format!("{done} {keys} from {} to {}", escape(from), escape(to));
+    let summary = format!("{verb} {keys} from {} to {}", escape(from), escape(to));
     let exit = match result {
         Err(error) => Err(disk_space::stopped_halfway_error(error, &summary)),
         Ok(()) if tally.kept > 0 => {
@@ -301,7 +307,7 @@ impl CopyTally {
                 }
             }
             CopyOutcome::Kept(_) => self.kept += 1,
-            CopyOutcome::Gone => {}
+            CopyOutcome::SourceAbsent => {}
         }
         outcome.print(&key, console)
     }
@@ -317,7 +323,7 @@ impl CopyOutcome {
                 console.message(&format!("{} exists with a different value, and is kept", escape(key)));
                 console.json(&json_output::write(key, "condition_false", meta.as_ref()))
             }
-            CopyOutcome::Gone => Ok(()),
+            CopyOutcome::SourceAbsent => Ok(()),
         }
     }
 }
@@ -352,8 +358,9 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: CopyAct
     while let Some(page) = listing.next_page().await? {
         files.extend(page.iter().map(|item| DatedFile { bytes: item.meta.size, time_ms: time_of(item) }));
     }
-    let copied = files.iter().filter(|_| action == CopyAction::Copy).map(|file| file.bytes);
-    let shared_min_bytes = stored_again_below(feature_level(client).await, copied);
+    let copied_files: &[DatedFile] = if action == CopyAction::Copy { &files } else { &[] };
+    let copied_sizes = copied_files.iter().map(|file| file.bytes);
+    let shared_min_bytes = stored_again_below(feature_level(client).await, copied_sizes);
     let describe = |file: DatedFile| IncomingFile { bucket, file, needs_disk: file.bytes < shared_min_bytes };
     let incoming: Vec<_> = files.into_iter().map(describe).collect();
     let skipped = evicting.skipped(&incoming, to, |item, _| time_of(item)).await?;
@@ -365,7 +372,7 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: CopyAct
                  was {}",
                 escape(to),
                 counted(keys as u64, "key"),
-                action.done()
+                action.past_tense()
             );
             Err(Error::new(Kind::Rejected, message, eviction::NEXT))
         }
@@ -381,7 +388,7 @@ async fn feature_level(client: &Client) -> u32 {
     ClusterView::of(&client.survey(SURVEY_TIMEOUT).await).feature_level
 }
 
-async fn current(client: &Client, key: &[u8]) -> Result<Option<Item>, Error> {
+async fn fetch_item(client: &Client, key: &[u8]) -> Result<Option<Item>, Error> {
     let (meta, hash) = match client.get(key).await? {
         Some(Value::Inline(meta, value)) => (meta, Some(*blake3::hash(&value).as_bytes())),
         Some(Value::Large(meta)) => (meta, meta.hash),
@@ -399,14 +406,14 @@ async fn copy_key(
     options: CopyOptions,
 ) -> Result<CopyOutcome, Error> {
     let from = &source.key[..];
-    let mut known = Some(source.clone());
+    let mut known_source = Some(source.clone());
     // The revision of the new key that this may overwrite.
-    let mut expected = old.map(|old| old.meta.modify_revision);
-    let mut outcome = CopyOutcome::Gone;
-    for _ in 0..CHANGES_MAX {
-        let source = match known.take() {
+    let mut expected_revision = old.map(|old| old.meta.modify_revision);
+    let mut outcome = CopyOutcome::SourceAbsent;
+    for _ in 0..ATTEMPTS_MAX {
+        let source = match known_source.take() {
             Some(source) => source,
-            None => match current(client, from).await? {
+            None => match fetch_item(client, from).await? {
                 Some(source) => source,
                 // It may have been deleted after it was copied.
                 None => return Ok(outcome),
@@ -420,7 +427,8 @@ async fn copy_key(
         if replaced && options.no_clobber {
             return Ok(CopyOutcome::Kept(old.map(|old| old.meta)));
         }
-        let condition = options.no_clobber.then_some(expected.map_or(Condition::Absent, Condition::Revision));
+        let condition =
+            options.no_clobber.then_some(expected_revision.map_or(Condition::Absent, Condition::Revision));
         let revision = source.meta.modify_revision;
         let copied = match options.action {
             CopyAction::Copy => client.copy(from, revision, to, condition).await?,
@@ -431,7 +439,8 @@ async fn copy_key(
         };
         match copied {
             Copied::Written(Written::Done(meta)) => {
-                (outcome, expected) = (CopyOutcome::Written { meta, replaced }, Some(meta.modify_revision));
+                outcome = CopyOutcome::Written { meta, replaced };
+                expected_revision = Some(meta.modify_revision);
             }
             Copied::Written(Written::ConditionFalse(meta)) if options.no_clobber => {
                 return Ok(CopyOutcome::Kept(meta));

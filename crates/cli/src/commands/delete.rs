@@ -29,7 +29,7 @@ use crate::{
 use client::{Client, Condition, Deleted, Error, Item, Kind};
 
 /// Maximum number of concurrent deletes.
-const IN_FLIGHT: usize = 16;
+const CONCURRENT_DELETES_MAX: usize = 16;
 
 #[derive(clap::Args)]
 #[command(
@@ -76,13 +76,14 @@ enum DeleteMode {
 
 impl Delete {
     fn mode(&self) -> Result<DeleteMode, Error> {
-        match (self.dry_run, self.yes) {
-            (true, _) => Ok(DeleteMode::DryRun),
-            (false, true) => Ok(DeleteMode::Confirmed),
-            (false, false) if std::io::stdin().is_terminal() => Ok(DeleteMode::Ask),
-            (false, false) => {
-                Err(usage("there is no terminal to confirm on", "add --yes to delete without being asked"))
-            }
+        if self.dry_run {
+            Ok(DeleteMode::DryRun)
+        } else if self.yes {
+            Ok(DeleteMode::Confirmed)
+        } else if std::io::stdin().is_terminal() {
+            Ok(DeleteMode::Ask)
+        } else {
+            Err(usage("there is no terminal to confirm on", "add --yes to delete without being asked"))
         }
     }
 }
@@ -151,14 +152,14 @@ async fn delete_folders(
     for name in args.keys.iter().map(|name| &name.0) {
         let is_folder =
             name.ends_with(b"/") || selection.is_needed() || folder_named(&client, name).await?.is_some();
-        let done = if is_folder {
+        let name_exit = if is_folder {
             delete_selected(&client, &as_folder(name.clone()), selection.clone(), mode, console).await?
         } else {
             delete_file(&client, &resolve_unambiguous_key(&client, name.clone()).await?, mode, console)
                 .await?
         };
-        if done != Exit::Done {
-            exit = done;
+        if name_exit != Exit::Done {
+            exit = name_exit;
         }
     }
     Ok(exit)
@@ -231,13 +232,14 @@ async fn delete_selected(
     mode: DeleteMode,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let shown = |key: &[u8]| if mode == DeleteMode::DryRun { console.would("delete", key) } else { Ok(()) };
-    let found = find(client, prefix, &mut selection, shown).await?;
-    let count = found.keys;
+    let show_in_dry_run =
+        |key: &[u8]| if mode == DeleteMode::DryRun { console.would("delete", key) } else { Ok(()) };
+    let selected = count_selected(client, prefix, &mut selection, show_in_dry_run).await?;
+    let count = selected.keys;
     if let Some(remark) = selection.remark() {
         console.warn(&remark);
     }
-    if let Some(warning) = found.neighbours_warning(prefix) {
+    if let Some(warning) = selected.neighbours_warning(prefix) {
         console.warn(&warning);
     }
     let question = format!(
@@ -260,7 +262,9 @@ async fn delete_selected(
     let mut tally = DeleteTally::default();
     if mode == DeleteMode::DryRun {
         tally.deleted = count;
-    } else if let Err(error) = sweep(client, prefix, found.newest, &mut selection, &mut tally).await {
+    } else if let Err(error) =
+        delete_counted(client, prefix, selected.newest_revision, &mut selection, &mut tally).await
+    {
         tally.changes.report_deleted(client, console).await;
         let message =
             format!("{} ({} of {} deleted before)", error.message, tally.deleted, counted(count, "key"));
@@ -275,8 +279,8 @@ async fn delete_selected(
     if count == 0 && !selection.is_needed() {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
     }
-    let done = if mode == DeleteMode::DryRun { "dry run: would delete" } else { "deleted" };
-    console.message(&format!("{done} {}{kept}", counted(tally.deleted, "key")));
+    let verb = if mode == DeleteMode::DryRun { "dry run: would delete" } else { "deleted" };
+    console.message(&format!("{verb} {}{kept}", counted(tally.deleted, "key")));
     tally.changes.report_deleted(client, console).await;
     Ok(Exit::Done)
 }
@@ -293,7 +297,7 @@ struct DeleteTally {
 struct SelectedKeys {
     keys: u64,
     /// The highest modify revision.
-    newest: u64,
+    newest_revision: u64,
     /// How many only begin like the folder `PREFIX/`, and the first of these.
     neighbours: u64,
     first_neighbour: Option<Vec<u8>>,
@@ -303,7 +307,10 @@ struct SelectedKeys {
 
 impl SelectedKeys {
     fn neighbours_warning(&self, prefix: &[u8]) -> Option<String> {
-        let first = escape(self.first_neighbour.as_ref().filter(|_| self.is_folder)?);
+        if !self.is_folder {
+            return None;
+        }
+        let first = escape(self.first_neighbour.as_ref()?);
         let folder = escape(&as_folder(prefix.to_vec()));
         Some(format!(
             "rusty-kv: warning: this includes {} outside the folder {folder}, such as {first}\n  for the folder \
@@ -314,43 +321,43 @@ impl SelectedKeys {
     }
 }
 
-async fn find(
+async fn count_selected(
     client: &Client,
     prefix: &[u8],
     selection: &mut AgeFilter,
-    each: impl Fn(&[u8]) -> Result<(), Error>,
+    on_selected: impl Fn(&[u8]) -> Result<(), Error>,
 ) -> Result<SelectedKeys, Error> {
-    let mut found = SelectedKeys::default();
+    let mut selected = SelectedKeys::default();
     let folder = as_folder(prefix.to_vec());
     let mut listing = client.list(prefix, b"", None);
     while let Some(page) = listing.next_page().await? {
         for item in page {
             let is_inside = item.key.starts_with(&folder);
-            found.is_folder |= is_inside;
+            selected.is_folder |= is_inside;
             if !selection.has(&item, listing.now()) {
                 continue;
             }
-            each(&item.key)?;
-            found.keys += 1;
-            found.newest = found.newest.max(item.meta.modify_revision);
+            on_selected(&item.key)?;
+            selected.keys += 1;
+            selected.newest_revision = selected.newest_revision.max(item.meta.modify_revision);
             if !is_inside {
-                found.neighbours += 1;
-                found.first_neighbour.get_or_insert_with(|| item.key.to_vec());
+                selected.neighbours += 1;
+                selected.first_neighbour.get_or_insert_with(|| item.key.to_vec());
             }
         }
     }
-    Ok(found)
+    Ok(selected)
 }
 
-async fn sweep(
+async fn delete_counted(
     client: &Client,
     prefix: &[u8],
-    newest: u64,
+    newest_revision: u64,
     selection: &mut AgeFilter,
     tally: &mut DeleteTally,
 ) -> Result<(), Error> {
     let mut listing = client.list(prefix, b"", None);
-    let mut deleting = JoinSet::new();
+    let mut tasks = JoinSet::new();
     while let Some(page) = listing.next_page().await? {
         let now = listing.now();
         tally.changes.listed_at(now);
@@ -358,30 +365,30 @@ async fn sweep(
             if !selection.has(&item, now) {
                 continue;
             }
-            if item.meta.modify_revision > newest {
+            if item.meta.modify_revision > newest_revision {
                 tally.kept += 1;
                 continue;
             }
-            if deleting.len() == IN_FLIGHT {
-                record_result(&mut deleting, tally).await?;
+            if tasks.len() == CONCURRENT_DELETES_MAX {
+                record_result(&mut tasks, tally).await?;
             }
             let client = client.clone();
-            deleting.spawn(async move {
+            tasks.spawn(async move {
                 (client.delete(&item.key, Some(Condition::Revision(item.meta.modify_revision))).await, item)
             });
         }
     }
-    while !deleting.is_empty() {
-        record_result(&mut deleting, tally).await?;
+    while !tasks.is_empty() {
+        record_result(&mut tasks, tally).await?;
     }
     Ok(())
 }
 
 async fn record_result(
-    deleting: &mut JoinSet<(Result<Deleted, Error>, Item)>,
+    tasks: &mut JoinSet<(Result<Deleted, Error>, Item)>,
     tally: &mut DeleteTally,
 ) -> Result<(), Error> {
-    let Some(joined) = deleting.join_next().await else { return Ok(()) };
+    let Some(joined) = tasks.join_next().await else { return Ok(()) };
     let (deleted, item) = joined.expect("a delete does not panic");
     match deleted? {
         Deleted::Done => {

@@ -76,7 +76,7 @@ pub struct Survivor {
 
 pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     // Without a terminal, this shows what may be lost and does nothing more.
-    let can_ask = args.yes.is_some() || std::io::stdin().is_terminal();
+    let can_confirm = args.yes.is_some() || std::io::stdin().is_terminal();
     let own = StoppedNode::examine(program(), args.data_dir.clone()).await;
     let survey = survey_survivors(settings, &own).await?;
     if survey.silent.iter().any(|(_, miss)| matches!(miss, NodeError::Foreign(Reason::Removed, _))) {
@@ -84,7 +84,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
         return Err(rejected(message, Reason::Removed));
     }
     let view = ClusterView::of(&survey);
-    if let Some(why) = refusal(&view) {
+    if let Some(why) = reason_to_refuse(&view) {
         return Err(Error::new(
             Kind::Rejected,
             why,
@@ -93,7 +93,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     }
     if let Some(trouble) = &own.trouble {
         // Without a terminal and --yes, released versions exit with the code of a usage error.
-        return Err(if can_ask { trouble.clone() } else { usage(&trouble.message, &trouble.next) });
+        return Err(if can_confirm { trouble.clone() } else { usage(&trouble.message, &trouble.next) });
     }
     let nodes = old_members(&view, &own);
     if console.is_json() {
@@ -101,23 +101,25 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     } else {
         console.warn(&report(&nodes, &view, &own));
     }
-    if let Some(error) = better_node_error(&nodes, &own).filter(|_| !args.even_if_behind) {
+    if !args.even_if_behind
+        && let Some(error) = better_node_error(&nodes, &own)
+    {
         return Err(error);
     }
     let name = match args.yes {
         Some(name) => name,
-        None if !can_ask => return Err(unconfirmed_error()),
+        None if !can_confirm => return Err(unconfirmed_error()),
         None => {
             ask_for_line("To start a new cluster from the node of this machine, type the cluster's name:")
                 .await?
         }
     };
-    let real = own.cluster_name.as_deref().or(Some(view.name.as_str()).filter(|name| !name.is_empty()));
-    if real.map_or(name.is_empty(), |real| real != name) {
-        let called = real.map(|real| format!(" (it is called {real})")).unwrap_or_default();
+    let real_name = own.cluster_name.as_deref().or(Some(view.name.as_str()).filter(|name| !name.is_empty()));
+    if real_name.map_or(name.is_empty(), |real_name| real_name != name) {
+        let called = real_name.map(|real_name| format!(" (it is called {real_name})")).unwrap_or_default();
         return Err(usage(&format!("that is not the cluster's name{called}"), "nothing was changed"));
     }
-    run(&name, args.data_dir.as_deref(), console).await
+    run_recovery(&name, args.data_dir.as_deref(), console).await
 }
 
 fn unconfirmed_error() -> Error {
@@ -142,8 +144,8 @@ async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Surv
             Err(error) => return Err(error),
         },
     };
-    let unknown: Vec<_> = own.addresses().filter(|peer| !peers.contains(peer)).cloned().collect();
-    peers.extend(unknown);
+    let remembered: Vec<_> = own.addresses().filter(|peer| !peers.contains(peer)).cloned().collect();
+    peers.extend(remembered);
     if peers.is_empty() {
         return Ok(Survey::default());
     }
@@ -152,14 +154,17 @@ async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Surv
 }
 
 /// Why there is nothing to recover.
-fn refusal(view: &ClusterView) -> Option<String> {
+fn reason_to_refuse(view: &ClusterView) -> Option<String> {
     let serves = !matches!(view.verdict, Verdict::Unavailable { .. });
-    let (voters, up) = answering(view);
-    let leader = view.leader_id.filter(|_| serves || up >= quorum(voters))?;
+    let (voters, up) = count_voters(view);
+    if !serves && up < quorum(voters) {
+        return None;
+    }
+    let leader = view.leader_id?;
     Some(format!("the cluster has a leader, {}, and {up} of {voters} voters answer", view.label(leader)))
 }
 
-fn answering(view: &ClusterView) -> (usize, usize) {
+fn count_voters(view: &ClusterView) -> (usize, usize) {
     (view.voters().count(), view.voters().filter(|voter| voter.status.is_some()).count())
 }
 
@@ -198,10 +203,14 @@ impl DataExtent {
 
 /// The members as the nodes in reach know them, or else as the node of this machine remembers them.
 fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
-    let extent = |member: &MemberView| match &member.status {
-        _ if own.node_id == Some(member.node_id) => DataExtent::Here(own.last_index),
-        Some(status) => DataExtent::To(status.last_index.max(status.applied_index)),
-        None => DataExtent::Silent,
+    let extent = |member: &MemberView| {
+        if own.node_id == Some(member.node_id) {
+            return DataExtent::Here(own.last_index);
+        }
+        match &member.status {
+            Some(status) => DataExtent::To(status.last_index.max(status.applied_index)),
+            None => DataExtent::Silent,
+        }
     };
     let member = |member: &MemberView| OldMember {
         node_id: member.node_id,
@@ -211,7 +220,7 @@ fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
         extent: extent(member),
     };
     let mut nodes: Vec<OldMember> = view.members.iter().map(member).collect();
-    let named = |node_id: u64, name: &str, extent: DataExtent| OldMember {
+    let remembered_member = |node_id: u64, name: &str, extent: DataExtent| OldMember {
         node_id,
         name: name.into(),
         label: name_or_id(name, node_id),
@@ -219,10 +228,12 @@ fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
         extent,
     };
     if view.members.is_empty() {
-        nodes.extend(own.others.iter().map(|other| named(other.node_id, &other.name, DataExtent::Silent)));
+        nodes.extend(
+            own.others.iter().map(|other| remembered_member(other.node_id, &other.name, DataExtent::Silent)),
+        );
     }
     if let Some(node_id) = own.node_id.filter(|own| nodes.iter().all(|node| node.node_id != *own)) {
-        nodes.push(named(node_id, &own.name, DataExtent::Here(own.last_index)));
+        nodes.push(remembered_member(node_id, &own.name, DataExtent::Here(own.last_index)));
     }
     nodes.sort_by_key(|node| node.node_id);
     nodes
@@ -231,7 +242,7 @@ fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
 /// The error if it is better to recover from another node.
 fn better_node_error(nodes: &[OldMember], own: &StoppedNode) -> Option<Error> {
     let here = own.last_index?;
-    let (other, index) = furthest(nodes).filter(|(_, index)| *index > here)?;
+    let (other, index) = longest_log(nodes).filter(|(_, index)| *index > here)?;
     let message = format!(
         "{} has a longer log ({index}) than the node of this machine ({here}): the difference would be lost",
         other.label
@@ -243,7 +254,7 @@ fn better_node_error(nodes: &[OldMember], own: &StoppedNode) -> Option<Error> {
     ))
 }
 
-fn furthest(nodes: &[OldMember]) -> Option<(&OldMember, u64)> {
+fn longest_log(nodes: &[OldMember]) -> Option<(&OldMember, u64)> {
     nodes
         .iter()
         .filter_map(|node| Some((node, node.extent.index()?)))
@@ -274,13 +285,13 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
         [name_or_id(&node.name, node.node_id), short_id(node.node_id), kind.to_string(), reaches]
     };
     let mut rows: Vec<[String; 4]> = nodes.iter().map(row).collect();
-    let hidden = own.node_id.is_none();
-    if hidden {
+    let is_own_id_unknown = own.node_id.is_none();
+    if is_own_id_unknown {
         rows.push(["-", "-", "-", "this machine (stopped)"].map(String::from));
     }
     let mut text = table(["NAME", "ID", "KIND", "LAST INDEX"], rows);
-    let answers = nodes.iter().any(|node| matches!(node.extent, DataExtent::To(_)));
-    if !answers {
+    let any_answers = nodes.iter().any(|node| matches!(node.extent, DataExtent::To(_)));
+    if !any_answers {
         text += "No other node answers. Everything that the node of this machine does not hold is lost.\n";
     }
     let silent: Vec<String> = nodes
@@ -289,15 +300,18 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
         .map(|node| clean(&node.label))
         .collect();
     if !silent.is_empty() {
-        let one =
-            if hidden { " (one of them may be the node of this machine, whose data is kept)" } else { "" };
+        let caveat = if is_own_id_unknown {
+            " (one of them may be the node of this machine, whose data is kept)"
+        } else {
+            ""
+        };
         text += &format!(
-            "Data that only these nodes hold is lost, acknowledged or not: {}{one}\n",
+            "Data that only these nodes hold is lost, acknowledged or not: {}{caveat}\n",
             silent.join(", ")
         );
     }
-    match furthest(nodes) {
-        Some((node, index)) if node.extent.is_here() && answers => {
+    match longest_log(nodes) {
+        Some((node, index)) if node.extent.is_here() && any_answers => {
             text += &format!("No reachable node holds more than the one of this machine ({index}).\n");
         }
         Some((node, index)) if !node.extent.is_here() => {
@@ -320,7 +334,7 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
              continue.\n"
         );
     }
-    let (voters, up) = answering(view);
+    let (voters, up) = count_voters(view);
     if voters > 0 && up >= quorum(voters) {
         text += &format!(
             "{up} of {voters} voters answer: they may yet elect a leader, and then nothing is lost. Wait for \
@@ -332,13 +346,13 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
     text + "All other nodes must then be restarted with empty data directories."
 }
 
-async fn run(name: &str, data_dir: Option<&Path>, console: &Console) -> Result<Exit, Error> {
-    let mut line = vec!["--recover-accept-loss".to_string(), name.to_string()];
+async fn run_recovery(name: &str, data_dir: Option<&Path>, console: &Console) -> Result<Exit, Error> {
+    let mut arguments = vec!["--recover-accept-loss".to_string(), name.to_string()];
     if let Some(dir) = data_dir {
-        line.extend(["--data-dir".into(), dir.display().to_string()]);
+        arguments.extend(["--data-dir".into(), dir.display().to_string()]);
     }
     let Some(program) = program() else {
-        let next = format!("on the machine where it is installed, type: rusty-kvd {}", quoted(&line));
+        let next = format!("on the machine where it is installed, type: rusty-kvd {}", quoted(&arguments));
         return Err(Error::new(Kind::File, "rusty-kvd is neither beside this program nor in PATH", next));
     };
     let mut command = Command::new(&program);
@@ -346,11 +360,11 @@ async fn run(name: &str, data_dir: Option<&Path>, console: &Console) -> Result<E
     if let Some(dir) = data_dir {
         command.arg("--data-dir").arg(dir);
     }
-    let ended = tokio::task::spawn_blocking(move || command.status())
+    let status = tokio::task::spawn_blocking(move || command.status())
         .await
         .expect("waiting for a program does not panic");
-    let ended = ended.map_err(|error| Error::file(format!("cannot run {}", program.display()), error))?;
-    let Some(code) = ended.code() else {
+    let status = status.map_err(|error| Error::file(format!("cannot run {}", program.display()), error))?;
+    let Some(code) = status.code() else {
         console.warn("rusty-kv: rusty-kvd was killed");
         return Ok(Exit::Unknown);
     };

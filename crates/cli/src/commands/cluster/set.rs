@@ -32,16 +32,16 @@ const OFF: &str = "off";
 #[command(override_usage = "rusty-kv cluster set [OPTIONS]")]
 pub struct SetCluster {
     /// An address that moves to a working board: a free one in the boards' subnet, outside the router's DHCP range
-    #[arg(long, value_name = "IP|off", value_parser = address)]
+    #[arg(long, value_name = "IP|off", value_parser = parse_address)]
     pub shared_address: Option<String>,
     /// A name for the whole cluster: cams becomes cams.local
-    #[arg(long, value_name = "NAME|off", value_parser = name)]
+    #[arg(long, value_name = "NAME|off", value_parser = parse_name)]
     pub shared_name: Option<String>,
     /// The port for cameras that upload by FTP, such as 50021
-    #[arg(long, value_name = "PORT|off", value_parser = port)]
+    #[arg(long, value_name = "PORT|off", value_parser = parse_port)]
     pub ftp: Option<u32>,
     /// The VRRP router id, if another router uses the last byte of the address; off returns to that
-    #[arg(long, alias = "shared-router-id", value_name = "N|off", value_parser = router_id)]
+    #[arg(long, alias = "shared-router-id", value_name = "N|off", value_parser = parse_router_id)]
     pub router_id: Option<u32>,
     /// Accept an address that is taken or outside the subnet, and a port that is in use
     #[arg(long)]
@@ -70,14 +70,14 @@ pub async fn run(args: SetCluster, settings: &Settings, console: &Console) -> Re
     } else {
         // Without a quorum, this fails while it is still certain that nothing was sent.
         let before = survey::wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
-        old = failover(&before).cluster().clone().or(in_files(&before));
+        old = failover(&before).cluster().clone().or(values_in_files(&before));
         client
             .set_settings(SetSettingsRequest { settings: Some(requested.clone()), force: args.force })
             .await?;
         wait_until_applied(&client, &requested).await
     };
     let values = requested.clone().or(failover(&view).cluster().clone());
-    let only_in_files = in_files(&view).missing_from(&values);
+    let only_in_files = values_in_files(&view).missing_from(&values);
     let values = values.enabled();
     let overrides = overrides(&view);
     let printed = print(&values, &only_in_files, &overrides, console);
@@ -127,15 +127,17 @@ fn may_get_holder(view: &ClusterView, address: &str) -> bool {
 }
 
 /// The values in the boards' own files and flags. Where they differ, cameras get those of the holder.
-fn in_files(view: &ClusterView) -> SharedSettings {
+fn values_in_files(view: &ClusterView) -> SharedSettings {
     let mut boards: Vec<_> = endpoints(view).collect();
     boards.sort_by_key(|shared| !shared.holds_address);
     boards.iter().map(|shared| shared.own().enabled()).fold(SharedSettings::default(), SharedSettings::or)
 }
 
 fn report_changes(old: &SharedSettings, requested: &SharedSettings, console: &Console) {
-    for ((label, old), (_, new)) in for_cameras(old).into_iter().zip(for_cameras(requested)) {
-        if let Some((old, _)) = old.zip(new).filter(|(old, new)| old != new) {
+    for ((label, old), (_, new)) in camera_values(old).into_iter().zip(camera_values(requested)) {
+        if let Some((old, new)) = old.zip(new)
+            && old != new
+        {
             console.warn(&clean(&format!(
                 "the {label} was {old}; change it in every camera and other device that uses it"
             )));
@@ -198,7 +200,7 @@ fn overrides(view: &ClusterView) -> Vec<BoardOverride> {
 }
 
 /// The label and the text of each value that is entered in cameras.
-fn for_cameras(values: &SharedSettings) -> [(&'static str, Option<String>); 3] {
+fn camera_values(values: &SharedSettings) -> [(&'static str, Option<String>); 3] {
     [
         ("shared address", values.address.clone()),
         ("shared name", values.name.as_ref().map(|name| format!("{name}.local"))),
@@ -222,7 +224,7 @@ fn print(
         }));
     }
     let mut lines = Vec::new();
-    for ((label, stored), (_, own)) in for_cameras(values).into_iter().zip(for_cameras(only_in_files)) {
+    for ((label, stored), (_, own)) in camera_values(values).into_iter().zip(camera_values(only_in_files)) {
         lines.push((label, stored.or(own.map(|own| format!("{own} (only in the boards' files)")))));
     }
     lines.extend(values.router_id.map(|id| ("router id", Some(id.to_string()))));
@@ -232,23 +234,23 @@ fn print(
     console.data(lines.collect::<String>().as_bytes())
 }
 
-fn address(text: &str) -> Result<String, &'static str> {
+fn parse_address(text: &str) -> Result<String, &'static str> {
     let address = text.parse::<Ipv4Addr>().ok().map(|address| address.to_string());
     or_off(text, address).ok_or("expected an IPv4 address such as 192.168.1.50, or off")
 }
 
 /// An empty variable in a script must not turn the name off.
-fn name(text: &str) -> Result<String, &'static str> {
+fn parse_name(text: &str) -> Result<String, &'static str> {
     let name = text.strip_suffix(".local").unwrap_or(text);
     or_off(text, (!name.is_empty()).then(|| name.to_owned())).ok_or("expected a name such as cams, or off")
 }
 
-fn port(text: &str) -> Result<u32, &'static str> {
+fn parse_port(text: &str) -> Result<u32, &'static str> {
     let port = text.parse::<NonZeroU16>().ok().map(|port| port.get().into());
     or_off(text, port).ok_or("expected a port from 1 to 65535, or off")
 }
 
-fn router_id(text: &str) -> Result<u32, &'static str> {
+fn parse_router_id(text: &str) -> Result<u32, &'static str> {
     let id = text.parse::<NonZeroU8>().ok().map(|id| id.get().into());
     or_off(text, id).ok_or("expected a number from 1 to 255, or off")
 }

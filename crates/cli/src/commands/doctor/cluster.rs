@@ -28,19 +28,22 @@ const SAMPLED_KEYS: u64 = 200;
 
 pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> ClusterFacts {
     let was_named = settings.peers.is_some();
-    let logins = Logins::of_user()
-        .filter(|_| !is_node_named(settings))
-        .and_then(|logins| logins.matching(settings.cluster.as_deref()).ok())
-        .unwrap_or_default();
+    let logins = if let Some(logins) = Logins::of_user()
+        && !is_selected_by_socket(settings)
+    {
+        logins.matching(settings.cluster.as_deref()).unwrap_or_default()
+    } else {
+        Vec::new()
+    };
     let logins: Vec<String> =
         logins.iter().map(|login| format!("\"{}\", {}", login.cluster_name, login.grant())).collect();
     let login = (!logins.is_empty()).then(|| logins.join("; "));
     let settings = Settings { timeout: Some(time), ..settings.clone() };
     let settings = node.and_then(|node| settings_from_node(&settings, node)).unwrap_or(settings);
-    let late = format!("the nodes do not answer within {:.1} s", time.as_secs_f32());
+    let timeout_message = format!("the nodes do not answer within {:.1} s", time.as_secs_f32());
     let deadline = Instant::now() + time;
     let mut cluster = ClusterFacts {
-        survey: Err(Error::new(Kind::NotExecuted, late, "try again with a longer --timeout")),
+        survey: Err(Error::new(Kind::NotExecuted, timeout_message, "try again with a longer --timeout")),
         caveat: None,
         login,
         was_named,
@@ -73,16 +76,19 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
     let details = async {
         // Without a leader, nobody answers.
         let has_leader = survey.answers.iter().any(|(_, status)| status.leader_id != 0);
-        let Some(client) = client.as_ref().filter(|_| has_leader) else { return };
+        if !has_leader {
+            return;
+        }
+        let Some(client) = client.as_ref() else { return };
         let time = time_until(deadline).min(ANSWER_TIMEOUT);
         let mut keys = client.list(b"", b"", Some(1));
-        let (clocks, cameras, mirrors, receivers, access_keys, without_trash, first) = tokio::join!(
-            unsynchronized(client, &survey, time),
+        let (clocks, cameras, mirrors, receivers, access_keys, without_trash, first_page) = tokio::join!(
+            unsynchronized_nodes(client, &survey, time),
             timeout(time, client.list_cameras()),
             timeout(time, client.list_mirrors()),
             receivers(client, &survey, time),
             timeout(time, client.list_access_keys()),
-            timeout(time, without_trash(client, &survey)),
+            timeout(time, buckets_without_trash(client, &survey)),
             timeout(time, keys.next_page()),
         );
         cluster.unsynchronized = clocks;
@@ -100,7 +106,7 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
         let failing = receivers.into_iter().flatten().filter(|receiver| !receiver.last_error.is_empty());
         cluster.failing_receivers = failing.map(|receiver| (receiver.id, receiver.last_error)).collect();
         cluster.without_trash = without_trash.ok().flatten().unwrap_or_default();
-        cluster.has_data = matches!(first, Ok(Ok(Some(_))));
+        cluster.has_data = matches!(first_page, Ok(Ok(Some(_))));
         let unmatched =
             timeout(time.min(time_until(deadline)), super::mirrors::unmatched_prefixes(client, &survey));
         cluster.unmatched_mirrors = unmatched.await.unwrap_or_default();
@@ -146,51 +152,51 @@ fn is_heartbeat(receiver: &Receiver) -> bool {
     receiver.format() == ReceiverFormat::Heartbeat
 }
 
-async fn without_trash(client: &Client, survey: &Survey) -> Option<Vec<String>> {
+async fn buckets_without_trash(client: &Client, survey: &Survey) -> Option<Vec<String>> {
     survey.answers.iter().find(|(_, status)| status.feature_level >= TRASH_LEVEL)?;
-    let mut found = Vec::new();
+    let mut names = Vec::new();
     for bucket in client.list_buckets().await.ok()?.into_iter().filter(|bucket| bucket.trash_s == 0) {
         let mut keys = client.list(format!("{}/", bucket.name).as_bytes(), b"", Some(SAMPLED_KEYS));
-        let first = keys.next_page().await.ok().flatten().unwrap_or_default();
-        if first
+        let first_page = keys.next_page().await.ok().flatten().unwrap_or_default();
+        if first_page
             .iter()
             .any(|item| rules::media::Kind::of(&String::from_utf8_lossy(&item.key), None).is_some())
         {
-            found.push(bucket.name);
+            names.push(bucket.name);
         }
     }
-    Some(found)
+    Some(names)
 }
 
 /// Whether the socket alone selects the cluster, so that the user's logins do not count.
-fn is_node_named(settings: &Settings) -> bool {
+fn is_selected_by_socket(settings: &Settings) -> bool {
     socket::is_named() && settings.peers.is_none() && settings.cluster.is_none()
 }
 
 /// The nodes that do not call their clocks synchronized.
-async fn unsynchronized(client: &Client, survey: &Survey, time: Duration) -> Vec<u64> {
-    let mut asking = JoinSet::new();
+async fn unsynchronized_nodes(client: &Client, survey: &Survey, time: Duration) -> Vec<u64> {
+    let mut tasks = JoinSet::new();
     // Without a leader, nobody answers.
     for (peer, status) in survey.answers.iter().filter(|(_, status)| status.leader_id != 0) {
         let peer = peer.clone();
         let node_id = status.node_id;
         let options = Options { timeout: time, remember: false, ..client.options.clone() };
-        asking.spawn(async move {
+        tasks.spawn(async move {
             let answer = timeout(time, is_synchronized(peer, options)).await;
             matches!(answer, Ok(Some(false))).then_some(node_id)
         });
     }
-    let mut found: Vec<u64> = asking.join_all().await.into_iter().flatten().collect();
-    found.sort_unstable();
-    found
+    let mut node_ids: Vec<u64> = tasks.join_all().await.into_iter().flatten().collect();
+    node_ids.sort_unstable();
+    node_ids
 }
 
 /// A node reports its time with each page of a listing, so this is unknown in a cluster without keys.
 async fn is_synchronized(peer: Peer, options: Options) -> Option<bool> {
-    let own = options.login.as_ref().map(|login| login.readable_key()).unwrap_or_default();
+    let readable_prefix = options.login.as_ref().map(|login| login.readable_key()).unwrap_or_default();
     let client = Client::connect(Targets::Given(vec![peer]), options).await.ok()?;
     // Some users may read only a part of the keys.
-    for prefix in [Vec::new(), own] {
+    for prefix in [Vec::new(), readable_prefix] {
         let mut listing = client.list(&prefix, b"", Some(1));
         if let Ok(Some(_)) = listing.next_page().await {
             return listing.now().map(|now| now.is_certain);
@@ -204,9 +210,12 @@ async fn is_synchronized(peer: Peer, options: Options) -> Option<bool> {
 fn settings_from_node(settings: &Settings, node: &LocalNode) -> Option<Settings> {
     if let Some(Ok(own)) = &node.status_reply {
         // Selecting the cluster by its name could select a login to another cluster of that name.
-        return (!own.closed || !is_node_named(settings)).then(|| to_own_cluster(settings, own));
+        return (!own.closed || !is_selected_by_socket(settings)).then(|| to_own_cluster(settings, own));
     }
-    let config = node.config.as_ref()?.as_ref().ok().filter(|_| settings.peers.is_none())?;
+    if settings.peers.is_some() {
+        return None;
+    }
+    let config = node.config.as_ref()?.as_ref().ok()?;
     let (others, login) = own_node::read_cached_members(&config.data_dir, &config.cluster_name);
     let peers: Vec<_> = others.into_iter().flat_map(|other| other.addresses).collect();
     (!peers.is_empty()).then(|| Settings { peers: Some(peers), login, ..settings.clone() })

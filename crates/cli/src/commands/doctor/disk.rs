@@ -28,8 +28,8 @@ const WRITE_BYTES: usize = 4096;
 /// On a healthy card all writes end long before this.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
 /// Environment variables of the measuring process: the directory, and the time in milliseconds.
-const DIR: &str = "RUSTY_KV_MEASURED_DIR";
-const BUDGET: &str = "RUSTY_KV_MEASURED_FOR_MS";
+const DIR_VARIABLE: &str = "RUSTY_KV_MEASURED_DIR";
+const BUDGET_VARIABLE: &str = "RUSTY_KV_MEASURED_FOR_MS";
 
 /// Lets a separate process measure, and waits for it no longer than `time_limit`.
 pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
@@ -37,13 +37,13 @@ pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
     let hidden = |why: String| {
         Err(NoSyncs::Hidden(Hidden { why: format!("cannot measure the disk: {why}"), next: String::new() }))
     };
-    let own = match std::env::current_exe() {
-        Ok(own) => own,
+    let this_program = match std::env::current_exe() {
+        Ok(this_program) => this_program,
         Err(error) => return hidden(error.to_string()),
     };
     let start = Instant::now();
-    let mut command = Command::new(own);
-    command.arg("doctor").env(DIR, dir).env(BUDGET, budget.as_millis().to_string());
+    let mut command = Command::new(this_program);
+    command.arg("doctor").env(DIR_VARIABLE, dir).env(BUDGET_VARIABLE, budget.as_millis().to_string());
     match run_program_within(time_limit, &mut command) {
         Some(answer) => serde_json::from_str(&answer.stdout).unwrap_or_else(|_| hidden(answer.stderr)),
         None if start.elapsed() >= time_limit => Err(NoSyncs::Hangs { waited_s: time_limit.as_secs() }),
@@ -53,8 +53,8 @@ pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
 
 /// In the measuring process, this measures and returns the result. `None` in any other process.
 pub fn measured_for_parent() -> Option<Result<Syncs, NoSyncs>> {
-    let dir = std::env::var_os(DIR)?;
-    let budget = Duration::from_millis(std::env::var(BUDGET).ok()?.parse().ok()?);
+    let dir = std::env::var_os(DIR_VARIABLE)?;
+    let budget = Duration::from_millis(std::env::var(BUDGET_VARIABLE).ok()?.parse().ok()?);
     Some(measure_here(Path::new(&dir), budget))
 }
 
@@ -62,13 +62,15 @@ pub fn measured_for_parent() -> Option<Result<Syncs, NoSyncs>> {
 fn measure_here(dir: &Path, budget: Duration) -> Result<Syncs, NoSyncs> {
     time_writes(dir, budget).map_err(|error| {
         let why = format!("cannot write to {}: {error}", dir.display());
+        if error.raw_os_error() == Some(Errno::IO.raw_os_error()) {
+            return NoSyncs::Refused(why);
+        }
         match error.kind() {
             io::ErrorKind::PermissionDenied => NoSyncs::Hidden(Hidden {
                 why: format!("only root may write to {}", dir.display()),
                 next: "sudo rusty-kv doctor".into(),
             }),
             io::ErrorKind::ReadOnlyFilesystem => NoSyncs::Refused(why),
-            _ if error.raw_os_error() == Some(Errno::IO.raw_os_error()) => NoSyncs::Refused(why),
             _ => NoSyncs::Hidden(Hidden { why, next: String::new() }),
         }
     })
@@ -76,16 +78,16 @@ fn measure_here(dir: &Path, budget: Duration) -> Result<Syncs, NoSyncs> {
 
 fn time_writes(dir: &Path, budget: Duration) -> io::Result<Syncs> {
     let mut file = create_unnamed_file(dir)?;
-    let end = Instant::now() + budget;
-    let mut took = Vec::new();
-    while took.len() < WRITES && (took.is_empty() || Instant::now() < end) {
+    let deadline = Instant::now() + budget;
+    let mut times_ms = Vec::new();
+    while times_ms.len() < WRITES && (times_ms.is_empty() || Instant::now() < deadline) {
         let start = Instant::now();
-        file.write_all(&[took.len() as u8; WRITE_BYTES])?;
+        file.write_all(&[times_ms.len() as u8; WRITE_BYTES])?;
         file.sync_data()?;
-        took.push(start.elapsed().as_millis() as u64);
+        times_ms.push(start.elapsed().as_millis() as u64);
     }
-    took.sort_unstable();
-    Ok(Syncs { median_ms: took[took.len() / 2], longest_ms: took[took.len() - 1] })
+    times_ms.sort_unstable();
+    Ok(Syncs { median_ms: times_ms[times_ms.len() / 2], longest_ms: times_ms[times_ms.len() - 1] })
 }
 
 fn create_unnamed_file(dir: &Path) -> io::Result<File> {

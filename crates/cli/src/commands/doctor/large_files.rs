@@ -13,7 +13,7 @@ const SHOWN_MAX: usize = 3;
 const BLOCK_BYTES: u64 = 512;
 /// The search ends after two seconds with what it has found, so it begins where such files usually are. Each
 /// `stat` prints at once, which `find` itself would not.
-const SEARCH: &str = r#"
+const SEARCH_SCRIPT: &str = r#"
     disk=$(stat -c %m "$1") || exit
     [ "$(stat -c %m /var/log)" = "$disk" ] && logs=/var/log || logs=
     timeout 2 find "$1/" $logs "$disk" -xdev \
@@ -24,8 +24,8 @@ const SEARCH: &str = r#"
 /// Their sizes on the disk and their paths, the largest first.
 pub fn find_on_same_disk(data_dir: &Path) -> Vec<(u64, String)> {
     let Ok(data_dir) = std::path::absolute(data_dir) else { return Vec::new() };
-    let found = run_program(Command::new("sh").args(["-c", SEARCH, "sh"]).arg(data_dir));
-    parse(&found.map(|found| found.stdout).unwrap_or_default())
+    let output = run_program(Command::new("sh").args(["-c", SEARCH_SCRIPT, "sh"]).arg(data_dir));
+    parse(&output.map(|output| output.stdout).unwrap_or_default())
 }
 
 /// The cache is a few files that are allocated in advance, so it can take more space than the pictures do.
@@ -37,8 +37,8 @@ pub fn thumbnail_bytes(data_dir: &Path) -> u64 {
 fn parse(lines: &str) -> Vec<(u64, String)> {
     let file = |line: &str| {
         let mut columns = line.splitn(3, ' ');
-        let (blocks, block_bytes): (u64, u64) =
-            (columns.next()?.parse().ok()?, columns.next()?.parse().ok()?);
+        let blocks: u64 = columns.next()?.parse().ok()?;
+        let block_bytes: u64 = columns.next()?.parse().ok()?;
         Some((blocks.checked_mul(block_bytes)?, columns.next()?.to_owned()))
     };
     let files: BTreeSet<(u64, String)> = lines.lines().filter_map(file).collect();
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn largest_files_come_first_and_once() {
-        let found = parse("8 512 /var/log/a b.log\n20 512 /x\n20 512 /x\nnoise\n");
-        assert_eq!(found, [(10_240, "/x".into()), (4_096, "/var/log/a b.log".into())]);
+        let files = parse("8 512 /var/log/a b.log\n20 512 /x\n20 512 /x\nnoise\n");
+        assert_eq!(files, [(10_240, "/x".into()), (4_096, "/var/log/a b.log".into())]);
     }
 }

@@ -27,8 +27,9 @@ pub fn examine() -> MachineFacts {
     let board = read(BOARD)
         .map(|model| model.trim_matches(['\0', '\n']).to_owned())
         .filter(|model| !model.is_empty());
+    let is_raspberry_pi = board.as_ref().is_some_and(|board| board.contains("Raspberry Pi"));
     MachineFacts {
-        throttled: board.as_ref().filter(|board| board.contains("Raspberry Pi")).and_then(|_| throttled()),
+        throttled: if is_raspberry_pi { throttled() } else { None },
         board,
         is_container: stdout_of("systemd-detect-virt", &["--container"]).is_some(),
         kernel: stdout_of("uname", &["-m"]),
@@ -81,8 +82,8 @@ fn clock() -> ClockFacts {
 
 /// `settings` is the text of all settings files, in which the last value wins.
 fn journal_is_kept(settings: &str, has_directory: bool) -> Option<bool> {
-    let set = settings.lines().filter_map(|line| line.trim().strip_prefix("Storage=")).next_back();
-    match set.unwrap_or_default().trim() {
+    let storage = settings.lines().filter_map(|line| line.trim().strip_prefix("Storage=")).next_back();
+    match storage.unwrap_or_default().trim() {
         "persistent" => Some(true),
         "volatile" => Some(false),
         "auto" | "" => Some(has_directory),
@@ -94,28 +95,29 @@ fn wifi() -> Vec<WifiInterface> {
     let interfaces = fs::read_dir(INTERFACES).into_iter().flatten().flatten().map(|entry| entry.path());
     let is_up = |path: &Path| read(path.join("operstate")).is_some_and(|state| state.trim() == "up");
     let up = interfaces.filter(|path| path.join("phy80211").exists() && is_up(path));
-    let mut wifi: Vec<WifiInterface> =
-        up.filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).map(power_save).collect();
+    let mut wifi: Vec<WifiInterface> = up
+        .filter_map(|path| Some(path.file_name()?.to_str()?.to_owned()))
+        .map(examine_wifi_interface)
+        .collect();
     wifi.sort_by(|a, b| a.interface.cmp(&b.interface));
     wifi
 }
 
-fn power_save(interface: String) -> WifiInterface {
+fn examine_wifi_interface(interface: String) -> WifiInterface {
     let hidden = || Hidden {
         why: "no installed program reports whether it saves power".into(),
         next: "sudo apt install iw".into(),
     };
-    let saves_power =
-        stdout_of("iw", &["dev", &interface, "get", "power_save"]).and_then(|output| saves_power(&output));
+    let saves_power = stdout_of("iw", &["dev", &interface, "get", "power_save"])
+        .and_then(|output| parse_power_save(&output));
     WifiInterface { interface, saves_power: saves_power.ok_or_else(hidden) }
 }
 
 /// The throttling bits of a Raspberry Pi. The firmware's own tool remembers what has happened since the
 /// start; the kernel's sensor shows only the present.
 fn throttled() -> Option<u32> {
-    let output = stdout_of("vcgencmd", &["get_throttled"]).and_then(|output| parse_throttle_bits(&output));
-    output
-        .or_else(|| parse_throttle_bits(&read(rules::board::voltage_alarm(rules::board::SENSORS.as_ref())?)?))
+    let bits = stdout_of("vcgencmd", &["get_throttled"]).and_then(|output| parse_throttle_bits(&output));
+    bits.or_else(|| parse_throttle_bits(&read(rules::board::voltage_alarm(rules::board::SENSORS.as_ref())?)?))
 }
 
 /// Reads `throttled=0x50005`, or the same number alone.
@@ -132,7 +134,7 @@ fn features(cpuinfo: &str) -> std::collections::BTreeSet<String> {
     features.split_whitespace().map(str::to_owned).collect()
 }
 
-fn saves_power(output: &str) -> Option<bool> {
+fn parse_power_save(output: &str) -> Option<bool> {
     match output.trim().strip_prefix("Power save: ")? {
         "on" => Some(true),
         "off" => Some(false),
@@ -149,7 +151,7 @@ fn parse_yes_no(output: &str, name: &str) -> Option<bool> {
 fn is_set(text: &str, name: &str, value: &str) -> bool {
     text.lines()
         .filter_map(|line| line.split_once('='))
-        .any(|(key, set)| key.trim() == name && set.trim() == value)
+        .any(|(key, actual)| key.trim() == name && actual.trim() == value)
 }
 
 #[cfg(test)]
@@ -168,7 +170,7 @@ mod tests {
             (Some(1), Some(0), None)
         );
         assert_eq!(
-            (saves_power("Power save: on\n"), saves_power("Power save: off"), saves_power("")),
+            (parse_power_save("Power save: on\n"), parse_power_save("Power save: off"), parse_power_save("")),
             (Some(true), Some(false), None)
         );
         let show = "Timezone=Etc/UTC\nLocalRTC=no\nCanNTP=yes\nNTP=no\nNTPSynchronized=yes\nTimeUSec=Thu \

@@ -16,13 +16,13 @@ const USUAL_PREFIXES: [&str; 3] = ["cams/", "photos/", "kept/"];
 
 /// A sentence for each.
 pub async fn unmatched_prefixes(client: &Client, survey: &Survey) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut sentences = Vec::new();
     if survey.answers.iter().any(|(_, status)| status.feature_level >= PROOFS_LEVEL) {
         for mirror in client.list_mirrors().await.unwrap_or_default() {
-            found.extend(unmatched_prefix(client, &mirror).await.unwrap_or_default());
+            sentences.extend(unmatched_prefix(client, &mirror).await.unwrap_or_default());
         }
     }
-    found
+    sentences
 }
 
 /// Adds the buckets that have files, and no mirror of even a part of them. A timeout keeps those found so far.

@@ -52,8 +52,8 @@ pub struct Doctor {
 }
 
 pub async fn doctor(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    if let Some(measured) = disk::measured_for_parent() {
-        console.object(&measured)?;
+    if let Some(measurement) = disk::measured_for_parent() {
+        console.object(&measurement)?;
         return Ok(Exit::Done);
     }
     let spinner = Spinner::new(console);
@@ -69,20 +69,22 @@ pub async fn doctor(settings: &Settings, console: &Console) -> Result<Exit, Erro
     console.answer(exit, report::write(&findings, &checks::missing_steps(&facts), console))
 }
 
-async fn gather_facts(settings: &Settings, time: Duration) -> Facts {
+async fn gather_facts(settings: &Settings, time_limit: Duration) -> Facts {
     // A home directory may be on the disk that hangs, and a program that writes there would hang with it.
     let settings = &Settings { remember: false, ..settings.clone() };
-    let deadline = Instant::now() + time;
+    let deadline = Instant::now() + time_limit;
     let machine = timeout_at(deadline, spawn_blocking(machine::examine));
-    let discovered = find::discover(None, time.min(DISCOVERY_TIME));
-    let rest = async {
+    let discovered = find::discover(None, time_limit.min(DISCOVERY_TIME));
+    let node_and_cluster = async {
         let mut node = node::examine().await;
         let config = node.as_ref().and_then(|node| node.config.clone()?.ok());
-        let full = config
-            .clone()
-            .filter(|_| node.as_ref().and_then(LocalNode::space).is_some_and(|(free, low)| free < low));
-        let large_files =
-            full.map(|config| spawn_blocking(move || large_files::find_on_same_disk(&config.data_dir)));
+        let is_short_of_space =
+            node.as_ref().and_then(LocalNode::space).is_some_and(|(free, low)| free < low);
+        let large_files = if is_short_of_space && let Some(config) = config.clone() {
+            Some(spawn_blocking(move || large_files::find_on_same_disk(&config.data_dir)))
+        } else {
+            None
+        };
         let data_dir = config.as_ref().map(|config| config.data_dir.clone());
         let disk = async { Some(node::examine_disk(&config?, time_until(deadline)).await) };
         let (disk, cluster) =
@@ -101,7 +103,7 @@ async fn gather_facts(settings: &Settings, time: Duration) -> Facts {
         }
         (node, cluster)
     };
-    let (machine, discovered, (node, cluster)) = tokio::join!(machine, discovered, rest);
+    let (machine, discovered, (node, cluster)) = tokio::join!(machine, discovered, node_and_cluster);
     Facts {
         machine: machine.ok().map(|examined| examined.expect("reading files does not panic")),
         node,

@@ -34,8 +34,8 @@ const DISK_UNIT: &str = r"var-lib-rusty\x2dkv.mount";
 const LOCK_FILE: &str = "LOCK";
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The state of a listening socket in the kernel's tables.
-const LISTENS: &str = "0A";
-const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
+const LISTEN_STATE: &str = "0A";
+const TCP_TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 
 /// Everything except the speed of its disk.
 pub async fn examine() -> Option<LocalNode> {
@@ -43,23 +43,23 @@ pub async fn examine() -> Option<LocalNode> {
         let socket = socket::present()?;
         Some(admission::local_status(&socket, ANSWER_TIMEOUT).await)
     };
-    let other = socket::of_another_node();
-    let is_service = other.is_none();
+    let other_socket = socket::of_another_node();
+    let is_service = other_socket.is_none();
     let (status_reply, service) =
         tokio::join!(status_reply, spawn_blocking(move || is_service.then(service).flatten()));
     let service = service.expect("asking systemd does not panic");
-    let is_here = service.is_some() || socket::is_named() || matches!(status_reply, Some(Ok(_)));
-    if !is_here {
+    let has_node = service.is_some() || socket::is_named() || matches!(status_reply, Some(Ok(_)));
+    if !has_node {
         return None;
     }
     let config = spawn_blocking(config).await.expect("asking rusty-kvd does not panic");
-    let config = match other {
+    let config = match other_socket {
         Some(socket) => {
             let status = status_reply.clone().and_then(Result::ok);
             // The directory may be on a disk that hangs.
-            let examining = spawn_blocking(move || config_of(&socket, status.as_ref(), config));
-            let examined = timeout(ANSWER_TIMEOUT, examining).await;
-            examined.ok().and_then(Result::ok).flatten().map(Ok)
+            let task = spawn_blocking(move || config_of(&socket, status.as_ref(), config));
+            let result = timeout(ANSWER_TIMEOUT, task).await;
+            result.ok().and_then(Result::ok).flatten().map(Ok)
         }
         None => config,
     };
@@ -87,16 +87,16 @@ pub async fn examine() -> Option<LocalNode> {
 fn config_of(
     socket: &Path,
     status: Option<&StatusResponse>,
-    configured: Option<Result<Config, String>>,
+    machine_config: Option<Result<Config, String>>,
 ) -> Option<Config> {
-    let configured = configured.and_then(Result::ok);
+    let machine_config = machine_config.and_then(Result::ok);
     let port = status.and_then(|status| u16::try_from(status.port).ok());
     let socket = std::path::absolute(socket).ok()?;
     // The socket is in the data directory, unless systemd gave the node a runtime directory.
     let Some(dir) = socket.parent().filter(|dir| dir.join(LOCK_FILE).exists()) else {
-        return configured.filter(|config| Some(config.port) == port);
+        return machine_config.filter(|config| Some(config.port) == port);
     };
-    configured.filter(|config| socket::is_same_path(&config.data_dir, dir)).or_else(|| {
+    machine_config.filter(|config| socket::is_same_path(&config.data_dir, dir)).or_else(|| {
         Some(Config {
             data_dir: dir.into(),
             // No program listens at port 0, so an unknown port is never reported as taken.
@@ -121,15 +121,15 @@ fn service() -> Option<ServiceFacts> {
     let service = parse_service(&stdout_of("systemctl", &["show", "--property", properties, UNIT])?)?;
     let disk = stdout_of("systemctl", &["show", "--property", "LoadState,ActiveState", DISK_UNIT])
         .unwrap_or_default();
-    Some(ServiceFacts { lacks_disk: is_missing(&disk), ..service })
+    Some(ServiceFacts { lacks_disk: is_unmounted(&disk), ..service })
 }
 
 fn property<'a>(output: &'a str, name: &str) -> &'a str {
     output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
 }
 
-fn is_missing(disk: &str) -> bool {
-    property(disk, "LoadState") == "loaded" && property(disk, "ActiveState") != "active"
+fn is_unmounted(mount_unit: &str) -> bool {
+    property(mount_unit, "LoadState") == "loaded" && property(mount_unit, "ActiveState") != "active"
 }
 
 fn parse_service(output: &str) -> Option<ServiceFacts> {
@@ -158,15 +158,16 @@ fn config() -> Option<Result<Config, String>> {
 /// `None` if the kernel does not report it.
 fn port_taken(port: u16) -> Option<bool> {
     let tables: Vec<String> =
-        TABLES.iter().filter_map(|table| std::fs::read_to_string(Path::new(table)).ok()).collect();
+        TCP_TABLES.iter().filter_map(|table| std::fs::read_to_string(Path::new(table)).ok()).collect();
     (!tables.is_empty()).then(|| tables.iter().any(|table| listens(table, port)))
 }
 
 fn listens(table: &str, port: u16) -> bool {
-    let end = format!(":{port:04X}");
+    let port_suffix = format!(":{port:04X}");
     table.lines().skip(1).any(|line| {
         let mut columns = line.split_whitespace().skip(1);
-        columns.next().is_some_and(|local| local.ends_with(&end)) && columns.nth(1) == Some(LISTENS)
+        columns.next().is_some_and(|local| local.ends_with(&port_suffix))
+            && columns.nth(1) == Some(LISTEN_STATE)
     })
 }
 
@@ -188,9 +189,9 @@ mod tests {
 
     #[test]
     fn a_disk_is_missing_only_where_one_is_to_be_mounted() {
-        let is_missing = |load, active| is_missing(&format!("LoadState={load}\nActiveState={active}\n"));
-        assert!(is_missing("loaded", "inactive") && is_missing("loaded", "failed"));
-        assert!(!is_missing("loaded", "active") && !is_missing("not-found", "inactive"));
+        let is_unmounted = |load, active| is_unmounted(&format!("LoadState={load}\nActiveState={active}\n"));
+        assert!(is_unmounted("loaded", "inactive") && is_unmounted("loaded", "failed"));
+        assert!(!is_unmounted("loaded", "active") && !is_unmounted("not-found", "inactive"));
     }
 
     #[test]
@@ -198,15 +199,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("control.sock");
         let machine = Config { data_dir: "/var/lib/rusty-kv".into(), port: 50051, ..Config::default() };
-        let found = |port, configured: &Config| {
+        let config_at = |port, configured: &Config| {
             let status = StatusResponse { port, ..StatusResponse::default() };
             config_of(&socket, Some(&status), Some(Ok(configured.clone())))
         };
-        assert_eq!((found(50051, &machine), found(50052, &machine)), (Some(machine.clone()), None));
+        assert_eq!((config_at(50051, &machine), config_at(50052, &machine)), (Some(machine.clone()), None));
         std::fs::write(dir.path().join(LOCK_FILE), "").unwrap();
-        assert_eq!(found(50051, &machine).unwrap().data_dir, dir.path());
+        assert_eq!(config_at(50051, &machine).unwrap().data_dir, dir.path());
         let own = Config { data_dir: dir.path().into(), ..machine };
-        assert_eq!(found(50051, &own), Some(own));
+        assert_eq!(config_at(50051, &own), Some(own));
     }
 
     #[test]

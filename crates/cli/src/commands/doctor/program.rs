@@ -11,7 +11,7 @@ use rustix::fs::{OFlags, fcntl_setfl};
 const RUN_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// More than any answer here has. A pipe holds this much even if nobody reads it.
-const ANSWER_BYTES: u64 = 64 << 10;
+const OUTPUT_BYTES_MAX: u64 = 64 << 10;
 /// On Debian, ordinary users do not have all of these in their path.
 const SYSTEM_PATH: &str = "/usr/sbin:/sbin:/usr/bin:/bin";
 
@@ -23,8 +23,8 @@ pub struct ProgramOutput {
 
 /// What the program prints if it succeeds; `None` if it does not exist, fails, or takes too long.
 pub fn stdout_of(program: &str, args: &[&str]) -> Option<String> {
-    let answer = run_program(Command::new(program).args(args))?;
-    (answer.exit_code == Some(0)).then(|| answer.stdout.trim().to_owned())
+    let output = run_program(Command::new(program).args(args))?;
+    (output.exit_code == Some(0)).then(|| output.stdout.trim().to_owned())
 }
 
 /// `None` if it cannot be started, or takes too long.
@@ -38,11 +38,11 @@ pub fn run_program_within(time_limit: Duration, command: &mut Command) -> Option
     let command = command.env("PATH", path).env("LC_ALL", "C");
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().ok()?;
-    let end = Instant::now() + time_limit;
+    let deadline = Instant::now() + time_limit;
     let status = loop {
         match child.try_wait().ok()? {
             Some(status) => break status,
-            None if Instant::now() < end => std::thread::sleep(POLL_INTERVAL),
+            None if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
             None => {
                 let _ended_by_itself = child.kill();
                 // This does not wait for the process: one that hangs on a dead disk cannot even be killed.
@@ -53,19 +53,19 @@ pub fn run_program_within(time_limit: Duration, command: &mut Command) -> Option
     };
     Some(ProgramOutput {
         exit_code: status.code(),
-        stdout: text(child.stdout.take()),
-        stderr: text(child.stderr.take()),
+        stdout: read_available(child.stdout.take()),
+        stderr: read_available(child.stderr.take()),
     })
 }
 
 /// What an ended program has written. This does not wait for the end of the pipe, because a process that the
 /// program left behind may hold it open.
-fn text(pipe: Option<impl Read + AsFd>) -> String {
+fn read_available(pipe: Option<impl Read + AsFd>) -> String {
     let mut bytes = Vec::new();
     if let Some(pipe) = pipe
         && fcntl_setfl(&pipe, OFlags::NONBLOCK).is_ok()
     {
-        let _no_more_yet = pipe.take(ANSWER_BYTES).read_to_end(&mut bytes);
+        let _no_more_yet = pipe.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes);
     }
     String::from_utf8_lossy(&bytes).into_owned()
 }

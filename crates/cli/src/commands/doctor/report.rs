@@ -26,12 +26,14 @@ pub fn write(findings: &[Finding], steps: &[GuideStep], console: &Console) -> Re
         let step =
             |step: &GuideStep| MissingStep { name: step.name, detail: step.detail.clone(), next: step.next };
         return console.object(&Examination {
-            checks: shown.into_iter().map(check).collect(),
+            checks: shown.into_iter().map(to_json).collect(),
             missing_steps: steps.iter().map(step).collect(),
         });
     }
-    let text: String =
-        shown.into_iter().map(|finding| entry(finding, console.is_for_humans(), console.colours())).collect();
+    let text: String = shown
+        .into_iter()
+        .map(|finding| format_finding(finding, console.is_for_humans(), console.colours()))
+        .collect();
     console.data(text.as_bytes())?;
     console.message(&summary(findings));
     if !console.quiet && has_closed_ports(findings) {
@@ -49,19 +51,19 @@ pub fn write(findings: &[Finding], steps: &[GuideStep], console: &Console) -> Re
     Ok(())
 }
 
-fn check(finding: &Finding) -> Check {
-    let some = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+fn to_json(finding: &Finding) -> Check {
+    let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     Check {
         name: finding.check,
         state: finding.state.name(),
         detail: finding.detail.clone(),
-        advice: some(&finding.advice),
-        next: some(&finding.next),
+        advice: non_empty(&finding.advice),
+        next: non_empty(&finding.next),
         alert: finding.alert.clone(),
     }
 }
 
-fn entry(finding: &Finding, is_terminal: bool, colours: bool) -> String {
+fn format_finding(finding: &Finding, is_terminal: bool, colours: bool) -> String {
     let (name, colour) = match finding.state {
         // Scripts see only the four states. A user would not read on after a green "ok".
         CheckState::Ok if is_terminal && !finding.next.is_empty() => ("note", colour(CheckState::Unknown)),
@@ -109,12 +111,12 @@ fn summary(findings: &[Finding]) -> String {
     let count = |state| findings.iter().filter(|finding| finding.state == state).count();
     let unknown = match count(CheckState::Unknown) {
         0 => String::new(),
-        some => format!("; {some} could not be checked"),
+        unchecked => format!("; {unchecked} could not be checked"),
     };
     match (count(CheckState::Broken), count(CheckState::Attention)) {
         (0, 0) => format!("nothing needs attention{unknown}"),
-        (0, some) => format!("{}{unknown}", counted(some as u64, "warning")),
-        (broken, some) => format!("{broken} broken, {}{unknown}", counted(some as u64, "warning")),
+        (0, warnings) => format!("{}{unknown}", counted(warnings as u64, "warning")),
+        (broken, warnings) => format!("{broken} broken, {}{unknown}", counted(warnings as u64, "warning")),
     }
 }
 
@@ -129,7 +131,7 @@ mod tests {
             Finding::ok("clock", "set by the network"),
             Finding::attention("wi-fi", "wlan0 saves power", advice, "sudo iw dev wlan0 set power_save off"),
         ];
-        let text: String = findings.iter().map(|finding| entry(finding, false, false)).collect();
+        let text: String = findings.iter().map(|finding| format_finding(finding, false, false)).collect();
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "ok         clock          set by the network");
         assert_eq!(lines[1], "attention  wi-fi          wlan0 saves power");
@@ -140,12 +142,12 @@ mod tests {
             "{text}"
         );
         assert_eq!(lines[4..], ["           next: sudo iw dev wlan0 set power_save off"]);
-        assert!(entry(&findings[1], true, true).starts_with("\x1b[33mattention\x1b[0m  wi-fi"));
+        assert!(format_finding(&findings[1], true, true).starts_with("\x1b[33mattention\x1b[0m  wi-fi"));
     }
 
     #[test]
     fn names_from_the_network_move_no_cursor() {
-        assert!(entry(&Finding::ok("node", "\x1b[2Jpi1"), false, false).contains("\\x1b[2Jpi1"));
+        assert!(format_finding(&Finding::ok("node", "\x1b[2Jpi1"), false, false).contains("\\x1b[2Jpi1"));
     }
 
     #[test]

@@ -131,12 +131,12 @@ impl FirewallRule {
     }
 
     fn matches(&self, from: &Subnet, packet: Packet) -> bool {
-        let (protocol, to, is_listed) = match packet {
+        let (protocol, to, is_port_listed) = match packet {
             Packet::Tcp { to, port } => ("tcp", to, self.ports.iter().any(|range| range.contains(&port))),
             Packet::Vrrp => ("vrrp", VRRP_GROUP, false),
         };
         [protocol, "any"].contains(&self.protocol.as_str())
-            && (is_listed || self.ports.is_empty())
+            && (is_port_listed || self.ports.is_empty())
             && self.destination.contains(to)
             && self.source.covers(from.network)
             && self.interface.as_ref().is_none_or(|name| *name == from.interface)

@@ -10,11 +10,11 @@ const MIRROR: &str = "rusty-kv-mirror@";
 const BACKUP: &str = "rusty-kv-backup@";
 
 pub fn failing() -> Vec<String> {
-    let shown = stdout_of(
+    let output = stdout_of(
         "systemctl",
         &["show", "--property=Id,SubState,UnitFileState", &format!("{MIRROR}*"), &format!("{BACKUP}*")],
     );
-    shown.unwrap_or_default().split("\n\n").filter_map(name_if_failing).collect()
+    output.unwrap_or_default().split("\n\n").filter_map(name_if_failing).collect()
 }
 
 fn name_if_failing(unit: &str) -> Option<String> {
@@ -22,7 +22,8 @@ fn name_if_failing(unit: &str) -> Option<String> {
     let state = property("SubState=")?;
     // systemd remembers the failure of a unit that was disabled since. A unit that a timer starts is static.
     let has_failed = state == "failed" && matches!(property("UnitFileState="), Some("enabled" | "static"));
-    property("Id=").filter(|_| has_failed || state.starts_with("auto-restart")).map(str::to_owned)
+    let is_restarting = state.starts_with("auto-restart");
+    if has_failed || is_restarting { property("Id=").map(str::to_owned) } else { None }
 }
 
 pub fn to_finding(unit: &str) -> Finding {

@@ -23,17 +23,17 @@ pub struct DownloadArgs<'a> {
 impl DownloadArgs<'_> {
     /// The message for a key that does not exist.
     pub async fn absent(&self) -> String {
-        let found = format!("there is no key {}", escape(self.key));
-        if let Some(line) = self.swapped_arguments_hint().await {
-            return format!("{found}; {line}");
+        let message = format!("there is no key {}", escape(self.key));
+        if let Some(hint) = self.swapped_arguments_hint().await {
+            return format!("{message}; {hint}");
         }
-        let Some(client) = self.client else { return format!("{found} on this board") };
+        let Some(client) = self.client else { return format!("{message} on this board") };
         if !is_folder(client, self.key, self.console).await {
             return no_key_message(self.key);
         }
         let prefix = quote(&escape(&as_folder(self.key.to_vec())));
-        let folder = self.file.map_or(".".into(), word);
-        format!("{found}; `rusty-kv download {prefix} {folder}` fetches everything below it")
+        let folder = self.file.map_or(".".into(), quote_path);
+        format!("{message}; `rusty-kv download {prefix} {folder}` fetches everything below it")
     }
 
     /// The error for a file that cannot be written, with the next step.
@@ -42,7 +42,7 @@ impl DownloadArgs<'_> {
             return Error { next, ..error };
         }
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty() && !folder.exists());
-        let next = folder.map(|folder| format!("create the folder first: mkdir -p {}", word(folder)));
+        let next = folder.map(|folder| format!("create the folder first: mkdir -p {}", quote_path(folder)));
         Error { next: next.unwrap_or(error.next), ..error }
     }
 
@@ -50,9 +50,9 @@ impl DownloadArgs<'_> {
     /// none with that of the key.
     async fn swapped_arguments_hint(&self) -> Option<String> {
         let file = self.file?;
-        let is_turned = self.is_key(file.as_os_str().as_bytes()).await && !self.is_key(self.key).await;
-        let line = || format!("rusty-kv download {} {}", word(file), quote(&escape(self.key)));
-        is_turned.then(|| format!("the key comes before the file: {}", line()))
+        let is_swapped = self.is_key(file.as_os_str().as_bytes()).await && !self.is_key(self.key).await;
+        let command = || format!("rusty-kv download {} {}", quote_path(file), quote(&escape(self.key)));
+        is_swapped.then(|| format!("the key comes before the file: {}", command()))
     }
 
     /// The error if everything below a prefix would go to a folder of which the name is that of a file.
@@ -61,9 +61,10 @@ impl DownloadArgs<'_> {
         let message = format!("cannot write to {}: it is a file", file.display());
         let name = file.file_name().unwrap_or_default().as_bytes();
         let key = [self.key, name].concat();
-        let next = match self.is_key(&key).await {
-            true => format!("for this file alone: rusty-kv download {} {}", quote(&escape(&key)), word(file)),
-            false => "name a folder".into(),
+        let next = if self.is_key(&key).await {
+            format!("for this file alone: rusty-kv download {} {}", quote(&escape(&key)), quote_path(file))
+        } else {
+            "name a folder".into()
         };
         let next = format!("{} means everything below it; {next}", escape(self.key));
         Error::new(Kind::File, message, next)
@@ -75,6 +76,6 @@ impl DownloadArgs<'_> {
     }
 }
 
-fn word(path: &Path) -> String {
+fn quote_path(path: &Path) -> String {
     quote(&path.to_string_lossy())
 }

@@ -22,9 +22,10 @@ pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
         Some(Ok(None)) => return findings.push(Finding::unknown(CHECK, TOO_OLD, UPGRADE)),
         Some(Ok(Some(listed))) => listed,
     };
-    let own = facts.node.as_ref().and_then(|node| node.status_reply.as_ref()?.as_ref().ok());
+    let own_status = facts.node.as_ref().and_then(|node| node.status_reply.as_ref()?.as_ref().ok());
     for alert in &listed.alerts {
-        let is_local = alert.node_id == 0 || own.is_some_and(|own| own.node_id == alert.node_id);
+        let is_local =
+            alert.node_id == 0 || own_status.is_some_and(|own_status| own_status.node_id == alert.node_id);
         let check = Condition::from_name(&alert.alert).map_or(CHECK, check_of);
         let is_same = |finding: &&mut Finding| {
             finding.alert.is_none() && finding.check == check && is_same_problem(finding, alert, is_local)
@@ -59,13 +60,14 @@ fn check_of(condition: Condition) -> &'static str {
 
 /// `is_local`: the alert is about this board, or about none.
 fn is_same_problem(finding: &Finding, alert: &Alert, is_local: bool) -> bool {
-    match finding.node_id {
-        Some(id) if id != alert.node_id => false,
-        // This check covers all boards, and finds several unrelated problems.
-        _ if finding.check == FAILOVER => finding.state == CheckState::Ok || has_condition(finding, alert),
-        Some(_) => true,
-        None => is_local,
+    if finding.node_id.is_some_and(|id| id != alert.node_id) {
+        return false;
     }
+    // This check covers all boards, and finds several unrelated problems.
+    if finding.check == FAILOVER {
+        return finding.state == CheckState::Ok || has_condition(finding, alert);
+    }
+    finding.node_id.is_some() || is_local
 }
 
 /// Even a critical alert only needs attention while the cluster serves.
@@ -83,17 +85,17 @@ fn finding_for_alert(check: &'static str, alert: &Alert) -> Finding {
 }
 
 /// A check that has found the problem too knows more: why a board does not answer, or what fills a disk.
-fn merge_with_alert(alert: &Alert, own: &Finding) -> Finding {
-    let shown = finding_for_alert(own.check, alert);
-    if own.state < CheckState::Attention {
-        return shown;
+fn merge_with_alert(alert: &Alert, finding: &Finding) -> Finding {
+    let from_alert = finding_for_alert(finding.check, alert);
+    if finding.state < CheckState::Attention {
+        return from_alert;
     }
-    let detail = if own.repeats_alert && has_condition(own, alert) {
-        shown.detail
+    let detail = if finding.repeats_alert && has_condition(finding, alert) {
+        from_alert.detail
     } else {
-        format!("{}; {}", shown.detail, own.detail)
+        format!("{}; {}", from_alert.detail, finding.detail)
     };
-    Finding { detail, alert: shown.alert, ..own.clone() }
+    Finding { detail, alert: from_alert.alert, ..finding.clone() }
 }
 
 fn has_condition(finding: &Finding, alert: &Alert) -> bool {

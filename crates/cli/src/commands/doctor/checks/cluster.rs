@@ -46,7 +46,7 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
     let mut findings: Vec<ClusterFinding> =
         facts.cluster.login.iter().map(|login| ClusterFinding::ok("login", login)).collect();
     findings.push(cluster(facts, &view));
-    findings.extend(own.and_then(|own| removed(own, &view)));
+    findings.extend(own.and_then(|own| own_node_removed(own, &view)));
     findings.extend(unreachable_members(facts, &view));
     findings.extend(
         members
@@ -66,16 +66,16 @@ fn no_node_answers(facts: &Facts) -> ClusterFinding {
     let error = facts.cluster.survey.as_ref().expect_err("there is no survey");
     let check =
         if error.reason == Reason::Permission || error.kind == Kind::File { "login" } else { "cluster" };
-    let finding = match error.kind {
+    let finding = if error.kind == Kind::Usage {
         // The user has to say which of several clusters is meant.
-        Kind::Usage => Finding::unknown(check, &error.message, &error.next),
+        Finding::unknown(check, &error.message, &error.next)
+    } else if error.reason == Reason::Permission
+        && facts.node.as_ref().is_some_and(|node| node.status_reply.is_none())
+    {
         // On a board, root needs no login, because root may ask the board's own node.
-        _ if error.reason == Reason::Permission
-            && facts.node.as_ref().is_some_and(|node| node.status_reply.is_none()) =>
-        {
-            Finding::unknown(check, &error.message, "sudo rusty-kv doctor")
-        }
-        _ => Finding::broken(check, &error.message, "Nothing can be read or written from here.", &error.next),
+        Finding::unknown(check, &error.message, "sudo rusty-kv doctor")
+    } else {
+        Finding::broken(check, &error.message, "Nothing can be read or written from here.", &error.next)
     };
     finding.because(AlertMapping::Advice(Advice::ConnectionFromHere))
 }
@@ -125,11 +125,11 @@ fn cluster(facts: &Facts, view: &ClusterView) -> ClusterFinding {
 fn full_disk(member: &MemberView) -> Option<ClusterFinding> {
     let label = &member.label;
     let usage = member.status.as_ref()?.disk_usage?;
-    let found = format!("{label} is low on space: {}", disk_usage(usage));
+    let detail = format!("{label} is low on space: {}", disk_usage(usage));
     let advice = "It accepts no new data. On that board, the command lists the largest other files.";
     let next = format!("on {label}: sudo rusty-kv doctor");
     Some(
-        Finding::attention("free space", found, advice, next)
+        Finding::attention("free space", detail, advice, next)
             .about(member.node_id)
             .because(AlertMapping::Alert(Condition::DiskFull)),
     )
@@ -148,13 +148,13 @@ fn backup(facts: &Facts, survey: &Survey) -> Option<ClusterFinding> {
             )
         });
     };
-    let found = format!("the last one is {} old", age(age_s.saturating_mul(1_000)));
+    let detail = format!("the last one is {} old", age(age_s.saturating_mul(1_000)));
     Some(if facts.cluster.listed().is_none() && age_s > BACKUP_OLD_S {
         let advice = "What was written since then would be lost with the boards.";
-        Finding::attention(CHECK, found, advice, "sudo rusty-kv backup DIR")
+        Finding::attention(CHECK, detail, advice, "sudo rusty-kv backup DIR")
             .because(AlertMapping::Alert(Condition::BackupOld))
     } else {
-        ClusterFinding::ok(CHECK, found)
+        ClusterFinding::ok(CHECK, detail)
     })
 }
 
@@ -162,17 +162,22 @@ fn backup(facts: &Facts, survey: &Survey) -> Option<ClusterFinding> {
 ///
 /// Only its own cluster is trusted on this, through a leader whose term is not older than the node's, because
 /// following the advice deletes the node's data.
-fn removed(own: &StatusResponse, view: &ClusterView) -> Option<ClusterFinding> {
-    let is_own = view.id.is_some() && view.id == ClusterId::from_wire(&own.cluster_id);
-    let leader = view.leader().filter(|_| is_own && view.member(own.node_id).is_none())?;
-    leader.status.as_ref().filter(|status| status.term >= own.term)?;
+fn own_node_removed(own: &StatusResponse, view: &ClusterView) -> Option<ClusterFinding> {
+    let is_own_cluster = view.id.is_some() && view.id == ClusterId::from_wire(&own.cluster_id);
+    if !is_own_cluster || view.member(own.node_id).is_some() {
+        return None;
+    }
+    let leader = view.leader()?;
+    if leader.status.as_ref()?.term < own.term {
+        return None;
+    }
     let advice = "Its id cannot be used again, and it receives no new data. Once wiped, the board can join \
                   as a new node: use the Ansible playbook reset or the commands below, and then sudo \
                   rusty-kv cluster join TOKEN. Both erase this board's copy of all data and its settings, so check \
                   first that the cluster has your files.";
-    let found = format!("the node of this board is no longer a member, says {}", leader.label);
+    let detail = format!("the node of this board is no longer a member, says {}", leader.label);
     Some(
-        Finding::broken("member", found, advice, "sudo apt purge rusty-kv && sudo apt install rusty-kv")
+        Finding::broken("member", detail, advice, "sudo apt purge rusty-kv && sudo apt install rusty-kv")
             .because(AlertMapping::Advice(Advice::RemovedNode)),
     )
 }
@@ -188,7 +193,7 @@ fn unreachable_members(facts: &Facts, view: &ClusterView) -> Vec<ClusterFinding>
             format!("{all} of {} answer here", counted(all as u64, "node")),
         )];
     }
-    let found = |member: &MemberView| {
+    let finding_for = |member: &MemberView| {
         let name = &member.label;
         let why = member.why_silent.as_deref().unwrap_or("no answer");
         let address = member.addresses.first().map(|address| format!(" at {address}")).unwrap_or_default();
@@ -213,15 +218,16 @@ fn unreachable_members(facts: &Facts, view: &ClusterView) -> Vec<ClusterFinding>
             .about(member.node_id)
             .because(AlertMapping::Advice(Advice::ConnectionFromHere));
         }
-        let (advice, next) = match why.contains("refused") {
-            true => ("The board is up, its node is not.", format!("on {name}: sudo rusty-kv doctor")),
-            false => ("No node can reach it.", format!("check the power and the network of {name}")),
+        let (advice, next) = if why.contains("refused") {
+            ("The board is up, its node is not.", format!("on {name}: sudo rusty-kv doctor"))
+        } else {
+            ("No node can reach it.", format!("check the power and the network of {name}"))
         };
         Finding::attention(CHECK, format!("{name} does not answer{address}: {why}"), advice, next)
             .about(member.node_id)
             .because(AlertMapping::Alert(Condition::BoardDown))
     };
-    silent.into_iter().map(found).collect()
+    silent.into_iter().map(finding_for).collect()
 }
 
 fn has_firewall(facts: &Facts) -> bool {
@@ -235,7 +241,8 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> ClusterFinding {
         && let Some(Ok(config)) = &node.config
     {
         let is_closed = matches!(&node.status_reply, Some(Ok(status)) if status.closed);
-        if !(if is_closed { config.mdns_when_closed } else { config.mdns }) {
+        let uses_mdns = if is_closed { config.mdns_when_closed } else { config.mdns };
+        if !uses_mdns {
             return ClusterFinding::ok(CHECK, "disabled in the node's configuration");
         }
     }
@@ -245,7 +252,7 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> ClusterFinding {
         .filter(|member| !discovered.contains(&member.node_id))
         .map(|member| member.label.as_str())
         .collect();
-    let found = match &facts.discovered {
+    let detail = match &facts.discovered {
         Ok(seen) if unheard.is_empty() => {
             let names: Vec<&str> = seen.iter().map(|seen| seen.name.as_str()).collect();
             return ClusterFinding::ok(CHECK, format!("mDNS shows {}", names.join(", ")));
@@ -267,7 +274,7 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> ClusterFinding {
         Some(machine) if machine.has_firewall => ALLOW_MDNS,
         _ => "on each board: rusty-kv discover",
     };
-    Finding::attention(CHECK, found, advice, next).because(AlertMapping::Advice(Advice::ConnectionFromHere))
+    Finding::attention(CHECK, detail, advice, next).because(AlertMapping::Advice(Advice::ConnectionFromHere))
 }
 
 fn versions(survey: &Survey) -> ClusterFinding {
@@ -327,15 +334,15 @@ mod tests {
         super::run_checks(facts).into_iter().map(ClusterFinding::into_finding).collect()
     }
 
-    fn found(change: impl FnOnce(&mut Facts)) -> Vec<Finding> {
+    fn findings_after(change: impl FnOnce(&mut Facts)) -> Vec<Finding> {
         let mut facts = board(pi4());
         change(&mut facts);
         judge(&facts)
     }
 
     #[track_caller]
-    fn one(check: &str, change: impl FnOnce(&mut Facts)) -> Finding {
-        let findings = found(change);
+    fn finding_of(check: &str, change: impl FnOnce(&mut Facts)) -> Finding {
+        let findings = findings_after(change);
         findings
             .iter()
             .find(|finding| finding.check == check)
@@ -348,7 +355,7 @@ mod tests {
     }
 
     /// pi3 does not answer requests from here.
-    fn silence(facts: &mut Facts, why: &str, contact_ms: Option<u64>) {
+    fn silence_pi3(facts: &mut Facts, why: &str, contact_ms: Option<u64>) {
         let survey = survey(facts);
         survey.answers.pop();
         survey.silent.push(("10.0.0.3".parse().unwrap(), NodeError::Unreachable(why.into())));
@@ -357,19 +364,19 @@ mod tests {
         }
     }
 
-    fn deaf(facts: &mut Facts) {
+    fn block_mdns(facts: &mut Facts) {
         facts.discovered = Err(Error::new(Kind::NotExecuted, "no node was seen by mDNS", ""));
     }
 
     #[test]
     fn data_without_a_backup_is_mentioned() {
-        let none = one("backup", |facts| facts.cluster.has_data = true);
+        let none = finding_of("backup", |facts| facts.cluster.has_data = true);
         assert_eq!((none.state, none.next.as_str()), (CheckState::Ok, "sudo rusty-kv backup DIR"));
     }
 
     #[test]
     fn backup_age_is_judged_only_for_nodes_without_alerts() {
-        assert!(found(|_| {}).iter().all(|finding| finding.check != "backup"));
+        assert!(findings_after(|_| {}).iter().all(|finding| finding.check != "backup"));
         // Another node may have heard of a newer one.
         let aged = |facts: &mut Facts, days: [u64; 2]| {
             facts.cluster.alerts = Some(Ok(None));
@@ -377,17 +384,17 @@ mod tests {
                 answer.1.backup_age_s = Some(days * DAY_S);
             }
         };
-        assert_eq!(one("backup", |facts| aged(facts, [9, 1])).state, CheckState::Ok);
-        let old = one("backup", |facts| aged(facts, [9, 4]));
+        assert_eq!(finding_of("backup", |facts| aged(facts, [9, 1])).state, CheckState::Ok);
+        let old = finding_of("backup", |facts| aged(facts, [9, 4]));
         assert_eq!(old.state, CheckState::Attention);
         assert!(old.detail.contains("96 h"), "{}", old.detail);
-        let listed = one("backup", |facts| survey(facts).answers[0].1.backup_age_s = Some(9 * DAY_S));
+        let listed = finding_of("backup", |facts| survey(facts).answers[0].1.backup_age_s = Some(9 * DAY_S));
         assert_eq!(listed.state, CheckState::Ok);
     }
 
     #[test]
     fn a_cluster_that_is_well_needs_no_attention() {
-        let findings = found(|_| {});
+        let findings = findings_after(|_| {});
         assert!(findings.iter().all(|finding| finding.state == CheckState::Ok), "{findings:?}");
         assert!(
             findings.iter().any(|finding| finding.detail == "\"home\" is healthy, and can lose 1"),
@@ -415,7 +422,7 @@ mod tests {
 
     #[test]
     fn unreachable_board_gets_advice() {
-        let down = one("reach", |facts| silence(facts, "no answer", None));
+        let down = finding_of("reach", |facts| silence_pi3(facts, "no answer", None));
         assert!(
             down.state == CheckState::Attention
                 && down.next.contains("power")
@@ -423,16 +430,22 @@ mod tests {
             "{down:?}"
         );
         assert!(
-            one("reach", |facts| silence(facts, "Connection refused", None)).next.starts_with("on pi3: ")
+            finding_of("reach", |facts| silence_pi3(facts, "Connection refused", None))
+                .next
+                .starts_with("on pi3: ")
         );
-        let barred = one("reach", |facts| silence(facts, "no answer", Some(20)));
+        let barred = finding_of("reach", |facts| silence_pi3(facts, "no answer", Some(20)));
         assert!(barred.advice.contains("firewall") && barred.next.contains("50051/tcp"), "{barred:?}");
-        assert_eq!(one("cluster", |facts| silence(facts, "no answer", None)).state, CheckState::Attention);
+        assert_eq!(
+            finding_of("cluster", |facts| silence_pi3(facts, "no answer", None)).state,
+            CheckState::Attention
+        );
     }
 
     #[test]
     fn boards_that_answer_and_are_not_heard_are_named() {
-        let unheard = one("multicast", |facts| facts.discovered = Ok(vec![discovered(1), discovered(2)]));
+        let unheard =
+            finding_of("multicast", |facts| facts.discovered = Ok(vec![discovered(1), discovered(2)]));
         assert_eq!(
             (unheard.state, unheard.detail.as_str()),
             (CheckState::Attention, "pi3 cannot be found by mDNS")
@@ -442,8 +455,8 @@ mod tests {
     #[test]
     fn what_stops_multicast_here_is_named_with_its_cure() {
         let next = |change: fn(&mut MachineFacts)| {
-            one("multicast", |facts| {
-                deaf(facts);
+            finding_of("multicast", |facts| {
+                block_mdns(facts);
                 change(facts.machine.as_mut().unwrap());
             })
             .next
@@ -455,13 +468,13 @@ mod tests {
 
     #[test]
     fn unused_multicast_is_ok() {
-        let named = one("multicast", |facts| {
-            deaf(facts);
+        let named = finding_of("multicast", |facts| {
+            block_mdns(facts);
             facts.cluster.was_named = true;
         });
         assert_eq!(named.state, CheckState::Ok);
-        let configured = one("multicast", |facts| {
-            deaf(facts);
+        let configured = finding_of("multicast", |facts| {
+            block_mdns(facts);
             facts.node.as_mut().unwrap().config.as_mut().unwrap().as_mut().unwrap().mdns_when_closed = false;
         });
         assert_eq!(configured.state, CheckState::Ok);
@@ -469,7 +482,7 @@ mod tests {
 
     #[test]
     fn versions_that_differ_are_listed() {
-        let versions = one("versions", |facts| survey(facts).answers[0].1.version = "0.0.9".into());
+        let versions = finding_of("versions", |facts| survey(facts).answers[0].1.version = "0.0.9".into());
         assert!(
             versions.state == CheckState::Attention && versions.detail.starts_with("0.0.9 on pi1; "),
             "{versions:?}"
@@ -485,32 +498,32 @@ mod tests {
                 }
             }
         };
-        assert_eq!(one("certificates", ends(200)).state, CheckState::Ok);
-        assert_eq!(one("certificates", ends(20)).detail, "the certificate of pi1 expires in 20 days");
+        assert_eq!(finding_of("certificates", ends(200)).state, CheckState::Ok);
+        assert_eq!(finding_of("certificates", ends(20)).detail, "the certificate of pi1 expires in 20 days");
     }
 
     #[test]
     fn connection_errors_become_findings() {
         let fails = |error: Error| move |facts: &mut Facts| facts.cluster.survey = Err(error);
         let error = |kind| Error::new(kind, "m", "n");
-        let cluster = one("cluster", fails(error(Kind::NotExecuted)));
+        let cluster = finding_of("cluster", fails(error(Kind::NotExecuted)));
         assert_eq!(
             (cluster.state, cluster.detail.as_str(), cluster.next.as_str()),
             (CheckState::Broken, "m", "n")
         );
-        assert_eq!(one("cluster", fails(error(Kind::Usage))).state, CheckState::Unknown);
+        assert_eq!(finding_of("cluster", fails(error(Kind::Usage))).state, CheckState::Unknown);
         let refused = || fails(error(Kind::Rejected).because(Reason::Permission));
-        assert_eq!(one("login", refused()).state, CheckState::Broken);
+        assert_eq!(finding_of("login", refused()).state, CheckState::Broken);
         let as_ordinary_user = |facts: &mut Facts| {
             refused()(facts);
             facts.node.as_mut().unwrap().status_reply = None;
         };
-        assert_eq!(one("login", as_ordinary_user).next, "sudo rusty-kv doctor");
+        assert_eq!(finding_of("login", as_ordinary_user).next, "sudo rusty-kv doctor");
     }
 
     #[test]
     fn a_board_in_no_cluster_is_not_asked_for_one() {
-        let findings = found(|facts| {
+        let findings = findings_after(|facts| {
             facts.node.as_mut().unwrap().status_reply.as_mut().unwrap().as_mut().unwrap().cluster_id =
                 Default::default()
         });

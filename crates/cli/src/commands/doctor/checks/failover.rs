@@ -22,9 +22,8 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
     let Ok(survey) = &facts.cluster.survey else { return Vec::new() };
     let view = ClusterView::of(survey);
     let Some(shared) = FailoverStatus::of(&view) else {
-        return Vec::from_iter(
-            (facts.cluster.has_cameras == Some(true) && view.members.len() > 1).then(suggestion),
-        );
+        let needs_failover = facts.cluster.has_cameras == Some(true) && view.members.len() > 1;
+        return if needs_failover { vec![suggestion()] } else { Vec::new() };
     };
     let mut problems = check_takeover(&view);
     if problems.is_empty() {

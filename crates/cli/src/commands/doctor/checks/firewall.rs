@@ -66,7 +66,9 @@ impl Listeners {
                 tcp.push((name, port..=port));
             }
         }
-        if let Some((first, last)) = config.ftp_passive_ports.filter(|_| shared.ftp_port != 0) {
+        if shared.ftp_port != 0
+            && let Some((first, last)) = config.ftp_passive_ports
+        {
             tcp.push(("FTP data", first..=last));
         }
         Listeners { tcp, shared_address: shared.address.parse().ok(), is_blank: status.cluster_id.is_empty() }
@@ -77,7 +79,7 @@ fn check_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -
     let network = subnet.network;
     let shared_address = listeners.shared_address.filter(|address| network.contains(*address));
     let destinations = [subnet.own, shared_address.unwrap_or(subnet.own)];
-    let mut closed = Vec::new();
+    let mut closed_labels = Vec::new();
     let mut closed_ports = Vec::new();
     let mut worst = PacketVerdict::Allowed;
     for (name, ports) in &listeners.tcp {
@@ -85,7 +87,7 @@ fn check_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -
         let verdict =
             packets.map(|packet| rules.verdict(subnet, packet)).max().unwrap_or(PacketVerdict::Allowed);
         if verdict != PacketVerdict::Allowed {
-            closed.push(format!("{} ({name})", in_ufw_syntax(ports)));
+            closed_labels.push(format!("{} ({name})", in_ufw_syntax(ports)));
             closed_ports.push(in_ufw_syntax(ports));
             worst = worst.max(verdict);
         }
@@ -100,17 +102,17 @@ fn check_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -
     }
     let vrrp = rules.verdict(subnet, Packet::Vrrp);
     if (shared_address.is_some() || listeners.is_blank) && vrrp != PacketVerdict::Allowed {
-        closed.push("VRRP (the shared address)".into());
+        closed_labels.push("VRRP (the shared address)".into());
         commands.push(format!("{} from {network} to {VRRP_GROUP}", allow_command(vrrp)));
     }
-    if closed.is_empty() {
+    if closed_labels.is_empty() {
         return Finding::ok(CHECK, format!("ufw lets {network} reach the node"));
     }
     Finding {
         advice: "Cameras, phones and other boards cannot connect there, unless a rule admits each of them."
             .into(),
         next: commands.join(" && "),
-        ..Finding::ok(CHECK, format!("ufw keeps {network} out of {}", closed.join(", ")))
+        ..Finding::ok(CHECK, format!("ufw keeps {network} out of {}", closed_labels.join(", ")))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The smallest cluster that can lose a board.
-const BOARDS: usize = 3;
+const VOTERS_MIN: usize = 3;
 
 pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
     let cluster = &facts.cluster;
@@ -27,7 +27,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
         .iter()
         .all(|member| member.status.as_ref().is_some_and(|status| status.shared.is_some()));
     let has_backup = survey.answers.iter().any(|(_, status)| status.backup_age_s.is_some());
-    let step = |is_missing: bool, name, detail: &str, next| {
+    let step_if = |is_missing: bool, name, detail: &str, next| {
         is_missing.then(|| GuideStep { name, detail: detail.into(), next })
     };
     let uncopied = match &cluster.uncopied_buckets[..] {
@@ -35,39 +35,44 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
         buckets => format!(" of {}", buckets.join(" or ")),
     };
     let steps = [
-        boards(&view),
-        step(
+        three_boards_step(&view),
+        step_if(
             do_all_report && FailoverStatus::of(&view).is_none(),
             "shared address",
             "cameras and phones depend on one board",
             "sudo rusty-kv cluster set --shared-address IP --ftp 50021",
         ),
-        step(cluster.has_cameras == Some(false), "camera", "none was added", "sudo rusty-kv camera add NAME"),
-        step(
+        step_if(
+            cluster.has_cameras == Some(false),
+            "camera",
+            "none was added",
+            "sudo rusty-kv camera add NAME",
+        ),
+        step_if(
             cluster.has_viewer_key == Some(false),
             "phone",
             "none can log in to the web page",
             "sudo rusty-kv page --device NAME",
         ),
-        step(
+        step_if(
             cluster.has_receivers == Some(false),
             "notification",
             "the cluster sends its alerts to nobody",
             "sudo rusty-kv notify add https://ntfy.sh/TOPIC --format ntfy",
         ),
-        step(
+        step_if(
             cluster.has_heartbeat == Some(false),
             "heartbeat",
             "nobody is told if all boards are stolen or lose power",
             "sudo rusty-kv notify heartbeat https://hc-ping.com/UUID",
         ),
-        step(
+        step_if(
             do_all_report && !has_backup,
             "backup",
             "no complete one is recorded, from any board or computer; a timer counts after its first run",
             "sudo rusty-kv backup DIR",
         ),
-        step(
+        step_if(
             cluster.has_mirrors == Some(false) || !uncopied.is_empty(),
             "off-site copy",
             &format!(
@@ -79,7 +84,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
     steps.into_iter().flatten().collect()
 }
 
-fn boards(view: &ClusterView) -> Option<GuideStep> {
+fn three_boards_step(view: &ClusterView) -> Option<GuideStep> {
     let voters = view.members.iter().filter(|member| member.voter).count();
     let is_closed = view.leader()?.status.as_ref()?.closed;
     let next = if view.members.len() > voters {
@@ -90,7 +95,7 @@ fn boards(view: &ClusterView) -> Option<GuideStep> {
         "sudo rusty-kv token new, then run the printed command on each new board"
     };
     let detail = format!("with {}, the cluster stops when one fails", counted(voters as u64, "voting board"));
-    (voters < BOARDS).then_some(GuideStep { name: "three boards", detail, next })
+    (voters < VOTERS_MIN).then_some(GuideStep { name: "three boards", detail, next })
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ const TESTED_PAGES_BYTES: [u64; 2] = [4_096, 16_384];
 
 /// The last file by name wins, over all directories: Raspberry Pi OS has one with 40, and raspi-config writes
 /// one with 80. After a restart journald stays in memory until it is flushed.
-const KEEP_JOURNAL: &str = "sudo sh -c 'cd /etc/systemd && mkdir -p journald.conf.d && \
+const KEEP_JOURNAL_COMMAND: &str = "sudo sh -c 'cd /etc/systemd && mkdir -p journald.conf.d && \
     (echo \"[Journal]\"; echo Storage=persistent) >journald.conf.d/95-persistent.conf && \
     systemctl restart systemd-journald && journalctl --flush'";
 
@@ -72,7 +72,7 @@ fn disagreeing_clocks(machine: &MachineFacts, facts: &Facts) -> Option<Finding> 
         let name = name_or_id(&board.name, board.node_id);
         offsets.push(format!("{name} is {}", offset(board.clock_ms / 1_000, own_s)));
     }
-    let found = format!("compared with this machine, {}", offsets.join(", "));
+    let detail = format!("compared with this machine, {}", offsets.join(", "));
     let advice = "A board with a wrong clock names and dates new pictures wrongly, and browsers may refuse its \
                   HTTPS certificate. A board without a battery needs a reachable time server.";
     let next = if boards.iter().all(|board| board.clock_synchronized) {
@@ -81,7 +81,7 @@ fn disagreeing_clocks(machine: &MachineFacts, facts: &Facts) -> Option<Finding> 
         "check `date` here and on these boards; where it is wrong, with a reachable time server: sudo timedatectl \
          set-ntp true"
     };
-    Some(Finding::attention("clock", found, advice, next))
+    Some(Finding::attention("clock", detail, advice, next))
 }
 
 fn offset(board_s: u64, own_s: u64) -> String {
@@ -92,34 +92,39 @@ fn offset(board_s: u64, own_s: u64) -> String {
 }
 
 fn step_for_own_clock(machine: &MachineFacts) -> &'static str {
-    match (machine.is_container, machine.clock.is_kept) {
-        (true, _) => "set the clock of the machine that this container runs on",
-        (false, Some(false)) => "sudo timedatectl set-ntp true",
-        (false, _) => "timedatectl timesync-status",
+    if machine.is_container {
+        "set the clock of the machine that this container runs on"
+    } else if machine.clock.is_kept == Some(false) {
+        "sudo timedatectl set-ntp true"
+    } else {
+        "timedatectl timesync-status"
     }
 }
 
 fn clock(machine: &MachineFacts, is_for_a_node: bool) -> Finding {
     const CHECK: &str = "clock";
-    const COSTS: &str = "The store does not depend on clocks, but what a board stores meanwhile gets no \
+    const ADVICE: &str = "The store does not depend on clocks, but what a board stores meanwhile gets no \
                          reliable date, the journal shows wrong times, and apt rejects its sources. A board \
                          without a battery needs a reachable time server.";
     let ClockFacts { now_s, is_synchronised, .. } = machine.clock;
     let next = step_for_own_clock(machine);
-    match is_synchronised {
-        _ if now_s < rules::board::CLOCK_SET_FROM_MS / 1_000 => Finding::attention(
+    if now_s < rules::board::CLOCK_SET_FROM_MS / 1_000 {
+        Finding::attention(
             CHECK,
             format!("it says that it is the year {}", 1970 + now_s / YEAR_S),
-            COSTS,
+            ADVICE,
             next,
-        ),
-        Some(true) => Finding::ok(CHECK, "set by the network"),
-        _ if !is_for_a_node => Finding::ok(CHECK, "plausible"),
-        _ if machine.is_container => {
-            Finding::unknown(CHECK, "it is the container host's clock, whose synchronization is unknown", "")
-        }
-        Some(false) => Finding::attention(CHECK, "no time server has set it since the start", COSTS, next),
-        None => Finding::unknown(CHECK, "plausible, but it is unknown whether it is synchronized", "date"),
+        )
+    } else if is_synchronised == Some(true) {
+        Finding::ok(CHECK, "set by the network")
+    } else if !is_for_a_node {
+        Finding::ok(CHECK, "plausible")
+    } else if machine.is_container {
+        Finding::unknown(CHECK, "it is the container host's clock, whose synchronization is unknown", "")
+    } else if is_synchronised == Some(false) {
+        Finding::attention(CHECK, "no time server has set it since the start", ADVICE, next)
+    } else {
+        Finding::unknown(CHECK, "plausible, but it is unknown whether it is synchronized", "date")
     }
 }
 
@@ -132,17 +137,18 @@ fn with_clocks_of_boards(own: Finding, machine: &MachineFacts, facts: &Facts) ->
     if names.is_empty() {
         return own;
     }
-    let found = format!("not synchronized on {}", names.join(", "));
+    let detail = format!("not synchronized on {}", names.join(", "));
     if own.state >= CheckState::Attention {
-        return Finding { detail: format!("{}; {found}", own.detail), ..own };
+        return Finding { detail: format!("{}; {detail}", own.detail), ..own };
     }
-    let next = match machine.is_container {
-        true => "set the clock of the machine that the containers run on",
-        false => "on each of these boards, with a reachable time server: sudo timedatectl set-ntp true",
+    let next = if machine.is_container {
+        "set the clock of the machine that the containers run on"
+    } else {
+        "on each of these boards, with a reachable time server: sudo timedatectl set-ntp true"
     };
     let advice = "What is written there meanwhile gets an uncertain date, so `delete --older-than` \
                   skips it without --trust-clock. Bucket rules do not depend on clocks, and still apply.";
-    Finding { advice: advice.into(), ..Finding::unknown(own.check, found, next) }
+    Finding { advice: advice.into(), ..Finding::unknown(own.check, detail, next) }
 }
 
 /// Packages exist for arm64 and amd64.
@@ -150,35 +156,40 @@ fn system(machine: &MachineFacts) -> Finding {
     const CHECK: &str = "system";
     let kernel = machine.kernel.as_deref().unwrap_or("unknown architecture");
     let packages = machine.packages.as_deref();
-    let is_kernel_short = kernel.starts_with("armv") || (kernel.starts_with('i') && kernel.ends_with("86"));
-    let found = match packages {
-        _ if is_kernel_short => format!("32-bit kernel and packages ({kernel})"),
-        Some(packages @ ("armhf" | "armel" | "i386")) => {
-            format!("the kernel has 64 bits ({kernel}), all else 32 ({packages})")
+    let is_kernel_32_bit = kernel.starts_with("armv") || (kernel.starts_with('i') && kernel.ends_with("86"));
+    let detail = if is_kernel_32_bit {
+        format!("32-bit kernel and packages ({kernel})")
+    } else {
+        match packages {
+            Some(packages @ ("armhf" | "armel" | "i386")) => {
+                format!("the kernel has 64 bits ({kernel}), all else 32 ({packages})")
+            }
+            Some(packages) => {
+                return Finding::ok(CHECK, format!("64 bits: {kernel}, packages for {packages}"));
+            }
+            None => return Finding::ok(CHECK, kernel),
         }
-        Some(packages) => return Finding::ok(CHECK, format!("64 bits: {kernel}, packages for {packages}")),
-        None => return Finding::ok(CHECK, kernel),
     };
     let advice = "The packages are 64-bit only: apt neither installs nor upgrades rusty-kv here, and a \
                   database of this size may run out of address space.";
     let next = "flash the 64-bit Raspberry Pi OS to another card, install rusty-kv, and rejoin the board: sudo rusty-kv \
          cluster join TOKEN";
-    Finding::attention(CHECK, found, advice, next)
+    Finding::attention(CHECK, detail, advice, next)
 }
 
 /// The programs do not depend on any optional feature of a 64-bit processor, but use those that exist.
 fn processor(machine: &MachineFacts) -> Finding {
     const CHECK: &str = "processor";
-    match machine.features.contains("aes") {
-        _ if machine.features.is_empty() => {
-            Finding::unknown(CHECK, "the kernel does not report its features", "")
-        }
-        true => Finding::ok(CHECK, "it has instructions for encryption"),
-        false => Finding::ok(
+    if machine.features.is_empty() {
+        Finding::unknown(CHECK, "the kernel does not report its features", "")
+    } else if machine.features.contains("aes") {
+        Finding::ok(CHECK, "it has instructions for encryption")
+    } else {
+        Finding::ok(
             CHECK,
             "without instructions for encryption, so a closed cluster costs it more (as any Raspberry Pi \
              before the 5)",
-        ),
+        )
     }
 }
 
@@ -195,7 +206,9 @@ fn pages(machine: &MachineFacts) -> Finding {
 /// Only Raspberry Pis report this.
 fn power(machine: &MachineFacts) -> Option<Finding> {
     const CHECK: &str = "power";
-    machine.board.as_ref().filter(|board| board.contains("Raspberry Pi") && !machine.is_container)?;
+    if machine.is_container || !machine.board.as_ref()?.contains("Raspberry Pi") {
+        return None;
+    }
     let Some(throttled) = machine.throttled else {
         return Some(Finding::unknown(
             CHECK,
@@ -203,20 +216,21 @@ fn power(machine: &MachineFacts) -> Option<Finding> {
             "sudo vcgencmd get_throttled",
         ));
     };
-    let is = |bit: u32| throttled & bit != 0;
-    let when = match () {
-        () if is(UNDER_VOLTAGE) => "now",
-        () if is(UNDER_VOLTAGE_SINCE_START) => "at times since the start",
-        () if is(SLOWED_DOWN) => {
-            let advice = "It runs slower until it has cooled down. Give it air, or a heat sink.";
-            return Some(Finding::attention(
-                CHECK,
-                "enough, but the board is too hot",
-                advice,
-                "vcgencmd measure_temp",
-            ));
-        }
-        () => return Some(Finding::ok(CHECK, "enough since the start")),
+    let is_set = |bit: u32| throttled & bit != 0;
+    let when = if is_set(UNDER_VOLTAGE) {
+        "now"
+    } else if is_set(UNDER_VOLTAGE_SINCE_START) {
+        "at times since the start"
+    } else if is_set(SLOWED_DOWN) {
+        let advice = "It runs slower until it has cooled down. Give it air, or a heat sink.";
+        return Some(Finding::attention(
+            CHECK,
+            "enough, but the board is too hot",
+            advice,
+            "vcgencmd measure_temp",
+        ));
+    } else {
+        return Some(Finding::ok(CHECK, "enough since the start"));
     };
     let advice = "An underpowered board loses USB disks, tears writes, and eventually ruins its card.";
     let next = "use the power supply made for this board, with its own cable; a restart clears this warning";
@@ -254,8 +268,8 @@ fn journal(is_kept: bool) -> Finding {
     let advice = "A loss of power deletes what the node has logged, so a failure cannot be diagnosed \
                   afterwards. The command moves the journal to the disk, where it causes a few more writes. \
                   If Ansible manages the board, set board_journal_persistent: true instead.";
-    let found = Finding::ok(CHECK, "it is in memory only, and a restart deletes it");
-    Finding { advice: advice.into(), next: KEEP_JOURNAL.into(), ..found }
+    let finding = Finding::ok(CHECK, "it is in memory only, and a restart deletes it");
+    Finding { advice: advice.into(), next: KEEP_JOURNAL_COMMAND.into(), ..finding }
 }
 
 #[cfg(test)]
@@ -264,14 +278,14 @@ mod tests {
     use crate::commands::doctor::checks::fixtures::{board, pi3, pi4, pi5};
     use crate::commands::doctor::facts::Hidden;
 
-    fn found(machine: MachineFacts) -> Vec<Finding> {
+    fn findings_for(machine: MachineFacts) -> Vec<Finding> {
         run_checks(&board(machine))
     }
 
     /// The only finding that is not ok.
     #[track_caller]
-    fn only(machine: MachineFacts) -> Finding {
-        let mut findings = found(machine);
+    fn only_problem(machine: MachineFacts) -> Finding {
+        let mut findings = findings_for(machine);
         findings.retain(|finding| finding.state != CheckState::Ok);
         assert_eq!(findings.len(), 1, "{findings:?}");
         findings.remove(0)
@@ -280,7 +294,7 @@ mod tests {
     #[test]
     fn healthy_boards_of_every_kind_need_no_attention() {
         for machine in [pi3(), pi4(), pi5()] {
-            let findings = found(machine);
+            let findings = findings_for(machine);
             assert!(
                 findings.iter().all(|finding| finding.state == CheckState::Ok && finding.next.is_empty()),
                 "{findings:?}"
@@ -288,7 +302,7 @@ mod tests {
             let checks: Vec<&str> = findings.iter().map(|finding| finding.check).collect();
             assert_eq!(checks[..5], ["clock", "system", "processor", "page size", "power"]);
         }
-        assert!(found(pi5()).iter().any(|finding| finding.detail == "16 KiB"));
+        assert!(findings_for(pi5()).iter().any(|finding| finding.detail == "16 KiB"));
     }
 
     #[test]
@@ -296,28 +310,31 @@ mod tests {
         for (bits, part) in
             [(0x50005, "now"), (0x1, "now"), (0x50000, "since the start"), (0x60006, "too hot")]
         {
-            let power = only(MachineFacts { throttled: Some(bits), ..pi4() });
+            let power = only_problem(MachineFacts { throttled: Some(bits), ..pi4() });
             assert!(
                 power.state == CheckState::Attention && power.detail.contains(part),
                 "{bits:x}: {power:?}"
             );
         }
-        assert_eq!(only(MachineFacts { throttled: None, ..pi4() }).state, CheckState::Unknown);
+        assert_eq!(only_problem(MachineFacts { throttled: None, ..pi4() }).state, CheckState::Unknown);
         let cooled_down = MachineFacts { throttled: Some(0x80000), ..pi3() };
-        assert!(found(cooled_down).iter().all(|finding| finding.state == CheckState::Ok));
+        assert!(findings_for(cooled_down).iter().all(|finding| finding.state == CheckState::Ok));
     }
 
     #[test]
     fn a_64_bit_kernel_under_a_32_bit_system_is_found_out() {
-        let system = only(MachineFacts { packages: Some("armhf".into()), ..pi3() });
+        let system = only_problem(MachineFacts { packages: Some("armhf".into()), ..pi3() });
         assert!(
             system.detail.contains("aarch64")
                 && system.detail.contains("armhf")
                 && system.next.contains("64-bit"),
             "{system:?}"
         );
-        let system =
-            only(MachineFacts { packages: Some("armhf".into()), kernel: Some("armv7l".into()), ..pi3() });
+        let system = only_problem(MachineFacts {
+            packages: Some("armhf".into()),
+            kernel: Some("armv7l".into()),
+            ..pi3()
+        });
         assert!(system.detail.contains("armv7l"), "{system:?}");
     }
 
@@ -325,7 +342,7 @@ mod tests {
     fn a_clock_that_nobody_sets_is_found_whatever_it_says() {
         const TODAY: u64 = 1_797_000_000;
         let clock = |now_s, is_synchronised, is_kept| {
-            only(MachineFacts { clock: ClockFacts { now_s, is_synchronised, is_kept }, ..pi3() })
+            only_problem(MachineFacts { clock: ClockFacts { now_s, is_synchronised, is_kept }, ..pi3() })
         };
         assert_eq!(clock(30, Some(false), Some(true)).detail, "it says that it is the year 1970");
         assert!(clock(1_600_000_000, Some(true), None).detail.contains("2020"));
@@ -338,7 +355,7 @@ mod tests {
             clock: ClockFacts { now_s: TODAY, ..ClockFacts::default() },
             ..pi3()
         };
-        assert_eq!(only(in_container).state, CheckState::Unknown);
+        assert_eq!(only_problem(in_container).state, CheckState::Unknown);
     }
 
     /// The finding about the clock if the boards are ahead of this machine by so much.
@@ -397,8 +414,9 @@ mod tests {
             wifi: vec![WifiInterface { interface: "wlan0".into(), saves_power }],
             ..pi4()
         };
-        assert_eq!(only(saving(Ok(true))).next, "sudo iw dev wlan0 set power_save off");
-        let hidden = only(saving(Err(Hidden { why: "no iw".into(), next: "sudo apt install iw".into() })));
+        assert_eq!(only_problem(saving(Ok(true))).next, "sudo iw dev wlan0 set power_save off");
+        let hidden =
+            only_problem(saving(Err(Hidden { why: "no iw".into(), next: "sudo apt install iw".into() })));
         assert_eq!((hidden.state, hidden.next.as_str()), (CheckState::Unknown, "sudo apt install iw"));
     }
 
@@ -426,6 +444,6 @@ mod tests {
 
     #[test]
     fn reports_untested_page_size() {
-        assert_eq!(only(MachineFacts { page_bytes: 65_536, ..pi5() }).detail, "64 KiB");
+        assert_eq!(only_problem(MachineFacts { page_bytes: 65_536, ..pi5() }).detail, "64 KiB");
     }
 }

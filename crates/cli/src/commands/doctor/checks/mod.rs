@@ -28,14 +28,14 @@ pub use guide::missing_steps;
 pub fn run_checks(facts: &Facts) -> Vec<Finding> {
     let mut findings =
         [machine::run_checks(facts), node::run_checks(facts), firewall::run_checks(facts)].concat();
-    let of_cluster = [
+    let cluster_findings = [
         cluster::run_checks(facts),
         failover::run_checks(facts),
         receivers::run_checks(facts),
         trash::run_checks(facts),
         mirrors::run_checks(facts),
     ];
-    findings.extend(of_cluster.into_iter().flatten().map(ClusterFinding::into_finding));
+    findings.extend(cluster_findings.into_iter().flatten().map(ClusterFinding::into_finding));
     alerts::add(facts, &mut findings);
     findings
 }

@@ -15,8 +15,9 @@ use crate::{
     terminal::text::size,
 };
 
-const LOG: &str = "sudo journalctl -xeu rusty-kv";
-const ABSENT: &str = "The cluster keeps working without this board, as long as a majority is up.";
+const SHOW_LOG: &str = "sudo journalctl -xeu rusty-kv";
+const BOARD_ABSENT_ADVICE: &str =
+    "The cluster keeps working without this board, as long as a majority is up.";
 /// A node needs a few hundred inodes for its folders and its database, and one for each large value.
 const FREE_INODES_MIN: u64 = 1_000;
 /// Unfinished uploads are named from 1/n of the low mark on.
@@ -52,14 +53,15 @@ fn configuration(node: &LocalNode) -> Option<Finding> {
         Err(faults) => {
             let detail = faults.lines().next().unwrap_or_default().trim_start_matches("rusty-kvd: ");
             let next = "rusty-kvd --check-config";
-            match is_running(node) {
-                true => Finding::attention(
+            if is_running(node) {
+                Finding::attention(
                     CHECK,
                     detail,
                     "The node keeps running with its old configuration, but would not start again.",
                     next,
-                ),
-                false => Finding::broken(CHECK, detail, "The node does not start with it.", next),
+                )
+            } else {
+                Finding::broken(CHECK, detail, "The node does not start with it.", next)
             }
         }
     })
@@ -69,14 +71,18 @@ fn service(service: &ServiceFacts) -> Finding {
     const CHECK: &str = "service";
     let ServiceFacts { state, detail, status_text, exit_code, restarts, starts_at_boot, lacks_disk } =
         service;
-    match state.as_str() {
-        _ if service.is_active() && *restarts > 0 => {
+    if service.is_active() {
+        return if *restarts > 0 {
             let times = if *restarts == 1 { "once".into() } else { format!("{restarts} times") };
             let advice = "It exited or hung because of a fault, a stalled card or a lack of memory; the log \
                  shows which. To reset the counter: sudo systemctl reset-failed rusty-kv.";
-            Finding::attention(CHECK, format!("it runs, but systemd had to restart it {times}"), advice, LOG)
-        }
-        _ if service.is_active() && !starts_at_boot => {
+            Finding::attention(
+                CHECK,
+                format!("it runs, but systemd had to restart it {times}"),
+                advice,
+                SHOW_LOG,
+            )
+        } else if !starts_at_boot {
             let advice = "After the next power cut, this board will not rejoin.";
             Finding::attention(
                 CHECK,
@@ -84,32 +90,49 @@ fn service(service: &ServiceFacts) -> Finding {
                 advice,
                 "sudo systemctl enable rusty-kv",
             )
-        }
-        _ if service.is_active() => Finding::ok(CHECK, "it runs, and starts with the board"),
-        _ if *lacks_disk => {
-            let found = "it does not run: the disk for its data is not mounted";
-            let advice = "systemd waits 90 s for the disk of /var/lib/rusty-kv and then gives up, also on \
-                          the node. \
-                          Check the disk, its cable and its line in /etc/fstab. The command mounts the disk, \
-                          too.";
-            Finding::broken(CHECK, found, advice, "sudo systemctl start rusty-kv")
-        }
-        _ if *exit_code == EXIT_CONFIG => {
-            Finding::broken(CHECK, "it has refused its configuration", ABSENT, "rusty-kvd --check-config")
-        }
+        } else {
+            Finding::ok(CHECK, "it runs, and starts with the board")
+        };
+    }
+    if *lacks_disk {
+        let problem = "it does not run: the disk for its data is not mounted";
+        let advice = "systemd waits 90 s for the disk of /var/lib/rusty-kv and then gives up, also on \
+                      the node. Check the disk, its cable and its line in /etc/fstab. The command mounts \
+                      the disk, too.";
+        return Finding::broken(CHECK, problem, advice, "sudo systemctl start rusty-kv");
+    }
+    if *exit_code == EXIT_CONFIG {
+        return Finding::broken(
+            CHECK,
+            "it has refused its configuration",
+            BOARD_ABSENT_ADVICE,
+            "rusty-kvd --check-config",
+        );
+    }
+    match state.as_str() {
         "activating" if detail == "auto-restart" => Finding::broken(
             CHECK,
             format!("it exits soon after each start, with exit code {exit_code}"),
-            ABSENT,
-            LOG,
+            BOARD_ABSENT_ADVICE,
+            SHOW_LOG,
         ),
         "activating" | "deactivating" => {
             let doing = if state == "activating" { "it is starting" } else { "it is stopping" };
             let status_text = if status_text.is_empty() { String::new() } else { format!(": {status_text}") };
-            Finding::attention(CHECK, format!("{doing}{status_text}"), ABSENT, "systemctl status rusty-kv")
+            Finding::attention(
+                CHECK,
+                format!("{doing}{status_text}"),
+                BOARD_ABSENT_ADVICE,
+                "systemctl status rusty-kv",
+            )
         }
-        "failed" => Finding::broken(CHECK, format!("it has failed, with exit code {exit_code}"), ABSENT, LOG),
-        _ => Finding::broken(CHECK, "it does not run", ABSENT, "sudo systemctl start rusty-kv"),
+        "failed" => Finding::broken(
+            CHECK,
+            format!("it has failed, with exit code {exit_code}"),
+            BOARD_ABSENT_ADVICE,
+            SHOW_LOG,
+        ),
+        _ => Finding::broken(CHECK, "it does not run", BOARD_ABSENT_ADVICE, "sudo systemctl start rusty-kv"),
     }
 }
 
@@ -142,13 +165,13 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
                 CHECK,
                 &error.message,
                 "It serves no requests.",
-                if error.next.is_empty() { LOG } else { error.next.as_str() },
+                if error.next.is_empty() { SHOW_LOG } else { error.next.as_str() },
             ));
         }
         // The finding about the service already says everything.
         _ => return None,
     };
-    let waits = |otherwise: &str| {
+    let waits_for_or = |otherwise: &str| {
         if status.waits_for.is_empty() { otherwise.to_owned() } else { status.waits_for.clone() }
     };
     Some(if !status.suspect.is_empty() {
@@ -161,19 +184,24 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
                     new cluster";
         Finding::attention(
             CHECK,
-            format!("it belongs to no cluster: {}", waits("it is starting")),
+            format!("it belongs to no cluster: {}", waits_for_or("it is starting")),
             "It serves no requests yet.",
             next,
         )
     } else if status.leader_id == 0 {
         let advice = "Nothing is read or written here meanwhile.";
-        Finding::broken(CHECK, format!("it waits for {}", waits("a leader")), advice, "sudo rusty-kv status")
+        Finding::broken(
+            CHECK,
+            format!("it waits for {}", waits_for_or("a leader")),
+            advice,
+            "sudo rusty-kv status",
+        )
     } else {
-        Finding::ok(CHECK, format!("{} in \"{}\"", position(status), status.cluster_name))
+        Finding::ok(CHECK, format!("{} in \"{}\"", describe_role(status), status.cluster_name))
     })
 }
 
-fn position(status: &StatusResponse) -> String {
+fn describe_role(status: &StatusResponse) -> String {
     let leader = status
         .members
         .iter()
@@ -185,14 +213,15 @@ fn position(status: &StatusResponse) -> String {
     }
 }
 
-fn disk(node: &LocalNode, has_alerts: bool) -> Option<Finding> {
+fn disk(node: &LocalNode, are_alerts_listed: bool) -> Option<Finding> {
     const CHECK: &str = "disk";
     if node.has_data_in_memory() {
         let advice = "A reboot loses what the node has stored, and the service starts no new node there. Make a \
                       backup, then turn the overlay file system off, or put the data on a disk. If you want \
                       this, set storage.allow_memory.";
-        let found = Finding::attention(CHECK, "the data directory is in memory", advice, "sudo raspi-config");
-        return Some(Finding { condition: Some(Condition::DataInMemory), repeats_alert: true, ..found });
+        let finding =
+            Finding::attention(CHECK, "the data directory is in memory", advice, "sudo raspi-config");
+        return Some(Finding { condition: Some(Condition::DataInMemory), repeats_alert: true, ..finding });
     }
     let Some(disk) = &node.disk else {
         let why = "rusty-kvd does not report its data directory: it is older than this command, or not \
@@ -206,8 +235,8 @@ fn disk(node: &LocalNode, has_alerts: bool) -> Option<Finding> {
             let advice = "The node cannot store anything while its disk hangs. The command shows the \
                           kernel's errors: a failing card or cable, or too little power. If it does not come \
                           back, restart the board, and replace the card.";
-            let found = format!("a small write did not end within {waited_s} s");
-            return Some(Finding::broken(CHECK, found, advice, "sudo dmesg --level=err,warn"));
+            let detail = format!("a small write did not end within {waited_s} s");
+            return Some(Finding::broken(CHECK, detail, advice, "sudo dmesg --level=err,warn"));
         }
         Err(NoSyncs::Refused(why)) => {
             let advice = "The node cannot store anything. A system turns a card read-only when the card \
@@ -217,18 +246,18 @@ fn disk(node: &LocalNode, has_alerts: bool) -> Option<Finding> {
             return Some(Finding::broken(CHECK, why, advice, "sudo dmesg --level=err,warn"));
         }
     };
-    let found = format!("a small write takes {} ms, {} at most", syncs.median_ms, syncs.longest_ms);
+    let detail = format!("a small write takes {} ms, {} at most", syncs.median_ms, syncs.longest_ms);
     // A node that has written lately knows its disk better than a few probes do, and raises `disk-slow` itself.
     let health = node.status_reply.as_ref().and_then(|status| status.as_ref().ok()?.health);
-    let node_checks = has_alerts && health.is_some_and(|health| health.sync_p99_us.is_some());
-    if node_checks || (syncs.median_ms < SLOW_PROBE_MS && syncs.longest_ms < SLOW_SYNC_US / 1_000) {
-        return Some(Finding::ok(CHECK, found));
+    let node_judges_disk = are_alerts_listed && health.is_some_and(|health| health.sync_p99_us.is_some());
+    if node_judges_disk || (syncs.median_ms < SLOW_PROBE_MS && syncs.longest_ms < SLOW_SYNC_US / 1_000) {
+        return Some(Finding::ok(CHECK, detail));
     }
     let advice = "Every write waits for the disks of a majority, and a leader whose disk stalls for two \
                   seconds steps down. Cards become slow before they fail, and when power is short: the \
                   command shows errors of both kinds. An A1 or A2 card is faster, and an SSD much faster.";
     let next = "sudo dmesg --level=err,warn";
-    Some(Finding::attention(CHECK, found, advice, next))
+    Some(Finding::attention(CHECK, detail, advice, next))
 }
 
 /// Checks the free space by the node's own limits.
@@ -246,18 +275,18 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
                   Deletes still work, and free the space of files within ten minutes. sudo rusty-kv list --long \
                   shows what the store holds; the command shows what else uses the disk.";
     let next = "sudo du -xh --max-depth=3 / | sort -h | tail -n 20";
-    let mut found = format!("{}, and the node needs {}", size(free), size(low));
+    let mut detail = format!("{}, and the node needs {}", size(free), size(low));
     if let Some(Ok(status)) = &node.status_reply
         && let Some(usage) = status.disk_usage
     {
-        found += &format!("; {}", disk_usage(usage));
+        detail += &format!("; {}", disk_usage(usage));
     }
     let large: Vec<String> =
         node.large_files.iter().map(|(bytes, path)| format!("{path} ({})", size(*bytes))).collect();
     if !large.is_empty() {
-        found += &format!("; large other files: {}", large.join(", "));
+        detail += &format!("; large other files: {}", large.join(", "));
     }
-    Some(Finding::attention(CHECK, found, advice, next))
+    Some(Finding::attention(CHECK, detail, advice, next))
 }
 
 fn inodes(node: &LocalNode) -> Option<Finding> {
@@ -293,7 +322,7 @@ mod tests {
     use crate::commands::doctor::finding::CheckState;
     use client::{Error, Kind};
 
-    fn found(change: impl FnOnce(&mut LocalNode)) -> Vec<Finding> {
+    fn findings_after(change: impl FnOnce(&mut LocalNode)) -> Vec<Finding> {
         let mut facts = board(pi4());
         change(facts.node.as_mut().unwrap());
         run_checks(&facts)
@@ -307,14 +336,14 @@ mod tests {
 
     /// The only finding that is not ok.
     #[track_caller]
-    fn only(change: impl FnOnce(&mut LocalNode)) -> Finding {
-        let mut findings = found(change);
+    fn only_problem(change: impl FnOnce(&mut LocalNode)) -> Finding {
+        let mut findings = findings_after(change);
         findings.retain(|finding| finding.state != CheckState::Ok);
         assert_eq!(findings.len(), 1, "{findings:?}");
         findings.remove(0)
     }
 
-    fn stopped(node: &mut LocalNode, state: &str) {
+    fn stop(node: &mut LocalNode, state: &str) {
         node.status_reply = Some(Err(Error::new(Kind::NotExecuted, "nobody answers", "")));
         node.service.as_mut().unwrap().state = state.into();
         node.port_taken = Some(false);
@@ -322,7 +351,7 @@ mod tests {
 
     #[test]
     fn a_node_that_is_well_needs_no_attention() {
-        let findings = found(|_| {});
+        let findings = findings_after(|_| {});
         assert!(findings.iter().all(|finding| finding.state == CheckState::Ok), "{findings:?}");
         assert!(
             findings.iter().any(|finding| finding.detail == "it follows pi2 in \"home\""),
@@ -332,36 +361,36 @@ mod tests {
 
     #[test]
     fn a_service_that_does_not_run_says_how_it_can() {
-        assert_eq!(only(|node| stopped(node, "inactive")).next, "sudo systemctl start rusty-kv");
-        assert_eq!(only(|node| stopped(node, "failed")).next, LOG);
-        let refused = only(|node| {
-            stopped(node, "failed");
+        assert_eq!(only_problem(|node| stop(node, "inactive")).next, "sudo systemctl start rusty-kv");
+        assert_eq!(only_problem(|node| stop(node, "failed")).next, SHOW_LOG);
+        let refused = only_problem(|node| {
+            stop(node, "failed");
             node.service.as_mut().unwrap().exit_code = EXIT_CONFIG;
         });
         assert_eq!((refused.state, refused.next.as_str()), (CheckState::Broken, "rusty-kvd --check-config"));
-        assert_eq!(only(|node| stopped(node, "activating")).state, CheckState::Attention);
+        assert_eq!(only_problem(|node| stop(node, "activating")).state, CheckState::Attention);
         assert_eq!(
-            only(|node| node.service.as_mut().unwrap().starts_at_boot = false).next,
+            only_problem(|node| node.service.as_mut().unwrap().starts_at_boot = false).next,
             "sudo systemctl enable rusty-kv"
         );
-        assert!(only(|node| node.service.as_mut().unwrap().restarts = 3).detail.contains("3 times"));
+        assert!(only_problem(|node| node.service.as_mut().unwrap().restarts = 3).detail.contains("3 times"));
     }
 
     #[test]
     fn a_missing_disk_explains_why_the_service_does_not_run() {
-        let service = only(|node| {
-            stopped(node, "inactive");
+        let service = only_problem(|node| {
+            stop(node, "inactive");
             node.service.as_mut().unwrap().lacks_disk = true;
         });
         assert!(service.state == CheckState::Broken && service.detail.contains("not mounted"), "{service:?}");
-        let running = found(|node| node.service.as_mut().unwrap().lacks_disk = true);
+        let running = findings_after(|node| node.service.as_mut().unwrap().lacks_disk = true);
         assert!(running.iter().all(|finding| finding.state == CheckState::Ok), "{running:?}");
     }
 
     #[test]
     fn a_port_that_somebody_else_has_is_found() {
-        let findings = found(|node| {
-            stopped(node, "failed");
+        let findings = findings_after(|node| {
+            stop(node, "failed");
             node.port_taken = Some(true);
         });
         let port = findings.iter().find(|finding| finding.check == "port").unwrap();
@@ -371,13 +400,13 @@ mod tests {
     #[test]
     fn a_wrong_configuration_matters_most_while_the_node_is_down() {
         let faults = || Some(Err("rusty-kvd: 2 errors in the configuration\n  /etc/x:1: a\n".to_owned()));
-        let running = only(|node| node.config = faults());
+        let running = only_problem(|node| node.config = faults());
         assert_eq!(
             (running.state, running.detail.as_str()),
             (CheckState::Attention, "2 errors in the configuration")
         );
-        let findings = found(|node| {
-            stopped(node, "failed");
+        let findings = findings_after(|node| {
+            stop(node, "failed");
             node.config = faults();
         });
         assert_eq!((findings[0].check, findings[0].state), ("configuration", CheckState::Broken));
@@ -388,7 +417,7 @@ mod tests {
         let status_text = |change: fn(&mut StatusResponse)| {
             let mut status = status(1);
             change(&mut status);
-            only(|node| node.status_reply = Some(Ok(status)))
+            only_problem(|node| node.status_reply = Some(Ok(status)))
         };
         assert_eq!(
             status_text(|status| status.suspect = "its log is shorter".into()).state,
@@ -408,7 +437,7 @@ mod tests {
                 next: "sudo rusty-kv doctor".into(),
             })))
         };
-        let findings = found(|node| (node.status_reply, node.disk) = (None, hidden()));
+        let findings = findings_after(|node| (node.status_reply, node.disk) = (None, hidden()));
         let unknown: Vec<_> =
             findings.iter().filter(|finding| finding.state == CheckState::Unknown).collect();
         assert_eq!(unknown.len(), 2, "{findings:?}");
@@ -421,7 +450,7 @@ mod tests {
             NoSyncs::Refused("cannot write to /data: Read-only file system".into()),
             NoSyncs::Hangs { waited_s: 12 },
         ] {
-            let disk = only(|node| node.disk = Some(Err(why.clone())));
+            let disk = only_problem(|node| node.disk = Some(Err(why.clone())));
             assert!(disk.state == CheckState::Broken && disk.next.contains("dmesg"), "{disk:?}");
         }
     }
@@ -429,13 +458,13 @@ mod tests {
     #[test]
     fn a_card_that_is_slow_or_stalls_is_found() {
         for (median_ms, longest_ms) in [(300, 420), (9, 2_100)] {
-            let disk = only(|node| node.disk = Some(Ok(Syncs { median_ms, longest_ms })));
+            let disk = only_problem(|node| node.disk = Some(Ok(Syncs { median_ms, longest_ms })));
             assert!(
                 disk.state == CheckState::Attention && disk.detail.contains(&median_ms.to_string()),
                 "{disk:?}"
             );
         }
-        let measured_by_the_node = found(|node| {
+        let measured_by_the_node = findings_after(|node| {
             node.disk = Some(Ok(Syncs { median_ms: 300, longest_ms: 420 }));
             let health = proto::v1::BoardHealth { sync_p99_us: Some(9_000), ..Default::default() };
             node.status_reply.as_mut().unwrap().as_mut().unwrap().health = Some(health);
@@ -446,10 +475,11 @@ mod tests {
     #[test]
     fn data_in_memory_is_found_also_while_the_node_is_down() {
         let health = proto::v1::BoardHealth { data_in_memory: true, ..Default::default() };
-        let disk = only(|node| node.status_reply.as_mut().unwrap().as_mut().unwrap().health = Some(health));
+        let disk =
+            only_problem(|node| node.status_reply.as_mut().unwrap().as_mut().unwrap().health = Some(health));
         assert!(disk.state == CheckState::Attention && disk.detail.contains("in memory"), "{disk:?}");
-        let findings = found(|node| {
-            stopped(node, "failed");
+        let findings = findings_after(|node| {
+            stop(node, "failed");
             node.config = Some(Ok(Config { data_in_memory: Some(true), ..Config::default() }));
         });
         assert!(findings.contains(&disk), "{findings:?}");
@@ -457,10 +487,11 @@ mod tests {
 
     #[test]
     fn a_full_card_is_judged_by_the_nodes_own_marks_also_while_it_is_down() {
-        let full = only(|node| node.status_reply.as_mut().unwrap().as_mut().unwrap().free_bytes = 300 << 20);
+        let full =
+            only_problem(|node| node.status_reply.as_mut().unwrap().as_mut().unwrap().free_bytes = 300 << 20);
         assert_eq!(full.detail, "300 MiB, and the node needs 1.0 GiB");
-        let findings = found(|node| {
-            stopped(node, "failed");
+        let findings = findings_after(|node| {
+            stop(node, "failed");
             node.config = Some(Ok(Config {
                 free_bytes: Some(0),
                 low_mark_bytes: Some(512 << 20),
@@ -496,7 +527,7 @@ mod tests {
     #[test]
     fn few_inodes_and_large_unfinished_uploads_are_named() {
         for beyond in [0, 1] {
-            let findings = found(|node| {
+            let findings = findings_after(|node| {
                 node.config.as_mut().unwrap().as_mut().unwrap().free_inodes = Some(FREE_INODES_MIN - beyond);
                 let status = node.status_reply.as_mut().unwrap().as_mut().unwrap();
                 let bytes = status.low_mark_bytes / UNFINISHED_DIVISOR + beyond;
