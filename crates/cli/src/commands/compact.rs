@@ -20,11 +20,12 @@ pub struct Compact {
     pub node: Option<String>,
 }
 
-/// What a node removed from its log, or why it removed nothing.
+/// One node's result as JSON: what it removed from its log, or the error.
 #[derive(Serialize)]
 pub struct CompactReport {
     pub node_id: String,
     pub name: String,
+    /// The index after which the log now starts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mark_index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,9 +34,12 @@ pub struct CompactReport {
     pub error: Option<String>,
 }
 
+/// Compacts the log of the named node, or of every member that answers. A failure on one node does not stop
+/// the others.
 pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let view = formed_cluster(&client).await?;
+
     let members = node_name::members(&view);
     let wanted = match &args.node {
         None => None,
@@ -45,6 +49,7 @@ pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> R
         },
     };
     let is_asked = |member: &&MemberView| wanted.map_or(member.status.is_some(), |id| member.node_id == id);
+
     let mut exit = Exit::Done;
     for member in view.members.iter().filter(is_asked) {
         let result = client.compact(&member.addresses).await;
@@ -68,6 +73,7 @@ pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> R
             }
         }
     }
+
     let silent = silent_members(&view);
     if wanted.is_none() && !silent.is_empty() {
         let why = if silent.len() == 1 { "it does not answer" } else { "they do not answer" };

@@ -1,8 +1,10 @@
-//! `copy` and `move`: keys of the cluster under another name. No value leaves the cluster.
+//! `copy` and `move`: store values under other keys. No value leaves the cluster.
 //!
 //! A move deletes the old key only if it still has the value that was copied. If it was written meanwhile,
-//! the new value is copied, too. Within one bucket the cluster does both steps at once, and keeps the value's age.
-//! Different contents under a new key are replaced, which is always reported, or kept with `--no-clobber`.
+//! the new value is copied, too. Within one bucket the cluster does both steps at once, and keeps the value's
+//! age.
+//!
+//! A target key with different contents is replaced, which is always reported, or kept with `--no-clobber`.
 
 use tokio::task::{JoinError, JoinSet};
 
@@ -37,9 +39,8 @@ use client::{
 };
 use proto::v1::Reason;
 
-/// Keys that are copied at a time.
 const CONCURRENT_COPIES_MAX: usize = 16;
-/// How often a key is copied again because it was written meanwhile.
+/// How many times to try copying a key that keeps being written meanwhile.
 const ATTEMPTS_MAX: u32 = 8;
 
 #[derive(clap::Args)]
@@ -84,29 +85,34 @@ struct CopyOptions {
     action: CopyAction,
     evicts_newer: bool,
     no_clobber: bool,
+    /// Whether the user may be asked before keys are replaced; false with `--yes` or `--no-clobber`.
     may_ask: bool,
 }
 
-/// What became of one key.
+/// The result of copying or moving one key.
 enum CopyOutcome {
     Written {
         meta: Meta,
+        /// Whether the target key had different contents before.
         replaced: bool,
     },
-    /// The new key has different contents, so both stay as they are.
+    /// `--no-clobber` left both keys alone, because the target has different contents or changed meanwhile.
     Kept(Option<Meta>),
-    /// There is nothing to copy any more.
+    /// The source was deleted before it could be copied.
     SourceAbsent,
 }
 
+/// The combined outcomes of the keys below a prefix.
 #[derive(Default)]
 struct CopyTally {
     done: u64,
     kept: u64,
     replaced: ChangedKeys,
+    /// Whether a picture or video was written, which may call for a hint about buckets.
     has_media: bool,
 }
 
+/// Copies or moves one key, or all keys below a folder.
 pub async fn copy(
     args: Copy,
     action: CopyAction,
@@ -121,11 +127,13 @@ pub async fn copy(
         no_clobber: args.no_clobber,
         may_ask: !args.yes && !args.no_clobber,
     };
+
     if to.is_empty() {
         return Err(Error::new(Kind::Usage, "the new key is empty", "give a key or a prefix"));
     }
     local_path::check_copy(if action == CopyAction::Move { "move" } else { "copy" }, &from, &to)?;
     local_path::warn_of_destination(&to, console);
+
     if from.ends_with(b"/") {
         return copy_prefix(&local_path::prefix(from), &as_folder(to), options, settings, console).await;
     }
@@ -136,6 +144,7 @@ pub async fn copy(
         let to = if to.ends_with(b"/") { [&to[..], last_part(&from)].concat() } else { to };
         return copy_prefix(&folder, &as_folder(to), options, settings, console).await;
     }
+
     let upload_hint = local_path::upload_hint(&from, &to);
     let from = resolve_key(&client, from).await?;
     let name = last_part(&from);
@@ -143,12 +152,14 @@ pub async fn copy(
     if from == to {
         return Err(Error::new(Kind::Usage, "both keys are the same", "give the copy another name"));
     }
+
     if let Some(source) = fetch_item(&client, &from).await?
         && let target = TargetKey::find(&client, &to, name).await?
         && let Some(exit) = copy_single(&client, source, &target, options, console).await?
     {
         return Ok(exit);
     }
+
     let hint = if is_folder(&client, &from, console).await {
         format!("; {}/ means the keys below it", quote(&escape(&from)))
     } else {
@@ -157,7 +168,8 @@ pub async fn copy(
     Ok(console.no("absent", &format!("there is no key {}{hint}", escape(&from))))
 }
 
-/// `None` if the source is gone.
+/// Copies or moves one key, asks first if necessary, and reports the outcome. Returns `None` if the source no
+/// longer exists.
 async fn copy_single(
     client: &Client,
     source: Item,
@@ -172,6 +184,7 @@ async fn copy_single(
         console.message(&format!("{from} is in this folder already"));
         return Ok(Some(Exit::Done));
     }
+
     if options.may_ask
         && let Some(old) = &target.old
         && must_ask(client, to).await?
@@ -180,6 +193,7 @@ async fn copy_single(
     {
         return Ok(Some(Exit::Done));
     }
+
     let outcome = copy_key(client, &source, to, target.old.as_ref(), options).await?;
     let printed = outcome.print(to, console);
     match outcome {
@@ -204,6 +218,8 @@ async fn copy_single(
     }
 }
 
+/// Copies or moves all keys below the folder `from` to the folder `to`, several at a time. After an error,
+/// the keys that are done stay so.
 async fn copy_prefix(
     from: &[u8],
     to: &[u8],
@@ -220,6 +236,7 @@ async fn copy_prefix(
         let message = format!("{} is inside {}, so names could collide", escape(from), escape(to));
         return Err(Error::new(Kind::Usage, message, "move it to a folder elsewhere first"));
     }
+
     let client = with_transfer_timeout(connect(settings).await?);
     if !options.evicts_newer {
         check_eviction(&client, from, to, options.action).await?;
@@ -230,9 +247,11 @@ async fn copy_prefix(
     {
         return Ok(Exit::Done);
     }
+
     let leaves_copies = options.action == CopyAction::Move && has_trash(&client, from).await;
     let mut eviction_guard =
         if leaves_copies { EvictionGuard::budget(&client).await } else { EvictionGuard::default() };
+
     let mut tasks = JoinSet::new();
     let mut tally = CopyTally::default();
     let mut result: Result<(), Error> = async {
@@ -257,10 +276,12 @@ async fn copy_prefix(
         Ok(())
     }
     .await;
-    // Also after an error, because these may have replaced something.
+
+    // Wait for the running copies even after an error: the keys that they replace must be reported.
     while let Some(joined) = tasks.join_next().await {
         result = result.and(tally.record_result(joined, console));
     }
+
     let verb = options.action.past_tense();
     let keys = counted(tally.done, "key");
     let summary = format!("{verb} {keys} from {} to {}", escape(from), escape(to));
@@ -279,6 +300,7 @@ async fn copy_prefix(
             Ok(Exit::Done)
         }
     };
+
     tally
         .replaced
         .moved_from((options.action == CopyAction::Move).then_some(from))
@@ -291,6 +313,7 @@ async fn copy_prefix(
 }
 
 impl CopyTally {
+    /// Counts and prints the outcome of a finished task, or returns its error.
     fn record_result(
         &mut self,
         joined: Result<(Result<CopyOutcome, Error>, Vec<u8>), JoinError>,
@@ -298,6 +321,7 @@ impl CopyTally {
     ) -> Result<(), Error> {
         let (outcome, key) = joined.expect("a copy does not panic");
         let outcome = outcome?;
+
         match outcome {
             CopyOutcome::Written { replaced, .. } => {
                 self.done += 1;
@@ -328,11 +352,12 @@ impl CopyOutcome {
     }
 }
 
-/// The keys below `to` that have other contents than their sources.
+/// Finds the existing keys below `to` whose contents differ from those of their sources.
 async fn would_replace(client: &Client, from: &[u8], to: &[u8]) -> Result<ChangedKeys, Error> {
     let mut listing = client.list(from, b"", None).with_hashes();
     let mut lookup = RemoteLookup::new(client.clone(), to);
     let mut changes = ChangedKeys::default();
+
     while let Some(page) = listing.next_page().await? {
         for item in page {
             if let Some(old) = lookup.find(&[to, &item.key[from.len()..]].concat()).await?
@@ -345,24 +370,27 @@ async fn would_replace(client: &Client, from: &[u8], to: &[u8]) -> Result<Change
     Ok(changes)
 }
 
-/// Fails if the target bucket would delete some of these keys right away, or newer ones for them.
+/// Fails if the target bucket would evict some of the copies right away, or newer keys to make room for them.
 async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: CopyAction) -> Result<(), Error> {
     let evicting = EvictingBuckets::find(client).await?;
     let Some(bucket) = evicting.bucket_of(to, 0) else { return Ok(()) };
     if action == CopyAction::Move && evicting.bucket_of(from, 0) == Some(bucket) {
         return Ok(());
     }
+
     let time_of = |item: &Item| item.written.map_or(0, |written| written.ms);
     let mut listing = client.list(from, b"", None);
     let mut files = Vec::new();
     while let Some(page) = listing.next_page().await? {
         files.extend(page.iter().map(|item| DatedFile { bytes: item.meta.size, time_ms: time_of(item) }));
     }
+
     let copied_files: &[DatedFile] = if action == CopyAction::Copy { &files } else { &[] };
     let copied_sizes = copied_files.iter().map(|file| file.bytes);
     let shared_min_bytes = stored_again_below(feature_level(client).await, copied_sizes);
     let describe = |file: DatedFile| IncomingFile { bucket, file, needs_disk: file.bytes < shared_min_bytes };
     let incoming: Vec<_> = files.into_iter().map(describe).collect();
+
     let skipped = evicting.skipped(&incoming, to, |item, _| time_of(item)).await?;
     match skipped.into_iter().filter(|is_skipped| *is_skipped).count() {
         0 => Ok(()),
@@ -379,6 +407,7 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: CopyAct
     }
 }
 
+/// Returns whether `prefix` is in a bucket with a trash; false if the buckets cannot be listed.
 async fn has_trash(client: &Client, prefix: &[u8]) -> bool {
     let buckets = crate::folders::buckets_for_hint(client).await.unwrap_or_default();
     crate::folders::bucket_of(&buckets, prefix).is_some_and(|bucket| bucket.trash_s > 0)
@@ -388,6 +417,7 @@ async fn feature_level(client: &Client) -> u32 {
     ClusterView::of(&client.survey(SURVEY_TIMEOUT).await).feature_level
 }
 
+/// Reads a key's current metadata and the hash of its value. Returns `None` if the key does not exist.
 async fn fetch_item(client: &Client, key: &[u8]) -> Result<Option<Item>, Error> {
     let (meta, hash) = match client.get(key).await? {
         Some(Value::Inline(meta, value)) => (meta, Some(*blake3::hash(&value).as_bytes())),
@@ -397,7 +427,9 @@ async fn fetch_item(client: &Client, key: &[u8]) -> Result<Option<Item>, Error> 
     Ok(Some(Item { key: key.to_vec().into(), meta, written: None, hash }))
 }
 
-/// Copies or moves one key. `source`, and `old` under the new key, are as the caller has seen them.
+/// Copies or moves one key, and tries again if the source changes meanwhile.
+///
+/// `source` and `old`, the existing value at `to`, are as the caller last saw them.
 async fn copy_key(
     client: &Client,
     source: &Item,
@@ -407,18 +439,20 @@ async fn copy_key(
 ) -> Result<CopyOutcome, Error> {
     let from = &source.key[..];
     let mut known_source = Some(source.clone());
-    // The revision of the new key that this may overwrite.
+    // With --no-clobber, the only revision of the target that may be overwritten.
     let mut expected_revision = old.map(|old| old.meta.modify_revision);
     let mut outcome = CopyOutcome::SourceAbsent;
+
     for _ in 0..ATTEMPTS_MAX {
         let source = match known_source.take() {
             Some(source) => source,
             None => match fetch_item(client, from).await? {
                 Some(source) => source,
-                // It may have been deleted after it was copied.
+                // An earlier attempt may have copied the source before it was deleted.
                 None => return Ok(outcome),
             },
         };
+
         let replaced = match (&outcome, old) {
             (CopyOutcome::Written { replaced: true, .. }, _) => true,
             (_, Some(old)) => differ(client, &source, old).await,
@@ -427,6 +461,7 @@ async fn copy_key(
         if replaced && options.no_clobber {
             return Ok(CopyOutcome::Kept(old.map(|old| old.meta)));
         }
+
         let condition =
             options.no_clobber.then_some(expected_revision.map_or(Condition::Absent, Condition::Revision));
         let revision = source.meta.modify_revision;
@@ -450,11 +485,14 @@ async fn copy_key(
         if options.action == CopyAction::Copy {
             return Ok(outcome);
         }
+
+        // Finish the move. If the source has a newer value by now, the next attempt copies that.
         match client.delete(from, Some(Condition::Revision(revision))).await? {
             Deleted::Done | Deleted::Absent => return Ok(outcome),
             Deleted::ConditionFalse(_) => {}
         }
     }
+
     let message = format!("{} keeps changing", escape(from));
     Err(Error::new(Kind::NotExecuted, message, "try again when nobody writes to it").because(Reason::Changed))
 }

@@ -4,8 +4,8 @@
 //! the count has a higher revision and is kept. Keys can also be selected by their age; then it is no error
 //! if there are none, because such a command runs again and again.
 //!
-//! With `-r`, a name stands for the prefix `NAME/`, never for `NAME`, which would also match `NAME2/`. `--prefix NAME`
-//! does match both, and says so.
+//! With `-r`, a name stands for the prefix `NAME/`, never for `NAME`, which would also match `NAME2/`.
+//! `--prefix NAME` does match both, and warns of these *neighbours* of the folder.
 
 use std::io::IsTerminal;
 
@@ -28,7 +28,6 @@ use crate::{
 };
 use client::{Client, Condition, Deleted, Error, Item, Kind};
 
-/// Maximum number of concurrent deletes.
 const CONCURRENT_DELETES_MAX: usize = 16;
 
 #[derive(clap::Args)]
@@ -75,6 +74,7 @@ enum DeleteMode {
 }
 
 impl Delete {
+    /// Chooses the mode for `-r` and `--prefix`. Fails if it would have to ask and there is no terminal.
     fn mode(&self) -> Result<DeleteMode, Error> {
         if self.dry_run {
             Ok(DeleteMode::DryRun)
@@ -94,6 +94,7 @@ pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Res
     Ok(if force && exit == Exit::No { Exit::Done } else { exit })
 }
 
+/// Checks that the options fit together, then deletes the folders, keys or prefix that they name.
 async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let condition = args.condition.condition();
     if condition.is_some() && (args.prefix.is_some() || args.keys.len() != 1) {
@@ -103,16 +104,19 @@ async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> R
     if args.trust_clock && !selection.is_needed() {
         return Err(usage("--trust-clock requires an age", "add --older-than TIME or --newer-than TIME"));
     }
+
     if args.recursive {
         return delete_folders(&args, selection, settings, console).await;
     }
     if selection.is_needed() && args.prefix.is_none() {
         return Err(usage("selecting by age requires a prefix", "add --prefix PREFIX"));
     }
+
     let Some(prefix) = &args.prefix else {
         if args.dry_run {
             return Err(usage("--dry-run requires -r or --prefix", "`rusty-kv stat KEY` shows a single key"));
         }
+
         let client = connect(settings).await?;
         let mut exit = Exit::Done;
         let mut printed = Ok(());
@@ -121,14 +125,14 @@ async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> R
             match delete_key(&client, &key, condition, console).await {
                 Ok(Exit::Done) => {}
                 Ok(other) => exit = other,
-                // The key is deleted, but this could not be reported. The other keys are deleted all the
-                // same.
+                // Only printing the result failed, so go on with the other keys.
                 Err(error) if error.kind == Kind::File => printed = Err(error),
                 Err(error) => return Err(error),
             }
         }
         return if exit == Exit::Done { printed.map(|()| exit) } else { console.answer(exit, printed) };
     };
+
     if prefix.0.is_empty() && !args.all {
         return Err(usage("an empty prefix matches every key", "add --all to confirm"));
     }
@@ -136,7 +140,7 @@ async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> R
     delete_selected(&connect(settings).await?, &prefix.0, selection, mode, console).await
 }
 
-/// `-r`. As for the system's `rm`, a name that is no folder may be a single key.
+/// Handles `-r`: deletes each named folder. As with `rm -r`, a name may also be a single key.
 async fn delete_folders(
     args: &Delete,
     selection: AgeFilter,
@@ -148,6 +152,7 @@ async fn delete_folders(
     }
     let mode = args.mode()?;
     let client = connect(settings).await?;
+
     let mut exit = Exit::Done;
     for name in args.keys.iter().map(|name| &name.0) {
         let is_folder =
@@ -165,7 +170,7 @@ async fn delete_folders(
     Ok(exit)
 }
 
-/// A name after `-r` that is no folder.
+/// Deletes a single key that was named with `-r`, without asking. A dry run only reports it.
 async fn delete_file(
     client: &Client,
     key: &[u8],
@@ -180,6 +185,7 @@ async fn delete_file(
         }
         return Ok(exit);
     }
+
     let result = if target.old.is_some() { "done" } else { "absent" };
     console.json(&json_output::Write { dry_run: true, ..json_output::write(key, result, None) })?;
     if target.old.is_none() {
@@ -188,6 +194,7 @@ async fn delete_file(
     console.would("delete", key).map(|()| Exit::Done)
 }
 
+/// Deletes one key and reports the result, with a hint if the name turns out to be a folder.
 async fn delete_key(
     client: &Client,
     key: &[u8],
@@ -200,10 +207,12 @@ async fn delete_key(
         Deleted::ConditionFalse(meta) => return condition_false(key, meta, console),
     };
     console.json(&json_output::write(key, result, None))?;
+
     if result == "done" {
         console.message(&format!("deleted {}", escape(key)));
         return Ok(Exit::Done);
     }
+
     let hint = if is_folder(client, key, console).await {
         let folder = quote(&escape(&as_folder(key.to_vec())));
         format!("; `rusty-kv delete --prefix {folder}` deletes all keys below it")
@@ -225,6 +234,8 @@ pub async fn delete_prefix(
         .await
 }
 
+/// Counts the keys that begin with `prefix` and pass the age filter. Then, depending on `mode`, asks for
+/// confirmation and deletes them.
 async fn delete_selected(
     client: &Client,
     prefix: &[u8],
@@ -242,6 +253,7 @@ async fn delete_selected(
     if let Some(warning) = selected.neighbours_warning(prefix) {
         console.warn(&warning);
     }
+
     let question = format!(
         "{} with \"{}\"{}",
         if count == 1 { "1 key begins".into() } else { format!("{count} keys begin") },
@@ -259,6 +271,7 @@ async fn delete_selected(
         console.message("nothing was deleted");
         return Ok(Exit::Done);
     }
+
     let mut tally = DeleteTally::default();
     if mode == DeleteMode::DryRun {
         tally.deleted = count;
@@ -270,10 +283,12 @@ async fn delete_selected(
             format!("{} ({} of {} deleted before)", error.message, tally.deleted, counted(count, "key"));
         return Err(Error { message, ..error });
     }
+
     let mut object =
         json_output::with("prefix", prefix, json!({"deleted": tally.deleted, "kept": tally.kept}));
     object.extend((mode == DeleteMode::DryRun).then(|| ("dry_run".into(), true.into())));
     console.json(&object)?;
+
     let kept =
         if tally.kept > 0 { format!("; kept {} written meanwhile", tally.kept) } else { String::new() };
     if count == 0 && !selection.is_needed() {
@@ -288,28 +303,31 @@ async fn delete_selected(
 #[derive(Default)]
 struct DeleteTally {
     deleted: u64,
+    /// The number of keys that were kept because they were written after the count.
     kept: u64,
     changes: ChangedKeys,
 }
 
-/// The keys that are selected.
+/// A summary of the keys that match a prefix and an age filter.
 #[derive(Default)]
 struct SelectedKeys {
     keys: u64,
-    /// The highest modify revision.
+    /// The highest modify revision among the keys.
     newest_revision: u64,
-    /// How many only begin like the folder `PREFIX/`, and the first of these.
+    /// How many of the keys begin with the prefix, but lie outside the folder `PREFIX/`.
     neighbours: u64,
     first_neighbour: Option<Vec<u8>>,
-    /// Whether that folder has keys, selected or not.
+    /// Whether the folder `PREFIX/` has keys, selected or not.
     is_folder: bool,
 }
 
 impl SelectedKeys {
+    /// Returns a warning if the prefix names a folder, but also selects keys outside it.
     fn neighbours_warning(&self, prefix: &[u8]) -> Option<String> {
         if !self.is_folder {
             return None;
         }
+
         let first = escape(self.first_neighbour.as_ref()?);
         let folder = escape(&as_folder(prefix.to_vec()));
         Some(format!(
@@ -321,6 +339,7 @@ impl SelectedKeys {
     }
 }
 
+/// Counts the keys that begin with `prefix` and pass the age filter, and calls `on_selected` for each.
 async fn count_selected(
     client: &Client,
     prefix: &[u8],
@@ -330,6 +349,7 @@ async fn count_selected(
     let mut selected = SelectedKeys::default();
     let folder = as_folder(prefix.to_vec());
     let mut listing = client.list(prefix, b"", None);
+
     while let Some(page) = listing.next_page().await? {
         for item in page {
             let is_inside = item.key.starts_with(&folder);
@@ -337,6 +357,7 @@ async fn count_selected(
             if !selection.has(&item, listing.now()) {
                 continue;
             }
+
             on_selected(&item.key)?;
             selected.keys += 1;
             selected.newest_revision = selected.newest_revision.max(item.meta.modify_revision);
@@ -349,6 +370,8 @@ async fn count_selected(
     Ok(selected)
 }
 
+/// Lists the selected keys again and deletes them, except those written after `newest_revision`. After an
+/// error, `tally` has the results collected so far.
 async fn delete_counted(
     client: &Client,
     prefix: &[u8],
@@ -358,6 +381,7 @@ async fn delete_counted(
 ) -> Result<(), Error> {
     let mut listing = client.list(prefix, b"", None);
     let mut tasks = JoinSet::new();
+
     while let Some(page) = listing.next_page().await? {
         let now = listing.now();
         tally.changes.listed_at(now);
@@ -369,6 +393,7 @@ async fn delete_counted(
                 tally.kept += 1;
                 continue;
             }
+
             if tasks.len() == CONCURRENT_DELETES_MAX {
                 record_result(&mut tasks, tally).await?;
             }
@@ -378,18 +403,21 @@ async fn delete_counted(
             });
         }
     }
+
     while !tasks.is_empty() {
         record_result(&mut tasks, tally).await?;
     }
     Ok(())
 }
 
+/// Waits for one of the running deletes, if there is any, and counts its result.
 async fn record_result(
     tasks: &mut JoinSet<(Result<Deleted, Error>, Item)>,
     tally: &mut DeleteTally,
 ) -> Result<(), Error> {
     let Some(joined) = tasks.join_next().await else { return Ok(()) };
     let (deleted, item) = joined.expect("a delete does not panic");
+
     match deleted? {
         Deleted::Done => {
             tally.deleted += 1;

@@ -1,4 +1,4 @@
-//! `discover`: every node that mDNS sees.
+//! `discover`: lists the nodes that announce themselves by mDNS.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use client::{
 /// Time for two queries and their answers.
 const DISCOVERY_TIME: Duration = Duration::from_millis(2_500);
 
-/// A node seen by mDNS.
+/// The JSON form of a node seen by mDNS.
 #[derive(Serialize)]
 pub struct Node {
     pub node_id: String,

@@ -55,13 +55,14 @@ pub struct Recover {
     pub data_dir: Option<PathBuf>,
 }
 
-/// What is left of a cluster.
+/// The JSON form of the report: the old cluster's nodes, and how far the data of each reaches.
 #[derive(Serialize)]
 pub struct Recovery {
     pub cluster_name: String,
     pub nodes: Vec<Survivor>,
 }
 
+/// A node of the old cluster in the JSON report, whether or not it still answers.
 #[derive(Serialize)]
 pub struct Survivor {
     pub node_id: String,
@@ -74,15 +75,18 @@ pub struct Survivor {
     pub reaches: Option<u64>,
 }
 
+/// Shows what may be lost, asks for the cluster's name as confirmation, and lets `rusty-kvd` recover.
 pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    // Without a terminal, this shows what may be lost and does nothing more.
+    // Without a terminal or --yes, the command shows what may be lost and does nothing more.
     let can_confirm = args.yes.is_some() || std::io::stdin().is_terminal();
     let own = StoppedNode::examine(program(), args.data_dir.clone()).await;
     let survey = survey_survivors(settings, &own).await?;
+
     if survey.silent.iter().any(|(_, miss)| matches!(miss, NodeError::Foreign(Reason::Removed, _))) {
         let message = "the node of this machine was removed from its cluster, which continues without it";
         return Err(rejected(message, Reason::Removed));
     }
+
     let view = ClusterView::of(&survey);
     if let Some(why) = reason_to_refuse(&view) {
         return Err(Error::new(
@@ -95,6 +99,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
         // Without a terminal and --yes, released versions exit with the code of a usage error.
         return Err(if can_confirm { trouble.clone() } else { usage(&trouble.message, &trouble.next) });
     }
+
     let nodes = old_members(&view, &own);
     if console.is_json() {
         console.object(&recovery(&nodes, &view, &own))?;
@@ -106,6 +111,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     {
         return Err(error);
     }
+
     let name = match args.yes {
         Some(name) => name,
         None if !can_confirm => return Err(unconfirmed_error()),
@@ -119,6 +125,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
         let called = real_name.map(|real_name| format!(" (it is called {real_name})")).unwrap_or_default();
         return Err(usage(&format!("that is not the cluster's name{called}"), "nothing was changed"));
     }
+
     run_recovery(&name, args.data_dir.as_deref(), console).await
 }
 
@@ -129,13 +136,14 @@ fn unconfirmed_error() -> Error {
     )
 }
 
-/// The answers of all nodes in reach, of which there may be none. The nodes that this machine's node
-/// remembers are asked as well.
+/// Asks all reachable nodes for their status, including those that this machine's node remembers. The survey
+/// is empty if no address is known.
 async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Survey, Error> {
     let survey_timeout = SURVEY_TIMEOUT;
     let deadline = Instant::now() + settings.timeout.unwrap_or(survey_timeout);
     let cluster = own.cluster_id.map(|id| id.to_string()).or(settings.cluster.clone());
     let mut settings = Settings { cluster, login: own.login.clone(), ..settings.clone() };
+
     let mut peers = match settings.peers.take() {
         Some(peers) => peers,
         None => match connect(&settings).await {
@@ -149,21 +157,25 @@ async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Surv
     if peers.is_empty() {
         return Ok(Survey::default());
     }
+
     let client = connect(&Settings { peers: Some(peers), ..settings }).await?;
     Ok(client.survey(time_until(deadline).min(survey_timeout)).await)
 }
 
-/// Why there is nothing to recover.
+/// Explains why the cluster needs no recovery: it has a leader, and it serves or a quorum answers. Returns
+/// `None` if the recovery may proceed.
 fn reason_to_refuse(view: &ClusterView) -> Option<String> {
     let serves = !matches!(view.verdict, Verdict::Unavailable { .. });
     let (voters, up) = count_voters(view);
     if !serves && up < quorum(voters) {
         return None;
     }
+
     let leader = view.leader_id?;
     Some(format!("the cluster has a leader, {}, and {up} of {voters} voters answer", view.label(leader)))
 }
 
+/// Returns the number of voters, and how many of them answer.
 fn count_voters(view: &ClusterView) -> (usize, usize) {
     (view.voters().count(), view.voters().filter(|voter| voter.status.is_some()).count())
 }
@@ -173,7 +185,7 @@ struct OldMember {
     node_id: u64,
     name: String,
     label: String,
-    /// `None` if no node in reach knows.
+    /// Whether the node is a voter; `None` if no reachable node knows.
     voter: Option<bool>,
     extent: DataExtent,
 }
@@ -181,10 +193,11 @@ struct OldMember {
 /// How far a node's data reaches.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DataExtent {
+    /// The node answers, and its data reaches this log index.
     To(u64),
-    /// The node of this machine, which is stopped.
+    /// The node of this machine, which is stopped, with its last log index if that is known.
     Here(Option<u64>),
-    /// It does not answer.
+    /// The node does not answer.
     Silent,
 }
 
@@ -201,7 +214,7 @@ impl DataExtent {
     }
 }
 
-/// The members as the nodes in reach know them, or else as the node of this machine remembers them.
+/// Lists the members as the reachable nodes know them, or else as this machine's node remembers them.
 fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
     let extent = |member: &MemberView| {
         if own.node_id == Some(member.node_id) {
@@ -220,6 +233,7 @@ fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
         extent: extent(member),
     };
     let mut nodes: Vec<OldMember> = view.members.iter().map(member).collect();
+
     let remembered_member = |node_id: u64, name: &str, extent: DataExtent| OldMember {
         node_id,
         name: name.into(),
@@ -235,11 +249,12 @@ fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
     if let Some(node_id) = own.node_id.filter(|own| nodes.iter().all(|node| node.node_id != *own)) {
         nodes.push(remembered_member(node_id, &own.name, DataExtent::Here(own.last_index)));
     }
+
     nodes.sort_by_key(|node| node.node_id);
     nodes
 }
 
-/// The error if it is better to recover from another node.
+/// Returns an error if another node is known to have a longer log than this machine's node.
 fn better_node_error(nodes: &[OldMember], own: &StoppedNode) -> Option<Error> {
     let here = own.last_index?;
     let (other, index) = longest_log(nodes).filter(|(_, index)| *index > here)?;
@@ -254,6 +269,7 @@ fn better_node_error(nodes: &[OldMember], own: &StoppedNode) -> Option<Error> {
     ))
 }
 
+/// Returns the node whose data is known to reach furthest, and that index. This machine's node wins a tie.
 fn longest_log(nodes: &[OldMember]) -> Option<(&OldMember, u64)> {
     nodes
         .iter()
@@ -273,6 +289,7 @@ fn recovery(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> Recov
     Recovery { cluster_name, nodes: nodes.iter().map(survivor).collect() }
 }
 
+/// Formats a table of the nodes, followed by warnings about what a recovery would lose.
 fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String {
     let row = |node: &OldMember| {
         let kind = node.voter.map_or("-", |voter| if voter { "voter" } else { "learner" });
@@ -290,6 +307,7 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
         rows.push(["-", "-", "-", "this machine (stopped)"].map(String::from));
     }
     let mut text = table(["NAME", "ID", "KIND", "LAST INDEX"], rows);
+
     let any_answers = nodes.iter().any(|node| matches!(node.extent, DataExtent::To(_)));
     if !any_answers {
         text += "No other node answers. Everything that the node of this machine does not hold is lost.\n";
@@ -310,6 +328,7 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
             silent.join(", ")
         );
     }
+
     match longest_log(nodes) {
         Some((node, index)) if node.extent.is_here() && any_answers => {
             text += &format!("No reachable node holds more than the one of this machine ({index}).\n");
@@ -334,6 +353,7 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
              continue.\n"
         );
     }
+
     let (voters, up) = count_voters(view);
     if voters > 0 && up >= quorum(voters) {
         text += &format!(
@@ -341,11 +361,13 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
              that first.\n"
         );
     }
+
     text += "Revocations that this node has missed are lost too. Afterwards, see `rusty-kv login list` and `rusty-kv \
              key list`, and repeat them: logins and access keys do not expire.\n";
     text + "All other nodes must then be restarted with empty data directories."
 }
 
+/// Runs `rusty-kvd --recover-accept-loss` for the cluster called `name`, and passes its exit code on.
 async fn run_recovery(name: &str, data_dir: Option<&Path>, console: &Console) -> Result<Exit, Error> {
     let mut arguments = vec!["--recover-accept-loss".to_string(), name.to_string()];
     if let Some(dir) = data_dir {
@@ -355,6 +377,7 @@ async fn run_recovery(name: &str, data_dir: Option<&Path>, console: &Console) ->
         let next = format!("on the machine where it is installed, type: rusty-kvd {}", quoted(&arguments));
         return Err(Error::new(Kind::File, "rusty-kvd is neither beside this program nor in PATH", next));
     };
+
     let mut command = Command::new(&program);
     command.arg("--recover-accept-loss").arg(name).stdin(Stdio::null());
     if let Some(dir) = data_dir {
@@ -364,6 +387,7 @@ async fn run_recovery(name: &str, data_dir: Option<&Path>, console: &Console) ->
         .await
         .expect("waiting for a program does not panic");
     let status = status.map_err(|error| Error::file(format!("cannot run {}", program.display()), error))?;
+
     let Some(code) = status.code() else {
         console.warn("rusty-kv: rusty-kvd was killed");
         return Ok(Exit::Unknown);
@@ -387,7 +411,7 @@ pub fn program() -> Option<PathBuf> {
     beside.into_iter().chain(built).chain(installed).find(|file| file.is_file())
 }
 
-/// The words as they are typed in a shell.
+/// Joins the words into a command line, quoted for a shell where necessary.
 fn quoted(words: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
     let quote = |word: &String| {

@@ -1,4 +1,8 @@
-//! `cluster set`: stores what cameras rely on in the cluster, and names the boards that will not follow.
+//! `cluster set`: stores the settings that cameras rely on in the cluster: the shared address, the shared
+//! name and the FTP port. Without options, it only shows them.
+//!
+//! A value in a board's own files or flags *overrides* the cluster's, so the command names such boards. The
+//! *holder* is the board that currently has the shared address.
 
 use std::{
     net::Ipv4Addr,
@@ -23,7 +27,7 @@ use client::{Client, Error, view::ClusterView};
 
 /// How long the boards may take to apply a change before it is shown anyway.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(3);
-/// The same for taking an address, which usually needs five seconds.
+/// How long to wait for a board to take the shared address, which usually needs five seconds.
 const HOLDER_TIMEOUT: Duration = Duration::from_secs(15);
 
 const OFF: &str = "off";
@@ -48,11 +52,11 @@ pub struct SetCluster {
     pub force: bool,
 }
 
-/// A board with values of its own.
+/// A board whose own files or flags override the cluster's settings.
 #[derive(Serialize)]
 struct BoardOverride {
     board: String,
-    /// Such as `--ftp 21`.
+    /// The board's values in the form of flags, such as `--ftp 21`.
     values: Vec<String>,
 }
 
@@ -64,6 +68,7 @@ pub async fn run(args: SetCluster, settings: &Settings, console: &Console) -> Re
         router_id: args.router_id,
     };
     let client = connect(settings).await?;
+
     let mut old = SharedSettings::default();
     let view = if requested == SharedSettings::default() {
         survey::formed_cluster(&client).await?
@@ -76,10 +81,12 @@ pub async fn run(args: SetCluster, settings: &Settings, console: &Console) -> Re
             .await?;
         wait_until_applied(&client, &requested).await
     };
+
     let values = requested.clone().or(failover(&view).cluster().clone());
     let only_in_files = values_in_files(&view).missing_from(&values);
     let values = values.enabled();
     let overrides = overrides(&view);
+
     let printed = print(&values, &only_in_files, &overrides, console);
     report_changes(&old, &requested, console);
     if let Some(address) = &values.address {
@@ -90,13 +97,14 @@ pub async fn run(args: SetCluster, settings: &Settings, console: &Console) -> Re
     console.answer(Exit::Done, printed)
 }
 
-/// Waits for the boards, so that the next command finds the new values and a holder wherever it asks. The change is made,
-/// so nothing here is an error.
+/// Waits until the boards have the new values and the address has a holder, so that the next command sees
+/// both wherever it asks. Returns the last view even after a timeout, because the change is committed.
 async fn wait_until_applied(client: &Client, requested: &SharedSettings) -> ClusterView {
     let started = Instant::now();
     loop {
         sleep(POLL_INTERVAL).await;
         let view = ClusterView::of(&client.survey(FOLLOW_TIMEOUT).await);
+
         let is_applied = endpoints(&view)
             .map(SharedEndpoint::of_cluster)
             .all(|known| requested.clone().or(known.clone()).enabled() == known);
@@ -112,6 +120,7 @@ fn endpoints(view: &ClusterView) -> impl Iterator<Item = &SharedEndpoint> {
     FailoverStatus::reports(view).into_iter().filter_map(|(_, report)| report)
 }
 
+/// Returns the label of a board that holds `address`, if any does.
 fn holder<'a>(view: &'a ClusterView, address: &str) -> Option<&'a str> {
     let holds = |shared: &SharedEndpoint| shared.holds_address && shared.address == address;
     FailoverStatus::reports(view).into_iter().find_map(|(board, report)| holds(report?).then_some(board))
@@ -126,13 +135,15 @@ fn may_get_holder(view: &ClusterView, address: &str) -> bool {
     !address.is_empty() && has_service && holder(view, address).is_none()
 }
 
-/// The values in the boards' own files and flags. Where they differ, cameras get those of the holder.
+/// Merges the values in the boards' own files and flags. Where they differ, the holder's win, because cameras
+/// get those.
 fn values_in_files(view: &ClusterView) -> SharedSettings {
     let mut boards: Vec<_> = endpoints(view).collect();
     boards.sort_by_key(|shared| !shared.holds_address);
     boards.iter().map(|shared| shared.own().enabled()).fold(SharedSettings::default(), SharedSettings::or)
 }
 
+/// Warns of each replaced value that cameras may still be using.
 fn report_changes(old: &SharedSettings, requested: &SharedSettings, console: &Console) {
     for ((label, old), (_, new)) in camera_values(old).into_iter().zip(camera_values(requested)) {
         if let Some((old, new)) = old.zip(new)
@@ -152,12 +163,14 @@ fn report_holder(view: &ClusterView, address: &str, console: &Console) {
     }
 }
 
+/// Warns of values in the boards' own files, and says how to switch to the cluster's.
 fn report_overrides(only_in_files: &SharedSettings, overrides: &[BoardOverride], console: &Console) {
     if let Some(command) = only_in_files.command() {
         console.warn(&clean(&format!(
             "deleting a value that is only in the boards' files turns it off; to keep it, first run `{command}`"
         )));
     }
+
     for BoardOverride { board, values } in overrides {
         console.warn(&clean(&format!(
             "{board} overrides the cluster with its own {}; to follow, delete that in /etc/rusty-kv or its flags, and \
@@ -167,6 +180,7 @@ fn report_overrides(only_in_files: &SharedSettings, overrides: &[BoardOverride],
     }
 }
 
+/// Names the boards that cannot use a setting, cannot take the address, or do not answer.
 fn report_boards(view: &ClusterView, console: &Console) {
     let failover = failover(view);
     for board in failover.bad_values() {
@@ -178,6 +192,7 @@ fn report_boards(view: &ClusterView, console: &Console) {
             board.name, board.why, board.advice
         )));
     }
+
     if view.leader().is_none() {
         console.warn("no leader answers, so these values may be out of date");
         return;
@@ -190,7 +205,8 @@ fn report_boards(view: &ClusterView, console: &Console) {
     }
 }
 
-/// Includes equal values, because those boards would miss the next change.
+/// Lists the boards with values of their own. Values equal to the cluster's count too, because such a board
+/// would miss the next change.
 fn overrides(view: &ClusterView) -> Vec<BoardOverride> {
     let boards = FailoverStatus::reports(view).into_iter().filter_map(|(board, report)| {
         let values = report?.own().flags().iter().map(|(flag, value)| format!("{flag} {value}")).collect();
@@ -199,7 +215,7 @@ fn overrides(view: &ClusterView) -> Vec<BoardOverride> {
     boards.filter(|board| !board.values.is_empty()).collect()
 }
 
-/// The label and the text of each value that is entered in cameras.
+/// Returns the label and the text of each value that users enter in cameras.
 fn camera_values(values: &SharedSettings) -> [(&'static str, Option<String>); 3] {
     [
         ("shared address", values.address.clone()),
@@ -223,11 +239,13 @@ fn print(
             "overrides": overrides,
         }));
     }
+
     let mut lines = Vec::new();
     for ((label, stored), (_, own)) in camera_values(values).into_iter().zip(camera_values(only_in_files)) {
         lines.push((label, stored.or(own.map(|own| format!("{own} (only in the boards' files)")))));
     }
     lines.extend(values.router_id.map(|id| ("router id", Some(id.to_string()))));
+
     let lines = lines
         .iter()
         .map(|(label, value)| format!("{label:16}{}\n", clean(value.as_deref().unwrap_or("off"))));
@@ -239,7 +257,8 @@ fn parse_address(text: &str) -> Result<String, &'static str> {
     or_off(text, address).ok_or("expected an IPv4 address such as 192.168.1.50, or off")
 }
 
-/// An empty variable in a script must not turn the name off.
+/// Parses a name with or without `.local`. An empty one is an error, so that an unset variable in a script
+/// does not turn the name off.
 fn parse_name(text: &str) -> Result<String, &'static str> {
     let name = text.strip_suffix(".local").unwrap_or(text);
     or_off(text, (!name.is_empty()).then(|| name.to_owned())).ok_or("expected a name such as cams, or off")
@@ -255,6 +274,7 @@ fn parse_router_id(text: &str) -> Result<u32, &'static str> {
     or_off(text, id).ok_or("expected a number from 1 to 255, or off")
 }
 
+/// Returns `parsed`, or for `off` the empty string or 0, which turns a setting off.
 fn or_off<T: Default>(text: &str, parsed: Option<T>) -> Option<T> {
     if text == OFF { Some(T::default()) } else { parsed }
 }

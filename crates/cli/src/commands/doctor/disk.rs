@@ -25,13 +25,13 @@ use crate::commands::doctor::{
 const WRITES: usize = 16;
 const WRITE_BYTES: usize = 4096;
 
-/// On a healthy card all writes end long before this.
+/// No further write starts after this time. On a healthy card, all writes end long before it.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
 /// Environment variables of the measuring process: the directory, and the time in milliseconds.
 const DIR_VARIABLE: &str = "RUSTY_KV_MEASURED_DIR";
 const BUDGET_VARIABLE: &str = "RUSTY_KV_MEASURED_FOR_MS";
 
-/// Lets a separate process measure, and waits for it no longer than `time_limit`.
+/// Times synced writes to `dir` in a child process, and waits for it no longer than `time_limit`.
 pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
     let budget = (time_limit / 4).min(WRITE_TIME_MAX);
     let hidden = |why: String| {
@@ -41,6 +41,7 @@ pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
         Ok(this_program) => this_program,
         Err(error) => return hidden(error.to_string()),
     };
+
     let start = Instant::now();
     let mut command = Command::new(this_program);
     command.arg("doctor").env(DIR_VARIABLE, dir).env(BUDGET_VARIABLE, budget.as_millis().to_string());
@@ -51,14 +52,15 @@ pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
     }
 }
 
-/// In the measuring process, this measures and returns the result. `None` in any other process.
+/// If `measure` started this process, times the writes and returns the result. Otherwise returns `None`.
 pub fn measured_for_parent() -> Option<Result<Syncs, NoSyncs>> {
     let dir = std::env::var_os(DIR_VARIABLE)?;
     let budget = Duration::from_millis(std::env::var(BUDGET_VARIABLE).ok()?.parse().ok()?);
     Some(measure_here(Path::new(&dir), budget))
 }
 
-/// One sync may take as long as the disk hangs.
+/// Times the writes in this process, and tells a failing disk from one that merely cannot be measured. If the
+/// disk hangs, this blocks regardless of `budget`.
 fn measure_here(dir: &Path, budget: Duration) -> Result<Syncs, NoSyncs> {
     time_writes(dir, budget).map_err(|error| {
         let why = format!("cannot write to {}: {error}", dir.display());
@@ -79,6 +81,7 @@ fn measure_here(dir: &Path, budget: Duration) -> Result<Syncs, NoSyncs> {
 fn time_writes(dir: &Path, budget: Duration) -> io::Result<Syncs> {
     let mut file = create_unnamed_file(dir)?;
     let deadline = Instant::now() + budget;
+
     let mut times_ms = Vec::new();
     while times_ms.len() < WRITES && (times_ms.is_empty() || Instant::now() < deadline) {
         let start = Instant::now();
@@ -86,6 +89,7 @@ fn time_writes(dir: &Path, budget: Duration) -> io::Result<Syncs> {
         file.sync_data()?;
         times_ms.push(start.elapsed().as_millis() as u64);
     }
+
     times_ms.sort_unstable();
     Ok(Syncs { median_ms: times_ms[times_ms.len() / 2], longest_ms: times_ms[times_ms.len() - 1] })
 }
@@ -108,9 +112,11 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path().join("data");
         fs::create_dir(&dir).unwrap();
+
         let syncs = measure_here(&dir, BUDGET).unwrap();
         assert!(syncs.median_ms <= syncs.longest_ms);
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
+
         fs::remove_dir(&dir).unwrap();
         assert!(
             matches!(measure_here(&dir, BUDGET), Err(NoSyncs::Hidden(hidden)) if hidden.why.contains("cannot write to"))

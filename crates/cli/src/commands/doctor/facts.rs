@@ -1,4 +1,4 @@
-//! What an examination has found, as plain data. The checks know nothing else.
+//! The facts that `doctor` has gathered, as plain data. They are the only input of the checks.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -11,6 +11,7 @@ use super::ufw::{FirewallRules, Subnet};
 use crate::alerts::AlertListResult;
 use client::{Error, Survey, find::Seen};
 
+/// Everything that is known about this machine, its node and the cluster.
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// `None` if the system did not answer in time.
@@ -22,31 +23,31 @@ pub struct Facts {
     pub discovered: Result<Vec<Seen>, Error>,
 }
 
-/// Something that could not be examined.
+/// The reason why something could not be examined, such as missing rights or a missing program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hidden {
     pub why: String,
-    /// How it can be examined: a command, or empty.
+    /// A command that makes the examination possible; empty if there is none.
     pub next: String,
 }
 
 /// Why there are no timings for a disk's writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NoSyncs {
+    /// The disk could not be measured, which says nothing about its health.
     Hidden(Hidden),
     /// The disk accepts no writes.
     Refused(String),
     /// A write did not end within this time.
-    Hangs {
-        waited_s: u64,
-    },
+    Hangs { waited_s: u64 },
 }
 
+/// The hardware and the operating system of this machine.
 #[derive(Clone, Debug, Default)]
 pub struct MachineFacts {
     /// The name that the firmware of a small board reports: `Raspberry Pi 5 Model B Rev 1.0`.
     pub board: Option<String>,
-    /// Whether this is a container. The machine around it is responsible for its clock and its power.
+    /// Whether this is a container, whose host is responsible for the clock and the power.
     pub is_container: bool,
     /// The architecture of the kernel: `aarch64`.
     pub kernel: Option<String>,
@@ -56,19 +57,19 @@ pub struct MachineFacts {
     pub features: BTreeSet<String>,
     pub page_bytes: u64,
     pub clock: ClockFacts,
-    /// As `vcgencmd get_throttled` reports it: bits 0 and 16 mean under-voltage now and since the start, bits
-    /// 3 and 19 the same for heat.
+    /// A Raspberry Pi's bits from `vcgencmd get_throttled`: 0 and 16 mean under-voltage now and since the
+    /// start, and 2 that the board is slowed down now. `None` on other machines, or if unknown.
     pub throttled: Option<u32>,
     pub wifi: Vec<WifiInterface>,
     /// Whether NetworkManager keeps trying to connect to the Wi-Fi; `None` if that does not apply.
     pub reconnects: Option<bool>,
-    /// The units of mirrors and backups that fail.
+    /// The names of the failing systemd units of mirrors and backups.
     pub failing_units: Vec<String>,
-    /// Whether its firewall `ufw` is on.
+    /// Whether the firewall `ufw` is on.
     pub has_firewall: bool,
-    /// Its rules, which only root may read.
+    /// The rules of `ufw`; `None` if they cannot be read, which takes root.
     pub firewall_rules: Option<FirewallRules>,
-    /// The IPv4 networks of its cable and Wi-Fi interfaces.
+    /// The IPv4 networks of the cable and Wi-Fi interfaces.
     pub subnets: Vec<Subnet>,
     /// Whether avahi-daemon lets no other program use mDNS.
     pub avahi_is_alone: bool,
@@ -80,13 +81,13 @@ pub struct MachineFacts {
 pub struct ClockFacts {
     /// Seconds since 1970.
     pub now_s: u64,
-    /// Whether a time server on the network has set it; `None` if unknown.
+    /// Whether a time server on the network has set the clock; `None` if unknown.
     pub is_synchronised: Option<bool>,
-    /// Whether a service keeps it set; `None` if unknown.
+    /// Whether a service for time synchronization is enabled; `None` if unknown.
     pub is_kept: Option<bool>,
 }
 
-/// An interface that is up.
+/// A Wi-Fi interface that is up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WifiInterface {
     pub interface: String,
@@ -98,21 +99,23 @@ pub struct WifiInterface {
 pub struct LocalNode {
     /// `None` if systemd knows no such service.
     pub service: Option<ServiceFacts>,
-    /// The node's own report; `None` if only root may ask it.
+    /// The node's own report. `None` if no socket was found: the node is stopped, or only root may see it.
     pub status_reply: Option<Result<StatusResponse, Error>>,
     /// The configuration in effect, or what is wrong with it; `None` if the node's program does not report
     /// it.
     pub config: Option<Result<Config, String>>,
-    /// Whether a program listens on its port.
+    /// Whether any program listens on the node's port; `None` if unknown.
     pub port_taken: Option<bool>,
+    /// The timings of test writes to the data directory; `None` without a configuration that names it.
     pub disk: Option<Result<Syncs, NoSyncs>>,
-    /// If the disk is short of space: the largest other files on it, with their sizes.
+    /// The size and path of the largest other files on the disk. Empty unless the disk is short of space.
     pub large_files: Vec<(u64, String)>,
-    /// What the cache of thumbnails takes on the disk; also 0 if that is unknown.
+    /// The disk space that the thumbnail cache takes; also 0 if that is unknown.
     pub thumbnail_bytes: u64,
 }
 
 impl LocalNode {
+    /// Returns whether the data directory is known to be in memory, where a reboot erases it.
     pub fn has_data_in_memory(&self) -> bool {
         match (&self.status_reply, &self.config) {
             (Some(Ok(status)), _) => status.health.is_some_and(|health| health.data_in_memory),
@@ -121,7 +124,7 @@ impl LocalNode {
         }
     }
 
-    /// The free bytes of its disk, and how many the node needs.
+    /// Returns the free bytes on the node's disk and its low mark, below which it refuses new data.
     pub fn space(&self) -> Option<(u64, u64)> {
         match (&self.status_reply, &self.config) {
             (Some(Ok(status)), _) => Some((status.free_bytes, status.low_mark_bytes)),
@@ -131,11 +134,12 @@ impl LocalNode {
     }
 }
 
+/// The state of `rusty-kv.service`, as systemd reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServiceFacts {
-    /// `active`, `activating`, `inactive`, `failed`, ...
+    /// systemd's `ActiveState`: `active`, `activating`, `inactive`, `failed`, ...
     pub state: String,
-    /// `running`, `auto-restart`, ...
+    /// systemd's `SubState`: `running`, `auto-restart`, ...
     pub detail: String,
     /// The status text that the service reports.
     pub status_text: String,
@@ -144,7 +148,7 @@ pub struct ServiceFacts {
     /// Restarts by systemd since the service was last started by hand.
     pub restarts: u64,
     pub starts_at_boot: bool,
-    /// Whether its data belongs on a separate disk that is not mounted.
+    /// Whether the node's data belongs on a separate disk that is not mounted.
     pub lacks_disk: bool,
 }
 
@@ -180,23 +184,23 @@ pub struct Syncs {
     pub longest_ms: u64,
 }
 
+/// The cluster as this user sees it from this machine. An `Option<bool>` is `None` if the answer is unknown.
 #[derive(Clone, Debug)]
 pub struct ClusterFacts {
     /// The answers of all nodes, or why no node was found.
     pub survey: Result<Survey, Error>,
-    /// What the user should know about the survey besides its content.
+    /// A remark on the limits of the survey, to be shown beside its verdict.
     pub caveat: Option<String>,
-    /// The logins of this user that may be meant, and what each one allows.
+    /// A description of the user's matching logins and of what each allows; `None` if there are none.
     pub login: Option<String>,
     /// Whether the nodes to ask were named, so that none had to be found.
     pub was_named: bool,
-    /// `None` if that is unknown, as are the next four.
     pub has_cameras: Option<bool>,
-    /// A heartbeat does not count, because it carries no alerts.
+    /// Whether alerts are sent to any receiver. A heartbeat does not count, because it carries no alerts.
     pub has_receivers: Option<bool>,
     pub has_heartbeat: Option<bool>,
     pub has_mirrors: Option<bool>,
-    /// Whether it has an access key with which a browser can log in.
+    /// Whether there is an access key with which a browser can log in.
     pub has_viewer_key: Option<bool>,
     /// The id and the error of each receiver of notifications that fails. Only administrators learn of them.
     pub failing_receivers: Vec<(u64, String)>,
@@ -206,18 +210,18 @@ pub struct ClusterFacts {
     pub unmatched_mirrors: Vec<String>,
     /// The buckets that have files and no mirror.
     pub uncopied_buckets: Vec<String>,
-    /// Whether it has any key; also `false` if that is unknown.
+    /// Whether the cluster has any key; also `false` if that is unknown.
     pub has_data: bool,
-    /// The nodes that do not call their clocks synchronized.
+    /// The ids of the nodes that report their clocks as not synchronized.
     pub unsynchronized: Vec<u64>,
     /// The HTTP and FTP ports of answering nodes that drop connections from here, by the name of the node.
     pub filtered_ports: Vec<(String, u16)>,
-    /// `None` if no member of a cluster answers.
+    /// The result of asking for the alerts; `None` if no member of a cluster answers.
     pub alerts: Option<AlertListResult>,
 }
 
 impl ClusterFacts {
-    /// The alerts, if a node has listed them.
+    /// Returns the alerts, or `None` if no node could list them.
     pub fn listed(&self) -> Option<&ListAlertsResponse> {
         self.alerts.as_ref()?.as_ref().ok()?.as_ref()
     }

@@ -2,28 +2,30 @@
 
 use rules::health::Condition;
 
+/// One entry of the report. A finding that is ok but has a next step is a *note*: it suggests an improvement,
+/// and does not change the exit code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What was examined. Scripts identify the check by this name.
+    /// The name of the check, by which scripts identify it.
     pub check: &'static str,
     pub state: CheckState,
-    /// What was found.
+    /// The observation, in one line.
     pub detail: String,
-    /// What that means for the store; empty if all is well.
+    /// The consequences for the store; empty if there is nothing to explain.
     pub advice: String,
     /// The next step, a command or an action; empty if there is none.
     pub next: String,
-    /// The board that it is about, unless that is this machine.
+    /// The member that the finding is about; `None` for checks of this machine or of the whole cluster.
     pub node_id: Option<u64>,
-    /// The name of the alert that it shows.
+    /// The name of the alert that the finding shows, if any.
     pub alert: Option<String>,
     /// The condition that the nodes report for the same problem.
     pub condition: Option<Condition>,
-    /// The alert for that condition says all that `detail` does.
+    /// Whether the alert for `condition` says all that `detail` does, so that its text can replace `detail`.
     pub repeats_alert: bool,
 }
 
-/// A step of the guide that the cluster lacks. It is no fault, so it has no state.
+/// A step of `docs/guide.md` that the cluster lacks. That is not a fault, so a step has no state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GuideStep {
     /// Scripts identify the step by this name.
@@ -33,14 +35,15 @@ pub struct GuideStep {
     pub next: &'static str,
 }
 
+/// The severity of a finding, from best to worst. The worst one decides the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CheckState {
     Ok,
-    /// It could not be examined, which is not a fault.
+    /// The check could not be made, which is not a fault.
     Unknown,
-    /// It works, but needs attention.
+    /// Something works, but not well, or not for long.
     Attention,
-    /// It keeps the cluster, or this board, from working.
+    /// A fault keeps the cluster, or this board, from working.
     Broken,
 }
 
@@ -70,10 +73,12 @@ impl Finding {
         }
     }
 
+    /// Attributes the finding to one member of the cluster.
     pub fn about(self, node_id: u64) -> Finding {
         Finding { node_id: Some(node_id), ..self }
     }
 
+    /// Lets the text of the matching alert replace `detail`, instead of being added to it.
     pub fn repeating_its_alert(self) -> Finding {
         Finding { repeats_alert: true, ..self }
     }

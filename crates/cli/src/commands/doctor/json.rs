@@ -1,8 +1,8 @@
-//! What `doctor` prints with `-o json`. Fields are only ever added.
+//! The output of `doctor -o json`. Fields are only ever added.
 
 use serde::Serialize;
 
-/// What `doctor` found.
+/// The whole report.
 #[derive(Serialize)]
 pub struct Examination {
     pub checks: Vec<Check>,
@@ -10,10 +10,11 @@ pub struct Examination {
     pub missing_steps: Vec<MissingStep>,
 }
 
-/// A step of the guide.
+/// A step of `docs/guide.md` that has not been done.
 #[derive(Serialize)]
 pub struct MissingStep {
-    /// `three boards`, `shared address`, `camera`, `phone`, `notification` or `backup`.
+    /// `three boards`, `shared address`, `camera`, `phone`, `notification`, `heartbeat`, `backup` or
+    /// `off-site copy`.
     pub name: &'static str,
     /// What is missing, as text for people.
     pub detail: String,
@@ -24,23 +25,26 @@ pub struct MissingStep {
 /// One check. Checks that do not apply to a machine are absent.
 #[derive(Serialize)]
 pub struct Check {
-    /// `machine`, `clock`, `system`, `processor`, `page size`, `power`, `wi-fi`, `journal`, `configuration`,
-    /// `service`, `port`, `firewall`, `node`, `disk`, `free space`, `inodes`, `uploads`, `login`, `cluster`, `member`, `reach`, `multicast`,
-    /// `versions`, `backup`, `mirror`, `certificates` or `alerts`. `wi-fi`, `firewall`, `reach`, `free space`, `backup`,
-    /// `mirror` and `alerts` may be present more than once.
+    /// `machine`, `clock`, `system`, `processor`, `page size`, `power`, `wi-fi`, `reconnect`, `journal`,
+    /// `configuration`, `service`, `port`, `firewall`, `node`, `disk`, `free space`, `inodes`, `uploads`,
+    /// `login`, `cluster`, `member`, `reach`, `multicast`, `versions`, `backup`, `mirror`, `certificates`,
+    /// `failover`, `notify`, `trash` or `alerts`.
+    ///
+    /// `wi-fi`, `firewall`, `reach`, `free space`, `backup`, `mirror`, `failover`, `notify`, `trash` and
+    /// `alerts` may be present more than once.
     pub name: &'static str,
     /// `ok`, `unknown` (it could not be examined), `attention` (it works, but not well, or not for long) or
     /// `broken`.
     pub state: &'static str,
-    /// What was found, as text for people.
+    /// The observation, as text for people.
     pub detail: String,
-    /// What that means, as text for people.
+    /// The consequences, as text for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
     /// The next step; a command if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// The alert that it shows, such as `board-down`.
+    /// The name of the alert that the check shows, such as `board-down`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alert: Option<String>,
 }

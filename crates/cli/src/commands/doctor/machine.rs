@@ -1,5 +1,5 @@
-//! Examines the machine through /proc, /sys and system programs. What does not exist, as on macOS, stays
-//! unknown.
+//! Examines the machine through /proc, /sys and system programs. Where a file or program is missing, as on
+//! macOS, the fact stays unknown.
 
 use std::fs;
 use std::path::Path;
@@ -22,11 +22,12 @@ const FIREWALL_RULES: &str = "/etc/ufw/user.rules";
 const AVAHI: &str = "/etc/avahi/avahi-daemon.conf";
 const JOURNAL: &str = "/var/log/journal";
 
-/// May take some seconds.
+/// Gathers the facts about this machine. It runs several programs, and may block for some seconds.
 pub fn examine() -> MachineFacts {
     let board = read(BOARD)
         .map(|model| model.trim_matches(['\0', '\n']).to_owned())
         .filter(|model| !model.is_empty());
+
     let is_raspberry_pi = board.as_ref().is_some_and(|board| board.contains("Raspberry Pi"));
     MachineFacts {
         throttled: if is_raspberry_pi { throttled() } else { None },
@@ -57,6 +58,7 @@ fn firewall_rules() -> Option<FirewallRules> {
     Some(FirewallRules::parse(&read(FIREWALL_DEFAULTS)?, &read(FIREWALL_RULES)?))
 }
 
+/// Lists the local IPv4 networks that this machine is in.
 fn subnets() -> Vec<Subnet> {
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
     let subnets = interfaces.into_iter().filter_map(|interface| {
@@ -80,7 +82,8 @@ fn clock() -> ClockFacts {
     }
 }
 
-/// `settings` is the text of all settings files, in which the last value wins.
+/// Returns whether the journal survives a restart; `None` if it is off, or the setting is not understood.
+/// `settings` is the text of all of journald's settings files, in which the last value wins.
 fn journal_is_kept(settings: &str, has_directory: bool) -> Option<bool> {
     let storage = settings.lines().filter_map(|line| line.trim().strip_prefix("Storage=")).next_back();
     match storage.unwrap_or_default().trim() {
@@ -91,6 +94,7 @@ fn journal_is_kept(settings: &str, has_directory: bool) -> Option<bool> {
     }
 }
 
+/// Examines the Wi-Fi interfaces that are up, sorted by name.
 fn wifi() -> Vec<WifiInterface> {
     let interfaces = fs::read_dir(INTERFACES).into_iter().flatten().flatten().map(|entry| entry.path());
     let is_up = |path: &Path| read(path.join("operstate")).is_some_and(|state| state.trim() == "up");
@@ -113,8 +117,8 @@ fn examine_wifi_interface(interface: String) -> WifiInterface {
     WifiInterface { interface, saves_power: saves_power.ok_or_else(hidden) }
 }
 
-/// The throttling bits of a Raspberry Pi. The firmware's own tool remembers what has happened since the
-/// start; the kernel's sensor shows only the present.
+/// Reads the throttling bits of a Raspberry Pi. The firmware's own tool is preferred, because it remembers
+/// what has happened since the start; the kernel's sensor shows only the present.
 fn throttled() -> Option<u32> {
     let bits = stdout_of("vcgencmd", &["get_throttled"]).and_then(|output| parse_throttle_bits(&output));
     bits.or_else(|| parse_throttle_bits(&read(rules::board::voltage_alarm(rules::board::SENSORS.as_ref())?)?))
@@ -169,16 +173,19 @@ mod tests {
             ),
             (Some(1), Some(0), None)
         );
+
         assert_eq!(
             (parse_power_save("Power save: on\n"), parse_power_save("Power save: off"), parse_power_save("")),
             (Some(true), Some(false), None)
         );
+
         let show = "Timezone=Etc/UTC\nLocalRTC=no\nCanNTP=yes\nNTP=no\nNTPSynchronized=yes\nTimeUSec=Thu \
                     2026-12-17 18:00:00 UTC\n";
         assert_eq!(
             (parse_yes_no(show, "NTP"), parse_yes_no(show, "NTPSynchronized"), parse_yes_no("", "NTP")),
             (Some(false), Some(true), None)
         );
+
         assert!(is_set("# ENABLED=yes\nLOGLEVEL=low\nENABLED=yes\n", "ENABLED", "yes"));
         assert!(!is_set("[server]\n#disallow-other-stacks=yes\n", "disallow-other-stacks", "yes"));
     }
@@ -198,6 +205,7 @@ mod tests {
             (journal_is_kept(debian, true), journal_is_kept(debian, false)),
             (Some(true), Some(false))
         );
+
         let raspberry_pi = format!("{debian}\n# 40-rpi-volatile-storage.conf\n[Journal]\nStorage=volatile\n");
         assert_eq!(journal_is_kept(&raspberry_pi, true), Some(false));
         let changed = format!("{raspberry_pi}\n# 90-rusty-kv.conf\n[Journal]\nStorage=persistent\n");

@@ -1,4 +1,5 @@
-//! Finds what has no off-site copy and raises no alert: a bucket without a mirror, and a prefix without files.
+//! Finds gaps in the off-site copies that raise no alert: a bucket without a mirror, and a mirror whose
+//! prefix matches no file.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +11,12 @@ use client::{Client, Survey};
 use proto::v1::Mirror;
 
 const CHECK: &str = "mirror";
+/// The feature level from which a mirror records whether its prefix has ever matched a file.
 const PROOFS_LEVEL: u32 = 9;
 /// The guide's buckets. Pictures that were stored there need a copy even if nobody has created the bucket.
 const USUAL_PREFIXES: [&str; 3] = ["cams/", "photos/", "kept/"];
 
-/// A sentence for each.
+/// Returns a sentence for each mirror whose prefix has never matched a file. Failed requests are ignored.
 pub async fn unmatched_prefixes(client: &Client, survey: &Survey) -> Vec<String> {
     let mut sentences = Vec::new();
     if survey.answers.iter().any(|(_, status)| status.feature_level >= PROOFS_LEVEL) {
@@ -25,11 +27,13 @@ pub async fn unmatched_prefixes(client: &Client, survey: &Survey) -> Vec<String>
     sentences
 }
 
-/// Adds the buckets that have files, and no mirror of even a part of them. A timeout keeps those found so far.
+/// Adds to `uncopied` the buckets that have files, and no mirror of even a part of them. A caller that
+/// cancels the search keeps the buckets found so far.
 pub async fn find_uncopied_buckets(client: &Client, mirrors: &[Mirror], uncopied: &mut Vec<String>) {
     let buckets = client.list_buckets().await.unwrap_or_default();
     let mut prefixes = BTreeSet::from(USUAL_PREFIXES.map(String::from));
     prefixes.extend(buckets.iter().map(|bucket| format!("{}/", bucket.name)));
+
     for prefix in prefixes {
         let mut settings = mirrors.iter().flat_map(|mirror| &mirror.settings);
         let is_copied = settings.any(|settings| settings.prefix.starts_with(prefix.as_bytes()));
@@ -39,6 +43,7 @@ pub async fn find_uncopied_buckets(client: &Client, mirrors: &[Mirror], uncopied
     }
 }
 
+/// Turns a sentence from `unmatched_prefixes` into a warning.
 pub fn prefix_finding(sentence: &str) -> Finding {
     Finding::attention(
         CHECK,

@@ -39,7 +39,7 @@ use client::{Error, find};
 use facts::{Facts, LocalNode};
 use finding::CheckState;
 
-/// Boards without power take up most of this time.
+/// The time limit of the whole examination. Waiting for boards without power takes up most of it.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time for two mDNS queries and their answers.
 const DISCOVERY_TIME: Duration = Duration::from_millis(2_500);
@@ -51,15 +51,19 @@ pub struct Doctor {
     pub socket: Option<PathBuf>,
 }
 
+/// Runs all checks and prints the report. The worst finding decides the exit code.
 pub async fn doctor(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    // `disk::measure` runs this command again as a child process, which only times the disk.
     if let Some(measurement) = disk::measured_for_parent() {
         console.object(&measurement)?;
         return Ok(Exit::Done);
     }
+
     let spinner = Spinner::new(console);
     spinner.set_message("checking this machine, its network and the cluster");
     let facts = gather_facts(settings, settings.timeout.unwrap_or(DEFAULT_TIMEOUT)).await;
     drop(spinner);
+
     let findings = checks::run_checks(&facts);
     let exit = match findings.iter().map(|finding| finding.state).max() {
         Some(CheckState::Broken) => Exit::Unavailable,
@@ -69,15 +73,19 @@ pub async fn doctor(settings: &Settings, console: &Console) -> Result<Exit, Erro
     console.answer(exit, report::write(&findings, &checks::missing_steps(&facts), console))
 }
 
+/// Examines the machine, the network, the node and the cluster, concurrently where possible.
 async fn gather_facts(settings: &Settings, time_limit: Duration) -> Facts {
-    // A home directory may be on the disk that hangs, and a program that writes there would hang with it.
+    // Cache no addresses: the home directory may be on a disk that hangs, and the write would hang with it.
     let settings = &Settings { remember: false, ..settings.clone() };
     let deadline = Instant::now() + time_limit;
+
     let machine = timeout_at(deadline, spawn_blocking(machine::examine));
     let discovered = find::discover(None, time_limit.min(DISCOVERY_TIME));
     let node_and_cluster = async {
+        // The node comes first, because it tells which disk and which cluster to examine.
         let mut node = node::examine().await;
         let config = node.as_ref().and_then(|node| node.config.clone()?.ok());
+
         let is_short_of_space =
             node.as_ref().and_then(LocalNode::space).is_some_and(|(free, low)| free < low);
         let large_files = if is_short_of_space && let Some(config) = config.clone() {
@@ -85,6 +93,7 @@ async fn gather_facts(settings: &Settings, time_limit: Duration) -> Facts {
         } else {
             None
         };
+
         let data_dir = config.as_ref().map(|config| config.data_dir.clone());
         let disk = async { Some(node::examine_disk(&config?, time_until(deadline)).await) };
         let (disk, cluster) =
@@ -92,6 +101,7 @@ async fn gather_facts(settings: &Settings, time_limit: Duration) -> Facts {
         if let Some(node) = &mut node {
             node.disk = disk.or(node.disk.take());
         }
+
         // Only a disk that has just answered is read, because a thread cannot be killed.
         if let (Some(node @ LocalNode { disk: Some(Ok(_)), .. }), Some(data_dir)) = (&mut node, data_dir) {
             let bytes = spawn_blocking(move || large_files::thumbnail_bytes(&data_dir));
@@ -103,6 +113,7 @@ async fn gather_facts(settings: &Settings, time_limit: Duration) -> Facts {
         }
         (node, cluster)
     };
+
     let (machine, discovered, (node, cluster)) = tokio::join!(machine, discovered, node_and_cluster);
     Facts {
         machine: machine.ok().map(|examined| examined.expect("reading files does not panic")),

@@ -37,7 +37,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const LISTEN_STATE: &str = "0A";
 const TCP_TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 
-/// Everything except the speed of its disk.
+/// Gathers the facts about this machine's node, or returns `None` if there is none. The caller adds the
+/// disk's speed, the large files and the size of the thumbnail cache.
 pub async fn examine() -> Option<LocalNode> {
     let status_reply = async {
         let socket = socket::present()?;
@@ -48,10 +49,12 @@ pub async fn examine() -> Option<LocalNode> {
     let (status_reply, service) =
         tokio::join!(status_reply, spawn_blocking(move || is_service.then(service).flatten()));
     let service = service.expect("asking systemd does not panic");
+
     let has_node = service.is_some() || socket::is_named() || matches!(status_reply, Some(Ok(_)));
     if !has_node {
         return None;
     }
+
     let config = spawn_blocking(config).await.expect("asking rusty-kvd does not panic");
     let config = match other_socket {
         Some(socket) => {
@@ -63,6 +66,7 @@ pub async fn examine() -> Option<LocalNode> {
         }
         None => config,
     };
+
     let disk = (!is_service && config.is_none()).then(|| {
         let why = "the data directory of the node with this socket was not found".into();
         Err(NoSyncs::Hidden(Hidden { why, next: String::new() }))
@@ -72,6 +76,7 @@ pub async fn examine() -> Option<LocalNode> {
         (_, Some(Ok(config))) => Some(config.port),
         _ => None,
     };
+
     Some(LocalNode {
         thumbnail_bytes: 0,
         service,
@@ -83,7 +88,9 @@ pub async fn examine() -> Option<LocalNode> {
     })
 }
 
-/// What is known of the configuration of the node at `socket`. `configured` is that of this machine.
+/// Works out the configuration of the node at `socket`: `machine_config` if that belongs to this node, or
+/// else the little that the socket's path and `status` reveal. Returns `None` if the data directory is
+/// unknown.
 fn config_of(
     socket: &Path,
     status: Option<&StatusResponse>,
@@ -92,10 +99,12 @@ fn config_of(
     let machine_config = machine_config.and_then(Result::ok);
     let port = status.and_then(|status| u16::try_from(status.port).ok());
     let socket = std::path::absolute(socket).ok()?;
+
     // The socket is in the data directory, unless systemd gave the node a runtime directory.
     let Some(dir) = socket.parent().filter(|dir| dir.join(LOCK_FILE).exists()) else {
         return machine_config.filter(|config| Some(config.port) == port);
     };
+
     machine_config.filter(|config| socket::is_same_path(&config.data_dir, dir)).or_else(|| {
         Some(Config {
             data_dir: dir.into(),
@@ -110,12 +119,13 @@ fn config_of(
     })
 }
 
-/// How fast its disk is now.
+/// Measures how fast the node's disk syncs writes, and waits no longer than `time`.
 pub async fn examine_disk(config: &Config, time: Duration) -> Result<Syncs, NoSyncs> {
     let dir = config.data_dir.clone();
     spawn_blocking(move || disk::measure(&dir, time)).await.expect("asking a program does not panic")
 }
 
+/// Asks systemd about the node's service. Returns `None` if there is no such service, or no answer.
 fn service() -> Option<ServiceFacts> {
     let properties = "LoadState,ActiveState,SubState,StatusText,ExecMainStatus,NRestarts,UnitFileState";
     let service = parse_service(&stdout_of("systemctl", &["show", "--property", properties, UNIT])?)?;
@@ -124,10 +134,12 @@ fn service() -> Option<ServiceFacts> {
     Some(ServiceFacts { lacks_disk: is_unmounted(&disk), ..service })
 }
 
+/// Returns a value from the output of `systemctl show`; empty if the property is absent.
 fn property<'a>(output: &'a str, name: &str) -> &'a str {
     output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
 }
 
+/// Returns whether the properties of a mount unit show a disk that is configured, but not mounted.
 fn is_unmounted(mount_unit: &str) -> bool {
     property(mount_unit, "LoadState") == "loaded" && property(mount_unit, "ActiveState") != "active"
 }
@@ -145,6 +157,7 @@ fn parse_service(output: &str) -> Option<ServiceFacts> {
     })
 }
 
+/// Asks `rusty-kvd` for its configuration, or for the errors in it. Returns `None` without a usable answer.
 fn config() -> Option<Result<Config, String>> {
     let output = run_program(Command::new(program()?).arg("--describe-config"))?;
     match output.exit_code {
@@ -155,13 +168,14 @@ fn config() -> Option<Result<Config, String>> {
     }
 }
 
-/// `None` if the kernel does not report it.
+/// Returns whether any program listens on the TCP port; `None` if the kernel does not report that.
 fn port_taken(port: u16) -> Option<bool> {
     let tables: Vec<String> =
         TCP_TABLES.iter().filter_map(|table| std::fs::read_to_string(Path::new(table)).ok()).collect();
     (!tables.is_empty()).then(|| tables.iter().any(|table| listens(table, port)))
 }
 
+/// Searches a table in the format of /proc/net/tcp for a socket that listens on `port`.
 fn listens(table: &str, port: u16) -> bool {
     let port_suffix = format!(":{port:04X}");
     table.lines().skip(1).any(|line| {
@@ -204,8 +218,10 @@ mod tests {
             config_of(&socket, Some(&status), Some(Ok(configured.clone())))
         };
         assert_eq!((config_at(50051, &machine), config_at(50052, &machine)), (Some(machine.clone()), None));
+
         std::fs::write(dir.path().join(LOCK_FILE), "").unwrap();
         assert_eq!(config_at(50051, &machine).unwrap().data_dir, dir.path());
+
         let own = Config { data_dir: dir.path().into(), ..machine };
         assert_eq!(config_at(50051, &own), Some(own));
     }

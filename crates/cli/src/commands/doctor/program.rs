@@ -10,34 +10,37 @@ use rustix::fs::{OFlags, fcntl_setfl};
 
 const RUN_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// More than any answer here has. A pipe holds this much even if nobody reads it.
+/// The most that is read from a pipe, and more than any of these programs prints. A pipe holds this much even
+/// if nobody reads it, so reading can wait until the program has exited.
 const OUTPUT_BYTES_MAX: u64 = 64 << 10;
-/// On Debian, ordinary users do not have all of these in their path.
+/// Directories that are appended to `PATH`. On Debian, ordinary users do not have all of them.
 const SYSTEM_PATH: &str = "/usr/sbin:/sbin:/usr/bin:/bin";
 
 pub struct ProgramOutput {
+    /// `None` if a signal ended the program.
     pub exit_code: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
-/// What the program prints if it succeeds; `None` if it does not exist, fails, or takes too long.
+/// Runs a program and returns its trimmed output; `None` if it does not exist, fails, or takes too long.
 pub fn stdout_of(program: &str, args: &[&str]) -> Option<String> {
     let output = run_program(Command::new(program).args(args))?;
     (output.exit_code == Some(0)).then(|| output.stdout.trim().to_owned())
 }
 
-/// `None` if it cannot be started, or takes too long.
+/// Runs a command to its end. Returns `None` if it cannot be started, or exceeds `RUN_TIMEOUT`.
 pub fn run_program(command: &mut Command) -> Option<ProgramOutput> {
     run_program_within(RUN_TIMEOUT, command)
 }
 
-/// The same with another time limit.
+/// Runs a command, and kills it after `time_limit`. Returns `None` then, or if it cannot be started.
 pub fn run_program_within(time_limit: Duration, command: &mut Command) -> Option<ProgramOutput> {
     let path = std::env::var("PATH").map_or(SYSTEM_PATH.into(), |path| format!("{path}:{SYSTEM_PATH}"));
     let command = command.env("PATH", path).env("LC_ALL", "C");
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().ok()?;
+
     let deadline = Instant::now() + time_limit;
     let status = loop {
         match child.try_wait().ok()? {
@@ -51,6 +54,7 @@ pub fn run_program_within(time_limit: Duration, command: &mut Command) -> Option
             }
         }
     };
+
     Some(ProgramOutput {
         exit_code: status.code(),
         stdout: read_available(child.stdout.take()),
@@ -58,8 +62,8 @@ pub fn run_program_within(time_limit: Duration, command: &mut Command) -> Option
     })
 }
 
-/// What an ended program has written. This does not wait for the end of the pipe, because a process that the
-/// program left behind may hold it open.
+/// Reads the output of a program that has exited. This does not wait for the end of the pipe, because a
+/// process that the program left behind may hold it open.
 fn read_available(pipe: Option<impl Read + AsFd>) -> String {
     let mut bytes = Vec::new();
     if let Some(pipe) = pipe
@@ -79,6 +83,7 @@ mod tests {
         assert_eq!(stdout_of("sh", &["-c", "echo yes"]).as_deref(), Some("yes"));
         assert_eq!(stdout_of("sh", &["-c", "echo no; exit 1"]), None);
         assert_eq!(stdout_of("no-such-program", &[]), None);
+
         let start = Instant::now();
         assert_eq!(stdout_of("sleep", &["60"]), None);
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Whether a board returns to its Wi-Fi after a restart of the router. NetworkManager needs
+//! Checks whether a board returns to its Wi-Fi after a restart of the router. NetworkManager needs
 //! rusty-kv-reconnect.service for that; `packaging/reconnect` explains why.
 
 use crate::commands::doctor::{finding::Finding, program::stdout_of};
@@ -6,7 +6,8 @@ use crate::commands::doctor::{finding::Finding, program::stdout_of};
 const CHECK: &str = "reconnect";
 const UNIT: &str = "rusty-kv-reconnect";
 
-/// `None` if NetworkManager has no Wi-Fi connection, or the unit is not installed.
+/// Returns whether the unit is running and enabled; `None` if NetworkManager has no Wi-Fi connection, or the
+/// unit is not installed.
 pub fn examine() -> Option<bool> {
     let devices = stdout_of("nmcli", &["--get-values", "TYPE,STATE", "device"])?;
     let unit = stdout_of("systemctl", &["show", "--property=LoadState,ActiveState,UnitFileState", UNIT])?;
@@ -26,6 +27,7 @@ pub fn to_finding(reconnects: bool) -> Finding {
     if reconnects {
         return Finding::ok(CHECK, "NetworkManager keeps trying to connect");
     }
+
     Finding::attention(
         CHECK,
         "NetworkManager can give up on the Wi-Fi",

@@ -1,5 +1,5 @@
-//! Prints the findings: one line each, and below those that are not ok what to do. The missing steps of the
-//! guide follow the summary, on stderr, because scripts read the lines of stdout as findings.
+//! Prints the findings: one line each, followed by any advice and next step. The missing steps of the guide
+//! follow the summary, on stderr, because scripts read the lines of stdout as findings.
 
 use super::checks::has_closed_ports;
 use super::json::{Check, Examination, MissingStep};
@@ -12,16 +12,17 @@ use crate::{
 };
 use client::Error;
 
-/// As wide as the longest state and the longest check.
+/// The first two columns are as wide as the longest name of a state and of a check.
 const STATE_WIDTH: usize = 9;
 const CHECK_WIDTH: usize = 13;
 const LINE_WIDTH: usize = 110;
 const INDENT: usize = STATE_WIDTH + 2;
 
-/// With `--quiet`, only findings that need attention are printed.
+/// Prints the report as text or JSON. `--quiet` leaves out the findings that are ok or unknown.
 pub fn write(findings: &[Finding], steps: &[GuideStep], console: &Console) -> Result<(), Error> {
     let shown: Vec<&Finding> =
         findings.iter().filter(|finding| !console.quiet || finding.state >= CheckState::Attention).collect();
+
     if console.is_json() {
         let step =
             |step: &GuideStep| MissingStep { name: step.name, detail: step.detail.clone(), next: step.next };
@@ -30,16 +31,19 @@ pub fn write(findings: &[Finding], steps: &[GuideStep], console: &Console) -> Re
             missing_steps: steps.iter().map(step).collect(),
         });
     }
+
     let text: String = shown
         .into_iter()
         .map(|finding| format_finding(finding, console.is_for_humans(), console.colours()))
         .collect();
     console.data(text.as_bytes())?;
+
     console.message(&summary(findings));
     if !console.quiet && has_closed_ports(findings) {
         console
             .warn("a firewall closes ports that cameras or boards may need; see `firewall` among the checks");
     }
+
     if !steps.is_empty() {
         let entry =
             |GuideStep { name, detail, next }: &GuideStep| format!("\n  {name}: {detail}\n    next: {next}");
@@ -63,6 +67,7 @@ fn to_json(finding: &Finding) -> Check {
     }
 }
 
+/// Formats a finding with its advice and next step. The step is not wrapped, so that a command can be copied.
 fn format_finding(finding: &Finding, is_terminal: bool, colours: bool) -> String {
     let (name, colour) = match finding.state {
         // Scripts see only the four states. A user would not read on after a green "ok".
@@ -74,6 +79,7 @@ fn format_finding(finding: &Finding, is_terminal: bool, colours: bool) -> String
     } else {
         format!("{name:STATE_WIDTH$}")
     };
+
     let mut text = format!("{state}  {:CHECK_WIDTH$}  {}\n", finding.check, clean(&finding.detail));
     for line in wrapped(&finding.advice, LINE_WIDTH - INDENT) {
         text += &format!("{:INDENT$}{}\n", "", clean(&line));
@@ -84,6 +90,7 @@ fn format_finding(finding: &Finding, is_terminal: bool, colours: bool) -> String
     text
 }
 
+/// Returns the ANSI colour code for a state: green, cyan, yellow or red.
 fn colour(state: CheckState) -> u8 {
     match state {
         CheckState::Ok => 32,
@@ -93,7 +100,7 @@ fn colour(state: CheckState) -> u8 {
     }
 }
 
-/// Wraps sentences. Commands are not wrapped, so that they can be copied.
+/// Breaks text into lines of up to `width` characters. A longer word gets a line of its own.
 fn wrapped(text: &str, width: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
@@ -133,6 +140,7 @@ mod tests {
         ];
         let text: String = findings.iter().map(|finding| format_finding(finding, false, false)).collect();
         let lines: Vec<&str> = text.lines().collect();
+
         assert_eq!(lines[0], "ok         clock          set by the network");
         assert_eq!(lines[1], "attention  wi-fi          wlan0 saves power");
         assert!(

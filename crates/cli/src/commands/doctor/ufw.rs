@@ -1,4 +1,5 @@
-//! Reads ufw's IPv4 rules, and tells what they do to packets from a local network. Pure.
+//! Parses the IPv4 rules of the firewall ufw, and tells what they do to packets from a local network. This
+//! module does no I/O.
 //!
 //! Only rules for the whole network count: a port that is open to single hosts is closed to the next camera.
 
@@ -6,10 +7,10 @@ use std::fmt;
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 
-/// Where keepalived sends its advertisements.
+/// The multicast group to which keepalived, which moves the shared address, sends its advertisements.
 pub const VRRP_GROUP: Ipv4Addr = Ipv4Addr::new(224, 0, 0, 18);
 
-/// The addresses that share a prefix.
+/// A range of IPv4 addresses that share a prefix, such as `192.168.1.0/24`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Network {
     first: Ipv4Addr,
@@ -17,11 +18,13 @@ pub struct Network {
 }
 
 impl Network {
+    /// Returns the network with this prefix length that contains `address`.
     fn around(address: Ipv4Addr, prefix_bits: u8) -> Network {
         let host_mask = u32::MAX.checked_shr(prefix_bits.into()).unwrap_or(0);
         Network { first: Ipv4Addr::from_bits(address.to_bits() & !host_mask), prefix_bits }
     }
 
+    /// Parses `ADDRESS/BITS`, or a single address.
     fn parse(text: &str) -> Option<Network> {
         let (address, prefix_bits) = text.split_once('/').unwrap_or((text, "32"));
         Some(Network::around(address.parse().ok()?, prefix_bits.parse().ok()?))
@@ -31,6 +34,7 @@ impl Network {
         Network::around(address, self.prefix_bits) == self
     }
 
+    /// Returns whether every address of `other` is in this network.
     fn covers(self, other: Network) -> bool {
         self.prefix_bits <= other.prefix_bits && self.contains(other.first)
     }
@@ -46,6 +50,7 @@ impl fmt::Display for Network {
 #[derive(Clone, Debug)]
 pub struct Subnet {
     interface: String,
+    /// This machine's address in the network.
     pub own: Ipv4Addr,
     pub network: Network,
 }
@@ -56,21 +61,23 @@ impl Subnet {
     }
 }
 
+/// An incoming packet to test against the rules.
 #[derive(Clone, Copy, Debug)]
 pub enum Packet {
     Tcp { to: Ipv4Addr, port: u16 },
     Vrrp,
 }
 
-/// Ordered by what it takes to let the packet in.
+/// The firewall's decision on a packet. The variants are ordered by how much it takes to let the packet in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PacketVerdict {
     Allowed,
     DeniedByDefault,
-    /// Also by `limit`, whose six connections in 30 s are too few.
+    /// A rule denies the packet. That includes `limit`, whose six connections in 30 s are too few.
     DeniedByRule,
 }
 
+/// The default policy for incoming packets, and the rules in the order in which they apply.
 #[derive(Clone, Debug)]
 pub struct FirewallRules {
     allows_by_default: bool,
@@ -78,7 +85,7 @@ pub struct FirewallRules {
 }
 
 impl FirewallRules {
-    /// Takes the texts of `/etc/default/ufw` and `/etc/ufw/user.rules`.
+    /// Parses the texts of `/etc/default/ufw` and `/etc/ufw/user.rules`.
     pub fn parse(defaults: &str, rules: &str) -> FirewallRules {
         let policy = defaults.lines().rev().find_map(|line| line.strip_prefix("DEFAULT_INPUT_POLICY="));
         FirewallRules {
@@ -87,6 +94,7 @@ impl FirewallRules {
         }
     }
 
+    /// Decides on a packet by the first rule that matches it for the whole subnet, or else by the default.
     pub fn verdict(&self, from: &Subnet, packet: Packet) -> PacketVerdict {
         match self.incoming.iter().find(|rule| rule.matches(from, packet)) {
             Some(rule) if rule.allows => PacketVerdict::Allowed,
@@ -101,16 +109,17 @@ impl FirewallRules {
 struct FirewallRule {
     allows: bool,
     protocol: String,
-    /// Empty for any port.
+    /// The destination ports; empty for any port.
     ports: Vec<RangeInclusive<u16>>,
     destination: Network,
     source: Network,
+    /// The interface on which the packet must arrive; `None` for any.
     interface: Option<String>,
 }
 
 impl FirewallRule {
-    /// ufw stores a rule as `### tuple ### allow tcp 22 0.0.0.0/0 any 0.0.0.0/0 in`. `None` for other lines, and for
-    /// rules about forwarded or outgoing packets, or a source port.
+    /// Parses a rule, which ufw stores as `### tuple ### allow tcp 22 0.0.0.0/0 any 0.0.0.0/0 in`. Returns
+    /// `None` for other lines, and for rules about forwarded or outgoing packets, or a source port.
     fn parse(line: &str) -> Option<FirewallRule> {
         let tuple = line.strip_prefix("### tuple ### ")?.split(" comment=").next()?;
         let fields: Vec<&str> = tuple.split_whitespace().collect();
@@ -120,6 +129,7 @@ impl FirewallRule {
         if action.starts_with("route:") {
             return None;
         }
+
         Some(FirewallRule {
             allows: action.starts_with("allow"),
             protocol: protocol.into(),
@@ -143,6 +153,7 @@ impl FirewallRule {
     }
 }
 
+/// Parses `FIRST:LAST`, or a single port.
 fn port_range(text: &str) -> Option<RangeInclusive<u16>> {
     let (first, last) = text.split_once(':').unwrap_or((text, text));
     Some(first.parse().ok()?..=last.parse().ok()?)
@@ -157,6 +168,7 @@ mod tests {
     fn first_rule_for_the_whole_network_decides() {
         let subnet = Subnet::new("eth0".into(), Ipv4Addr::new(192, 168, 1, 11), 24);
         let http = Packet::Tcp { to: subnet.own, port: 50080 };
+
         for (tuples, expected) in [
             ("allow tcp 22 * any * in", DeniedByDefault),
             ("allow any 50080 * any * in comment=6869", Allowed),
@@ -177,6 +189,7 @@ mod tests {
             let rules = FirewallRules::parse("DEFAULT_INPUT_POLICY=\"DROP\"", &text);
             assert_eq!(rules.verdict(&subnet, http), expected, "{tuples}");
         }
+
         assert_eq!(
             FirewallRules::parse("DEFAULT_INPUT_POLICY=\"ACCEPT\"", "").verdict(&subnet, http),
             Allowed

@@ -1,5 +1,5 @@
-//! Finds the units of mirrors and backups that fail on this board. Their alerts come late, or never if no run has
-//! succeeded yet.
+//! Finds the systemd units of mirrors and backups that fail on this board. Their alerts come late, or never
+//! if no run has succeeded yet.
 
 use crate::{
     commands::doctor::{finding::Finding, program::stdout_of},
@@ -9,6 +9,7 @@ use crate::{
 const MIRROR: &str = "rusty-kv-mirror@";
 const BACKUP: &str = "rusty-kv-backup@";
 
+/// Returns the names of the units that have failed or are waiting to be restarted.
 pub fn failing() -> Vec<String> {
     let output = stdout_of(
         "systemctl",
@@ -17,6 +18,7 @@ pub fn failing() -> Vec<String> {
     output.unwrap_or_default().split("\n\n").filter_map(name_if_failing).collect()
 }
 
+/// Takes one unit's properties from `systemctl show`, and returns its name if the unit is failing.
 fn name_if_failing(unit: &str) -> Option<String> {
     let property = |name: &str| unit.lines().find_map(|line| line.strip_prefix(name));
     let state = property("SubState=")?;
@@ -26,6 +28,7 @@ fn name_if_failing(unit: &str) -> Option<String> {
     if has_failed || is_restarting { property("Id=").map(str::to_owned) } else { None }
 }
 
+/// Returns the warning for a failing unit, given its name.
 pub fn to_finding(unit: &str) -> Finding {
     let next = format!("sudo journalctl -n 20 -u {}", quote(unit));
     if unit.starts_with(BACKUP) {
@@ -37,6 +40,7 @@ pub fn to_finding(unit: &str) -> Finding {
             next,
         );
     }
+
     Finding::attention(
         "mirror",
         format!("{unit} cannot start"),

@@ -13,7 +13,7 @@ use client::{Client, Error, Kind};
 
 /// The arguments of a `download`.
 pub struct DownloadArgs<'a> {
-    /// `None` for a stale read, which gets no hints that need a lookup.
+    /// The client for looking keys up. `None` for a stale read, which gets no hints that need a lookup.
     pub client: Option<&'a Client>,
     pub key: &'a [u8],
     pub file: Option<&'a Path>,
@@ -21,33 +21,38 @@ pub struct DownloadArgs<'a> {
 }
 
 impl DownloadArgs<'_> {
-    /// The message for a key that does not exist.
+    /// Returns the message for a key that does not exist, with a hint if the arguments seem to be swapped or
+    /// the key is a folder.
     pub async fn absent(&self) -> String {
         let message = format!("there is no key {}", escape(self.key));
         if let Some(hint) = self.swapped_arguments_hint().await {
             return format!("{message}; {hint}");
         }
+
         let Some(client) = self.client else { return format!("{message} on this board") };
         if !is_folder(client, self.key, self.console).await {
             return no_key_message(self.key);
         }
+
         let prefix = quote(&escape(&as_folder(self.key.to_vec())));
         let folder = self.file.map_or(".".into(), quote_path);
         format!("{message}; `rusty-kv download {prefix} {folder}` fetches everything below it")
     }
 
-    /// The error for a file that cannot be written, with the next step.
+    /// Adds a next step to the error for a file that cannot be written, if the arguments seem to be swapped
+    /// or the file's folder is missing.
     pub async fn unwritable(&self, file: &Path, error: Error) -> Error {
         if let Some(next) = self.swapped_arguments_hint().await {
             return Error { next, ..error };
         }
+
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty() && !folder.exists());
         let next = folder.map(|folder| format!("create the folder first: mkdir -p {}", quote_path(folder)));
         Error { next: next.unwrap_or(error.next), ..error }
     }
 
-    /// What to type if the file was named before the key: then there is a key with the name of the file, and
-    /// none with that of the key.
+    /// Suggests the corrected command if the arguments seem to be swapped: `file` names an existing key, and
+    /// `key` does not.
     async fn swapped_arguments_hint(&self) -> Option<String> {
         let file = self.file?;
         let is_swapped = self.is_key(file.as_os_str().as_bytes()).await && !self.is_key(self.key).await;
@@ -55,8 +60,8 @@ impl DownloadArgs<'_> {
         is_swapped.then(|| format!("the key comes before the file: {}", command()))
     }
 
-    /// The error if everything below a prefix would go to a folder of which the name is that of a file.
-    /// Perhaps only the value of this name was meant.
+    /// Returns the error for downloading a prefix to a path that is a file, not a folder. If a key below the
+    /// prefix has that file's name, the error suggests downloading that key alone.
     pub async fn no_folder(&self, file: &Path) -> Error {
         let message = format!("cannot write to {}: it is a file", file.display());
         let name = file.file_name().unwrap_or_default().as_bytes();

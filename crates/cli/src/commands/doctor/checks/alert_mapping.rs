@@ -1,4 +1,4 @@
-//! What `doctor` finds wrong with the cluster is an alert too, or is declared as advice.
+//! Ensures that each problem that `doctor` finds in the cluster is also an alert, or is declared as advice.
 //!
 //! The checks of the cluster return [`ClusterFinding`]s, and a problem becomes one only by naming its
 //! [`AlertMapping`]. So no check can be added without deciding whether the owner's phone hears of it.
@@ -7,12 +7,14 @@ use rules::health::Condition;
 
 use crate::commands::doctor::finding::Finding;
 
+/// How a problem relates to the alerts that the nodes raise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlertMapping {
     /// The nodes raise this alert if the problem lasts.
     Alert(Condition),
-    /// The verdict of `status`, each of whose reasons has a condition.
+    /// The problem is the verdict of `status`, each of whose reasons has an alert condition.
     Verdict,
+    /// The problem deliberately raises no alert.
     Advice(Advice),
 }
 
@@ -37,7 +39,7 @@ pub enum Advice {
     UnmatchedMirror,
 }
 
-/// A finding about the cluster.
+/// A finding about the cluster that either is ok or has declared its `AlertMapping`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterFinding(Finding);
 
@@ -46,7 +48,7 @@ impl ClusterFinding {
         ClusterFinding(Finding::ok(check, detail))
     }
 
-    /// Nothing is wrong, but something could be better.
+    /// Returns a finding that is ok, but suggests an improvement.
     pub fn suggestion(check: &'static str, detail: &str, advice: &str, next: &str) -> ClusterFinding {
         ClusterFinding(Finding { advice: advice.into(), next: next.into(), ..Finding::ok(check, detail) })
     }
@@ -57,6 +59,7 @@ impl ClusterFinding {
 }
 
 impl Finding {
+    /// Declares how this problem relates to the alerts, which makes it a `ClusterFinding`.
     pub(super) fn because(self, mapping: AlertMapping) -> ClusterFinding {
         let condition = match mapping {
             AlertMapping::Alert(condition) => Some(condition),

@@ -15,6 +15,8 @@ use crate::{
 
 const CHECK: &str = "alerts";
 
+/// Merges each alert into the finding about the same problem, or appends it. Also reports if there are no
+/// alerts, or if they could not be checked.
 pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
     let listed = match &facts.cluster.alerts {
         None => return,
@@ -22,6 +24,7 @@ pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
         Some(Ok(None)) => return findings.push(Finding::unknown(CHECK, TOO_OLD, UPGRADE)),
         Some(Ok(Some(listed))) => listed,
     };
+
     let own_status = facts.node.as_ref().and_then(|node| node.status_reply.as_ref()?.as_ref().ok());
     for alert in &listed.alerts {
         let is_local =
@@ -35,12 +38,14 @@ pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
             None => findings.push(finding_for_alert(CHECK, alert)),
         }
     }
+
     findings.extend(listed.unchecked.iter().map(|why| Finding::unknown(CHECK, why, "")));
     if listed.alerts.is_empty() && listed.unchecked.is_empty() {
         findings.push(Finding::ok(CHECK, "none"));
     }
 }
 
+/// Returns the name of the check that examines the same thing as `condition`, or `alerts` if none does.
 fn check_of(condition: Condition) -> &'static str {
     use Condition::*;
     match condition {
@@ -58,19 +63,22 @@ fn check_of(condition: Condition) -> &'static str {
     }
 }
 
-/// `is_local`: the alert is about this board, or about none.
+/// Returns whether an alert belongs to `finding`, which must be of the alert's check. `is_local` means that
+/// the alert is about this board, or about none.
 fn is_same_problem(finding: &Finding, alert: &Alert, is_local: bool) -> bool {
     if finding.node_id.is_some_and(|id| id != alert.node_id) {
         return false;
     }
+
     // This check covers all boards, and finds several unrelated problems.
     if finding.check == FAILOVER {
         return finding.state == CheckState::Ok || has_condition(finding, alert);
     }
+
     finding.node_id.is_some() || is_local
 }
 
-/// Even a critical alert only needs attention while the cluster serves.
+/// Turns an alert into a finding. Even a critical alert only needs attention, unless it stops the service.
 fn finding_for_alert(check: &'static str, alert: &Alert) -> Finding {
     Finding {
         state: if has_effect(alert, Effect::StopsService) {
@@ -84,12 +92,14 @@ fn finding_for_alert(check: &'static str, alert: &Alert) -> Finding {
     }
 }
 
-/// A check that has found the problem too knows more: why a board does not answer, or what fills a disk.
+/// Combines an alert with the finding about the same thing. If the check saw no problem, the alert replaces
+/// its finding. Otherwise the check knows more: why a board does not answer, or what fills a disk.
 fn merge_with_alert(alert: &Alert, finding: &Finding) -> Finding {
     let from_alert = finding_for_alert(finding.check, alert);
     if finding.state < CheckState::Attention {
         return from_alert;
     }
+
     let detail = if finding.repeats_alert && has_condition(finding, alert) {
         from_alert.detail
     } else {
@@ -112,7 +122,8 @@ mod tests {
         run_checks,
     };
 
-    /// The findings that are not ok, on pi1, if these alerts hold for these boards.
+    /// Returns the check, state and alert of each finding on pi1 that is not ok. Each of `alerts` is a name
+    /// and the number of a board, or 0 for none.
     fn problems(mut facts: Facts, alerts: &[(&str, u64)]) -> Vec<(&'static str, CheckState, Option<String>)> {
         let alert =
             |&(name, n): &(&str, u64)| Alert { alert: name.into(), node_id: n << 32, ..Alert::default() };
@@ -126,6 +137,7 @@ mod tests {
     fn alerts_keep_the_names_of_existing_checks() {
         let mut facts = board(pi4());
         facts.cluster.survey.as_mut().unwrap().answers[0].1.backup_age_s = Some(1);
+
         for (name, node, check, state) in [
             ("disk-slow", 1, "disk", CheckState::Attention),
             ("under-voltage", 1, "power", CheckState::Attention),

@@ -1,4 +1,4 @@
-//! The cluster, and the connection to it from here.
+//! Checks the health of the cluster, and the connection to it from this machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,9 +26,10 @@ const ALLOW_MDNS: &str = "sudo ufw allow 5353/udp";
 pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
     let own = facts.node.as_ref().and_then(|node| node.status_reply.as_ref()?.as_ref().ok());
     if own.is_some_and(|status| status.cluster_id.is_empty()) {
-        // The finding about the node already says this, and what to do.
+        // The node belongs to no cluster. The check `node` already says so, and what to do.
         return vec![multicast(facts, &[])];
     }
+
     let survey = match &facts.cluster.survey {
         Ok(survey) => survey,
         Err(_) => {
@@ -38,11 +39,13 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
                 .collect();
         }
     };
+
     let mut view = ClusterView::of(survey);
     if let Some(Ok(Some(listed))) = &facts.cluster.alerts {
         view.verdict = crate::alerts::with_outcomes(view.verdict, &listed.alerts);
     }
     let members: Vec<&MemberView> = view.members.iter().filter(|member| member.status.is_some()).collect();
+
     let mut findings: Vec<ClusterFinding> =
         facts.cluster.login.iter().map(|login| ClusterFinding::ok("login", login)).collect();
     findings.push(cluster(facts, &view));
@@ -61,11 +64,12 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
     findings
 }
 
-/// The finding if no node answers this user.
+/// Turns the survey's error into a finding about the login or the cluster. Panics if the survey succeeded.
 fn no_node_answers(facts: &Facts) -> ClusterFinding {
     let error = facts.cluster.survey.as_ref().expect_err("there is no survey");
     let check =
         if error.reason == Reason::Permission || error.kind == Kind::File { "login" } else { "cluster" };
+
     let finding = if error.kind == Kind::Usage {
         // The user has to say which of several clusters is meant.
         Finding::unknown(check, &error.message, &error.next)
@@ -80,11 +84,13 @@ fn no_node_answers(facts: &Facts) -> ClusterFinding {
     finding.because(AlertMapping::Advice(Advice::ConnectionFromHere))
 }
 
+/// Reports the cluster's verdict. A healthy cluster still needs attention if it has lost data.
 fn cluster(facts: &Facts, view: &ClusterView) -> ClusterFinding {
     const CHECK: &str = "cluster";
     const NEXT: &str = "sudo rusty-kv status";
     let caveat = facts.cluster.caveat.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
     let describe = |state: &str| format!("\"{}\" is {state}{caveat}", view.name);
+
     match &view.verdict {
         Verdict::Unavailable { why } => Finding::broken(
             CHECK,
@@ -121,7 +127,8 @@ fn cluster(facts: &Facts, view: &ClusterView) -> ClusterFinding {
     }
 }
 
-/// What fills the disk of another board.
+/// Reports what fills another board's disk. Returns `None` unless the board is short of space, because only
+/// then does its status include the usage.
 fn full_disk(member: &MemberView) -> Option<ClusterFinding> {
     let label = &member.label;
     let usage = member.status.as_ref()?.disk_usage?;
@@ -135,7 +142,8 @@ fn full_disk(member: &MemberView) -> Option<ClusterFinding> {
     )
 }
 
-/// A cluster that never had a backup gets only a note: it may have copies elsewhere.
+/// Reports the age of the newest backup. A cluster with data that never had a backup gets only a note,
+/// because it may have copies elsewhere.
 fn backup(facts: &Facts, survey: &Survey) -> Option<ClusterFinding> {
     const CHECK: &str = "backup";
     let Some(age_s) = survey.answers.iter().filter_map(|(_, status)| status.backup_age_s).min() else {
@@ -148,7 +156,9 @@ fn backup(facts: &Facts, survey: &Survey) -> Option<ClusterFinding> {
             )
         });
     };
+
     let detail = format!("the last one is {} old", age(age_s.saturating_mul(1_000)));
+    // Nodes that list alerts judge the age themselves.
     Some(if facts.cluster.listed().is_none() && age_s > BACKUP_OLD_S {
         let advice = "What was written since then would be lost with the boards.";
         Finding::attention(CHECK, detail, advice, "sudo rusty-kv backup DIR")
@@ -158,7 +168,7 @@ fn backup(facts: &Facts, survey: &Survey) -> Option<ClusterFinding> {
     })
 }
 
-/// A node that was removed while it had no contact still believes that it is a member.
+/// Detects that this board's node was removed while it had no contact, and still believes it is a member.
 ///
 /// Only its own cluster is trusted on this, through a leader whose term is not older than the node's, because
 /// following the advice deletes the node's data.
@@ -171,6 +181,7 @@ fn own_node_removed(own: &StatusResponse, view: &ClusterView) -> Option<ClusterF
     if leader.status.as_ref()?.term < own.term {
         return None;
     }
+
     let advice = "Its id cannot be used again, and it receives no new data. Once wiped, the board can join \
                   as a new node: use the Ansible playbook reset or the commands below, and then sudo \
                   rusty-kv cluster join TOKEN. Both erase this board's copy of all data and its settings, so check \
@@ -182,7 +193,7 @@ fn own_node_removed(own: &StatusResponse, view: &ClusterView) -> Option<ClusterF
     )
 }
 
-/// One finding for each member that does not answer here, with the reason.
+/// Returns a finding with the reason for each member that does not answer here, or a single ok if all do.
 fn unreachable_members(facts: &Facts, view: &ClusterView) -> Vec<ClusterFinding> {
     const CHECK: &str = "reach";
     let silent: Vec<&MemberView> = view.members.iter().filter(|member| member.status.is_none()).collect();
@@ -193,6 +204,7 @@ fn unreachable_members(facts: &Facts, view: &ClusterView) -> Vec<ClusterFinding>
             format!("{all} of {} answer here", counted(all as u64, "node")),
         )];
     }
+
     let finding_for = |member: &MemberView| {
         let name = &member.label;
         let why = member.why_silent.as_deref().unwrap_or("no answer");
@@ -218,6 +230,7 @@ fn unreachable_members(facts: &Facts, view: &ClusterView) -> Vec<ClusterFinding>
             .about(member.node_id)
             .because(AlertMapping::Advice(Advice::ConnectionFromHere));
         }
+
         let (advice, next) = if why.contains("refused") {
             ("The board is up, its node is not.", format!("on {name}: sudo rusty-kv doctor"))
         } else {
@@ -234,7 +247,8 @@ fn has_firewall(facts: &Facts) -> bool {
     facts.machine.as_ref().is_some_and(|machine| machine.has_firewall)
 }
 
-/// Whether the nodes that answer are also heard by mDNS, which finds them again when their addresses change.
+/// Checks that the nodes that answer are also heard by mDNS, which finds them again when their addresses
+/// change.
 fn multicast(facts: &Facts, members: &[&MemberView]) -> ClusterFinding {
     const CHECK: &str = "multicast";
     if let Some(node) = &facts.node
@@ -246,6 +260,7 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> ClusterFinding {
             return ClusterFinding::ok(CHECK, "disabled in the node's configuration");
         }
     }
+
     let discovered: BTreeSet<u64> = facts.discovered.iter().flatten().map(|seen| seen.node_id).collect();
     let unheard: Vec<&str> = members
         .iter()
@@ -263,6 +278,7 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> ClusterFinding {
         Ok(_) => format!("{} cannot be found by mDNS", unheard.join(", ")),
         Err(error) => error.message.clone(),
     };
+
     let advice = "Boards and clients use it to find each other, at first and whenever addresses change. \
                   Routers may block it between cable and Wi-Fi or between clients (\"isolation\"), and \
                   firewalls at UDP port 5353.";
@@ -277,6 +293,7 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> ClusterFinding {
     Finding::attention(CHECK, detail, advice, next).because(AlertMapping::Advice(Advice::ConnectionFromHere))
 }
 
+/// Checks that the nodes and this program all have the same version.
 fn versions(survey: &Survey) -> ClusterFinding {
     const CHECK: &str = "versions";
     let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -287,6 +304,7 @@ fn versions(survey: &Survey) -> ClusterFinding {
     if by_version.len() == 1 {
         return ClusterFinding::ok(CHECK, format!("{OWN_VERSION} everywhere"));
     }
+
     let all: Vec<String> =
         by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
     let advice = "They work together, but new features need every board upgraded. Upgrade one at a time.";
@@ -299,7 +317,7 @@ fn versions(survey: &Survey) -> ClusterFinding {
     .because(AlertMapping::Advice(Advice::MixedVersions))
 }
 
-/// `None` in an open cluster.
+/// Checks the node certificate that expires first. Returns `None` in an open cluster, which has none.
 fn certificates(members: &[&MemberView]) -> Option<ClusterFinding> {
     const CHECK: &str = "certificates";
     let left = |status: &StatusResponse| status.certificate_left_s;
@@ -309,6 +327,7 @@ fn certificates(members: &[&MemberView]) -> Option<ClusterFinding> {
     if left_s >= CERTIFICATE_WARNING_S {
         return Some(ClusterFinding::ok(CHECK, format!("valid for at least {days} days")));
     }
+
     let advice = "Nodes normally renew them long before they expire. Without one, the other nodes reject it.";
     Some(
         Finding::attention(
@@ -334,12 +353,14 @@ mod tests {
         super::run_checks(facts).into_iter().map(ClusterFinding::into_finding).collect()
     }
 
+    /// Runs the checks on a healthy cluster to which `change` was applied.
     fn findings_after(change: impl FnOnce(&mut Facts)) -> Vec<Finding> {
         let mut facts = board(pi4());
         change(&mut facts);
         judge(&facts)
     }
 
+    /// Returns the first finding of `check` after `change`, and panics if there is none.
     #[track_caller]
     fn finding_of(check: &str, change: impl FnOnce(&mut Facts)) -> Finding {
         let findings = findings_after(change);
@@ -354,7 +375,7 @@ mod tests {
         facts.cluster.survey.as_mut().unwrap()
     }
 
-    /// pi3 does not answer requests from here.
+    /// Makes pi3 unreachable from here. `contact_ms` is how long ago the other nodes heard from it.
     fn silence_pi3(facts: &mut Facts, why: &str, contact_ms: Option<u64>) {
         let survey = survey(facts);
         survey.answers.pop();
@@ -377,6 +398,7 @@ mod tests {
     #[test]
     fn backup_age_is_judged_only_for_nodes_without_alerts() {
         assert!(findings_after(|_| {}).iter().all(|finding| finding.check != "backup"));
+
         // Another node may have heard of a newer one.
         let aged = |facts: &mut Facts, days: [u64; 2]| {
             facts.cluster.alerts = Some(Ok(None));
@@ -388,6 +410,7 @@ mod tests {
         let old = finding_of("backup", |facts| aged(facts, [9, 4]));
         assert_eq!(old.state, CheckState::Attention);
         assert!(old.detail.contains("96 h"), "{}", old.detail);
+
         let listed = finding_of("backup", |facts| survey(facts).answers[0].1.backup_age_s = Some(9 * DAY_S));
         assert_eq!(listed.state, CheckState::Ok);
     }
@@ -434,6 +457,7 @@ mod tests {
                 .next
                 .starts_with("on pi3: ")
         );
+
         let barred = finding_of("reach", |facts| silence_pi3(facts, "no answer", Some(20)));
         assert!(barred.advice.contains("firewall") && barred.next.contains("50051/tcp"), "{barred:?}");
         assert_eq!(
@@ -473,6 +497,7 @@ mod tests {
             facts.cluster.was_named = true;
         });
         assert_eq!(named.state, CheckState::Ok);
+
         let configured = finding_of("multicast", |facts| {
             block_mdns(facts);
             facts.node.as_mut().unwrap().config.as_mut().unwrap().as_mut().unwrap().mdns_when_closed = false;
@@ -512,6 +537,7 @@ mod tests {
             (CheckState::Broken, "m", "n")
         );
         assert_eq!(finding_of("cluster", fails(error(Kind::Usage))).state, CheckState::Unknown);
+
         let refused = || fails(error(Kind::Rejected).because(Reason::Permission));
         assert_eq!(finding_of("login", refused()).state, CheckState::Broken);
         let as_ordinary_user = |facts: &mut Facts| {

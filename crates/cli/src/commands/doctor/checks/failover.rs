@@ -1,4 +1,5 @@
-//! Checks the name and the address that the boards share.
+//! Checks the name and the address that the boards share, which let cameras keep uploading when a board
+//! fails. The *holder* is the board that currently has the shared address.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,7 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
         let needs_failover = facts.cluster.has_cameras == Some(true) && view.members.len() > 1;
         return if needs_failover { vec![suggestion()] } else { Vec::new() };
     };
+
     let mut problems = check_takeover(&view);
     if problems.is_empty() {
         problems.extend(check_settings_match(&view));
@@ -34,13 +36,14 @@ pub fn run_checks(facts: &Facts) -> Vec<ClusterFinding> {
             .into_iter()
             .flatten(),
     );
+
     if problems.is_empty() {
         return vec![ClusterFinding::ok(CHECK, describe(&shared).join("; "))];
     }
     problems
 }
 
-/// Not a fault: the owner may have a load balancer, or not mind.
+/// Suggests a shared address. Having none is not a fault: the owner may have a load balancer, or not mind.
 fn suggestion() -> ClusterFinding {
     ClusterFinding::suggestion(
         CHECK,
@@ -51,10 +54,11 @@ fn suggestion() -> ClusterFinding {
     )
 }
 
-/// One finding for each voter that could not take the cameras over.
+/// Returns one finding for each voter that could not take the cameras over.
 fn check_takeover(view: &ClusterView) -> Vec<ClusterFinding> {
     let failover = Failover::of(view.members.iter().filter_map(|member| member.status.as_ref()));
     let bad_values = failover.bad_values();
+
     let finding = |board: BoardProblem| {
         let condition =
             if bad_values.contains(&board) { Condition::SettingUnusable } else { Condition::CannotTakeOver };
@@ -72,6 +76,7 @@ fn check_takeover(view: &ClusterView) -> Vec<ClusterFinding> {
     failover.unable().into_iter().map(finding).collect()
 }
 
+/// Warns if the boards differ in the shared name, the shared address, or the HTTP or FTP port.
 fn check_settings_match(view: &ClusterView) -> Option<ClusterFinding> {
     let mut boards: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (label, report) in FailoverStatus::reports(view) {
@@ -80,6 +85,7 @@ fn check_settings_match(view: &ClusterView) -> Option<ClusterFinding> {
             .or_default()
             .push(label);
     }
+
     let groups: Vec<String> =
         boards.iter().map(|(settings, boards)| format!("{}: {settings}", boards.join(", "))).collect();
     (groups.len() > 1).then(|| {
@@ -106,6 +112,7 @@ fn describe_settings(report: &SharedEndpoint) -> String {
     .join(", ")
 }
 
+/// Warns if a shared address is set, but has no holder or several.
 fn check_holders(shared: &FailoverStatus) -> Option<ClusterFinding> {
     let address = shared.address.as_ref()?;
     match &shared.holders[..] {
@@ -141,6 +148,7 @@ fn check_address_is_private(shared: &FailoverStatus) -> Option<ClusterFinding> {
     })
 }
 
+/// Warns if another host uses the shared name, or no board announces it.
 fn check_name(shared: &FailoverStatus, view: &ClusterView) -> Option<ClusterFinding> {
     let name = shared.name.as_ref()?;
     if let Some(host) = &shared.name_conflict {
@@ -154,6 +162,7 @@ fn check_name(shared: &FailoverStatus, view: &ClusterView) -> Option<ClusterFind
             .because(AlertMapping::Alert(Condition::SettingUnusable)),
         );
     }
+
     // Without a leader, the finding about the cluster says what is wrong.
     (shared.announcers.is_empty() && view.leader_id.is_some()).then(|| {
         Finding::attention(
@@ -182,7 +191,8 @@ mod tests {
         super::run_checks(facts).into_iter().map(ClusterFinding::into_finding).collect()
     }
 
-    /// pi1 holds the address and announces the name, until `change` says otherwise.
+    /// Returns a cluster in which pi1 holds the address and announces the name. `change` may then alter each
+    /// board's report, given its number from 1.
     fn facts(change: impl Fn(usize, &mut SharedEndpoint)) -> Facts {
         let mut facts = board(pi3());
         for (n, (_, status)) in (1..).zip(&mut facts.cluster.survey.as_mut().unwrap().answers) {
@@ -226,6 +236,7 @@ mod tests {
         let alerts = vec![proto::v1::Alert { alert: "address-unheld".into(), message, ..Default::default() }];
         facts.cluster.alerts =
             Some(Ok(Some(proto::v1::ListAlertsResponse { alerts, unchecked: Vec::new() })));
+
         let findings = crate::commands::doctor::checks::run_checks(&facts);
         let own = findings.iter().filter(|finding| finding.check == CHECK);
         let details: String = own.map(|finding| finding.detail.as_str()).collect();
@@ -240,6 +251,7 @@ mod tests {
         let alert = |name: &str| Alert { alert: name.into(), node_id: 3 << 32, ..Alert::default() };
         let alerts = vec![alert("setting-unusable"), alert("cannot-take-over")];
         facts.cluster.alerts = Some(Ok(Some(ListAlertsResponse { alerts, unchecked: Vec::new() })));
+
         let findings = crate::commands::doctor::checks::run_checks(&facts);
         let own = findings.iter().filter(|finding| finding.check == CHECK);
         let joined: Vec<_> = own.map(|finding| (finding.node_id, finding.alert.as_deref())).collect();
@@ -265,6 +277,7 @@ mod tests {
             "pi3: name cams, address 10.0.0.50, HTTP port 50080, FTP port 21",
         );
         assert_warns(&facts(|n, shared| shared.name.truncate(if n == 2 { 0 } else { 4 })), "pi2: no name");
+
         let mut mixed = facts(|_, _| {});
         mixed.cluster.survey.as_mut().unwrap().answers[2].1.shared = None;
         assert_warns(&mixed, "pi3: an older version");

@@ -1,4 +1,5 @@
-//! The ports that a firewall closes. Rules may be narrow on purpose, so no finding here changes the exit code.
+//! Finds the ports that a firewall closes: on this board from ufw's rules, and on any board from connections
+//! that time out. Rules may be narrow on purpose, so no finding here changes the exit code.
 
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
@@ -26,10 +27,12 @@ pub fn run_checks(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
+/// Returns whether a finding reports a closed port. Such findings are ok, so only their advice marks them.
 pub fn has_closed_ports(findings: &[Finding]) -> bool {
     findings.iter().any(|finding| finding.check == CHECK && !finding.advice.is_empty())
 }
 
+/// Checks ufw's rules for each local network. Returns `None` if ufw is off, or no node reports its ports.
 fn check_this_board(facts: &Facts) -> Option<Vec<Finding>> {
     let machine = facts.machine.as_ref().filter(|machine| machine.has_firewall)?;
     let node = facts.node.as_ref()?;
@@ -37,9 +40,11 @@ fn check_this_board(facts: &Facts) -> Option<Vec<Finding>> {
         let why = "ufw is on, and only root may read its rules";
         return Some(vec![Finding::unknown(CHECK, why, "sudo rusty-kv doctor")]);
     };
+
     let status = node.status_reply.as_ref()?.as_ref().ok()?;
     let config = node.config.clone().and_then(Result::ok).unwrap_or_default();
     let listeners = Listeners::of(status, &config);
+
     let mut findings: Vec<_> =
         machine.subnets.iter().map(|subnet| check_subnet(rules, subnet, &listeners)).collect();
     // A cable and the Wi-Fi often lead to one network.
@@ -47,11 +52,12 @@ fn check_this_board(facts: &Facts) -> Option<Vec<Finding>> {
     Some(findings)
 }
 
-/// What must reach this board. ufw lets mDNS in by itself.
+/// The ports and the address at which this board must be reachable. ufw lets mDNS in by itself.
 struct Listeners {
+    /// The label and the ports of each TCP service.
     tcp: Vec<(&'static str, RangeInclusive<u16>)>,
     shared_address: Option<Ipv4Addr>,
-    /// The board is about to join a cluster, which usually has a shared address.
+    /// Whether the board has yet to join a cluster. It then needs VRRP too: most clusters share an address.
     is_blank: bool,
 }
 
@@ -60,6 +66,7 @@ impl Listeners {
         let shared = status.shared.clone().unwrap_or_default();
         let is_http_local = config.http.is_some_and(|http| http.ip().is_loopback());
         let http_port = if is_http_local { 0 } else { shared.http_port };
+
         let mut tcp = Vec::new();
         for (name, port) in [("gRPC", status.port), ("HTTP", http_port), ("FTP", shared.ftp_port)] {
             if let Ok(port @ 1..) = u16::try_from(port) {
@@ -71,14 +78,17 @@ impl Listeners {
         {
             tcp.push(("FTP data", first..=last));
         }
+
         Listeners { tcp, shared_address: shared.address.parse().ok(), is_blank: status.cluster_id.is_empty() }
     }
 }
 
+/// Reports which listeners the subnet cannot reach, with the ufw commands that open them.
 fn check_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -> Finding {
     let network = subnet.network;
     let shared_address = listeners.shared_address.filter(|address| network.contains(*address));
     let destinations = [subnet.own, shared_address.unwrap_or(subnet.own)];
+
     let mut closed_labels = Vec::new();
     let mut closed_ports = Vec::new();
     let mut worst = PacketVerdict::Allowed;
@@ -92,6 +102,7 @@ fn check_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -
             worst = worst.max(verdict);
         }
     }
+
     let mut commands = Vec::new();
     if !closed_ports.is_empty() {
         commands.push(format!(
@@ -100,11 +111,13 @@ fn check_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -
             closed_ports.join(",")
         ));
     }
+
     let vrrp = rules.verdict(subnet, Packet::Vrrp);
     if (shared_address.is_some() || listeners.is_blank) && vrrp != PacketVerdict::Allowed {
         closed_labels.push("VRRP (the shared address)".into());
         commands.push(format!("{} from {network} to {VRRP_GROUP}", allow_command(vrrp)));
     }
+
     if closed_labels.is_empty() {
         return Finding::ok(CHECK, format!("ufw lets {network} reach the node"));
     }
@@ -116,7 +129,8 @@ fn check_subnet(rules: &FirewallRules, subnet: &Subnet, listeners: &Listeners) -
     }
 }
 
-/// The first matching rule decides, so a new one must precede one that denies.
+/// Returns the start of the command that admits a denied packet. The first matching rule decides, so the new
+/// rule must precede one that denies.
 fn allow_command(verdict: PacketVerdict) -> &'static str {
     if verdict == PacketVerdict::DeniedByRule { "sudo ufw prepend allow" } else { "sudo ufw allow" }
 }
@@ -132,6 +146,7 @@ mod tests {
     use super::*;
     use crate::commands::doctor::finding::CheckState;
 
+    /// Checks a board whose only rule is `tuple`: an action, a protocol, the ports and a destination.
     fn finding(tuple: &str) -> Finding {
         let shared = SharedEndpoint {
             address: "10.0.0.50".into(),
@@ -141,6 +156,7 @@ mod tests {
         };
         let status = StatusResponse { port: 50051, shared: Some(shared), ..Default::default() };
         let config = Config { ftp_passive_ports: Some((50100, 50199)), ..Config::default() };
+
         let rules = FirewallRules::parse("", &format!("### tuple ### {tuple} any 0.0.0.0/0 in"));
         let subnet = Subnet::new("eth0".into(), Ipv4Addr::new(10, 0, 0, 11), 24);
         check_subnet(&rules, &subnet, &Listeners::of(&status, &config))

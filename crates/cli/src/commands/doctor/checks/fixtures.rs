@@ -1,4 +1,5 @@
-//! Recorded boards, and a healthy cluster of three.
+//! Facts for the tests of the checks: three models of Raspberry Pi, and a healthy cluster of three boards.
+//! Board `n` is called pi`n`, and has the node id `n << 32` and the address `10.0.0.n`.
 
 use proto::v1::{Member, Role, StatusResponse};
 
@@ -65,6 +66,7 @@ pub fn board(machine: MachineFacts) -> Facts {
         port_taken: Some(true),
         disk: Some(Ok(Syncs { median_ms: 8, longest_ms: 30 })),
     };
+
     let cluster = ClusterFacts {
         survey: Ok(Survey { answers, silent: Vec::new() }),
         caveat: None,
@@ -84,6 +86,7 @@ pub fn board(machine: MachineFacts) -> Facts {
         unsynchronized: Vec::new(),
         alerts: Some(Ok(Some(Default::default()))),
     };
+
     Facts {
         machine: Some(machine),
         node: Some(node),
@@ -92,6 +95,7 @@ pub fn board(machine: MachineFacts) -> Facts {
     }
 }
 
+/// The mDNS announcement of pi`n`.
 pub fn discovered(n: u64) -> Seen {
     Seen {
         node_id: n << 32,
@@ -113,6 +117,7 @@ pub fn status(n: u64) -> StatusResponse {
         last_contact_ms: Some(40),
         ..Member::default()
     };
+
     StatusResponse {
         node_id: n << 32,
         name: format!("pi{n}"),

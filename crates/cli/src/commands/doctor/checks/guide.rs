@@ -1,7 +1,7 @@
-//! The steps of `docs/guide.md` that the cluster still lacks, in the guide's order.
+//! Lists the steps of `docs/guide.md` that the cluster still lacks, in the guide's order.
 //!
-//! A step is listed only if it is certainly missing. So there is none without a quorum, and none about what this user
-//! may not list or a board does not report.
+//! A step is listed only if it is certainly missing. So none is listed without a quorum, or if it depends on
+//! something that this user may not list or a board does not report.
 
 use client::view::{ClusterView, Verdict};
 
@@ -21,6 +21,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
     if view.leader().is_none() || matches!(view.verdict, Verdict::Unavailable { .. }) {
         return Vec::new();
     }
+
     // A node that reports on the shared address is also new enough to report backups.
     let do_all_report = view
         .members
@@ -34,6 +35,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
         [] => String::new(),
         buckets => format!(" of {}", buckets.join(" or ")),
     };
+
     let steps = [
         three_boards_step(&view),
         step_if(
@@ -84,6 +86,7 @@ pub fn missing_steps(facts: &Facts) -> Vec<GuideStep> {
     steps.into_iter().flatten().collect()
 }
 
+/// Returns the step of growing to three voters, with the command that fits; `None` if there are enough.
 fn three_boards_step(view: &ClusterView) -> Option<GuideStep> {
     let voters = view.members.iter().filter(|member| member.voter).count();
     let is_closed = view.leader()?.status.as_ref()?.closed;
@@ -94,6 +97,7 @@ fn three_boards_step(view: &ClusterView) -> Option<GuideStep> {
     } else {
         "sudo rusty-kv token new, then run the printed command on each new board"
     };
+
     let detail = format!("with {}, the cluster stops when one fails", counted(voters as u64, "voting board"));
     (voters < VOTERS_MIN).then_some(GuideStep { name: "three boards", detail, next })
 }
@@ -105,6 +109,7 @@ mod tests {
     use super::*;
     use crate::commands::doctor::checks::fixtures::{board, pi4};
 
+    /// Applies `change` to the status of every node.
     fn change(facts: &mut Facts, change: impl Fn(&mut StatusResponse)) {
         facts.cluster.survey.as_mut().unwrap().answers.iter_mut().for_each(|(_, status)| change(status));
     }
@@ -126,9 +131,11 @@ mod tests {
     fn steps_go_away_as_they_are_done() {
         let mut facts = new_cluster();
         assert_eq!(names(&facts), ["shared address", "camera", "phone", "notification", "backup"]);
+
         change(&mut facts, |status| status.shared.as_mut().unwrap().address = "10.0.0.50".into());
         facts.cluster.has_viewer_key = Some(true);
         assert_eq!(names(&facts), ["camera", "notification", "backup"]);
+
         change(&mut facts, |status| status.backup_age_s = Some(5));
         [facts.cluster.has_cameras, facts.cluster.has_receivers] = [Some(true); 2];
         assert_eq!(missing_steps(&facts), []);
@@ -140,10 +147,13 @@ mod tests {
         facts.cluster.has_heartbeat = Some(false);
         facts.cluster.has_mirrors = Some(false);
         assert_eq!(names(&facts)[3..], ["notification", "heartbeat", "backup", "off-site copy"]);
+
         facts.cluster.has_heartbeat = Some(true);
         assert_eq!(names(&facts)[3..], ["notification", "backup", "off-site copy"]);
+
         facts.cluster.has_mirrors = Some(true);
         assert_eq!(names(&facts)[3..], ["notification", "backup"]);
+
         facts.cluster.uncopied_buckets = vec!["photos/".into(), "kept/".into()];
         assert!(missing_steps(&facts)[5].detail.contains("no mirror of photos/ or kept/"));
     }
@@ -153,6 +163,7 @@ mod tests {
         let mut facts = new_cluster();
         change(&mut facts, |status| status.members[2].voter = false);
         assert!(missing_steps(&facts)[0].next.contains("member promote"));
+
         facts.cluster.survey.as_mut().unwrap().answers.pop();
         change(&mut facts, |status| status.members.truncate(2));
         let first = &missing_steps(&facts)[0];
@@ -164,8 +175,10 @@ mod tests {
         let mut facts = new_cluster();
         [facts.cluster.has_receivers, facts.cluster.has_viewer_key] = [None; 2];
         assert_eq!(names(&facts), ["shared address", "camera", "backup"]);
+
         facts.cluster.survey.as_mut().unwrap().answers.pop();
         assert_eq!(names(&facts), ["camera"], "the board that is down may have a shared address");
+
         facts.cluster.survey.as_mut().unwrap().answers.pop();
         change(&mut facts, |status| status.leader_id = 0);
         assert_eq!(missing_steps(&facts), []);

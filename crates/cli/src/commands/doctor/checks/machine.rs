@@ -1,4 +1,5 @@
-//! The machine: its clock, and on a board or a machine with a node also everything else that a node needs.
+//! Checks this machine: its clock, and on a board or a machine with a node, everything else that a node needs
+//! from the hardware and the system.
 
 use crate::{
     commands::doctor::{
@@ -11,17 +12,20 @@ use crate::{
 
 const YEAR_S: u64 = 31_556_952;
 const DAY_S: u64 = 86_400;
-/// Clocks that are further apart disagree. This is far more than the time between reading them, and less than the
-/// 15 minutes at which S3 signatures fail.
+/// The largest difference at which two clocks still agree. It is far more than the time between reading them,
+/// and less than the 15 minutes at which S3 signatures fail.
 const CLOCKS_APART_MAX_S: u64 = 600;
 const TESTED_PAGES_BYTES: [u64; 2] = [4_096, 16_384];
 
-/// The last file by name wins, over all directories: Raspberry Pi OS has one with 40, and raspi-config writes
-/// one with 80. After a restart journald stays in memory until it is flushed.
+/// Moves the journal to the disk.
+///
+/// The file is numbered 95 because the last name wins, over all directories: Raspberry Pi OS has a 40, and
+/// raspi-config writes an 80. After a restart, journald stays in memory until it is flushed.
 const KEEP_JOURNAL_COMMAND: &str = "sudo sh -c 'cd /etc/systemd && mkdir -p journald.conf.d && \
     (echo \"[Journal]\"; echo Storage=persistent) >journald.conf.d/95-persistent.conf && \
     systemctl restart systemd-journald && journalctl --flush'";
 
+// The bits of `MachineFacts::throttled`.
 const UNDER_VOLTAGE: u32 = 1 << 0;
 const SLOWED_DOWN: u32 = 1 << 2;
 const UNDER_VOLTAGE_SINCE_START: u32 = 1 << 16;
@@ -34,9 +38,11 @@ pub fn run_checks(facts: &Facts) -> Vec<Finding> {
             "sudo rusty-kv doctor --timeout 60s",
         )];
     };
+
     let is_for_a_node = facts.node.is_some() || machine.board.is_some();
     let clocks = disagreeing_clocks(machine, facts).unwrap_or_else(|| clock(machine, is_for_a_node));
     let mut findings = vec![with_clocks_of_boards(clocks, machine, facts)];
+
     if is_for_a_node {
         findings.extend([system(machine), processor(machine), pages(machine)]);
         findings.extend(power(machine));
@@ -50,13 +56,16 @@ pub fn run_checks(facts: &Facts) -> Vec<Finding> {
     findings
 }
 
-/// Compares the boards' clocks with each other and with this machine's. Cluster time would not do: it stands still
-/// while the boards are off, as their clocks do.
+/// Compares the boards' clocks with each other and with this machine's. Returns `None` if they agree, or if
+/// this machine's clock was obviously never set.
+///
+/// Cluster time would not do as the reference: it stands still while the boards are off, as their clocks do.
 fn disagreeing_clocks(machine: &MachineFacts, facts: &Facts) -> Option<Finding> {
     let own_s = machine.clock.now_s;
     if own_s < rules::board::CLOCK_SET_FROM_MS / 1_000 {
         return None;
     }
+
     let answers = facts.cluster.survey.iter().flat_map(|survey| &survey.answers);
     // Nodes before 0.3.0 report no clock.
     let mut boards: Vec<_> =
@@ -65,6 +74,7 @@ fn disagreeing_clocks(machine: &MachineFacts, facts: &Facts) -> Option<Finding> 
     if times_s.clone().max()? - times_s.min()? <= CLOCKS_APART_MAX_S {
         return None;
     }
+
     // Of two clocks that disagree, at least one is this far from any third.
     boards.retain(|board| own_s.abs_diff(board.clock_ms / 1_000) > CLOCKS_APART_MAX_S / 2);
     let mut offsets = Vec::new();
@@ -73,6 +83,7 @@ fn disagreeing_clocks(machine: &MachineFacts, facts: &Facts) -> Option<Finding> 
         offsets.push(format!("{name} is {}", offset(board.clock_ms / 1_000, own_s)));
     }
     let detail = format!("compared with this machine, {}", offsets.join(", "));
+
     let advice = "A board with a wrong clock names and dates new pictures wrongly, and browsers may refuse its \
                   HTTPS certificate. A board without a battery needs a reachable time server.";
     let next = if boards.iter().all(|board| board.clock_synchronized) {
@@ -84,6 +95,7 @@ fn disagreeing_clocks(machine: &MachineFacts, facts: &Facts) -> Option<Finding> 
     Some(Finding::attention("clock", detail, advice, next))
 }
 
+/// Describes a board's clock relative to this machine's, such as "6 min behind".
 fn offset(board_s: u64, own_s: u64) -> String {
     let apart_s = board_s.abs_diff(own_s);
     let amount =
@@ -101,6 +113,7 @@ fn step_for_own_clock(machine: &MachineFacts) -> &'static str {
     }
 }
 
+/// Checks that this machine's clock is plausible and, if the machine is meant for a node, synchronized.
 fn clock(machine: &MachineFacts, is_for_a_node: bool) -> Finding {
     const CHECK: &str = "clock";
     const ADVICE: &str = "The store does not depend on clocks, but what a board stores meanwhile gets no \
@@ -108,6 +121,7 @@ fn clock(machine: &MachineFacts, is_for_a_node: bool) -> Finding {
                          without a battery needs a reachable time server.";
     let ClockFacts { now_s, is_synchronised, .. } = machine.clock;
     let next = step_for_own_clock(machine);
+
     if now_s < rules::board::CLOCK_SET_FROM_MS / 1_000 {
         Finding::attention(
             CHECK,
@@ -128,8 +142,8 @@ fn clock(machine: &MachineFacts, is_for_a_node: bool) -> Finding {
     }
 }
 
-/// The finding about the clock, with the boards that do not call theirs synchronized: values get their dates
-/// there. Nobody knows whether such a clock is wrong, so this alone does not change the exit code.
+/// Extends the finding about the clock with the boards whose clocks are not synchronized, because values get
+/// their dates there. Such a clock may still be right, so this alone does not change the exit code.
 fn with_clocks_of_boards(own: Finding, machine: &MachineFacts, facts: &Facts) -> Finding {
     let answers = facts.cluster.survey.iter().flat_map(|survey| &survey.answers);
     let uncertain = answers.filter(|(_, status)| facts.cluster.unsynchronized.contains(&status.node_id));
@@ -137,10 +151,12 @@ fn with_clocks_of_boards(own: Finding, machine: &MachineFacts, facts: &Facts) ->
     if names.is_empty() {
         return own;
     }
+
     let detail = format!("not synchronized on {}", names.join(", "));
     if own.state >= CheckState::Attention {
         return Finding { detail: format!("{}; {detail}", own.detail), ..own };
     }
+
     let next = if machine.is_container {
         "set the clock of the machine that the containers run on"
     } else {
@@ -151,12 +167,13 @@ fn with_clocks_of_boards(own: Finding, machine: &MachineFacts, facts: &Facts) ->
     Finding { advice: advice.into(), ..Finding::unknown(own.check, detail, next) }
 }
 
-/// Packages exist for arm64 and amd64.
+/// Warns of a 32-bit kernel or system, because packages exist only for arm64 and amd64.
 fn system(machine: &MachineFacts) -> Finding {
     const CHECK: &str = "system";
     let kernel = machine.kernel.as_deref().unwrap_or("unknown architecture");
     let packages = machine.packages.as_deref();
     let is_kernel_32_bit = kernel.starts_with("armv") || (kernel.starts_with('i') && kernel.ends_with("86"));
+
     let detail = if is_kernel_32_bit {
         format!("32-bit kernel and packages ({kernel})")
     } else {
@@ -170,6 +187,7 @@ fn system(machine: &MachineFacts) -> Finding {
             None => return Finding::ok(CHECK, kernel),
         }
     };
+
     let advice = "The packages are 64-bit only: apt neither installs nor upgrades rusty-kv here, and a \
                   database of this size may run out of address space.";
     let next = "flash the 64-bit Raspberry Pi OS to another card, install rusty-kv, and rejoin the board: sudo rusty-kv \
@@ -177,7 +195,8 @@ fn system(machine: &MachineFacts) -> Finding {
     Finding::attention(CHECK, detail, advice, next)
 }
 
-/// The programs do not depend on any optional feature of a 64-bit processor, but use those that exist.
+/// Reports whether the processor has AES instructions. Lacking them is ok: the programs use the optional
+/// features of a 64-bit processor, but depend on none.
 fn processor(machine: &MachineFacts) -> Finding {
     const CHECK: &str = "processor";
     if machine.features.is_empty() {
@@ -203,7 +222,8 @@ fn pages(machine: &MachineFacts) -> Finding {
     Finding::attention(CHECK, size, advice, "boot a kernel with pages of 4 or 16 KiB")
 }
 
-/// Only Raspberry Pis report this.
+/// Checks a Raspberry Pi for under-voltage and overheating. Returns `None` in a container, and on other
+/// machines, which do not report this.
 fn power(machine: &MachineFacts) -> Option<Finding> {
     const CHECK: &str = "power";
     if machine.is_container || !machine.board.as_ref()?.contains("Raspberry Pi") {
@@ -216,6 +236,7 @@ fn power(machine: &MachineFacts) -> Option<Finding> {
             "sudo vcgencmd get_throttled",
         ));
     };
+
     let is_set = |bit: u32| throttled & bit != 0;
     let when = if is_set(UNDER_VOLTAGE) {
         "now"
@@ -232,6 +253,7 @@ fn power(machine: &MachineFacts) -> Option<Finding> {
     } else {
         return Some(Finding::ok(CHECK, "enough since the start"));
     };
+
     let advice = "An underpowered board loses USB disks, tears writes, and eventually ruins its card.";
     let next = "use the power supply made for this board, with its own cable; a restart clears this warning";
     Some(Finding::attention(CHECK, format!("under-voltage {when}"), advice, next))
@@ -258,13 +280,14 @@ fn wifi(wifi: &WifiInterface) -> Finding {
     }
 }
 
-/// A journal in memory is not a fault: Raspberry Pi OS chooses it to spare the card. The exit code therefore
-/// stays 0.
+/// Reports whether the journal survives a restart. One in memory gets only a note, because Raspberry Pi OS
+/// chooses that to spare the card.
 fn journal(is_kept: bool) -> Finding {
     const CHECK: &str = "journal";
     if is_kept {
         return Finding::ok(CHECK, "it is on the disk and survives a restart");
     }
+
     let advice = "A loss of power deletes what the node has logged, so a failure cannot be diagnosed \
                   afterwards. The command moves the journal to the disk, where it causes a few more writes. \
                   If Ansible manages the board, set board_journal_persistent: true instead.";
@@ -282,7 +305,7 @@ mod tests {
         run_checks(&board(machine))
     }
 
-    /// The only finding that is not ok.
+    /// Returns the finding that is not ok, and asserts that there is exactly one.
     #[track_caller]
     fn only_problem(machine: MachineFacts) -> Finding {
         let mut findings = findings_for(machine);
@@ -316,6 +339,7 @@ mod tests {
                 "{bits:x}: {power:?}"
             );
         }
+
         assert_eq!(only_problem(MachineFacts { throttled: None, ..pi4() }).state, CheckState::Unknown);
         let cooled_down = MachineFacts { throttled: Some(0x80000), ..pi3() };
         assert!(findings_for(cooled_down).iter().all(|finding| finding.state == CheckState::Ok));
@@ -330,6 +354,7 @@ mod tests {
                 && system.next.contains("64-bit"),
             "{system:?}"
         );
+
         let system = only_problem(MachineFacts {
             packages: Some("armhf".into()),
             kernel: Some("armv7l".into()),
@@ -344,12 +369,14 @@ mod tests {
         let clock = |now_s, is_synchronised, is_kept| {
             only_problem(MachineFacts { clock: ClockFacts { now_s, is_synchronised, is_kept }, ..pi3() })
         };
+
         assert_eq!(clock(30, Some(false), Some(true)).detail, "it says that it is the year 1970");
         assert!(clock(1_600_000_000, Some(true), None).detail.contains("2020"));
         assert_eq!(clock(rules::board::CLOCK_SET_FROM_MS / 1_000, None, None).state, CheckState::Unknown);
         assert_eq!(clock(TODAY, Some(false), Some(false)).next, "sudo timedatectl set-ntp true");
         assert!(clock(TODAY, Some(false), Some(true)).next.contains("timesync-status"));
         assert_eq!(clock(TODAY, None, None).state, CheckState::Unknown);
+
         let in_container = MachineFacts {
             is_container: true,
             clock: ClockFacts { now_s: TODAY, ..ClockFacts::default() },
@@ -358,7 +385,7 @@ mod tests {
         assert_eq!(only_problem(in_container).state, CheckState::Unknown);
     }
 
-    /// The finding about the clock if the boards are ahead of this machine by so much.
+    /// Returns the finding about the clock if the boards are `offsets_s` ahead of this machine.
     fn with_offsets(offsets_s: [i64; 3], are_synchronized: bool) -> Finding {
         let mut facts = board(pi4());
         let own_s = pi4().clock.now_s;
@@ -425,6 +452,7 @@ mod tests {
         let machine = MachineFacts { journal_is_kept: Some(false), ..pi5() };
         let journal =
             |facts: &Facts| run_checks(facts).into_iter().find(|finding| finding.check == "journal");
+
         let finding = journal(&board(machine.clone())).unwrap();
         assert!(
             finding.detail.contains("memory") && finding.next.contains("Storage=persistent"),

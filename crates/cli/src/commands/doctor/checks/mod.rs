@@ -1,4 +1,4 @@
-//! What the facts mean for the store, and what to do about them. Pure.
+//! Turns the facts into findings: what they mean for the store, and what to do. The checks do no I/O.
 //!
 //! - Every finding that needs attention says what the problem costs here, and the next step: a command
 //!   wherever there is one.
@@ -24,10 +24,11 @@ use alert_mapping::ClusterFinding;
 pub use firewall::has_closed_ports;
 pub use guide::missing_steps;
 
-/// The findings in the order in which they are reported: first the machine, on which the rest depends.
+/// Returns all findings in the order of the report: first the machine, on which the rest depends.
 pub fn run_checks(facts: &Facts) -> Vec<Finding> {
     let mut findings =
         [machine::run_checks(facts), node::run_checks(facts), firewall::run_checks(facts)].concat();
+
     let cluster_findings = [
         cluster::run_checks(facts),
         failover::run_checks(facts),
@@ -36,6 +37,8 @@ pub fn run_checks(facts: &Facts) -> Vec<Finding> {
         mirrors::run_checks(facts),
     ];
     findings.extend(cluster_findings.into_iter().flatten().map(ClusterFinding::into_finding));
+
+    // Alerts come last, because they are merged into the findings about the same problems.
     alerts::add(facts, &mut findings);
     findings
 }

@@ -1,4 +1,4 @@
-//! The node of this machine: whether it runs, what it waits for, and how well its disk copes.
+//! Checks the node of this machine: whether it runs, what it waits for, and how well its disk copes.
 
 use proto::v1::{Role, StatusResponse};
 use rules::health::{
@@ -20,13 +20,14 @@ const BOARD_ABSENT_ADVICE: &str =
     "The cluster keeps working without this board, as long as a majority is up.";
 /// A node needs a few hundred inodes for its folders and its database, and one for each large value.
 const FREE_INODES_MIN: u64 = 1_000;
-/// Unfinished uploads are named from 1/n of the low mark on.
+/// Unfinished uploads are reported once they take more than the low mark divided by this.
 const UNFINISHED_DIVISOR: u64 = 4;
 
 pub fn run_checks(facts: &Facts) -> Vec<Finding> {
     let Some(node) = &facts.node else { return Vec::new() };
     let service = node.service.as_ref().map(service);
     let disk = disk(node, facts.cluster.listed().is_some());
+
     [
         configuration(node),
         service,
@@ -46,6 +47,7 @@ fn is_running(node: &LocalNode) -> bool {
     matches!(node.status_reply, Some(Ok(_))) || node.service.as_ref().is_some_and(ServiceFacts::is_active)
 }
 
+/// Checks that the configuration is valid. Returns `None` if `rusty-kvd` did not report on it.
 fn configuration(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "configuration";
     Some(match node.config.as_ref()? {
@@ -67,10 +69,12 @@ fn configuration(node: &LocalNode) -> Option<Finding> {
     })
 }
 
+/// Checks that the systemd service runs steadily and starts at boot, or explains why it does not run.
 fn service(service: &ServiceFacts) -> Finding {
     const CHECK: &str = "service";
     let ServiceFacts { state, detail, status_text, exit_code, restarts, starts_at_boot, lacks_disk } =
         service;
+
     if service.is_active() {
         return if *restarts > 0 {
             let times = if *restarts == 1 { "once".into() } else { format!("{restarts} times") };
@@ -94,6 +98,7 @@ fn service(service: &ServiceFacts) -> Finding {
             Finding::ok(CHECK, "it runs, and starts with the board")
         };
     }
+
     if *lacks_disk {
         let problem = "it does not run: the disk for its data is not mounted";
         let advice = "systemd waits 90 s for the disk of /var/lib/rusty-kv and then gives up, also on \
@@ -109,6 +114,7 @@ fn service(service: &ServiceFacts) -> Finding {
             "rusty-kvd --check-config",
         );
     }
+
     match state.as_str() {
         "activating" if detail == "auto-restart" => Finding::broken(
             CHECK,
@@ -136,6 +142,7 @@ fn service(service: &ServiceFacts) -> Finding {
     }
 }
 
+/// Reports the port of a node that answers, or that another program has taken the port of a stopped one.
 fn port(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "port";
     match (&node.status_reply, &node.config) {
@@ -153,6 +160,7 @@ fn port(node: &LocalNode) -> Option<Finding> {
     }
 }
 
+/// Checks that the node answers, is not suspect, belongs to a cluster, and knows a leader.
 fn status_reply(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "node";
     let status = match &node.status_reply {
@@ -171,6 +179,7 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
         // The finding about the service already says everything.
         _ => return None,
     };
+
     let waits_for_or = |otherwise: &str| {
         if status.waits_for.is_empty() { otherwise.to_owned() } else { status.waits_for.clone() }
     };
@@ -213,6 +222,7 @@ fn describe_role(status: &StatusResponse) -> String {
     }
 }
 
+/// Checks that the data is on a real disk, which accepts writes and syncs them fast enough.
 fn disk(node: &LocalNode, are_alerts_listed: bool) -> Option<Finding> {
     const CHECK: &str = "disk";
     if node.has_data_in_memory() {
@@ -223,6 +233,7 @@ fn disk(node: &LocalNode, are_alerts_listed: bool) -> Option<Finding> {
             Finding::attention(CHECK, "the data directory is in memory", advice, "sudo raspi-config");
         return Some(Finding { condition: Some(Condition::DataInMemory), repeats_alert: true, ..finding });
     }
+
     let Some(disk) = &node.disk else {
         let why = "rusty-kvd does not report its data directory: it is older than this command, or not \
              installed";
@@ -246,13 +257,16 @@ fn disk(node: &LocalNode, are_alerts_listed: bool) -> Option<Finding> {
             return Some(Finding::broken(CHECK, why, advice, "sudo dmesg --level=err,warn"));
         }
     };
+
     let detail = format!("a small write takes {} ms, {} at most", syncs.median_ms, syncs.longest_ms);
-    // A node that has written lately knows its disk better than a few probes do, and raises `disk-slow` itself.
+    // A node that has written lately knows its disk better than a few probes do, and raises `disk-slow`
+    // itself.
     let health = node.status_reply.as_ref().and_then(|status| status.as_ref().ok()?.health);
     let node_judges_disk = are_alerts_listed && health.is_some_and(|health| health.sync_p99_us.is_some());
     if node_judges_disk || (syncs.median_ms < SLOW_PROBE_MS && syncs.longest_ms < SLOW_SYNC_US / 1_000) {
         return Some(Finding::ok(CHECK, detail));
     }
+
     let advice = "Every write waits for the disks of a majority, and a leader whose disk stalls for two \
                   seconds steps down. Cards become slow before they fail, and when power is short: the \
                   command shows errors of both kinds. An A1 or A2 card is faster, and an SSD much faster.";
@@ -260,7 +274,7 @@ fn disk(node: &LocalNode, are_alerts_listed: bool) -> Option<Finding> {
     Some(Finding::attention(CHECK, detail, advice, next))
 }
 
-/// Checks the free space by the node's own limits.
+/// Compares the free space with the node's low mark. If space is short, the finding says what fills the disk.
 fn free_space(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "free space";
     let (free, low) = node.space()?;
@@ -271,10 +285,12 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
         };
         return Some(Finding::ok(CHECK, format!("{}; the node needs {}{cache}", size(free), size(low))));
     }
+
     let advice = "The node accepts no new data, and once a majority is this full the cluster rejects it. \
                   Deletes still work, and free the space of files within ten minutes. sudo rusty-kv list --long \
                   shows what the store holds; the command shows what else uses the disk.";
     let next = "sudo du -xh --max-depth=3 / | sort -h | tail -n 20";
+
     let mut detail = format!("{}, and the node needs {}", size(free), size(low));
     if let Some(Ok(status)) = &node.status_reply
         && let Some(usage) = status.disk_usage
@@ -289,6 +305,7 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
     Some(Finding::attention(CHECK, detail, advice, next))
 }
 
+/// Warns if the disk is about to run out of inodes.
 fn inodes(node: &LocalNode) -> Option<Finding> {
     let config = node.config.as_ref()?.as_ref().ok()?;
     let free = config.free_inodes.filter(|free| *free < FREE_INODES_MIN)?;
@@ -301,7 +318,7 @@ fn inodes(node: &LocalNode) -> Option<Finding> {
     ))
 }
 
-/// They may still be running, so this is only a note.
+/// Reports unfinished S3 uploads that take much space. They may still be running, so this is only a note.
 fn unfinished_uploads(node: &LocalNode) -> Option<Finding> {
     let status = node.status_reply.as_ref()?.as_ref().ok()?;
     let bytes = status.space.as_ref()?.unfinished_upload_bytes;
@@ -322,6 +339,7 @@ mod tests {
     use crate::commands::doctor::finding::CheckState;
     use client::{Error, Kind};
 
+    /// Runs the checks on a healthy node to which `change` was applied.
     fn findings_after(change: impl FnOnce(&mut LocalNode)) -> Vec<Finding> {
         let mut facts = board(pi4());
         change(facts.node.as_mut().unwrap());
@@ -334,7 +352,7 @@ mod tests {
         assert!(free_space(&node).unwrap().detail.contains("; the thumbnail cache takes 1"));
     }
 
-    /// The only finding that is not ok.
+    /// Returns the finding that is not ok, and asserts that there is exactly one.
     #[track_caller]
     fn only_problem(change: impl FnOnce(&mut LocalNode)) -> Finding {
         let mut findings = findings_after(change);
@@ -343,6 +361,7 @@ mod tests {
         findings.remove(0)
     }
 
+    /// Makes the node stop answering, and puts its service into systemd's `state`.
     fn stop(node: &mut LocalNode, state: &str) {
         node.status_reply = Some(Err(Error::new(Kind::NotExecuted, "nobody answers", "")));
         node.service.as_mut().unwrap().state = state.into();
@@ -363,11 +382,13 @@ mod tests {
     fn a_service_that_does_not_run_says_how_it_can() {
         assert_eq!(only_problem(|node| stop(node, "inactive")).next, "sudo systemctl start rusty-kv");
         assert_eq!(only_problem(|node| stop(node, "failed")).next, SHOW_LOG);
+
         let refused = only_problem(|node| {
             stop(node, "failed");
             node.service.as_mut().unwrap().exit_code = EXIT_CONFIG;
         });
         assert_eq!((refused.state, refused.next.as_str()), (CheckState::Broken, "rusty-kvd --check-config"));
+
         assert_eq!(only_problem(|node| stop(node, "activating")).state, CheckState::Attention);
         assert_eq!(
             only_problem(|node| node.service.as_mut().unwrap().starts_at_boot = false).next,
@@ -383,6 +404,7 @@ mod tests {
             node.service.as_mut().unwrap().lacks_disk = true;
         });
         assert!(service.state == CheckState::Broken && service.detail.contains("not mounted"), "{service:?}");
+
         let running = findings_after(|node| node.service.as_mut().unwrap().lacks_disk = true);
         assert!(running.iter().all(|finding| finding.state == CheckState::Ok), "{running:?}");
     }
@@ -405,6 +427,7 @@ mod tests {
             (running.state, running.detail.as_str()),
             (CheckState::Attention, "2 errors in the configuration")
         );
+
         let findings = findings_after(|node| {
             stop(node, "failed");
             node.config = faults();
@@ -419,6 +442,7 @@ mod tests {
             change(&mut status);
             only_problem(|node| node.status_reply = Some(Ok(status)))
         };
+
         assert_eq!(
             status_text(|status| status.suspect = "its log is shorter".into()).state,
             CheckState::Broken
@@ -437,6 +461,7 @@ mod tests {
                 next: "sudo rusty-kv doctor".into(),
             })))
         };
+
         let findings = findings_after(|node| (node.status_reply, node.disk) = (None, hidden()));
         let unknown: Vec<_> =
             findings.iter().filter(|finding| finding.state == CheckState::Unknown).collect();
@@ -464,6 +489,7 @@ mod tests {
                 "{disk:?}"
             );
         }
+
         let measured_by_the_node = findings_after(|node| {
             node.disk = Some(Ok(Syncs { median_ms: 300, longest_ms: 420 }));
             let health = proto::v1::BoardHealth { sync_p99_us: Some(9_000), ..Default::default() };
@@ -478,6 +504,7 @@ mod tests {
         let disk =
             only_problem(|node| node.status_reply.as_mut().unwrap().as_mut().unwrap().health = Some(health));
         assert!(disk.state == CheckState::Attention && disk.detail.contains("in memory"), "{disk:?}");
+
         let findings = findings_after(|node| {
             stop(node, "failed");
             node.config = Some(Ok(Config { data_in_memory: Some(true), ..Config::default() }));
@@ -490,6 +517,7 @@ mod tests {
         let full =
             only_problem(|node| node.status_reply.as_mut().unwrap().as_mut().unwrap().free_bytes = 300 << 20);
         assert_eq!(full.detail, "300 MiB, and the node needs 1.0 GiB");
+
         let findings = findings_after(|node| {
             stop(node, "failed");
             node.config = Some(Ok(Config {
@@ -516,6 +544,7 @@ mod tests {
             ..Default::default()
         };
         let large_files = vec![(200 << 20, "/var/log/runaway.log".into())];
+
         let finding =
             free_space(&LocalNode { status_reply: Some(Ok(full)), large_files, ..LocalNode::default() })
                 .unwrap();

@@ -1,4 +1,4 @@
-//! The receivers of notifications. One that fails cannot report that itself.
+//! Warns of receivers of notifications that fail, because an alert about that would not reach them.
 
 use super::alert_mapping::{Advice, AlertMapping, ClusterFinding};
 use crate::commands::doctor::{facts::Facts, finding::Finding};
