@@ -23,10 +23,10 @@ pub type AlertListResult = Result<Option<ListAlertsResponse>, Error>;
 
 /// Asks the nodes that answered the survey, or without a client the node of this board.
 pub async fn fetch(client: Option<&Client>, survey: &Survey, settings: &Settings) -> AlertListResult {
-    let time = settings.timeout.unwrap_or(Duration::MAX).min(LIST_TIMEOUT);
+    let timeout = settings.timeout.unwrap_or(Duration::MAX).min(LIST_TIMEOUT);
     match (client, socket::present()) {
-        (Some(client), _) => client.list_alerts(survey, time).await,
-        (None, Some(socket)) => local_alerts(&socket, time).await,
+        (Some(client), _) => client.list_alerts(survey, timeout).await,
+        (None, Some(socket)) => local_alerts(&socket, timeout).await,
         (None, None) => Err(Error::new(Kind::NotExecuted, "this board's node stopped", socket::START)),
     }
 }
@@ -68,16 +68,16 @@ pub fn headline(alert: &Alert) -> String {
 }
 
 /// Each alert with its advice below it, and then what could not be checked.
-pub fn report(listed: &ListAlertsResponse) -> String {
+pub fn report(response: &ListAlertsResponse) -> String {
     let mut text = String::new();
-    for alert in &listed.alerts {
+    for alert in &response.alerts {
         let severity = json_output::severity(alert.severity());
         text += &format!("{severity} [{}]: {}\n", clean(&alert.alert), clean(&headline(alert)));
         if !alert.advice.is_empty() {
             text += &format!("  {}\n", clean(&alert.advice));
         }
     }
-    for why in &listed.unchecked {
+    for why in &response.unchecked {
         text += &format!("not checked: {}\n", clean(why));
     }
     text

@@ -64,16 +64,13 @@ pub struct Bytes(pub Vec<u8>);
 
 impl Global {
     pub fn format(&self) -> Option<Format> {
-        self.json.then_some(Format::Json).or(self.output)
+        if self.json { Some(Format::Json) } else { self.output }
     }
 }
 
 impl When {
     pub fn condition(&self) -> Option<Condition> {
-        match (self.if_absent, self.if_revision) {
-            (true, _) => Some(Condition::Absent),
-            (false, revision) => revision.map(Condition::Revision),
-        }
+        if self.if_absent { Some(Condition::Absent) } else { self.if_revision.map(Condition::Revision) }
     }
 }
 

@@ -23,7 +23,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 /// How old something is: as [`parse_duration`], and as long as a century. It needs a unit, because what is
 /// deleted after 30 seconds was meant to stay for 30 days.
 pub fn parse_age(text: &str) -> Result<Duration, String> {
-    if split(text).1.is_empty() {
+    if split_digits(text).1.is_empty() {
         return Err(format!("add a unit, for example {AGE_EXAMPLES}"));
     }
     match parse_ms(text, AGE_EXAMPLES)? {
@@ -33,8 +33,8 @@ pub fn parse_age(text: &str) -> Result<Duration, String> {
 }
 
 fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
-    let (number, unit) = split(text);
-    let ms_each = match unit {
+    let (number, unit) = split_digits(text);
+    let ms_per_unit = match unit {
         "ms" => 1,
         "s" | "" | "sec" | "second" | "seconds" => SECOND_MS,
         "m" | "min" | "minute" | "minutes" => 60 * SECOND_MS,
@@ -50,7 +50,7 @@ fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
         _ => return Err(format!("`{unit}` is not a unit; use for example {examples}")),
     };
     let number: u32 = number.parse().map_err(|_| format!("use for example {examples}"))?;
-    match u64::from(number).saturating_mul(ms_each) {
+    match u64::from(number).saturating_mul(ms_per_unit) {
         0 => Err("it must be greater than zero".into()),
         ms => Ok(ms),
     }
@@ -58,9 +58,9 @@ fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
 
 /// A size in bytes: `20GiB`, `1.5TB`, `100B`. It needs a unit, for the same reason. A part of a byte is dropped.
 pub fn parse_size(text: &str) -> Result<u64, String> {
-    let (whole, rest) = split(text);
-    let (decimals, unit) = rest.strip_prefix('.').map_or(("0", rest), split);
-    let bytes_each: u128 = match unit.to_ascii_lowercase().as_str() {
+    let (whole, rest) = split_digits(text);
+    let (decimals, unit) = rest.strip_prefix('.').map_or(("0", rest), split_digits);
+    let bytes_per_unit: u128 = match unit.to_ascii_lowercase().as_str() {
         "b" => 1,
         "" => return Err("add a unit, for example 500MB or 1.5GiB".into()),
         "kb" => 1_000,
@@ -80,8 +80,8 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     let parse = |digits: &str| digits.parse::<u64>().map_err(|_| "use for example 500MB or 1.5GiB");
     // In integers, because a float has no exact 4.35.
     let divisor = 10_u128.saturating_pow(decimals.len() as u32);
-    let whole_bytes = u128::from(parse(whole)?) * bytes_each;
-    let fraction_bytes = u128::from(parse(decimals)?) * bytes_each / divisor;
+    let whole_bytes = u128::from(parse(whole)?) * bytes_per_unit;
+    let fraction_bytes = u128::from(parse(decimals)?) * bytes_per_unit / divisor;
     match u64::try_from(whole_bytes + fraction_bytes) {
         Err(_) => Err("the size is too large".into()),
         Ok(0) => Err("it must be greater than zero".into()),
@@ -90,7 +90,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 }
 
 /// The digits and what follows them.
-fn split(text: &str) -> (&str, &str) {
+fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len())
 }
 

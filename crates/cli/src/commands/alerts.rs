@@ -20,7 +20,7 @@ pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Erro
             console.fail(&error);
             return Ok(Exit::Unavailable);
         }
-        surveyed => surveyed?,
+        result => result?,
     };
     match caveat {
         Some(SurveyCaveat::Several(error)) => return Err(error),
@@ -28,15 +28,16 @@ pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Erro
         None => {}
     }
     let too_old = || Error::new(Kind::Rejected, TOO_OLD, UPGRADE).because(Reason::ProtocolVersion);
-    let listed = fetch(client.as_ref(), &survey, settings).await?.ok_or_else(too_old)?;
-    let printed = match console.is_json() {
-        true => console.object(&json_output::Alerts::from(&listed)),
-        false => console.text(&report(&listed)),
+    let response = fetch(client.as_ref(), &survey, settings).await?.ok_or_else(too_old)?;
+    let printed = if console.is_json() {
+        console.object(&json_output::Alerts::from(&response))
+    } else {
+        console.text(&report(&response))
     };
-    if listed.alerts.is_empty() {
+    if response.alerts.is_empty() {
         console.message("no alerts");
         return console.answer(Exit::Done, printed);
     }
-    let serves = listed.alerts.iter().all(|alert| !has_effect(alert, Effect::StopsService));
-    console.answer(if serves { Exit::Degraded } else { Exit::Unavailable }, printed)
+    let is_serving = response.alerts.iter().all(|alert| !has_effect(alert, Effect::StopsService));
+    console.answer(if is_serving { Exit::Degraded } else { Exit::Unavailable }, printed)
 }

@@ -67,24 +67,24 @@ pub async fn run(command: Ca, settings: &Settings, console: &Console) -> Result<
 
 async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let found = client.rotate_authority(RotationStep::Unspecified).await?;
+    let rotation = client.rotate_authority(RotationStep::Unspecified).await?;
     let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
     if console.is_json() {
         let node =
-            |member: &MemberView| json!({"name": member.name, "status": describe_state(member, &found)});
+            |member: &MemberView| json!({"name": member.name, "status": describe_state(member, &rotation)});
         let nodes: Vec<_> = view.members.iter().map(node).collect();
-        let authorities: Vec<String> = found.authorities.iter().map(hex::encode).collect();
+        let authorities: Vec<String> = rotation.authorities.iter().map(hex::encode).collect();
         console.object(
-            &json!({"authorities": authorities, "shown": hex::encode(&found.shown), "nodes": nodes}),
+            &json!({"authorities": authorities, "shown": hex::encode(&rotation.shown), "nodes": nodes}),
         )?;
         return Ok(Exit::Done);
     }
-    for authority in &found.authorities {
-        let shown = if *authority == found.shown { "  shown by nodes" } else { "" };
-        console.data(format!("authority {}…  trusted{shown}\n", short(authority)).as_bytes())?;
+    for authority in &rotation.authorities {
+        let shown = if *authority == rotation.shown { "  shown by nodes" } else { "" };
+        console.data(format!("authority {}…  trusted{shown}\n", short_hash(authority)).as_bytes())?;
     }
     for member in &view.members {
-        console.data(format!("{}  {}\n", member.label, describe_state(member, &found)).as_bytes())?;
+        console.data(format!("{}  {}\n", member.label, describe_state(member, &rotation)).as_bytes())?;
     }
     Ok(Exit::Done)
 }
@@ -150,33 +150,30 @@ async fn export(settings: &Settings, console: &Console) -> Result<Exit, Error> {
 }
 
 async fn begin(client: &Client, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let begun = client.rotate_authority(RotationStep::Begin).await?;
-    if let [newest, _old] = &begun.authorities[..] {
+    let rotation = client.rotate_authority(RotationStep::Begin).await?;
+    if let [newest, _old] = &rotation.authorities[..] {
         console.message("waiting until every board signs with the new authority, about ten seconds");
         // Only after this does every login that is used get a certificate of the new authority.
         let timeout = settings.timeout.unwrap_or(STEP_TIMEOUT);
         wait_for_members(client, true, timeout, |status| status.authorities.contains(newest)).await?;
-        until_own_login_lasts(newest, timeout, settings).await?;
+        wait_for_login_renewal(newest, timeout, settings).await?;
         sleep(OTHERS_FOLLOW_WITHIN).await;
     }
-    report_done(console, begun.changed, &begun)?;
-    console.message(match begun.changed {
-        true => {
-            "a new authority is trusted in addition to the old one; each login picks it up at its next use\n\
+    report_done(console, rotation.changed, &rotation)?;
+    console.message(if rotation.changed {
+        "a new authority is trusted in addition to the old one; each login picks it up at its next use\n\
              when you have used all that you need: `rusty-kv ca rotate --finish`"
-        }
-        false => {
-            "a new authority is already trusted in addition to the old one; `rusty-kv ca rotate --finish` \
+    } else {
+        "a new authority is already trusted in addition to the old one; `rusty-kv ca rotate --finish` \
              drops the old one"
-        }
     });
     Ok(Exit::Done)
 }
 
 async fn finish(client: &Client, force: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let found = client.rotate_authority(RotationStep::Unspecified).await?;
-    let [newest, _old] = &found.authorities[..] else {
-        report_done(console, false, &found)?;
+    let rotation = client.rotate_authority(RotationStep::Unspecified).await?;
+    let [newest, _old] = &rotation.authorities[..] else {
+        report_done(console, false, &rotation)?;
         console.message(
             "only one authority is trusted: there is nothing to finish. `rusty-kv ca rotate` starts a \
              rotation",
@@ -185,15 +182,15 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
     };
     let timeout = settings.timeout.unwrap_or(STEP_TIMEOUT);
     wait_for_members(client, force, timeout, |status| status.authorities.contains(newest)).await?;
-    until_own_login_lasts(newest, timeout, settings).await?;
+    wait_for_login_renewal(newest, timeout, settings).await?;
     client.rotate_authority(RotationStep::Show).await?;
     wait_for_members(client, force, timeout, |status| status.shown_authority == *newest).await?;
-    let dropped = client.rotate_authority(RotationStep::Drop).await?;
+    let rotation = client.rotate_authority(RotationStep::Drop).await?;
     // Each node closes its connections when it follows, which would fail the next command. The step is committed, so a
     // node that is late changes nothing.
     let _may_be_late =
-        wait_for_members(client, force, timeout, |status| status.authorities == dropped.authorities).await;
-    report_done(console, dropped.changed, &dropped)?;
+        wait_for_members(client, force, timeout, |status| status.authorities == rotation.authorities).await;
+    report_done(console, rotation.changed, &rotation)?;
     console.message(
         "the old authority is no longer trusted; earlier tokens, and logins that were not used meanwhile, are invalid\n\
          `rusty-kv token new` makes a new token",
@@ -206,14 +203,15 @@ async fn wait_for_members(
     client: &Client,
     force: bool,
     timeout: Duration,
-    taken: impl Fn(&StatusResponse) -> bool,
+    has_taken_step: impl Fn(&StatusResponse) -> bool,
 ) -> Result<(), Error> {
     let deadline = Instant::now() + timeout;
     loop {
         let view = wait_for_leader(client, deadline).await?;
-        let has_not = |member: &&MemberView| member.status.as_ref().map_or(!force, |status| !taken(status));
+        let is_behind =
+            |member: &&MemberView| member.status.as_ref().map_or(!force, |status| !has_taken_step(status));
         let missing: Vec<&str> =
-            view.members.iter().filter(has_not).map(|member| member.label.as_str()).collect();
+            view.members.iter().filter(is_behind).map(|member| member.label.as_str()).collect();
         if missing.is_empty() {
             return Ok(());
         }
@@ -230,7 +228,7 @@ async fn wait_for_members(
 /// Waits until this login has a certificate of the new authority, so that a user who finishes the rotation
 /// does not lock themselves out. Nodes begin to sign with the new authority some seconds after they have
 /// learned of it.
-async fn until_own_login_lasts(newest: &[u8], timeout: Duration, settings: &Settings) -> Result<(), Error> {
+async fn wait_for_login_renewal(newest: &[u8], timeout: Duration, settings: &Settings) -> Result<(), Error> {
     let deadline = Instant::now() + timeout;
     loop {
         let client = connect(settings).await?;
@@ -249,9 +247,13 @@ async fn until_own_login_lasts(newest: &[u8], timeout: Duration, settings: &Sett
     }
 }
 
-fn report_done(console: &Console, changed: bool, now: &v1::RotateAuthorityResponse) -> Result<(), Error> {
-    let authorities: Vec<String> = now.authorities.iter().map(hex::encode).collect();
-    console.json(&json!({"result": if changed { "done" } else { "unchanged" }, "authorities": authorities, "shown": hex::encode(&now.shown)}))
+fn report_done(
+    console: &Console,
+    changed: bool,
+    rotation: &v1::RotateAuthorityResponse,
+) -> Result<(), Error> {
+    let authorities: Vec<String> = rotation.authorities.iter().map(hex::encode).collect();
+    console.json(&json!({"result": if changed { "done" } else { "unchanged" }, "authorities": authorities, "shown": hex::encode(&rotation.shown)}))
 }
 
 fn describe_state(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String {
@@ -261,11 +263,14 @@ fn describe_state(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> 
             "is not up to date yet; check again in a few seconds".into()
         }
         Some(status) => {
-            format!("trusts these authorities; its certificate is from {}…", short(&status.shown_authority))
+            format!(
+                "trusts these authorities; its certificate is from {}…",
+                short_hash(&status.shown_authority)
+            )
         }
     }
 }
 
-fn short(hash: &[u8]) -> String {
+fn short_hash(hash: &[u8]) -> String {
     hex::encode(&hash[..hash.len().min(SHOWN_BYTES)])
 }

@@ -23,17 +23,17 @@ pub struct CanStop {
 }
 
 pub async fn can_stop(args: CanStop, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let checked = match args.node {
+    let result = match args.node {
         Some(node) => check_member(&node, settings, console).await,
         None => check_local_node(settings, console).await,
     };
-    match checked {
+    match result {
         // A cluster that gives no answer has not said yes.
         Err(error) if error.kind == Kind::NotExecuted => {
             console.fail(&error);
             Ok(Exit::MustNotStop)
         }
-        checked => checked,
+        result => result,
     }
 }
 
@@ -56,10 +56,10 @@ async fn check_local_node(settings: &Settings, console: &Console) -> Result<Exit
 async fn check_member(wanted: &str, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let view = ClusterView::of(&survey_all(&client, client.options.timeout).await?);
-    let among = [node_name::members(&view), node_name::pending(&view)].concat();
-    let Some(node) = find_node(wanted, &among)? else {
+    let candidates = [node_name::members(&view), node_name::pending(&view)].concat();
+    let Some(node) = find_node(wanted, &candidates)? else {
         // A misspelt name must not look like a yes, nor like an error that a script retries.
-        let why = unknown_node_message(wanted, &among);
+        let why = unknown_node_message(wanted, &candidates);
         let printed = console.json(&json!({"can_stop": false, "why": [why], "name": wanted}));
         console.message(&why);
         return console.answer(Exit::MustNotStop, printed);

@@ -34,48 +34,49 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     });
     let (catalog, policy) = read.await.expect("reading files does not panic")?;
     let protects = |name: &ManifestName| policy.as_ref().is_some_and(|policy| policy.protects(name));
-    let mut listed: Vec<_> =
+    let mut backups: Vec<_> =
         catalog.backups.iter().map(|backup| listed_json(backup, protects(&backup.name))).collect();
     for (name, why) in &catalog.damaged {
         console.warn(&format!("backup {} cannot be used: {why}", name.number));
-        listed.push(ListedBackup {
+        backups.push(ListedBackup {
             number: name.number,
             state: "damaged",
             protected: protects(name),
             contents: None,
         });
     }
-    listed.sort_by_key(|backup| backup.number);
+    backups.sort_by_key(|backup| backup.number);
     if console.is_json() {
-        listed.iter().try_for_each(|backup| console.object(backup))?;
-    } else if !listed.is_empty() {
+        backups.iter().try_for_each(|backup| console.object(backup))?;
+    } else if !backups.is_empty() {
         let head = ["NUMBER", "TIME", "KEYS", "SIZE", "CLUSTER", "PREFIX", "STATE"];
-        console.data(table(head, listed.iter().map(row).collect()).as_bytes())?;
+        console.data(table(head, backups.iter().map(row).collect()).as_bytes())?;
     }
-    console.message(&match policy.and_then(|policy| policy.keep) {
-        _ if listed.is_empty() => "there is no backup yet; `rusty-kv backup DIR` creates one".into(),
-        Some(keep) => {
-            format!("the directory keeps {}, and protected ones", counted(keep.into(), "complete backup"))
-        }
-        None => "the directory keeps all backups; the next backup says why".into(),
-    });
+    let message = if backups.is_empty() {
+        "there is no backup yet; `rusty-kv backup DIR` creates one".to_owned()
+    } else if let Some(keep) = policy.and_then(|policy| policy.keep) {
+        format!("the directory keeps {}, and protected ones", counted(keep.into(), "complete backup"))
+    } else {
+        "the directory keeps all backups; the next backup says why".to_owned()
+    };
+    console.message(&message);
     Ok(Exit::Done)
 }
 
 fn row(backup: &ListedBackup) -> [String; 7] {
     let [time, keys, bytes, cluster, prefix] = match &backup.contents {
-        Some(has) => [
-            clean(&has.time),
-            has.keys.to_string(),
-            size(has.bytes),
-            clean(&format!("{} ({:.ID_DIGITS$})", has.cluster, has.cluster_id)),
-            if has.prefix.is_empty() { "-".into() } else { has.prefix.clone() },
+        Some(contents) => [
+            clean(&contents.time),
+            contents.keys.to_string(),
+            size(contents.bytes),
+            clean(&format!("{} ({:.ID_DIGITS$})", contents.cluster, contents.cluster_id)),
+            if contents.prefix.is_empty() { "-".into() } else { contents.prefix.clone() },
         ],
         None => ["-"; 5].map(String::from),
     };
-    let stale = if backup.contents.as_ref().is_some_and(|has| has.stale) { ", stale" } else { "" };
+    let stale = if backup.contents.as_ref().is_some_and(|contents| contents.stale) { ", stale" } else { "" };
     let mut state = format!("{}{stale}{}", backup.state, if backup.protected { ", protected" } else { "" });
-    for bucket in backup.contents.iter().flat_map(|has| &has.trimmed) {
+    for bucket in backup.contents.iter().flat_map(|contents| &contents.trimmed) {
         state.push_str(&format!(", without {}/", clean(bucket)));
     }
     [backup.number.to_string(), time, keys, bytes, cluster, prefix, state]
@@ -84,41 +85,40 @@ fn row(backup: &ListedBackup) -> [String; 7] {
 pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     let bar = FilesBar::new(console);
     let progress = on_terminal(console, &bar);
-    let verified =
-        spawn_blocking(move || verify(&Repository::open(&dir, OpenMode::Verify)?, &*progress)).await;
-    let verified = verified.expect("reading files does not panic")?;
+    let report = spawn_blocking(move || verify(&Repository::open(&dir, OpenMode::Verify)?, &*progress)).await;
+    let report = report.expect("reading files does not panic")?;
     bar.clear();
-    console.json(&verified_json(&verified))?;
-    for damage in &verified.damage {
+    console.json(&verified_json(&report))?;
+    for damage in &report.damage {
         console.warn(damage);
     }
-    if let Some(error) = &verified.unrecorded {
+    if let Some(error) = &report.unrecorded {
         console.warn(&format!("the next backup will not know this result: {}", error.message));
     }
-    if !verified.damage.is_empty() || verified.newest.is_none() {
-        let message = match verified.newest {
-            Some(_) => format!("{} damaged or missing", counted(verified.damage.len() as u64, "file")),
+    if !report.damage.is_empty() || report.newest.is_none() {
+        let message = match report.newest {
+            Some(_) => format!("{} damaged or missing", counted(report.damage.len() as u64, "file")),
             None => "there is no usable backup".into(),
         };
-        let next = if verified.damage.is_empty() {
+        let next = if report.damage.is_empty() {
             "`rusty-kv backup DIR` creates one"
-        } else if verified.unrecorded.is_some() {
+        } else if report.unrecorded.is_some() {
             "for a repair, repeat this when the disk can be written, and then run `rusty-kv backup DIR`"
         } else {
             "the next backup repairs those that it needs itself; the others stay damaged until their backups expire"
         };
         return Err(Error::new(Kind::Verification, message, next));
     }
-    for number in &verified.incomplete {
+    for number in &report.incomplete {
         console.warn(&format!("backup {number} is incomplete: it lacks values that were lost or too large"));
     }
-    if verified.backups == 0 {
+    if report.backups == 0 {
         let next =
             "what they have is intact and can be restored; `rusty-kv backup DIR` lists what is missing";
         return Err(Error::new(Kind::Verification, "all backups are incomplete", next));
     }
-    let all = if verified.incomplete.is_empty() { "everything" } else { "everything else" };
-    console.message(&format!("{all} is intact: {}", verified.summary()));
+    let all = if report.incomplete.is_empty() { "everything" } else { "everything else" };
+    console.message(&format!("{all} is intact: {}", report.summary()));
     Ok(Exit::Done)
 }
 
@@ -137,21 +137,23 @@ fn listed_json(backup: &BackupSummary, protected: bool) -> ListedBackup {
     ListedBackup { number: backup.name.number, state, protected, contents: Some(contents) }
 }
 
-fn verified_json(verified: &VerifyReport) -> VerifiedBackup {
-    let newest = verified.newest.as_ref();
+fn verified_json(report: &VerifyReport) -> VerifiedBackup {
+    let newest = report.newest.as_ref();
     VerifiedBackup {
-        result: match (verified.damage.is_empty() && newest.is_some(), verified.backups) {
-            (false, _) => "damaged",
-            (true, 0) => "incomplete",
-            (true, _) => "done",
+        result: if !report.damage.is_empty() || newest.is_none() {
+            "damaged"
+        } else if report.backups == 0 {
+            "incomplete"
+        } else {
+            "done"
         },
-        backups: verified.backups,
-        incomplete: verified.incomplete.clone(),
+        backups: report.backups,
+        incomplete: report.incomplete.clone(),
         number: newest.map(|(name, _)| name.number),
         time: newest.map(|(_, manifest)| manifest.time.clone()),
         keys: newest.map(|(_, manifest)| manifest.keys),
-        images: verified.blobs,
-        bytes: verified.bytes,
-        damage: verified.damage.clone(),
+        images: report.blobs,
+        bytes: report.bytes,
+        damage: report.damage.clone(),
     }
 }

@@ -47,9 +47,9 @@ use client::{Client, ClusterId, Error, Kind, admission};
 use proto::v1::{RotationStep, SavedAuthority};
 
 /// Nobody else may read the files, because the secrets of access keys are in them.
-const OTHERS: Mode = Mode::RWXG.union(Mode::RWXO);
+const OWNER_ONLY_UMASK: Mode = Mode::RWXG.union(Mode::RWXO);
 /// Folders that the warning about a protected backup names.
-const NAMED_MAX: usize = 3;
+const NAMED_FOLDERS_MAX: usize = 3;
 
 pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     usage::check(&args)?;
@@ -62,19 +62,19 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     if args.list {
         return inspect::list(args.dir, console).await;
     }
-    umask(OTHERS);
+    umask(OWNER_ONLY_UMASK);
     let source = ReadSource::open(args.stale, settings, console).await?.with_transfer_timeout();
     let authority = match source.cluster() {
-        Some(client) if args.authority => Some(authority_of(client, settings).await?),
+        Some(client) if args.authority => Some(fetch_local_authority(client, settings).await?),
         _ => None,
     };
     let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
     let dir = args.dir.clone();
-    let kept_prefix = prefix.clone();
-    let begun = Instant::now();
+    let pruner_prefix = prefix.clone();
+    let started_at = Instant::now();
     let opened = spawn_blocking(move || {
         let repository = Arc::new(Repository::open(&dir, OpenMode::Write)?);
-        Pruner::open(repository.clone(), args.keep, &kept_prefix, &args.release)
+        Pruner::open(repository.clone(), args.keep, &pruner_prefix, &args.release)
             .map(|pruner| (repository, pruner))
     });
     let (repository, pruner) = opened.await.expect("reading files does not panic")?;
@@ -117,7 +117,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         return Ok(Exit::Interrupted);
     };
     let saved = saved.inspect_err(|_| report_kept(&freed, &repository, console))?;
-    let time = begun.elapsed();
+    let elapsed = started_at.elapsed();
     if authority.is_none()
         && let Some(client) = source.cluster()
     {
@@ -144,7 +144,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         console.warn(&format!("old files were not deleted: {}", error.message));
         PruneReport::default()
     });
-    console.message(&summary(&saved, time));
+    console.message(&summary(&saved, elapsed));
     if !pruned.deleted.is_empty() {
         console.message(&format!("deleted {}", describe_backups(&pruned.deleted)));
     }
@@ -199,8 +199,9 @@ async fn outdated_https(client: &Client, dir: &Path) -> Option<PathBuf> {
 }
 
 fn describe_backups(backups: &[BackupSummary]) -> String {
-    let each = backups.iter().map(|backup| format!("backup {} from {}", backup.name.number, backup.time));
-    each.collect::<Vec<_>>().join(", ")
+    let descriptions =
+        backups.iter().map(|backup| format!("backup {} from {}", backup.name.number, backup.time));
+    descriptions.collect::<Vec<_>>().join(", ")
 }
 
 /// Says which backups stay beyond `--keep`, and why.
@@ -213,11 +214,10 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
     }
     for ProtectedBackup { backup, losses, .. } in &pruned.protected {
         // Overwritten files are still there, and a plain restore would keep them.
-        let overwrite = match losses.iter().find(|loss| loss.changed > 0) {
-            Some(_) => {
-                " (to replace changed files too, add --prefix FOLDER/ --overwrite, at first with --dry-run)"
-            }
-            None => "",
+        let overwrite = if losses.iter().any(|loss| loss.changed > 0) {
+            " (to replace changed files too, add --prefix FOLDER/ --overwrite, at first with --dry-run)"
+        } else {
+            ""
         };
         console.warn(&format!(
             "backup {number} from {} has {}, and is protected:\n  {}\n  \
@@ -263,11 +263,11 @@ fn why_protected(losses: &[FolderLoss]) -> String {
             format!("{folder} had lost {} of {files}", loss.lost_files())
         }
     };
-    let mut each: Vec<String> = losses.iter().take(NAMED_MAX).map(describe).collect();
-    if losses.len() > NAMED_MAX {
-        each.push("further folders lost files".into());
+    let mut descriptions: Vec<String> = losses.iter().take(NAMED_FOLDERS_MAX).map(describe).collect();
+    if losses.len() > NAMED_FOLDERS_MAX {
+        descriptions.push("further folders lost files".into());
     }
-    format!("in the next one {}", each.join(", "))
+    format!("in the next one {}", descriptions.join(", "))
 }
 
 /// Names the keys whose values are missing, and fails if there are any.
@@ -316,10 +316,10 @@ fn report_gaps(saved: &SavedBackup, console: &Console) -> Result<(), Error> {
 }
 
 /// What the node of this board says. It must be of the cluster that is saved.
-async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAuthority, Error> {
+async fn fetch_local_authority(client: &Client, settings: &Settings) -> Result<SavedAuthority, Error> {
     let socket = socket::path(None)?;
-    let time = settings.options().timeout;
-    let own = admission::local_status(&socket, time).await?;
+    let timeout = settings.options().timeout;
+    let own = admission::local_status(&socket, timeout).await?;
     if ClusterId::from_wire(&own.cluster_id) != formed_cluster(client).await?.id {
         let message = "the node of this board belongs to another cluster, and the authority can only be \
                        read from the local node";
@@ -328,13 +328,13 @@ async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAutho
     if !own.closed {
         return Err(Error::new(Kind::Usage, "an open cluster has no authority", "leave out --authority"));
     }
-    admission::saved_authority(&socket, time).await
+    admission::saved_authority(&socket, timeout).await
 }
 
-fn summary(saved: &SavedBackup, time: Duration) -> String {
+fn summary(saved: &SavedBackup, elapsed: Duration) -> String {
     let manifest = &saved.manifest;
     let written = saved.written;
-    let rate = if written.bytes > 0 { format!(", {}", rate(written.bytes, time)) } else { String::new() };
+    let rate = if written.bytes > 0 { format!(", {}", rate(written.bytes, elapsed)) } else { String::new() };
     format!(
         "{}backup {} of \"{}\" from {}: {} ({}); new: {} ({}){rate}",
         if manifest.stale.is_some() { "stale " } else { "" },
@@ -351,10 +351,12 @@ fn summary(saved: &SavedBackup, time: Duration) -> String {
 fn to_json(saved: &SavedBackup, pruned: &PruneReport) -> json::Backup {
     let stale = saved.manifest.stale.is_some();
     json::Backup {
-        result: match (saved.manifest.is_complete(), saved.manifest.lost.is_empty() || stale) {
-            (true, _) => "done",
-            (false, true) => "incomplete",
-            (false, false) => "lost",
+        result: if saved.manifest.is_complete() {
+            "done"
+        } else if saved.manifest.lost.is_empty() || stale {
+            "incomplete"
+        } else {
+            "lost"
         },
         number: saved.name.number,
         time: saved.manifest.time.clone(),

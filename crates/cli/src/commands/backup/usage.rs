@@ -18,13 +18,13 @@ pub fn check(args: &Backup) -> Result<(), Error> {
     match (verb, &args.key) {
         (Some(verb), key) if key.is_some() || !args.verify && !args.dir.exists() => {
             let dir = key.as_ref().map_or("DIR".into(), |dir| quote(&escape(&dir.0)));
-            let meant = match verb {
+            let suggestion = match verb {
                 "verify" => format!("`rusty-kv backup --verify {dir}` checks the backups"),
                 "restore" => format!("`rusty-kv restore {dir}` restores a backup"),
                 "create" | "new" | "add" | "run" => format!("`rusty-kv backup {dir}` makes a backup"),
                 _ => format!("`rusty-kv backup --list {dir}` shows the backups"),
             };
-            let next = format!("{meant}; for a new directory of this name, write ./{verb}");
+            let next = format!("{suggestion}; for a new directory of this name, write ./{verb}");
             Err(Error::new(Kind::Usage, format!("`backup` has no subcommand `{verb}`"), next))
         }
         (_, Some(_)) => Err(Error::new(

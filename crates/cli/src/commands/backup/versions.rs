@@ -28,8 +28,8 @@ const VERSION_DIGITS: usize = 8;
 pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit, Error> {
     let shown_dir = quote(&dir.display().to_string());
     let shown_key = escape(&key);
-    let read = spawn_blocking(move || read(&dir, &key)).await;
-    let (versions, warnings) = read.expect("reading files does not panic")?;
+    let result = spawn_blocking(move || read_versions(&dir, &key)).await;
+    let (versions, warnings) = result.expect("reading files does not panic")?;
     warnings.iter().for_each(|warning| console.warn(warning));
     if console.is_json() {
         versions.iter().try_for_each(|version| console.object(version))?;
@@ -53,7 +53,7 @@ pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit,
 }
 
 /// The key in each backup whose prefix covers it, the oldest first, and warnings about unreadable backups.
-fn read(dir: &Path, key: &[u8]) -> Result<(Vec<BackupVersion>, Vec<String>), Error> {
+fn read_versions(dir: &Path, key: &[u8]) -> Result<(Vec<BackupVersion>, Vec<String>), Error> {
     let repository = Repository::open(dir, OpenMode::Read)?;
     let mut versions = Vec::new();
     let mut warnings = Vec::new();

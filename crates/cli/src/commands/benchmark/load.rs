@@ -34,13 +34,13 @@ enum Operation {
 pub struct LoadGenerator {
     client: Client,
     prefix: String,
-    time: Duration,
+    time_limit: Duration,
     stopped: AtomicBool,
 }
 
 impl LoadGenerator {
-    pub fn new(client: Client, prefix: String, time: Duration) -> LoadGenerator {
-        LoadGenerator { client, prefix, time, stopped: AtomicBool::new(false) }
+    pub fn new(client: Client, prefix: String, time_limit: Duration) -> LoadGenerator {
+        LoadGenerator { client, prefix, time_limit, stopped: AtomicBool::new(false) }
     }
 
     /// No further request is sent, and the measurements are incomplete.
@@ -51,9 +51,9 @@ impl LoadGenerator {
     pub async fn measure_all(self: &Arc<Self>) -> Result<Vec<Measurement>, Error> {
         let write = self.measure(Operation::Write, 1, VALUE_KEYS).await?;
         let writes = self.measure(Operation::Write, MANY_CLIENTS, VALUE_KEYS).await?;
-        let written = writes.requests.min(VALUE_KEYS);
-        let read = self.measure(Operation::Read, 1, written).await?;
-        let reads = self.measure(Operation::Read, MANY_CLIENTS, written).await?;
+        let written_keys = writes.requests.min(VALUE_KEYS);
+        let read = self.measure(Operation::Read, 1, written_keys).await?;
+        let reads = self.measure(Operation::Read, MANY_CLIENTS, written_keys).await?;
         let uploads = self.measure(Operation::Upload, PICTURE_CLIENTS, UPLOADS_MAX).await?;
         let downloads = self.measure(Operation::Download, PICTURE_CLIENTS, uploads.requests).await?;
         Ok(vec![write, writes, read, reads, uploads, downloads])
@@ -72,16 +72,18 @@ impl LoadGenerator {
             Operation::Upload => ("upload", "picture", PICTURE_BYTES, UPLOADS_MAX),
             Operation::Download => ("download", "picture", PICTURE_BYTES, REQUESTS_MAX),
         };
-        let started = Instant::now();
-        let next = Arc::new(AtomicUsize::new(0));
+        let started_at = Instant::now();
+        let next_number = Arc::new(AtomicUsize::new(0));
         let mut tasks = JoinSet::new();
         for _ in 0..clients {
             let load = self.clone();
-            let next = next.clone();
+            let next_number = next_number.clone();
             tasks.spawn(async move {
                 let mut latencies = Vec::new();
-                while !load.stopped.load(Relaxed) && (latencies.is_empty() || started.elapsed() < load.time) {
-                    let number = next.fetch_add(1, Relaxed);
+                while !load.stopped.load(Relaxed)
+                    && (latencies.is_empty() || started_at.elapsed() < load.time_limit)
+                {
+                    let number = next_number.fetch_add(1, Relaxed);
                     if number >= requests_max {
                         break;
                     }
@@ -93,7 +95,7 @@ impl LoadGenerator {
             });
         }
         let results: Result<Vec<Vec<Duration>>, Error> = tasks.join_all().await.into_iter().collect();
-        let elapsed = started.elapsed();
+        let elapsed = started_at.elapsed();
         let mut latencies = results?.concat();
         latencies.sort_unstable();
         Ok(Measurement {
@@ -115,7 +117,7 @@ impl LoadGenerator {
             value.resize(bytes, 0);
             blake3::Hasher::new().update(key.as_bytes()).finalize_xof().fill(&mut value);
         }
-        let started = Instant::now();
+        let started_at = Instant::now();
         let exists = match operation {
             Operation::Write | Operation::Upload => {
                 self.client.put(key.as_bytes(), Source::Bytes(value.into()), None, &mut |_, _| {}).await?;
@@ -135,7 +137,7 @@ impl LoadGenerator {
                 "check whether another program deletes keys",
             ));
         }
-        Ok(started.elapsed())
+        Ok(started_at.elapsed())
     }
 }
 

@@ -37,7 +37,8 @@ pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) 
     client.options.timeout = settings.options().timeout;
     space::check(&client).await?;
     let prefix = unused_prefix(&client).await?;
-    let delete = format!("`rusty-kv delete --prefix {prefix} --yes` deletes what is left of the benchmark");
+    let cleanup_advice =
+        format!("`rusty-kv delete --prefix {prefix} --yes` deletes what is left of the benchmark");
     console.message(&format!("measuring, with temporary keys under {prefix}"));
 
     let load = Arc::new(LoadGenerator::new(client.clone(), prefix.clone(), args.time));
@@ -46,22 +47,23 @@ pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) 
         (measured, delete_keys(&client, &prefix).await)
     });
     let (measured, deleted) = tokio::select! {
-        done = &mut work => done,
+        results = &mut work => results,
         signal = interrupted_or_hung_up() => {
             signal?;
             // A write that is abandoned could take effect after the deletion, so those in flight finish.
             load.stop();
             console.warn("rusty-kv: interrupted; deleting the keys of the benchmark");
             if !matches!(unless_interrupted(work).await?, Some((Ok(_), Ok(())))) {
-                console.warn(&format!("  {delete}"));
+                console.warn(&format!("  {cleanup_advice}"));
             }
             return Ok(Exit::Interrupted);
         }
     };
     let may_remain = deleted.is_err() || measured.as_ref().is_err_and(|error| error.kind == Kind::Unknown);
-    let done = measured.and_then(|measurements| print(&measurements, console)).and(deleted);
-    done.map(|()| Exit::Done)
-        .map_err(|error| if may_remain { Error { next: delete, ..error } } else { error })
+    let result = measured.and_then(|measurements| print(&measurements, console)).and(deleted);
+    result
+        .map(|()| Exit::Done)
+        .map_err(|error| if may_remain { Error { next: cleanup_advice, ..error } } else { error })
 }
 
 /// No bucket's name has an underscore, so no bucket's rules apply to these keys.

@@ -19,9 +19,11 @@ pub async fn check(client: &Client) -> Result<(), Error> {
     let view = formed_cluster(client).await?;
     let buckets = client.list_buckets().await?;
     let mut rules = buckets.iter().filter_map(|bucket| bucket.rules);
-    let (needed, risk) = match rules.any(|rules| rules.when_full() == WhenFull::DeleteOldest) {
-        true => (AVAILABLE_MIN_EVICTING_BYTES, "no bucket deletes its oldest files"),
-        false => (AVAILABLE_MIN_BYTES, "no disk fills up"),
+    let may_evict = rules.any(|rules| rules.when_full() == WhenFull::DeleteOldest);
+    let (needed, purpose) = if may_evict {
+        (AVAILABLE_MIN_EVICTING_BYTES, "no bucket deletes its oldest files")
+    } else {
+        (AVAILABLE_MIN_BYTES, "no disk fills up")
     };
     for member in &view.members {
         let name = clean(&member.label);
@@ -37,7 +39,7 @@ pub async fn check(client: &Client) -> Result<(), Error> {
         let available = status.available_bytes();
         if available < needed {
             let message = format!(
-                "{name} has {} available, and the benchmark needs {} so that {risk}; nothing was written",
+                "{name} has {} available, and the benchmark needs {} so that {purpose}; nothing was written",
                 size(available),
                 size(needed)
             );

@@ -56,7 +56,7 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
             return Ok(report_unchanged(console));
         }
     }
-    let created = client.create_bucket_with(name, args.trash.is_none()).await.map_err(|error| {
+    let response = client.create_bucket_with(name, args.trash.is_none()).await.map_err(|error| {
         match bucket_part(name) {
             Some(bucket) if error.kind == Kind::Rejected => {
                 let next = format!("leave out the slash: rusty-kv bucket create {}", quote(bucket));
@@ -65,18 +65,20 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
             _ => error,
         }
     })?;
-    let is_new = created.created;
+    let is_new = response.created;
     let mut has_changed = set_trash(&client, &args).await?;
-    let trash_s = args.trash_s().unwrap_or(created.trash_s);
+    let trash_s = args.trash_s().unwrap_or(response.trash_s);
     if let Some(rules) = rules {
         has_changed |= client.set_bucket(name, rules).await?;
     }
     let result = if is_new || has_changed { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "name": name}))?;
-    console.message(&match is_new {
-        true => format!("created {name}; its objects are the keys that begin with {name}/"),
-        false if has_changed => format!("{name} already exists; its rules were updated"),
-        false => format!("{name} already exists"),
+    console.message(&if is_new {
+        format!("created {name}; its objects are the keys that begin with {name}/")
+    } else if has_changed {
+        format!("{name} already exists; its rules were updated")
+    } else {
+        format!("{name} already exists")
     });
     if is_new && trash_s > 0 {
         console.message(&format!(
@@ -154,8 +156,8 @@ async fn set(
     }
     let result = if has_changed { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "name": name}))?;
-    let now = if has_changed { "has new rules" } else { "had these rules already" };
-    console.message(&format!("{name} {now}; `rusty-kv bucket list` shows them"));
+    let outcome = if has_changed { "has new rules" } else { "had these rules already" };
+    console.message(&format!("{name} {outcome}; `rusty-kv bucket list` shows them"));
     Ok(Exit::Done)
 }
 
@@ -166,7 +168,10 @@ fn report_unchanged(console: &Console) -> Exit {
 
 /// Asks if `--trash` would purge files at once. Returns whether to go on.
 async fn confirm_trash(client: &Client, args: &SetBucket) -> Result<bool, Error> {
-    let Some(keep_s) = args.trash_s().filter(|_| !args.yes) else { return Ok(true) };
+    if args.yes {
+        return Ok(true);
+    }
+    let Some(keep_s) = args.trash_s() else { return Ok(true) };
     let purged = trash::purged_by(client, &args.name, keep_s).await?;
     if purged.total.keys == 0 {
         return Ok(true);
@@ -197,13 +202,14 @@ async fn confirm_rules(
     }
     if !args.yes && can_delete(&rules) {
         // Scripts mean what they say.
-        if let Some(question) = args.months_question().filter(|_| std::io::stdin().is_terminal())
+        if let Some(question) = args.months_question()
+            && std::io::stdin().is_terminal()
             && !ask_yes_no(&question).await?
         {
             return Ok(None);
         }
-        let goes = loss_by(client, buckets, &args.name, &rules).await?;
-        if goes.objects > 0 && !confirm_loss(&args.name, goes).await? {
+        let loss = loss_by(client, buckets, &args.name, &rules).await?;
+        if loss.objects > 0 && !confirm_loss(&args.name, loss).await? {
             return Ok(None);
         }
         // The listing and the questions can take minutes, and the request replaces all rules.
@@ -217,18 +223,18 @@ async fn confirm_rules(
     Ok(Some(rules))
 }
 
-async fn confirm_loss(name: &str, goes: RuleChangeLoss) -> Result<bool, Error> {
-    let summary = summary(name, goes);
-    let next = match goes.uncertain {
+async fn confirm_loss(name: &str, loss: RuleChangeLoss) -> Result<bool, Error> {
+    let summary = describe_loss(name, loss);
+    let next = match loss.uncertain {
         0 => "add --yes to confirm",
         _ => "`rusty-kv doctor` says whether the clocks are synchronized; or add --yes to confirm",
     };
     confirm(&format!("{summary}; continue?"), &format!("{summary}, and"), next).await
 }
 
-fn summary(name: &str, goes: RuleChangeLoss) -> String {
-    let objects = format!("{} ({}) of {name}", counted(goes.objects, "object"), size(goes.bytes));
-    match goes.uncertain {
+fn describe_loss(name: &str, loss: RuleChangeLoss) -> String {
+    let objects = format!("{} ({}) of {name}", counted(loss.objects, "object"), size(loss.bytes));
+    match loss.uncertain {
         0 => format!("{objects} will be deleted now"),
         uncertain => format!("{objects} may be deleted soon (the age of {uncertain} is not certain)"),
     }
@@ -280,7 +286,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
         let spinner = Spinner::new(console);
         for bucket in buckets.iter_mut().filter(|bucket| bucket.usage.is_none()) {
             spinner.set_message(&format!("counting the objects of {}", clean(&bucket.name)));
-            bucket.usage = count(&client, &bucket.name).await?;
+            bucket.usage = count_objects(&client, &bucket.name).await?;
         }
         drop(spinner);
         let head = ["NAME", "KEEP", "MAX", "WHEN FULL", "OBJECTS", "SIZE", "TRASH"];
@@ -288,9 +294,10 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
         return Ok(Exit::Done);
     }
     for bucket in &buckets {
-        match console.is_json() {
-            true => console.object(&json::Bucket::from(bucket))?,
-            false => console.data(format!("{}\n", clean(&bucket.name)).as_bytes())?,
+        if console.is_json() {
+            console.object(&json::Bucket::from(bucket))?;
+        } else {
+            console.data(format!("{}\n", clean(&bucket.name)).as_bytes())?;
         }
     }
     if buckets.is_empty() {
@@ -301,7 +308,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
 
 /// The cluster counts only the objects of buckets with rules. This lists those of another one, for at most the
 /// client's timeout. `None` if this user may not read all of them.
-async fn count(client: &Client, name: &str) -> Result<Option<v1::BucketUsage>, Error> {
+async fn count_objects(client: &Client, name: &str) -> Result<Option<v1::BucketUsage>, Error> {
     let deadline = Instant::now() + client.options.timeout;
     let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
     let mut total = KeyTotals::default();

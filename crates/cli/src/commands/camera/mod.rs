@@ -43,26 +43,25 @@ pub async fn run(command: Camera, settings: &Settings, console: &Console) -> Res
 async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let silent_after_s = args.silent_after_s.unwrap_or(0);
     let name = clean(&args.name);
-    let again = format!("for a new password, run `rusty-kv key rotate {name}`");
+    let rotate_advice = format!("for a new password, run `rusty-kv key rotate {name}`");
     let client = connect(settings).await?;
     let Some(added) = client.add_camera(&args.name, silent_after_s).await? else {
-        let mut text = format!("the camera {name} exists already, and is unchanged\n  {again}");
+        let mut text = format!("the camera {name} exists already, and is unchanged\n  {rotate_advice}");
         if args.silent_after_s.is_some() {
             text += &format!("\n  to change its time, run `rusty-kv camera set {name} --silent-after TIME`");
         }
         return Ok(console.no("condition_false", &text));
     };
     let setup = CameraSetup::new(added);
-    let printed = match console.is_json() {
-        true => console.object(&setup.json()),
-        false => {
-            console.message(&setup.summary());
-            console.data(setup.settings().as_bytes())
-        }
+    let printed = if console.is_json() {
+        console.object(&setup.json())
+    } else {
+        console.message(&setup.summary());
+        console.data(setup.settings().as_bytes())
     };
     printed.map_err(|error| Error {
         message: format!("the camera {name} was added, but {}", error.message),
-        next: again,
+        next: rotate_advice,
         ..error
     })?;
     console.message(&setup.notes());
@@ -78,8 +77,8 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let v1::ListCamerasResponse { cameras, now } = client.list_cameras().await?;
     let now_ms = now.unwrap_or_default().ms;
     let survey = client.survey(SURVEY_TIMEOUT).await;
-    let listed = alerts::fetch(Some(&client), &survey, settings).await.ok().flatten();
-    let alerts = listed.as_ref().map(|listed| &listed.alerts[..]);
+    let response = alerts::fetch(Some(&client), &survey, settings).await.ok().flatten();
+    let alerts = response.as_ref().map(|response| &response.alerts[..]);
     let cameras: Vec<_> =
         cameras.into_iter().map(|status| json::Camera::new(status, now_ms, alerts)).collect();
     if console.is_json() {

@@ -20,7 +20,7 @@ const FTP_PORT: u16 = 50021;
 
 pub struct CameraSetup {
     camera: v1::Camera,
-    added: v1::AddCameraResponse,
+    response: v1::AddCameraResponse,
     http: Listener,
     ftp: Listener,
 }
@@ -72,12 +72,12 @@ impl Listener {
 }
 
 impl CameraSetup {
-    pub fn new(mut added: v1::AddCameraResponse) -> CameraSetup {
+    pub fn new(mut response: v1::AddCameraResponse) -> CameraSetup {
         CameraSetup {
-            camera: added.camera.take().unwrap_or_default(),
-            http: Listener::new("http", &added.http_address, &added.host, HTTP_PORT),
-            ftp: Listener::new("ftp", &added.ftp_address, &added.host, FTP_PORT),
-            added,
+            camera: response.camera.take().unwrap_or_default(),
+            http: Listener::new("http", &response.http_address, &response.host, HTTP_PORT),
+            ftp: Listener::new("ftp", &response.ftp_address, &response.host, FTP_PORT),
+            response,
         }
     }
 
@@ -85,9 +85,10 @@ impl CameraSetup {
     pub fn summary(&self) -> String {
         let name = clean(&self.camera.name);
         let folder = clean(&self.camera.prefix);
-        let camera = match self.added.adopted {
-            true => format!("added the camera {name}, with the files that are already in {folder}"),
-            false => format!("added the camera {name}; its pictures go to {folder}"),
+        let camera = if self.response.adopted {
+            format!("added the camera {name}, with the files that are already in {folder}")
+        } else {
+            format!("added the camera {name}; its pictures go to {folder}")
         };
         let rules = self.rules();
         let mut effect = match rules.when_full() {
@@ -105,7 +106,7 @@ impl CameraSetup {
         let change = format!(
             "\n  to delete the oldest instead: rusty-kv bucket set {BUCKET} --when-full delete-oldest"
         );
-        let bucket = match (self.added.bucket_created, rules.when_full()) {
+        let bucket = match (self.response.bucket_created, rules.when_full()) {
             (true, WhenFull::DeleteOldest) => format!("created the bucket {BUCKET} with {effect}"),
             (true, WhenFull::Refuse) => format!(
                 "created the bucket {BUCKET} without delete-oldest, because it has files already: {effect}{change}"
@@ -124,7 +125,7 @@ impl CameraSetup {
         let upload = format!("curl -sS --fail-with-body --data-binary @- {}", quote(&self.upload_url()));
         let lines = [
             ("user", self.camera.key_id.clone()),
-            ("password", self.added.secret.clone()),
+            ("password", self.response.secret.clone()),
             ("FTP server", self.ftp.address.host.clone()),
             ("FTP port", self.ftp.address.port.to_string()),
             ("FTP folder", "/".into()),
@@ -144,13 +145,13 @@ impl CameraSetup {
             quote(&format!("{}-viewer", clean(&self.camera.name))),
             quote(&clean(&self.camera.prefix))
         )];
-        if self.added.host.ends_with(".local") {
+        if self.response.host.ends_with(".local") {
             notes.push(format!(
                 "many cameras cannot resolve {}; for those, run `rusty-kv cluster set --shared-address IP`, or enter a board's address",
-                clean(&self.added.host)
+                clean(&self.response.host)
             ));
         }
-        let node = clean(&self.added.node_name);
+        let node = clean(&self.response.node_name);
         notes.extend([&self.http, &self.ftp].into_iter().filter_map(|listener| listener.problem(&node)));
         notes.join("\n")
     }
@@ -160,25 +161,25 @@ impl CameraSetup {
             name: self.camera.name.clone(),
             prefix: self.camera.prefix.clone(),
             id: self.camera.key_id.clone(),
-            secret: self.added.secret.clone(),
+            secret: self.response.secret.clone(),
             upload_url: self.http.is_on.then(|| self.upload_url()),
             latest_url: self.http.is_on.then(|| self.latest_url()),
             ftp_address: self.ftp.is_on.then(|| self.ftp.address.to_string()),
-            adopted: self.added.adopted,
-            bucket_created: self.added.bucket_created,
+            adopted: self.response.adopted,
+            bucket_created: self.response.bucket_created,
             deletes_oldest: self.rules().when_full() == WhenFull::DeleteOldest,
             watched: self.camera.silent_after_s < Client::SILENT_AFTER_OFF_S,
         }
     }
 
     fn rules(&self) -> v1::BucketRules {
-        self.added.bucket.as_ref().and_then(|bucket| bucket.rules).unwrap_or_default()
+        self.response.bucket.as_ref().and_then(|bucket| bucket.rules).unwrap_or_default()
     }
 
     fn upload_url(&self) -> String {
         format!(
             "http://{}:{}@{}/{}",
-            self.camera.key_id, self.added.secret, self.http.address, self.camera.prefix
+            self.camera.key_id, self.response.secret, self.http.address, self.camera.prefix
         )
     }
 

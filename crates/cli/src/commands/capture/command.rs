@@ -46,17 +46,18 @@ pub enum CommandOutcome {
 
 /// Must be called on the main thread, as [`Program::start`]. An error means that the command did not start.
 pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> io::Result<CommandOutcome> {
-    let ((stdout, to_stdout), (stderr, to_stderr)) = (pipe()?, pipe()?);
+    let (stdout, to_stdout) = pipe()?;
+    let (stderr, to_stderr) = pipe()?;
     let mut command = Command::new(&words[0]);
     // In a group of its own, Ctrl+C cannot make it exit with half a picture.
     command.args(&words[1..]).process_group(0).stdin(Stdio::null()).stdout(to_stdout).stderr(to_stderr);
     let mut program = Program::start(command)?;
-    let mut stderr = tokio::spawn(tail(stderr));
-    let ended = timeout(limit, watch(&mut program, stdout, signals)).await;
+    let mut stderr = tokio::spawn(read_tail(stderr));
+    let result = timeout(limit, wait_for_picture(&mut program, stdout, signals)).await;
     let is_gone = program.end(async { sleep(GRACE).await }).await;
-    let said = timeout(GRACE, &mut stderr).await.ok().and_then(Result::ok).unwrap_or_default();
+    let stderr_text = timeout(GRACE, &mut stderr).await.ok().and_then(Result::ok).unwrap_or_default();
     stderr.abort();
-    let what = match ended {
+    let what = match result {
         Ok(Ok(Some(picture))) => return Ok(CommandOutcome::Picture(picture)),
         Ok(Ok(None)) => return Ok(CommandOutcome::Interrupted),
         Ok(Err(what)) => what,
@@ -66,8 +67,8 @@ pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> 
         }
     };
     let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
-    let said = redact(&said, &words);
-    let lines: Vec<&str> = said.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).collect();
+    let stderr_text = redact(&stderr_text, &words);
+    let lines: Vec<&str> = stderr_text.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).collect();
     Ok(CommandOutcome::Failed {
         what,
         stderr: lines[lines.len().saturating_sub(STDERR_MAX_LINES)..].join("\n  "),
@@ -80,7 +81,7 @@ fn pipe() -> io::Result<(Receiver, PipeWriter)> {
 }
 
 /// Waits for the end of the command and of its output. `None` if this program is asked to stop.
-async fn watch(
+async fn wait_for_picture(
     program: &mut Program,
     stdout: Receiver,
     signals: &mut Signals,
@@ -113,14 +114,14 @@ async fn watch(
 }
 
 /// The last complete lines. A line that was cut could begin with a password that is not recognized as one.
-async fn tail(mut stderr: Receiver) -> String {
-    let mut kept = Vec::with_capacity(2 * STDERR_MAX_BYTES);
+async fn read_tail(mut stderr: Receiver) -> String {
+    let mut tail = Vec::with_capacity(2 * STDERR_MAX_BYTES);
     let mut is_cut = false;
-    while stderr.read_buf(&mut kept).await.is_ok_and(|count| count > 0) {
-        let excess = kept.len().saturating_sub(STDERR_MAX_BYTES);
+    while stderr.read_buf(&mut tail).await.is_ok_and(|count| count > 0) {
+        let excess = tail.len().saturating_sub(STDERR_MAX_BYTES);
         is_cut |= excess > 0;
-        kept.drain(..excess);
+        tail.drain(..excess);
     }
-    let text = String::from_utf8_lossy(&kept);
+    let text = String::from_utf8_lossy(&tail);
     if is_cut { text.split_once('\n').map_or("", |(_, rest)| rest).into() } else { text.into() }
 }

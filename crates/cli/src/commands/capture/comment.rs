@@ -5,16 +5,16 @@ use crate::terminal::escape::escape;
 
 /// The prefix without what can only be a comment, and a warning if there is one or may be one.
 pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
-    let is_closed = prefix.ends_with(b"/");
+    let ends_with_slash = prefix.ends_with(b"/");
     let begins_comment = |at: &usize| {
         let before = &prefix[..*at];
         let after = &prefix[at + 1..];
         let is_after_space = before.last().is_some_and(u8::is_ascii_whitespace);
         let is_before_space = after.first().is_none_or(u8::is_ascii_whitespace);
         if before.trim_ascii_end().ends_with(b"/") {
-            is_after_space || is_before_space && !is_closed
+            is_after_space || is_before_space && !ends_with_slash
         } else {
-            is_after_space && is_before_space && !is_closed
+            is_after_space && is_before_space && !ends_with_slash
         }
     };
     if let Some(at) = (0..prefix.len()).filter(|at| prefix[*at] == b'#').find(begins_comment) {
@@ -25,7 +25,7 @@ pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
             Some(format!("ignoring the comment '{}' after the prefix {}", escape(comment), escape(kept))),
         );
     }
-    let next = if !is_closed && prefix.contains(&b'#') {
+    let next = if !ends_with_slash && prefix.contains(&b'#') {
         Some("end it with / if that is meant")
     } else {
         // A comment may end with a slash too, as a URL does.

@@ -7,7 +7,7 @@ const REPEAT_AFTER: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub struct LogThrottle {
     /// The last report.
-    reported: Option<(String, Instant)>,
+    last_report: Option<(String, Instant)>,
     /// How often it has happened since it began.
     pub count: u64,
 }
@@ -16,12 +16,14 @@ impl LogThrottle {
     /// Counts an occurrence, and returns whether to report it.
     pub fn should_report(&mut self, cause: &str, now: Instant) -> bool {
         self.count += 1;
-        let is_known =
-            self.reported.as_ref().is_some_and(|(known, at)| known == cause && now < *at + REPEAT_AFTER);
-        if !is_known {
-            self.reported = Some((cause.into(), now));
+        let is_repeat = self
+            .last_report
+            .as_ref()
+            .is_some_and(|(last_cause, at)| last_cause == cause && now < *at + REPEAT_AFTER);
+        if !is_repeat {
+            self.last_report = Some((cause.into(), now));
         }
-        !is_known
+        !is_repeat
     }
 
     /// Ends the problem, and returns whether there was one.

@@ -52,7 +52,7 @@ use crate::{
 use client::{Error, Kind, home, standard};
 
 /// How long uploads continue after a signal.
-const DRAIN: Duration = Duration::from_secs(3);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const DRAIN_POLL: Duration = Duration::from_millis(20);
 /// How much of the prefix is in the name of its default spool.
 const SPOOL_NAME_MAX_BYTES: usize = 64;
@@ -76,11 +76,11 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
                 sleep(DRAIN_POLL).await;
             }
         };
-        let _the_rest_is_reported = timeout(DRAIN, drained).await;
+        let _the_rest_is_reported = timeout(DRAIN_TIMEOUT, drained).await;
         Ok::<(), Error>(())
     };
     tokio::select! {
-        ended = capturing => ended?,
+        result = capturing => result?,
         never = Uploader::new(&folder, &spool, settings, console).run() => match never {},
         never = disk_watch.run() => match never {},
     }
@@ -135,8 +135,9 @@ pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Consol
     let mut number = 1;
     let (key, meta) = loop {
         let key = picture.key(&folder, number);
-        let named = |error: Error| Error { message: format!("{}: {}", escape(&key), error.message), ..error };
-        match picture.store(&client, &key).await.map_err(named)? {
+        let with_key =
+            |error: Error| Error { message: format!("{}: {}", escape(&key), error.message), ..error };
+        match picture.store(&client, &key).await.map_err(with_key)? {
             Some(meta) => break (key, meta),
             None => number += 1,
         }

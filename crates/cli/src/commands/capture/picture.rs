@@ -69,12 +69,16 @@ impl Picture {
 /// The prefix with a slash at its end, if pictures can be stored there.
 pub fn folder(prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
     let folder = as_folder(prefix);
-    let most = KEY_BYTES - NAME_MAX_BYTES;
+    let max_bytes = KEY_BYTES - NAME_MAX_BYTES;
     if folder.is_empty() {
         return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example cams/front/"));
     }
-    if folder.len() > most {
-        return Err(Error::new(Kind::Usage, "the prefix is too long", format!("use at most {most} bytes")));
+    if folder.len() > max_bytes {
+        return Err(Error::new(
+            Kind::Usage,
+            "the prefix is too long",
+            format!("use at most {max_bytes} bytes"),
+        ));
     }
     Ok(folder)
 }

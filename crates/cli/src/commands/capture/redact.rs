@@ -10,43 +10,44 @@ const USER_OPTIONS: [&str; 2] = ["-u", "--user"];
 
 pub fn redact(text: &str, command: &[String]) -> String {
     let arguments: Vec<&str> = command.iter().map(String::as_str).collect();
-    let mut found = secrets(&arguments);
+    let mut secrets = find_secrets(&arguments);
     // An argument may be a line for a shell.
     for line in arguments.iter().chain([&text]) {
         let words = line.split(|c: char| c.is_whitespace() || c == '\'' || c == '"');
-        found.extend(secrets(&words.filter(|word| !word.is_empty()).collect::<Vec<_>>()));
+        secrets.extend(find_secrets(&words.filter(|word| !word.is_empty()).collect::<Vec<_>>()));
     }
-    found.retain(|secret| !secret.is_empty());
+    secrets.retain(|secret| !secret.is_empty());
     // One may be a part of another.
-    found.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-    found.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
+    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+    secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
 }
 
-fn secrets<'a>(words: &[&'a str]) -> Vec<&'a str> {
-    let after_user = |login: &'a str| login.split_once(':').map(|(_, password)| password);
-    let mut found = Vec::new();
+fn find_secrets<'a>(words: &[&'a str]) -> Vec<&'a str> {
+    let password_of = |login: &'a str| login.split_once(':').map(|(_, password)| password);
+    let mut secrets = Vec::new();
     for (at, word) in words.iter().copied().enumerate() {
         let login = word.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
-        found.extend(login.and_then(|(login, _)| after_user(login)));
+        secrets.extend(login.and_then(|(login, _)| password_of(login)));
         for parameter in word.split(['?', '&']) {
             // Some cameras have them in the path: `/user=admin_password=...`.
             let mut splits = parameter.match_indices('=').map(|(at, _)| parameter.split_at(at));
-            let secret = splits.find(|(before, _)| before.rsplit(['/', '=']).next().is_some_and(is_secret));
-            found.extend(secret.map(|(_, value)| &value[1..]));
+            let secret =
+                splits.find(|(before, _)| before.rsplit(['/', '=']).next().is_some_and(is_secret_name));
+            secrets.extend(secret.map(|(_, value)| &value[1..]));
         }
         let next = words.get(at + 1).copied();
         if USER_OPTIONS.contains(&word) {
-            found.extend(next.and_then(after_user));
-        } else if word.starts_with('-') && !word.contains('=') && is_secret(word) {
-            found.extend(next);
+            secrets.extend(next.and_then(password_of));
+        } else if word.starts_with('-') && !word.contains('=') && is_secret_name(word) {
+            secrets.extend(next);
         } else if USER_OPTIONS.iter().any(|option| word.starts_with(option)) {
-            found.extend(after_user(word));
+            secrets.extend(password_of(word));
         }
     }
-    found
+    secrets
 }
 
-fn is_secret(name: &str) -> bool {
+fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     SECRET_NAMES.iter().any(|secret| name.contains(secret))
 }

@@ -43,15 +43,14 @@ pub struct Schedule<'a> {
 
 impl<'a> Schedule<'a> {
     pub fn new(args: &'a Capture, spool: &'a Spool, console: &'a Console) -> Self {
-        let (failing, truncated, dropping) = Default::default();
         Schedule {
             args,
             spool,
             console,
-            failing,
-            truncated,
+            failing: LogThrottle::default(),
+            truncated: LogThrottle::default(),
             has_seen_complete: false,
-            dropping,
+            dropping: LogThrottle::default(),
             is_format_reported: false,
             dropped: 0,
         }
@@ -71,24 +70,24 @@ impl<'a> Schedule<'a> {
                 _ = ticks.tick() => {}
             }
             match command::run(words, limit, signals).await {
-                Ok(CommandOutcome::Picture(picture)) => self.keep(picture).await,
-                Ok(CommandOutcome::Failed { what, stderr }) => self.report(&what, stderr),
+                Ok(CommandOutcome::Picture(picture)) => self.add_to_spool(picture).await,
+                Ok(CommandOutcome::Failed { what, stderr }) => self.report_failure(&what, stderr),
                 Ok(CommandOutcome::Interrupted) => return Ok(()),
                 Err(error) if is_first => {
-                    let mut error = Error::file(format!("cannot run {}", self.name()), error);
+                    let mut error = Error::file(format!("cannot run {}", self.program_name()), error);
                     if words[0].as_encoded_bytes().contains(&b' ') {
                         error.next = "remove the quotes around the command, or put `sh -c` before it".into();
                     }
                     return Err(error);
                 }
-                Err(error) => self.report(&format!("cannot be run: {error}"), String::new()),
+                Err(error) => self.report_failure(&format!("cannot be run: {error}"), String::new()),
             }
             is_first = false;
         }
     }
 
     /// Only the program, because arguments may be passwords. A whole line may have been quoted by mistake.
-    fn name(&self) -> String {
+    fn program_name(&self) -> String {
         let first = self.args.command[0].as_encoded_bytes();
         match first.iter().position(u8::is_ascii_whitespace) {
             Some(end) => format!("'{} ...'", escape(&first[..end])),
@@ -96,25 +95,25 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    fn report(&mut self, what: &str, stderr: String) {
+    fn report_failure(&mut self, what: &str, stderr: String) {
         if self.failing.should_report(what, Instant::now()) {
             let times = match self.failing.count {
                 1 => String::new(),
                 count => format!(" ({count} failures in a row)"),
             };
-            let message = format!("{} {what}; nothing was stored{times}", self.name());
+            let message = format!("{} {what}; nothing was stored{times}", self.program_name());
             self.console.fail(&Error::new(Kind::File, message, stderr));
         }
     }
 
     /// A camera that never writes the end marker gets only one warning.
-    fn check_end(&mut self, picture: &Picture) {
+    fn warn_if_truncated(&mut self, picture: &Picture) {
         if !jpeg::lacks_end(&picture.bytes) {
             self.has_seen_complete = true;
         } else if self.truncated.should_report("", Instant::now())
             && (self.has_seen_complete || self.truncated.count == 1)
         {
-            let name = self.name();
+            let name = self.program_name();
             let count = self.truncated.count;
             self.console.warn(&format!(
                 "rusty-kv: {name} printed a JPEG without its end marker, which may be truncated ({count} so far); \
@@ -123,17 +122,18 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    async fn keep(&mut self, picture: Picture) {
+    async fn add_to_spool(&mut self, picture: Picture) {
         if self.failing.end() {
-            self.console.message(&format!("{} works again", self.name()));
+            self.console.message(&format!("{} works again", self.program_name()));
         }
         let is_unknown = names::extension(&picture.bytes) == names::UNKNOWN_EXTENSION;
-        if is_unknown && !std::mem::replace(&mut self.is_format_reported, true) {
-            let name = self.name();
+        if is_unknown && !self.is_format_reported {
+            self.is_format_reported = true;
+            let name = self.program_name();
             self.console
                 .warn(&format!("rusty-kv: {name} printed no JPEG, PNG, GIF or WebP; storing it as .bin"));
         }
-        self.check_end(&picture);
+        self.warn_if_truncated(&picture);
         let dropped = self.spool.add(picture).await;
         let Some(newest) = dropped.times_ms.last() else { return };
         self.dropped += dropped.times_ms.len() as u64;

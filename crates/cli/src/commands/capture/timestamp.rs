@@ -52,7 +52,7 @@ struct BootTime {
 }
 
 impl BootTime {
-    fn by(clock: WallTime, uptime: Uptime) -> BootTime {
+    fn from_clock(clock: WallTime, uptime: Uptime) -> BootTime {
         BootTime { ms: clock.ms.wrapping_sub(uptime.ms).cast_signed(), is_certain: clock.is_certain }
     }
 }
@@ -71,7 +71,7 @@ impl BootClock {
     /// Learns from this machine's clock.
     pub fn observe(&mut self, now: ClockSample) {
         if now.wall.is_certain {
-            self.adopt(BootTime::by(now.wall, now.uptime));
+            self.adopt(BootTime::from_clock(now.wall, now.uptime));
         }
     }
 
@@ -86,14 +86,17 @@ impl BootClock {
         let Some(&best) = clocks.get(clocks.len() / 2) else { return };
         // This machine's clock is read without the network's delay.
         let ms = if best.ms.abs_diff(now.wall.ms) <= TOLERANCE_MS { now.wall.ms } else { best.ms };
-        self.adopt(BootTime::by(WallTime { ms, ..best }, now.uptime));
+        self.adopt(BootTime::from_clock(WallTime { ms, ..best }, now.uptime));
     }
 
     /// Small changes are ignored, because they could reorder pictures.
     fn adopt(&mut self, new: BootTime) {
-        let is_better = |old: BootTime| match old.is_certain == new.is_certain {
-            true => old.ms.abs_diff(new.ms) > TOLERANCE_MS,
-            false => new.is_certain,
+        let is_better = |old: BootTime| {
+            if old.is_certain == new.is_certain {
+                old.ms.abs_diff(new.ms) > TOLERANCE_MS
+            } else {
+                new.is_certain
+            }
         };
         if self.time.is_none_or(is_better) {
             self.time = Some(new);

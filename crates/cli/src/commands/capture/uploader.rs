@@ -53,7 +53,7 @@ pub struct Uploader<'a> {
     console: &'a Console,
     client: Option<(Client, Instant)>,
     boot: BootClock,
-    clocks_asked: Option<Instant>,
+    clocks_asked_at: Option<Instant>,
     unsynchronized: LogThrottle,
     postponed: LogThrottle,
     unreadable: LogThrottle,
@@ -69,7 +69,7 @@ impl<'a> Uploader<'a> {
             console,
             client: None,
             boot: clock::this_boot(),
-            clocks_asked: None,
+            clocks_asked_at: None,
             unsynchronized: LogThrottle::default(),
             postponed: LogThrottle::default(),
             unreadable: LogThrottle::default(),
@@ -110,7 +110,8 @@ impl<'a> Uploader<'a> {
     }
 
     async fn client(&mut self) -> Result<Client, Error> {
-        if let Some((client, _)) = self.client.as_ref().filter(|(_, since)| since.elapsed() < RECONNECT_AFTER)
+        if let Some((client, connected_at)) = &self.client
+            && connected_at.elapsed() < RECONNECT_AFTER
         {
             return Ok(client.clone());
         }
@@ -120,17 +121,18 @@ impl<'a> Uploader<'a> {
         // No picture's time becomes final while the cluster is away, because the cluster may know better.
         client.get(self.folder).await?;
         let client = with_transfer_timeout(client);
-        (self.client, self.clocks_asked) = (Some((client.clone(), Instant::now())), None);
+        self.client = Some((client.clone(), Instant::now()));
+        self.clocks_asked_at = None;
         Ok(client)
     }
 
     /// Returns whether the picture's time is as good as it will get.
-    async fn date(&mut self, client: &Client, captured_at: CaptureTime) -> bool {
+    async fn update_times(&mut self, client: &Client, captured_at: CaptureTime) -> bool {
         let now = clock::read();
         self.boot.observe(now);
-        if !now.wall.is_certain && self.clocks_asked.is_none_or(|at| at.elapsed() > CLOCKS_VALID) {
+        if !now.wall.is_certain && self.clocks_asked_at.is_none_or(|at| at.elapsed() > CLOCKS_VALID) {
             clock::compare_with_nodes(client, &mut self.boot).await;
-            self.clocks_asked = Some(Instant::now());
+            self.clocks_asked_at = Some(Instant::now());
         }
         self.spool.redate(self.boot);
         !self.boot.should_wait(captured_at, now)
@@ -139,12 +141,12 @@ impl<'a> Uploader<'a> {
     /// An error concerns all pictures.
     async fn attempt(&mut self, id: PictureId, captured_at: CaptureTime) -> Result<(), Error> {
         let client = self.client().await?;
-        if !self.date(&client, captured_at).await {
+        if !self.update_times(&client, captured_at).await {
             if self.unsynchronized.should_report("", Instant::now()) {
                 self.console
                     .warn("rusty-kv: no clock is synchronized yet; pictures wait a few minutes for one");
             }
-            self.clocks_asked = None;
+            self.clocks_asked_at = None;
             sleep(CLOCKS_POLL).await;
             return Ok(());
         }
@@ -158,7 +160,7 @@ impl<'a> Uploader<'a> {
                 }
                 Ok(())
             }
-            done => done,
+            result => result,
         }
     }
 

@@ -25,8 +25,8 @@ pub async fn confirm(socket: &Path, settings: &Settings, console: &Console) -> R
         // A member creates nothing.
         return Ok(true);
     }
-    let seen = find::discover(None, BROWSE_TIME.min(timeout)).await.unwrap_or_default();
-    let Some(warning) = warning(&own.cluster_name, &seen) else { return Ok(true) };
+    let nodes = find::discover(None, BROWSE_TIME.min(timeout)).await.unwrap_or_default();
+    let Some(warning) = warning(&own.cluster_name, &nodes) else { return Ok(true) };
     console.warn(&warning);
     if console.is_json() || !stdin().is_terminal() || !stderr().is_terminal() {
         return Ok(true);
@@ -34,8 +34,8 @@ pub async fn confirm(socket: &Path, settings: &Settings, console: &Console) -> R
     ask_yes_no("create a second cluster anyway?").await
 }
 
-fn warning(cluster_name: &str, seen: &[Seen]) -> Option<String> {
-    let members = seen.iter().filter(|node| node.cluster_name == cluster_name && node.cluster_id.is_some());
+fn warning(cluster_name: &str, nodes: &[Seen]) -> Option<String> {
+    let members = nodes.iter().filter(|node| node.cluster_name == cluster_name && node.cluster_id.is_some());
     let names: Vec<String> = members.map(|node| name_or_id(&node.name, node.node_id)).collect();
     let first = names.first()?;
     Some(format!(

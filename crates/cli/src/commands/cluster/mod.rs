@@ -87,14 +87,14 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
     let saved_at = saved.as_ref().map(|saved| timestamp(saved.time_s.saturating_mul(1_000)));
     // Logins look for the cluster by its name.
     let saved_name = saved.as_ref().map(|saved| saved.cluster_name.clone());
-    let named = Settings { cluster: saved_name.or(settings.cluster.clone()), ..settings.clone() };
+    let named_settings = Settings { cluster: saved_name.or(settings.cluster.clone()), ..settings.clone() };
     let socket = socket::path(args.socket.as_deref())?;
-    let node = connect_local_node(&socket, &named).await?;
+    let node = connect_local_node(&socket, &named_settings).await?;
     if !duplicate_name::confirm(&socket, settings, console).await? {
         console.message("nothing was changed");
         return Ok(Exit::Done);
     }
-    let made = match saved {
+    let response = match saved {
         None => {
             let request = v1::CreateClusterRequest { voters: args.voters };
             with_timeout(settings, CREATE_TIMEOUT, TrustClient::new(node).create_cluster(request)).await?
@@ -111,32 +111,35 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
             }
         }
     };
-    let id = ClusterId::from_wire(&made.cluster_id).map(|id| id.to_string()).unwrap_or_default();
+    let id = ClusterId::from_wire(&response.cluster_id).map(|id| id.to_string()).unwrap_or_default();
     if console.is_json() {
-        let mut object = json!({"result": "unchanged", "cluster_name": made.cluster_name, "cluster_id": id});
-        if made.created {
+        let mut object =
+            json!({"result": "unchanged", "cluster_name": response.cluster_name, "cluster_id": id});
+        if response.created {
             object["result"] = "done".into();
-            object["token_id"] = token::id_of(&made.token).into();
-            object["token"] = made.token.into();
+            object["token_id"] = token::id_of(&response.token).into();
+            object["token"] = response.token.into();
         }
         console.object(&object)?;
-    } else if made.created {
-        console.data(token::join_line(&made.token, console).as_bytes())?;
+    } else if response.created {
+        console.data(token::join_line(&response.token, console).as_bytes())?;
     }
-    console.message(&if made.created {
+    console.message(&if response.created {
         format!(
             "cluster \"{}\" was created with this board as its only member\n\
              run the line above on the others within a day, as root",
-            made.cluster_name
+            response.cluster_name
         )
     } else {
         format!(
             "this board belongs to cluster \"{}\" already; `sudo rusty-kv token new` creates a token for other \
              boards",
-            made.cluster_name
+            response.cluster_name
         )
     });
-    if let (true, Some(time)) = (made.created, saved_at) {
+    if response.created
+        && let Some(time) = saved_at
+    {
         console.message(&format!(
             "the logins of {time} are valid here. Later revocations are unknown: see `sudo rusty-kv login list`, and \
              repeat them, and any `ca rotate`. Keep all old boards off: logins could take them for this cluster"
@@ -152,16 +155,17 @@ async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Resu
     let mut node = TrustClient::new(connect_local_node(&socket, settings).await?);
     let addresses = settings.peers.iter().flatten().map(ToString::to_string).collect();
     let request = v1::JoinClusterRequest { token, addresses };
-    let joined = with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request)).await?;
-    let id = ClusterId::from_wire(&joined.cluster_id).map(|id| id.to_string()).unwrap_or_default();
-    let result = if joined.joined { "done" } else { "unchanged" };
-    console.json(&json!({"result": result, "cluster_name": joined.cluster_name, "cluster_id": id}))?;
-    console.message(&match joined.joined {
-        true => format!(
+    let response = with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request)).await?;
+    let id = ClusterId::from_wire(&response.cluster_id).map(|id| id.to_string()).unwrap_or_default();
+    let result = if response.joined { "done" } else { "unchanged" };
+    console.json(&json!({"result": result, "cluster_name": response.cluster_name, "cluster_id": id}))?;
+    console.message(&if response.joined {
+        format!(
             "this board belongs to cluster \"{}\" now; it becomes a voter automatically if one is needed",
-            joined.cluster_name
-        ),
-        false => format!("this board belongs to cluster \"{}\" already", joined.cluster_name),
+            response.cluster_name
+        )
+    } else {
+        format!("this board belongs to cluster \"{}\" already", response.cluster_name)
     });
     next_steps::report(&socket, console).await;
     Ok(Exit::Done)
@@ -200,8 +204,8 @@ async fn with_timeout<T>(
     default: Duration,
     answer: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 ) -> Result<T, Error> {
-    let bound = settings.timeout.unwrap_or(default);
-    match timeout(bound, answer).await {
+    let time_limit = settings.timeout.unwrap_or(default);
+    match timeout(time_limit, answer).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => Err(admission::refused(&status)),
         Err(_) => Err(Error::new(Kind::NotExecuted, "no answer in time", "run the command again to resume")),

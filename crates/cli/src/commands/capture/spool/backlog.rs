@@ -73,7 +73,7 @@ impl BacklogEntry {
     }
 
     /// Whether its file was unreadable, and should be left alone for now.
-    pub fn is_resting(&self, now: Instant) -> bool {
+    pub fn is_backing_off(&self, now: Instant) -> bool {
         !self.reread_after.is_zero() && !self.is_due(now)
     }
 }
@@ -91,7 +91,8 @@ pub struct Backlog {
     boot: BootClock,
     entries: BTreeMap<PictureId, BacklogEntry>,
     /// The lowest and the highest id so far.
-    ids: (PictureId, PictureId),
+    lowest_id: PictureId,
+    highest_id: PictureId,
     last_sequence: u64,
     /// A copy of the newest picture, so that uploads to a cluster that is up do not depend on reading the disk.
     newest: Option<(PictureId, Bytes)>,
@@ -101,8 +102,16 @@ pub struct Backlog {
 
 impl Backlog {
     pub fn new(max_bytes: u64, boot: BootClock) -> Backlog {
-        let (entries, garbage) = Default::default();
-        Backlog { max_bytes, boot, entries, ids: (0, 0), last_sequence: 0, newest: None, garbage }
+        Backlog {
+            max_bytes,
+            boot,
+            entries: BTreeMap::new(),
+            lowest_id: 0,
+            highest_id: 0,
+            last_sequence: 0,
+            newest: None,
+            garbage: VecDeque::new(),
+        }
     }
 
     /// Oldest first.
@@ -123,7 +132,7 @@ impl Backlog {
     }
 
     pub fn add(&mut self, Picture { bytes, captured_at }: Picture) -> PictureId {
-        self.ids.1 += 1;
+        self.highest_id += 1;
         self.last_sequence = self.last_sequence.saturating_add(1);
         let name = SpoolFileName {
             sequence: self.last_sequence,
@@ -132,35 +141,39 @@ impl Backlog {
             checksum: checksum(&bytes),
             extension: names::extension(&bytes).into(),
         };
-        self.newest = Some((self.ids.1, bytes.clone()));
-        self.entries
-            .insert(self.ids.1, BacklogEntry::new(name, bytes.len() as u64, SpoolLocation::Memory(bytes)));
-        self.ids.1
+        self.newest = Some((self.highest_id, bytes.clone()));
+        self.entries.insert(
+            self.highest_id,
+            BacklogEntry::new(name, bytes.len() as u64, SpoolLocation::Memory(bytes)),
+        );
+        self.highest_id
     }
 
     /// Takes over the pictures of a directory that has appeared at the spool's path. They come before all others.
-    pub fn adopt(&mut self, directory: DirectoryId, found: Vec<(SpoolFileName, u64)>) {
-        self.last_sequence = found.iter().map(|(name, _)| name.sequence).max().unwrap_or(0);
-        let mut found: BTreeMap<_, _> =
-            found.into_iter().map(|(name, size)| ((name.sequence, name.to_string()), (name, size))).collect();
+    pub fn adopt(&mut self, directory: DirectoryId, files: Vec<(SpoolFileName, u64)>) {
+        self.last_sequence = files.iter().map(|(name, _)| name.sequence).max().unwrap_or(0);
+        let mut files: BTreeMap<_, _> =
+            files.into_iter().map(|(name, size)| ((name.sequence, name.to_string()), (name, size))).collect();
         for entry in self.entries.values_mut() {
             // A disk that was unplugged returns as another device, with files that are known already.
             if let SpoolLocation::Disk(file) = &mut entry.location
-                && found.remove(&(file.name.sequence, file.name.to_string())).is_some()
+                && files.remove(&(file.name.sequence, file.name.to_string())).is_some()
             {
-                (file.directory, entry.name.sequence) = (directory, file.name.sequence);
-                (entry.postponed_until, entry.reread_after) = (None, Duration::ZERO);
+                file.directory = directory;
+                entry.name.sequence = file.name.sequence;
+                entry.postponed_until = None;
+                entry.reread_after = Duration::ZERO;
             } else {
                 self.last_sequence = self.last_sequence.saturating_add(1);
                 entry.name.sequence = self.last_sequence;
             }
         }
-        for (name, size) in found.into_values().rev() {
-            self.ids.0 -= 1;
+        for (name, size) in files.into_values().rev() {
+            self.lowest_id -= 1;
             let corrected =
                 SpoolFileName { captured_at: self.boot.correct(name.captured_at), ..name.clone() };
             self.entries.insert(
-                self.ids.0,
+                self.lowest_id,
                 BacklogEntry::new(corrected, size, SpoolLocation::Disk(SpoolFile { directory, name })),
             );
         }
@@ -170,12 +183,13 @@ impl Backlog {
     pub fn trim(&mut self, new: PictureId) -> DroppedPictures {
         let is_from_memory = self.get(new).is_none_or(BacklogEntry::is_in_memory);
         let max_bytes = if is_from_memory { MEMORY_MAX_BYTES } else { self.max_bytes };
-        let newest_first = self.entries.iter().rev().filter(|(_, one)| one.is_in_memory() == is_from_memory);
+        let newest_first =
+            self.entries.iter().rev().filter(|(_, entry)| entry.is_in_memory() == is_from_memory);
         let mut bytes = 0;
         let mut excess = Vec::new();
-        for (newer, (id, entry)) in newest_first.enumerate() {
+        for (newer_count, (id, entry)) in newest_first.enumerate() {
             bytes += entry.size;
-            if bytes > max_bytes || newer >= PICTURES_MAX {
+            if bytes > max_bytes || newer_count >= PICTURES_MAX {
                 excess.push((*id, entry.name.captured_at.ms));
             }
         }
@@ -185,13 +199,13 @@ impl Backlog {
 
     /// Corrects the times of the pictures. Returns whether the clock has changed.
     pub fn redate(&mut self, boot: BootClock) -> bool {
-        let is_new = std::mem::replace(&mut self.boot, boot) != boot;
-        if is_new {
+        let has_changed = std::mem::replace(&mut self.boot, boot) != boot;
+        if has_changed {
             self.entries
                 .values_mut()
                 .for_each(|entry| entry.name.captured_at = boot.correct(entry.name.captured_at));
         }
-        is_new
+        has_changed
     }
 
     /// The oldest picture that is not postponed.

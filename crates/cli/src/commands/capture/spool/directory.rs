@@ -39,7 +39,7 @@ pub struct Directory {
     pub id: DirectoryId,
     /// How many directories are above its mount point. It grows when a disk is mounted on the way to it.
     pub mount_depth: usize,
-    locked: File,
+    handle: File,
     /// The prefix, until it is in the file [`OWNER`].
     unwritten_owner: Option<Vec<u8>>,
     /// Whether the names in it are durable.
@@ -50,26 +50,26 @@ impl Directory {
     /// Creates it if it is missing, and returns its pictures with their sizes. It may be full or read-only. The error
     /// is of the kind `Usage` if the directory belongs to another capture.
     pub fn open(path: &Path, prefix: &[u8]) -> Result<(Directory, Vec<(SpoolFileName, u64)>), Error> {
-        let failed = |error| Error::file(format!("cannot use the spool {}", path.display()), error);
-        let in_use_error = |by: String, next: String| {
-            Error::new(Kind::Usage, format!("the spool {} {by}", path.display()), next)
+        let spool_error = |error| Error::file(format!("cannot use the spool {}", path.display()), error);
+        let in_use_error = |problem: String, next: String| {
+            Error::new(Kind::Usage, format!("the spool {} {problem}", path.display()), next)
         };
-        let locked = home::make(path).and_then(|()| File::open(path)).map_err(failed)?;
-        let id = DirectoryId::of(&locked.metadata().map_err(failed)?);
-        locked.try_lock().map_err(|error| match error {
+        let handle = home::make(path).and_then(|()| File::open(path)).map_err(spool_error)?;
+        let id = DirectoryId::of(&handle.metadata().map_err(spool_error)?);
+        handle.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock if is_locked_by_zombie(id) => {
-                failed(io::Error::other("a capture that was killed still waits for its disk"))
+                spool_error(io::Error::other("a capture that was killed still waits for its disk"))
             }
             TryLockError::WouldBlock => in_use_error(
                 "is in use by another capture".into(),
                 "stop that one, or give another --spool".into(),
             ),
-            TryLockError::Error(error) => failed(error),
+            TryLockError::Error(error) => spool_error(error),
         })?;
-        let mount_depth = mounts::depth(path, id.0).map_err(failed)?;
+        let mount_depth = mounts::depth(path, id.0).map_err(spool_error)?;
         let mut directory =
-            Directory { id, mount_depth, locked, unwritten_owner: Some(prefix.into()), is_synced: false };
-        let pictures = directory.scan().map_err(failed)?;
+            Directory { id, mount_depth, handle, unwritten_owner: Some(prefix.into()), is_synced: false };
+        let pictures = directory.scan().map_err(spool_error)?;
         match directory.read_file(OWNER) {
             Ok(owner) if owner == prefix => directory.unwritten_owner = None,
             Ok(owner) if !pictures.is_empty() => {
@@ -79,7 +79,7 @@ impl Directory {
                 );
                 return Err(in_use_error(format!("has pictures for {}", escape(&owner)), next));
             }
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(error)),
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(spool_error(error)),
             _ => {}
         }
         // The directories may be new. One that cannot be opened was not made here.
@@ -91,11 +91,11 @@ impl Directory {
 
     fn scan(&self) -> io::Result<Vec<(SpoolFileName, u64)>> {
         let mut pictures = Vec::new();
-        for file in Dir::read_from(&self.locked)? {
+        for file in Dir::read_from(&self.handle)? {
             let file = file?;
             if let Some(name) = file.file_name().to_str().ok().and_then(SpoolFileName::parse) {
                 // One damaged inode must not hide the other pictures. Reading it will fail too.
-                let stat = statat(&self.locked, file.file_name(), AtFlags::empty());
+                let stat = statat(&self.handle, file.file_name(), AtFlags::empty());
                 pictures.push((name, stat.map_or(0, |stat| stat.st_size.unsigned_abs())));
             }
         }
@@ -117,7 +117,7 @@ impl Directory {
     }
 
     fn open_file(&self, name: &str, flags: OFlags) -> io::Result<File> {
-        Ok(openat(&self.locked, name, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o666))?.into())
+        Ok(openat(&self.handle, name, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o666))?.into())
     }
 
     /// Records the prefix, which must precede the first picture.
@@ -135,7 +135,7 @@ impl Directory {
     }
 
     pub fn check_space(&self, size: u64) -> io::Result<()> {
-        let disk = fstatvfs(&self.locked)?;
+        let disk = fstatvfs(&self.handle)?;
         let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
         let reserve = (bytes(disk.f_blocks) / 20).min(RESERVE_MAX_BYTES);
         // Some file systems report no size.
@@ -149,26 +149,26 @@ impl Directory {
     /// another disk by now.
     fn write_file(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         self.is_synced = false;
-        let written = self
+        let result = self
             .open_file(TEMPORARY, OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)
             .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
-            .and_then(|()| Ok(renameat(&self.locked, TEMPORARY, &self.locked, name)?))
+            .and_then(|()| Ok(renameat(&self.handle, TEMPORARY, &self.handle, name)?))
             .and_then(|()| self.sync());
-        if written.is_err() {
+        if result.is_err() {
             // A file that nobody knows of would be stored a second time after a restart.
-            let _one_is_absent = [TEMPORARY, name].map(|name| unlinkat(&self.locked, name, AtFlags::empty()));
+            let _one_is_absent = [TEMPORARY, name].map(|name| unlinkat(&self.handle, name, AtFlags::empty()));
         }
-        written
+        result
     }
 
     pub fn rename(&mut self, from: &SpoolFileName, to: &SpoolFileName) -> io::Result<()> {
         self.is_synced = false;
-        Ok(renameat(&self.locked, from.to_string(), &self.locked, to.to_string())?)
+        Ok(renameat(&self.handle, from.to_string(), &self.handle, to.to_string())?)
     }
 
     /// Needs no sync: if the file returns, its key shows that it was stored.
     pub fn remove(&self, name: &SpoolFileName) -> io::Result<()> {
-        match unlinkat(&self.locked, name.to_string(), AtFlags::empty()) {
+        match unlinkat(&self.handle, name.to_string(), AtFlags::empty()) {
             Err(rustix::io::Errno::NOENT) => Ok(()),
             removed => Ok(removed?),
         }
@@ -176,7 +176,7 @@ impl Directory {
 
     pub fn sync(&mut self) -> io::Result<()> {
         if !self.is_synced {
-            self.locked.sync_all()?;
+            self.handle.sync_all()?;
             self.is_synced = true;
         }
         Ok(())
@@ -199,6 +199,6 @@ fn is_locked_by_zombie(DirectoryId(_, inode): DirectoryId) -> bool {
 impl Drop for Directory {
     fn drop(&mut self) {
         // Closing is not enough while a child process that is just starting shares the descriptor.
-        let _ends_with_the_process = self.locked.unlock();
+        let _ends_with_the_process = self.handle.unlock();
     }
 }

@@ -79,18 +79,18 @@ impl Spool {
         boot: BootClock,
         stall_timeout: Duration,
     ) -> Result<Spool, Error> {
-        let failed = |error| Error::file(format!("cannot use the spool {}", dir.display()), error);
+        let spool_error = |error| Error::file(format!("cannot use the spool {}", dir.display()), error);
         let shared = Arc::new(SharedSpoolState::new(Backlog::new(max_bytes, boot)));
         let worker =
-            DiskWorker::new(shared.clone(), std::path::absolute(dir).map_err(failed)?, prefix.into());
-        thread::Builder::new().name("spool".into()).spawn(|| worker.run()).map_err(failed)?;
+            DiskWorker::new(shared.clone(), std::path::absolute(dir).map_err(spool_error)?, prefix.into());
+        thread::Builder::new().name("spool".into()).spawn(|| worker.run()).map_err(spool_error)?;
         let spool = Spool { shared, stall_timeout, dir: dir.into(), added: Notify::new() };
         spool.flush().await;
-        let Some(captured_at) = spool.failure().filter(|error| error.kind == Kind::Usage) else {
+        let Some(error) = spool.failure().filter(|error| error.kind == Kind::Usage) else {
             return Ok(spool);
         };
         spool.close().await;
-        Err(captured_at)
+        Err(error)
     }
 
     /// Wakes the thread, and returns the number of this request.
@@ -110,23 +110,23 @@ impl Spool {
     async fn wait_until(&self, is_done: impl Fn(&SpoolState) -> bool) {
         loop {
             let progressed = pin!(self.shared.progressed.notified());
-            let left = {
+            let time_left = {
                 let state = self.shared.lock();
-                if is_done(&state) { Duration::ZERO } else { self.until_stall(&state) }
+                if is_done(&state) { Duration::ZERO } else { self.time_until_stall(&state) }
             };
-            if left.is_zero() {
+            if time_left.is_zero() {
                 return;
             }
-            let _checked_above = timeout(left, progressed).await;
+            let _checked_above = timeout(time_left, progressed).await;
         }
     }
 
-    fn until_stall(&self, state: &SpoolState) -> Duration {
+    fn time_until_stall(&self, state: &SpoolState) -> Duration {
         self.stall_timeout.saturating_sub(state.busy_since.map_or(Duration::ZERO, |since| since.elapsed()))
     }
 
     pub fn is_stalled(&self) -> bool {
-        self.until_stall(&self.shared.lock()).is_zero()
+        self.time_until_stall(&self.shared.lock()).is_zero()
     }
 
     /// What is wrong with the disk.
@@ -169,8 +169,8 @@ impl Spool {
     /// The oldest picture that is due. Those in memory pass those on a disk that cannot be read.
     pub fn next(&self, now: Instant) -> Option<(PictureId, CaptureTime)> {
         let state = self.shared.lock();
-        let is_stalled = self.until_stall(&state).is_zero();
-        let in_memory = state.has_last_read_failed.then(|| state.backlog.next(now, true)).flatten();
+        let is_stalled = self.time_until_stall(&state).is_zero();
+        let in_memory = if state.has_last_read_failed { state.backlog.next(now, true) } else { None };
         in_memory.or_else(|| state.backlog.next(now, is_stalled))
     }
 
@@ -179,14 +179,15 @@ impl Spool {
         let (name, in_memory) = {
             let mut state = self.shared.lock();
             let Some(name) = state.backlog.finalize(id) else { return LoadOutcome::Unavailable };
-            state.wanted = Some(id);
+            state.next_upload = Some(id);
             (name, state.backlog.bytes(id).cloned())
         };
         self.flush().await;
         let mut state = self.shared.lock();
-        let read = state.read.take().filter(|(read, _)| *read == id).map(|(_, bytes)| bytes);
+        let from_disk =
+            state.read_result.take().filter(|(read_id, _)| *read_id == id).map(|(_, bytes)| bytes);
         let Some(entry) = state.backlog.get(id) else { return LoadOutcome::Unavailable };
-        match in_memory.map(Ok).or(read) {
+        match in_memory.map(Ok).or(from_disk) {
             Some(Ok(bytes)) => {
                 LoadOutcome::Ready(Picture { bytes, captured_at: name.captured_at }, name.number)
             }
@@ -232,7 +233,8 @@ impl Spool {
     fn begin_closing(&self) {
         // In one step, so that the request does not interrupt the thread's last round.
         let mut state = self.shared.lock();
-        (state.is_closing, state.requested) = (true, state.requested + 1);
+        state.is_closing = true;
+        state.requested += 1;
         self.shared.requested.notify_one();
     }
 }

@@ -29,8 +29,8 @@ pub struct SpoolState {
     pub requested: u64,
     pub served: u64,
     /// The picture that is about to be uploaded, and the result of reading it.
-    pub wanted: Option<PictureId>,
-    pub read: Option<(PictureId, io::Result<Bytes>)>,
+    pub next_upload: Option<PictureId>,
+    pub read_result: Option<(PictureId, io::Result<Bytes>)>,
     pub has_last_read_failed: bool,
     /// When the thread began its current step. `None` while it sleeps.
     pub busy_since: Option<Instant>,
@@ -49,8 +49,8 @@ impl SharedSpoolState {
             backlog,
             requested: 0,
             served: 0,
-            wanted: None,
-            read: None,
+            next_upload: None,
+            read_result: None,
             has_last_read_failed: false,
             busy_since: None,
             current: None,

@@ -45,23 +45,23 @@ impl DiskWorker {
         loop {
             let mut state = self.shared.lock();
             let request = state.requested;
-            let wanted = state.wanted.take();
+            let next_upload = state.next_upload.take();
             let is_closing = state.is_closing;
             drop(state);
             self.follow_path();
             self.write_new_pictures();
-            if let Some(id) = wanted {
+            if let Some(id) = next_upload {
                 self.prepare_upload(id);
             }
             self.delete_garbage();
-            self.report();
+            self.publish_failure();
             self.shared.lock().served = request;
             self.shared.progressed.notify_waiters();
 
             self.move_and_rename(request);
             self.delete_garbage();
             self.close_former_directories();
-            self.report();
+            self.publish_failure();
             if is_closing {
                 self.directories.clear();
                 self.shared.lock().is_closed = true;
@@ -70,7 +70,9 @@ impl DiskWorker {
             let mut state = self.shared.lock();
             state.busy_since = None;
             drop(
-                self.shared.requested.wait_timeout_while(state, CHECK_EVERY, |now| now.requested == request),
+                self.shared
+                    .requested
+                    .wait_timeout_while(state, CHECK_EVERY, |state| state.requested == request),
             );
         }
     }
@@ -87,7 +89,7 @@ impl DiskWorker {
         false
     }
 
-    fn report(&mut self) {
+    fn publish_failure(&mut self) {
         let has_written = std::mem::take(&mut self.has_written);
         if has_written || self.failure.is_some() {
             self.shared.lock().failure = self.failure.take();
@@ -101,8 +103,8 @@ impl DiskWorker {
         self.current = at_path.filter(|id| self.directories.contains_key(id));
         if self.current.is_none() {
             match Directory::open(&self.path, &self.prefix) {
-                Ok((mut directory, found)) => {
-                    self.shared.lock().backlog.adopt(directory.id, found);
+                Ok((mut directory, files)) => {
+                    self.shared.lock().backlog.adopt(directory.id, files);
                     self.record_result(directory.claim());
                     self.current = Some(directory.id);
                     self.directories.insert(directory.id, directory);
@@ -115,18 +117,18 @@ impl DiskWorker {
         state.is_replaced |= former.zip(self.current).is_some_and(|(former, current)| former != current);
     }
 
-    fn ids(&self, is_chosen: impl Fn(&BacklogEntry) -> bool) -> Vec<PictureId> {
+    fn ids_where(&self, is_chosen: impl Fn(&BacklogEntry) -> bool) -> Vec<PictureId> {
         self.shared.lock().backlog.entries().filter(|(_, entry)| is_chosen(entry)).map(|(id, _)| id).collect()
     }
 
     fn write_new_pictures(&mut self) {
         let max_bytes = self.shared.lock().backlog.max_bytes;
-        for id in self.ids(|entry| entry.is_in_memory() && entry.size <= max_bytes) {
+        for id in self.ids_where(|entry| entry.is_in_memory() && entry.size <= max_bytes) {
             if !self.update_file(id) {
                 return;
             }
         }
-        if !self.ids(|entry| entry.is_in_memory() && entry.size > max_bytes).is_empty() {
+        if !self.ids_where(|entry| entry.is_in_memory() && entry.size > max_bytes).is_empty() {
             self.record_result(Err(io::Error::other("the picture is larger than --spool-max")));
         }
     }
@@ -141,7 +143,7 @@ impl DiskWorker {
         if self.shared.lock().backlog.bytes(id).is_none()
             && let Some(read) = file(self).and_then(|file| self.read(id, &file).transpose())
         {
-            self.shared.lock().read = Some((id, read));
+            self.shared.lock().read_result = Some((id, read));
         }
     }
 
@@ -151,9 +153,9 @@ impl DiskWorker {
         let now = Instant::now();
         let is_outdated = |entry: &BacklogEntry| {
             let differs = |file: &SpoolFile| self.is_misplaced(file) || file.name != entry.name;
-            entry.file().is_some_and(differs) && !entry.is_resting(now)
+            entry.file().is_some_and(differs) && !entry.is_backing_off(now)
         };
-        for id in self.ids(is_outdated) {
+        for id in self.ids_where(is_outdated) {
             if !self.update_file(id) || self.shared.lock().requested != request {
                 break;
             }
@@ -190,7 +192,7 @@ impl DiskWorker {
         };
         // The uploader reports what cannot be read.
         let Some(bytes) = bytes else { return true };
-        let written = self.directory(current).write(&name, &bytes);
+        let written = self.begin_step_in(current).write(&name, &bytes);
         if written.is_ok() {
             self.has_written = true;
             self.shared
@@ -208,7 +210,7 @@ impl DiskWorker {
         if file.name == name {
             return true;
         }
-        match self.directory(file.directory).rename(&file.name, &name) {
+        match self.begin_step_in(file.directory).rename(&file.name, &name) {
             Ok(()) => self.shared.lock().backlog.record_rename(id, SpoolFile { name, ..file }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.shared.lock().backlog.relocate(id, SpoolLocation::Lost);
@@ -219,7 +221,7 @@ impl DiskWorker {
     }
 
     fn sync(&mut self, directory: DirectoryId) {
-        let synced = self.directory(directory).sync();
+        let synced = self.begin_step_in(directory).sync();
         // A former directory says nothing about new pictures.
         if Some(directory) == self.current {
             self.record_result(synced);
@@ -228,7 +230,7 @@ impl DiskWorker {
 
     /// `None` if the picture is lost.
     fn read(&mut self, id: PictureId, file: &SpoolFile) -> io::Result<Option<Bytes>> {
-        let read = self.directory(file.directory).read(&file.name);
+        let read = self.begin_step_in(file.directory).read(&file.name);
         let mut state = self.shared.lock();
         state.has_last_read_failed = read.is_err();
         match read {
@@ -242,7 +244,7 @@ impl DiskWorker {
     fn delete_garbage(&mut self) {
         loop {
             let Some(file) = self.shared.lock().backlog.garbage.pop_front() else { return };
-            let removed = self.directory(file.directory).remove(&file.name);
+            let removed = self.begin_step_in(file.directory).remove(&file.name);
             // A former directory may be on a disk that is gone for good.
             if Some(file.directory) == self.current && !self.record_result(removed) {
                 return self.shared.lock().backlog.garbage.push_back(file);
@@ -263,7 +265,7 @@ impl DiskWorker {
     }
 
     /// Begins a step in this directory.
-    fn directory(&mut self, id: DirectoryId) -> &mut Directory {
+    fn begin_step_in(&mut self, id: DirectoryId) -> &mut Directory {
         self.begin_step();
         self.directories.get_mut(&id).expect("a directory stays open while it has files")
     }
