@@ -24,8 +24,8 @@ use client::{Client, Error, Kind, standard};
 
 /// More than a node accepts as a URL, so a line that is cut here is rejected there.
 const LINE_MAX_BYTES: u64 = 4 << 10;
-const NONE: &str = "there are no receivers; `rusty-kv notify add URL` adds one";
-const UNKNOWN: &str = "there is no such receiver; `rusty-kv notify list` shows all";
+const NO_RECEIVERS: &str = "there are no receivers; `rusty-kv notify add URL` adds one";
+const NO_SUCH_RECEIVER: &str = "there is no such receiver; `rusty-kv notify list` shows all";
 
 #[derive(Subcommand)]
 pub enum Notify {
@@ -143,16 +143,19 @@ pub async fn run(command: Notify, settings: &Settings, console: &Console) -> Res
                 Some(NotifyFormat::Telegram) => ReceiverFormat::Telegram,
             };
             let after_s = after.map(|time| time.as_millis().div_ceil(1_000) as u64);
-            add(&operand(url, console).await?, format, after_s, settings, console).await
+            add(&resolve_operand(url, console).await?, format, after_s, settings, console).await
         }
         Notify::Heartbeat { url } => {
-            add(&operand(url, console).await?, ReceiverFormat::Heartbeat, None, settings, console).await
+            add(&resolve_operand(url, console).await?, ReceiverFormat::Heartbeat, None, settings, console)
+                .await
         }
         Notify::List => list(settings, console).await,
-        Notify::Remove { receiver } => remove(&operand(receiver, console).await?, settings, console).await,
+        Notify::Remove { receiver } => {
+            remove(&resolve_operand(receiver, console).await?, settings, console).await
+        }
         Notify::Test { receiver: None } => test(None, settings, console).await,
         Notify::Test { receiver: Some(receiver) } => {
-            test(Some(&operand(receiver, console).await?), settings, console).await
+            test(Some(&resolve_operand(receiver, console).await?), settings, console).await
         }
     }
 }
@@ -164,15 +167,15 @@ async fn add(
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let added = connect(settings).await?.add_receiver(url, format, after_s).await?;
-    let Receiver { id, format, after_s, .. } = added.receiver.unwrap_or_default().into();
-    console.json(&json!({"result": "done", "id": id, "existed": added.existed}))?;
-    let gets = match after_s {
+    let response = connect(settings).await?.add_receiver(url, format, after_s).await?;
+    let Receiver { id, format, after_s, .. } = response.receiver.unwrap_or_default().into();
+    console.json(&json!({"result": "done", "id": id, "existed": response.existed}))?;
+    let description = match after_s {
         Some(after_s) => format!("it gets alerts that last {}, as {format}", span(after_s)),
         None => "it is called every minute while the cluster serves and stores".into(),
     };
-    let done = if added.existed { "updated" } else { "added" };
-    console.message(&format!("{done} receiver {id}: {gets}; `rusty-kv notify test {id}` tries it"));
+    let action = if response.existed { "updated" } else { "added" };
+    console.message(&format!("{action} receiver {id}: {description}; `rusty-kv notify test {id}` tries it"));
     if format == "json" && url.contains("://ntfy.sh/") {
         console.message("ntfy shows JSON as it is; for readable messages, repeat this with --format ntfy");
     }
@@ -185,7 +188,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     if console.is_json() {
         receivers.iter().try_for_each(|receiver| console.object(receiver))?;
     } else if receivers.is_empty() {
-        console.message(NONE);
+        console.message(NO_RECEIVERS);
     } else {
         let head = ["ID", "FORMAT", "AFTER", "PENDING", "DROPPED", "URL", "STATE"];
         console.data(table(head, receivers.iter().map(row).collect()).as_bytes())?;
@@ -223,13 +226,13 @@ fn without_login(url: &str) -> String {
 
 async fn remove(given: &str, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let id = find(&client, given).await?;
+    let id = find_id(&client, given).await?;
     if let Some(id) = id {
         // It was just listed. If this finds nothing, an attempt whose response was lost has removed it.
         client.remove_receiver(id).await?;
     }
     console.json(&json!({"result": if id.is_some() { "done" } else { "absent" }, "id": id}))?;
-    let Some(id) = id else { return Ok(console.no("absent", UNKNOWN)) };
+    let Some(id) = id else { return Ok(console.no("absent", NO_SUCH_RECEIVER)) };
     console.message(&format!("removed receiver {id}"));
     Ok(Exit::Done)
 }
@@ -237,15 +240,15 @@ async fn remove(given: &str, settings: &Settings, console: &Console) -> Result<E
 async fn test(given: Option<&str>, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let id = match given {
-        Some(given) => find(&client, given).await?,
+        Some(given) => find_id(&client, given).await?,
         None => None,
     };
     if given.is_some() && id.is_none() {
-        return Ok(console.no("absent", UNKNOWN));
+        return Ok(console.no("absent", NO_SUCH_RECEIVER));
     }
     let attempts = client.test_receivers(id).await?;
     if attempts.is_empty() {
-        return Ok(console.no("absent", NONE));
+        return Ok(console.no("absent", NO_RECEIVERS));
     }
     let exit = if attempts.iter().all(|attempt| attempt.error.is_empty()) { Exit::Done } else { Exit::No };
     let printed = attempts.into_iter().try_for_each(|attempt| {
@@ -262,24 +265,24 @@ async fn test(given: Option<&str>, settings: &Settings, console: &Console) -> Re
 }
 
 /// The id of the receiver that has this id or URL.
-async fn find(client: &Client, given: &str) -> Result<Option<u64>, Error> {
+async fn find_id(client: &Client, given: &str) -> Result<Option<u64>, Error> {
     let receivers = client.list_receivers().await?;
     let known = receivers.iter().find(|known| known.url == given || given.parse() == Ok(known.id));
     Ok(known.map(|known| known.id))
 }
 
 /// `-` stands for a line of stdin, where no process list shows it.
-async fn operand(given: String, console: &Console) -> Result<String, Error> {
+async fn resolve_operand(given: String, console: &Console) -> Result<String, Error> {
     if given != "-" {
         return Ok(given);
     }
-    let failed = |error| Error::file("cannot read the URL from stdin", error);
-    standard::stdin().map_err(failed)?;
+    let read_error = |error| Error::file("cannot read the URL from stdin", error);
+    standard::stdin().map_err(read_error)?;
     if stdin().is_terminal() {
         console.warn("paste the URL, then press Enter:");
     }
     let line = tokio::task::spawn_blocking(|| stdin().lock().take(LINE_MAX_BYTES).lines().next().transpose());
-    let line = line.await.expect("reading a line does not panic").map_err(failed)?.unwrap_or_default();
+    let line = line.await.expect("reading a line does not panic").map_err(read_error)?.unwrap_or_default();
     match line.trim() {
         "" => Err(Error::new(Kind::Usage, "no URL came on stdin", "pass it as the first line")),
         url => Ok(url.into()),

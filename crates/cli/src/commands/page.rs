@@ -40,7 +40,7 @@ pub struct Page {
 
 pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let made = match (&args.device, &args.key_id) {
+    let response = match (&args.device, &args.key_id) {
         (Some(name), _) => link_for_device(&client, name, args.read_only).await?,
         (None, Some(given)) => {
             let id = access_key::find_id(&client, given)
@@ -50,36 +50,39 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
         }
         (None, None) => client.new_link("").await?,
     };
-    let id = made.key.as_ref().map(|key| clean(&key.id)).unwrap_or_default();
+    let id = response.key.as_ref().map(|key| clean(&key.id)).unwrap_or_default();
     // The link works without it.
     let fingerprint = client.http_authority().await.map(|root| fingerprint(&root));
     if console.is_json() {
         console.object(&json!({
-            "links": made.links,
-            "valid_s": made.valid_s,
+            "links": response.links,
+            "valid_s": response.valid_s,
             "id": id,
             "fingerprint": fingerprint.ok(),
-            "certificate_page": made.links.first().and_then(|link| certificate_page(link)),
+            "certificate_page": response.links.first().and_then(|link| certificate_page(link)),
         }))?;
         return Ok(Exit::Done);
     }
-    let Some((link, others)) = made.links.split_first() else {
+    let Some((link, others)) = response.links.split_first() else {
         let message = "the node that answered returned no link";
         return Err(Error::new(Kind::NotExecuted, message, "try again at another node, with --addr"));
     };
     console.data(format!("{}\n", clean(link)).as_bytes())?;
-    let end = args.device.as_deref().map_or(format!("rotate {id}"), |name| format!("revoke {}", quote(name)));
+    let logout_args =
+        args.device.as_deref().map_or(format!("rotate {id}"), |name| format!("revoke {}", quote(name)));
     console.message(&format!(
         "open it within {}; the browser then stays logged in for 90 days after each visit\n\
-         `{program} key {end}` logs it out",
-        age(made.valid_s.saturating_mul(1_000)),
+         `{program} key {logout_args}` logs it out",
+        age(response.valid_s.saturating_mul(1_000)),
         program = program()
     ));
     for other in others {
         console.message(&format!("the same at another board: {}", clean(other)));
     }
     console.message(&certificate_notes(link, &fingerprint));
-    if let Some(columns) = console.width().filter(|_| !console.quiet) {
+    if let Some(columns) = console.width()
+        && !console.quiet
+    {
         show_code(link, columns, console)?;
     }
     Ok(Exit::Done)
@@ -113,7 +116,7 @@ async fn link_for_device(client: &Client, name: &str, is_read_only: bool) -> Res
     let request = NewAccessKeyRequest { name: name.into(), role: role.into(), ..Default::default() };
     let id = client.new_access_key(request).await?.key.id;
     let error = match client.new_link(&id).await {
-        Ok(made) => return Ok(made),
+        Ok(response) => return Ok(response),
         Err(error) => error,
     };
     // An access key without a link is of no use, and would keep the name taken.
@@ -147,7 +150,10 @@ fn certificate_notes(link: &str, fingerprint: &Result<String, Error>) -> String 
             format!("the fingerprint of the cluster's certificate is not available: {}", error.message)
         }
     };
-    let Some(page) = certificate_page(link).filter(|_| link.starts_with("https:")) else {
+    if !link.starts_with("https:") {
+        return fingerprint;
+    }
+    let Some(page) = certificate_page(link) else {
         return fingerprint;
     };
     format!(

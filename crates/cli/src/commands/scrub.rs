@@ -77,10 +77,10 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
                 }
             }
             Err(error) => {
-                let failed =
+                let failure_exit =
                     console.fail(&Error { message: format!("{}: {}", member.label, error.message), ..error });
                 if exit == Exit::Done {
-                    exit = failed;
+                    exit = failure_exit;
                 }
             }
         }
@@ -120,9 +120,9 @@ async fn scrub_all(
         let progress = progress.clone();
         let bar = bar.clone();
         tasks.spawn(async move {
-            let on_progress = |now: &ScrubNowResponse| {
+            let on_progress = |update: &ScrubNowResponse| {
                 let mut all = progress.lock().unwrap();
-                all.insert(node_id, (now.read_bytes, now.bytes));
+                all.insert(node_id, (update.read_bytes, update.bytes));
                 bar.moved(
                     all.values().map(|(read, _)| read).sum(),
                     Some(all.values().map(|(_, bytes)| bytes).sum()),

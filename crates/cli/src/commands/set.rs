@@ -75,7 +75,9 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
             store(&target, value, condition, &client, console).await
         }
     }?;
-    if let Some(warning) = warning.filter(|_| exit == Exit::Done) {
+    if exit == Exit::Done
+        && let Some(warning) = warning
+    {
         console.warn(&warning);
     }
     if is_media && exit == Exit::Done {
@@ -130,10 +132,10 @@ async fn store_with_ttl(
         Transacted::Done { revision } => {
             let printed = if console.is_json() {
                 // The response has only the revision. By now the key may be gone, or have another value.
-                let now = client.get(key).await.ok().flatten().map(meta_of);
+                let current = client.get(key).await.ok().flatten().map(meta_of);
                 let object =
                     json_output::with("key", key, json!({"result": "done", "modify_revision": revision}));
-                match now.filter(|meta| meta.modify_revision == revision) {
+                match current.filter(|meta| meta.modify_revision == revision) {
                     Some(meta) => console.object(&json_output::write(key, "done", Some(&meta))),
                     None => console.object(&object),
                 }
@@ -145,8 +147,8 @@ async fn store_with_ttl(
             printed.map(|()| Exit::Done).map_err(|error| not_printed_error(key, error))
         }
         Transacted::ConditionFalse { .. } => {
-            let now = client.get(key).await?;
-            condition_false(key, now.map(meta_of), console)
+            let current = client.get(key).await?;
+            condition_false(key, current.map(meta_of), console)
         }
     }
 }
@@ -172,15 +174,15 @@ pub fn condition_false(key: &[u8], meta: Option<Meta>, console: &Console) -> Res
 }
 
 pub fn stdin() -> Result<Source, Error> {
-    let failed = |error| Error::file("cannot read stdin", error);
-    let mut stdin = standard::stdin().map_err(failed)?;
+    let read_error = |error| Error::file("cannot read stdin", error);
+    let mut stdin = standard::stdin().map_err(read_error)?;
     // A file is opened again by its path, because only then can it be watched for changes. This is not
     // possible if another user opened it for this one, and not right if a part of it was already read.
     let is_at_start = stdin.metadata().is_ok_and(|meta| meta.is_file())
         && stdin.stream_position().is_ok_and(|position| position == 0);
     if is_at_start && std::fs::File::open(STDIN).is_ok() {
         // A program that continues to read stdin after this one finds the end.
-        stdin.seek(SeekFrom::End(0)).map_err(failed)?;
+        stdin.seek(SeekFrom::End(0)).map_err(read_error)?;
         return Ok(Source::File(STDIN.into()));
     }
     Ok(Source::Pipe("stdin".into(), Box::new(File::from_std(stdin))))

@@ -178,7 +178,7 @@ async fn connect_when_available(settings: &Settings, console: &Console) -> Resul
                 }
                 sleep(CONNECT_PAUSE).await;
             }
-            found => return found,
+            result => return result,
         }
     }
 }

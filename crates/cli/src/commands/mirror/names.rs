@@ -9,7 +9,7 @@ use proto::v1::WrittenFile;
 /// Where renames are forbidden, each interrupted transfer can leave a part of the file under one of its names.
 pub const NAMES_MAX: u32 = 100;
 /// File systems take 255, and the hash needs some.
-const PART_MAX_BYTES: usize = 220;
+const COMPONENT_MAX_BYTES: usize = 220;
 const EXTENSION_MAX_BYTES: usize = 10;
 /// Too many for two versions of a key to share them.
 const HASH_BYTES: usize = 8;
@@ -39,20 +39,20 @@ pub fn name_of_file(prefix: &[u8], file: &WrittenFile, number: u32) -> Option<St
 
 /// Name number 0 is `None` if the key is no path as it is.
 fn name_of(key: &[u8], hash: &[u8], number: u32) -> Option<String> {
-    let path = key.split(|byte| *byte == b'/').map(part_of).collect::<Vec<_>>().join("/");
+    let path = key.split(|byte| *byte == b'/').map(safe_component).collect::<Vec<_>>().join("/");
     if number == 0 {
         return Some(path).filter(|path| path.as_bytes() == key);
     }
-    let start = path.rfind('/').map_or(0, |slash| slash + 1);
-    let dot = path.rfind('.').filter(|dot| *dot > start && path.len() - dot <= EXTENSION_MAX_BYTES);
+    let file_name_start = path.rfind('/').map_or(0, |slash| slash + 1);
+    let dot = path.rfind('.').filter(|dot| *dot > file_name_start && path.len() - dot <= EXTENSION_MAX_BYTES);
     let (stem, extension) = path.split_at(dot.unwrap_or(path.len()));
-    let again = if number > 1 { format!("-{number}") } else { String::new() };
-    Some(format!("{stem}-{}{again}{extension}", hex::encode(&hash[..HASH_BYTES.min(hash.len())])))
+    let counter = if number > 1 { format!("-{number}") } else { String::new() };
+    Some(format!("{stem}-{}{counter}{extension}", hex::encode(&hash[..HASH_BYTES.min(hash.len())])))
 }
 
-fn part_of(part: &[u8]) -> String {
+fn safe_component(component: &[u8]) -> String {
     let mut text = String::new();
-    for chunk in part.utf8_chunks() {
+    for chunk in component.utf8_chunks() {
         for character in chunk.valid().chars() {
             // rclone uses these for characters that a remote forbids, and would report such a file under another name.
             let is_rewritten =
@@ -65,7 +65,7 @@ fn part_of(part: &[u8]) -> String {
         }
         escape(chunk.invalid(), &mut text);
     }
-    text.truncate(text.floor_char_boundary(PART_MAX_BYTES));
+    text.truncate(text.floor_char_boundary(COMPONENT_MAX_BYTES));
     if matches!(&text[..], "" | "." | "..") { format!("%{text}") } else { text }
 }
 

@@ -119,8 +119,8 @@ pub async fn delete_stale_parts(session: &Session) -> Result<(), Error> {
 fn uploads_in(folder: &Path) -> Result<Vec<Upload>, Error> {
     let folder = std::path::absolute(folder).map_err(cannot_stage)?;
     let mut uploads = Vec::new();
-    for visited in Walk::within(&folder, Vec::new(), &Exclude::default()) {
-        if let WalkEntry::File(file) = visited {
+    for entry in Walk::within(&folder, Vec::new(), &Exclude::default()) {
+        if let WalkEntry::File(file) = entry {
             uploads.push(Upload::of_file(&file));
         }
     }

@@ -7,19 +7,23 @@ use proto::v1::{MirrorPosition, Revisions};
 use rules::MIRROR_GAPS_MAX;
 
 /// Records that the files of `range` were sent, except for those with the revisions `left`.
-pub fn complete(position: &mut MirrorPosition, range: Revisions, left: &[u64]) {
+pub fn complete(position: &mut MirrorPosition, range: Revisions, unsent: &[u64]) {
     let mut gaps = std::mem::take(&mut position.gaps);
     gaps.push(Revisions { after: position.head, through: range.through });
     position.head = position.head.max(range.through);
-    let outside = |gap: Revisions| {
+    let outside_range = |gap: Revisions| {
         [
             Revisions { through: gap.through.min(range.after), ..gap },
             Revisions { after: gap.after.max(range.through), ..gap },
         ]
     };
-    let left = left.iter().map(|revision| Revisions { after: revision - 1, through: *revision });
-    let mut gaps: Vec<_> =
-        gaps.into_iter().flat_map(outside).chain(left).filter(|gap| gap.after < gap.through).collect();
+    let unsent = unsent.iter().map(|revision| Revisions { after: revision - 1, through: *revision });
+    let mut gaps: Vec<_> = gaps
+        .into_iter()
+        .flat_map(outside_range)
+        .chain(unsent)
+        .filter(|gap| gap.after < gap.through)
+        .collect();
     gaps.sort_unstable_by_key(|gap| gap.after);
     while let Some(second) =
         (1..gaps.len()).min_by_key(|at| gaps[*at].after.saturating_sub(gaps[at - 1].through))
@@ -58,10 +62,11 @@ mod tests {
             for _ in 0..60 {
                 let after = random.u64(..REVISIONS);
                 let through = (after + random.u64(..100)).min(REVISIONS);
-                let left: Vec<u64> = (after + 1..=through).filter(|_| random.u64(..20) < seed / 2).collect();
+                let unsent: Vec<u64> =
+                    (after + 1..=through).filter(|_| random.u64(..20) < seed / 2).collect();
                 (after + 1..=through)
-                    .for_each(|revision| is_sent[revision as usize] = !left.contains(&revision));
-                complete(&mut position, Revisions { after, through }, &left);
+                    .for_each(|revision| is_sent[revision as usize] = !unsent.contains(&revision));
+                complete(&mut position, Revisions { after, through }, &unsent);
                 is_exact &= position.gaps.len() < MIRROR_GAPS_MAX;
                 assert!(position.gaps.len() <= MIRROR_GAPS_MAX);
                 assert!(

@@ -163,7 +163,7 @@ impl Rclone {
         }
         let mut command =
             self.remote_command("lsjson --recursive --files-only --no-modtime --no-mimetype").await?;
-        let _list = select(&mut command, names)?;
+        let _list = limit_to_names(&mut command, names)?;
         let output = output(command.arg("--").arg(self.root())).await?;
         if let Some(why) = RcloneResult::of(&output).error {
             return Ok(Err(why));
@@ -177,7 +177,7 @@ impl Rclone {
     /// Downloads as many of these files as it can. At most [`LOOKUP_NAMES_MAX`].
     pub async fn fetch(&self, names: &[String], folder: &Path) -> Result<(), Error> {
         let mut command = self.remote_command("copy").await?;
-        let _list = select(&mut command, names)?;
+        let _list = limit_to_names(&mut command, names)?;
         output(command.arg("--").arg(self.root()).arg(folder)).await.map(drop)
     }
 
@@ -191,7 +191,7 @@ impl Rclone {
         for _ in 0..3 {
             match self.read_once(name).await? {
                 ReadOutcome::Failed(why) if why.ends_with("output: unexpected EOF") => {}
-                content => return Ok(content),
+                outcome => return Ok(outcome),
             }
         }
         Ok(ReadOutcome::Damaged)
@@ -199,7 +199,7 @@ impl Rclone {
 
     async fn read_once(&self, name: &str) -> Result<ReadOutcome, Error> {
         let mut command = self.remote_command("cat").await?;
-        let _list = select(&mut command, &[name.into()])?;
+        let _list = limit_to_names(&mut command, &[name.into()])?;
         command.arg("--").arg(self.root()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(cannot_run)?;
         let mut stdout = child.stdout.take().expect("it is piped");
@@ -260,7 +260,7 @@ impl Rclone {
                 set_defaults(&mut command, &STREAM_DEFAULTS);
                 // The URL is a secret, so it is no argument.
                 command.env("RCLONE_HTTP_URL", url);
-                (Path::new(":http:"), Some(select(&mut command, &[name.into()])?))
+                (Path::new(":http:"), Some(limit_to_names(&mut command, &[name.into()])?))
             }
         };
         Ok(RcloneResult::of(&output(command.arg("--").arg(path).arg(self.root())).await?))
@@ -315,7 +315,7 @@ pub async fn with_retries<T>(mut request: impl AsyncFnMut() -> Result<T, Error>)
 }
 
 /// Limits the command to these names. The returned folder has their list, and must outlive the run.
-fn select(command: &mut Command, names: &[String]) -> Result<TempDir, Error> {
+fn limit_to_names(command: &mut Command, names: &[String]) -> Result<TempDir, Error> {
     let folder = temp_dir_in_memory()?;
     let list = folder.path().join("names");
     fs::write(&list, names.join("\n")).map_err(cannot_stage)?;

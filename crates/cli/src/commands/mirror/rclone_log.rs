@@ -28,7 +28,7 @@ pub enum FileVerdict {
 pub struct RcloneResult {
     /// `None` if the run has succeeded.
     pub error: Option<String>,
-    named: HashMap<String, FileVerdict>,
+    verdicts: HashMap<String, FileVerdict>,
 }
 
 #[derive(Deserialize)]
@@ -48,11 +48,11 @@ impl RcloneResult {
             FileVerdict::Failed(why) => Some(why.clone()),
             _ => None,
         });
-        RcloneResult { error, named: verdicts.into_iter().collect() }
+        RcloneResult { error, verdicts: verdicts.into_iter().collect() }
     }
 
     fn parse(is_success: bool, log: &str) -> RcloneResult {
-        let mut named = HashMap::new();
+        let mut verdicts = HashMap::new();
         let mut error = None;
         // Recent versions report the failure of a command as a notice.
         let mut last_notice = None;
@@ -85,18 +85,18 @@ impl RcloneResult {
                 ),
             };
             if let Some(object) = object {
-                named.entry(object).or_insert(verdict);
+                verdicts.entry(object).or_insert(verdict);
             }
         }
         RcloneResult {
             error: (!is_success).then(|| error.or(last_notice).unwrap_or_else(|| "rclone has failed".into())),
-            named,
+            verdicts,
         }
     }
 
     /// `None` if rclone has said nothing about this file.
     pub fn verdict(&self, name: &str) -> Option<FileVerdict> {
-        self.named.get(name).cloned()
+        self.verdicts.get(name).cloned()
     }
 
     /// Fails unless the remote has a file of this name now.
@@ -113,7 +113,7 @@ impl RcloneResult {
 
     /// Adds files that rclone never saw.
     pub fn with(mut self, verdicts: Vec<(String, FileVerdict)>) -> RcloneResult {
-        self.named.extend(verdicts);
+        self.verdicts.extend(verdicts);
         self
     }
 }

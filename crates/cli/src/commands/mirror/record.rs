@@ -46,7 +46,7 @@ pub async fn update(
         };
         match client.prove_mirror(request).await {
             Err(error) if error.reason == Reason::Changed => {}
-            done => return done,
+            result => return result,
         }
         expected = fetch(client, &settings.name)
             .await?

@@ -77,7 +77,7 @@ impl<'a> Remote<'a> {
 
     async fn write_probe(&self, name: &str) -> Result<FileVerdict, Error> {
         let folder = temp_dir_in_memory()?;
-        let file = create(&folder.path().join(name), PROBE_TEXT).map_err(cannot_stage)?;
+        let file = create_file(&folder.path().join(name), PROBE_TEXT).map_err(cannot_stage)?;
         file.set_modified(UNIX_EPOCH + PROBE_TIME).map_err(cannot_stage)?;
         self.rclone.add(UploadSource::Folder(folder.path())).await?.require(name)
     }
@@ -92,25 +92,25 @@ impl<'a> Remote<'a> {
 
     pub async fn look_up(&self, names: &[String]) -> Result<Lookups, Error> {
         let mut lookups = Lookups::new();
-        let mut parts: Vec<_> = names.chunks(LOOKUP_NAMES_MAX).collect();
-        while let Some(part) = parts.pop() {
-            match (self.rclone.look_up(part).await?, part) {
-                (Ok(found), _) => lookups.extend(found.into_iter().map(|(name, size)| (name, Ok(size)))),
+        let mut groups: Vec<_> = names.chunks(LOOKUP_NAMES_MAX).collect();
+        while let Some(group) = groups.pop() {
+            match (self.rclone.look_up(group).await?, group) {
+                (Ok(sizes), _) => lookups.extend(sizes.into_iter().map(|(name, size)| (name, Ok(size)))),
                 (Err(why), [name]) => {
                     self.rclone.look_up(&[FREE_NAME.into()]).await?.map_err(|why| remote_error(&why))?;
                     lookups.insert(name.clone(), Err(why));
                 }
                 // One bad name fails the whole run, and rclone does not say which.
-                (Err(_), _) => parts.extend(part.chunks(part.len().div_ceil(2))),
+                (Err(_), _) => groups.extend(group.chunks(group.len().div_ceil(2))),
             }
         }
         Ok(lookups)
     }
 
     pub async fn has_all(&self, names: &[String]) -> Result<bool, Error> {
-        for part in names.chunks(LOOKUP_NAMES_MAX) {
-            let found = self.rclone.look_up(part).await?.map_err(|why| remote_error(&why))?;
-            if !part.iter().all(|name| found.contains_key(name)) {
+        for group in names.chunks(LOOKUP_NAMES_MAX) {
+            let sizes = self.rclone.look_up(group).await?.map_err(|why| remote_error(&why))?;
+            if !group.iter().all(|name| sizes.contains_key(name)) {
                 return Ok(false);
             }
         }
@@ -119,7 +119,7 @@ impl<'a> Remote<'a> {
 
     pub async fn write_marker(&self, name: &str) -> Result<(), Error> {
         let folder = temp_dir_in_memory()?;
-        create(&folder.path().join(name), MARKER_TEXT).map_err(cannot_stage)?;
+        create_file(&folder.path().join(name), MARKER_TEXT).map_err(cannot_stage)?;
         self.write(self.access(), UploadSource::Folder(folder.path())).await?.require(name)?;
         sync_disks().await;
         Ok(())
@@ -148,7 +148,7 @@ pub async fn sync_disks() {
     tokio::task::spawn_blocking(rustix::fs::sync).await.expect("syncing does not panic");
 }
 
-fn create(path: &Path, text: &str) -> io::Result<File> {
+fn create_file(path: &Path, text: &str) -> io::Result<File> {
     std::fs::create_dir_all(path.parent().unwrap_or(path))?;
     let mut file = File::create(path)?;
     file.write_all(text.as_bytes())?;

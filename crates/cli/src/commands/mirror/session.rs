@@ -110,9 +110,9 @@ impl Session {
     /// `None` if no file has this name.
     pub async fn size(&self, name: &str) -> Result<Result<Option<i64>, String>, Error> {
         let options = json!({"filesOnly": true, "noModTime": true, "noMimeType": true});
-        let found =
+        let response =
             self.call("operations/stat", json!({"fs": self.root, "remote": name, "opt": options})).await?;
-        Ok(found.map(|found| found["item"]["Size"].as_i64()))
+        Ok(response.map(|stat| stat["item"]["Size"].as_i64()))
     }
 
     /// A missing file reads as empty. `None` after any other failure, whose cause the daemon does not give.
@@ -140,8 +140,8 @@ impl Session {
     }
 
     pub async fn is_folder(&self, name: &str) -> Result<bool, Error> {
-        let opened = self.request(0, async |daemon| daemon.open(&self.root, name).await).await?;
-        Ok(opened.is_err_and(|why| why.contains("is a directory")))
+        let response = self.request(0, async |daemon| daemon.open(&self.root, name).await).await?;
+        Ok(response.is_err_and(|why| why.contains("is a directory")))
     }
 
     /// The names of the files in a folder that were last modified at least `age` ago.
@@ -153,8 +153,8 @@ impl Session {
         let options = json!({"filesOnly": true, "noMimeType": true});
         let filter = json!({"MinAge": format!("{}s", age.as_secs())});
         let parameters = json!({"fs": self.root, "remote": folder, "opt": options, "_filter": filter});
-        Ok(self.call("operations/list", parameters).await?.map(|listed| {
-            let files = listed["list"].as_array().into_iter().flatten();
+        Ok(self.call("operations/list", parameters).await?.map(|listing| {
+            let files = listing["list"].as_array().into_iter().flatten();
             files.filter_map(|file| file["Name"].as_str().map(str::to_owned)).collect()
         }))
     }
@@ -168,8 +168,9 @@ impl Session {
         let Upload { source_root, source_path, size, .. } = upload;
         let parameters =
             json!({"srcFs": source_root, "srcRemote": source_path, "dstFs": self.root, "dstRemote": to});
-        let copied = self.request(*size, async |daemon| daemon.call("operations/copyfile", parameters).await);
-        Ok(Box::pin(copied).await?.map(drop))
+        let transfer =
+            self.request(*size, async |daemon| daemon.call("operations/copyfile", parameters).await);
+        Ok(Box::pin(transfer).await?.map(drop))
     }
 
     /// Replaces a file named `to`.

@@ -95,7 +95,7 @@ impl<'a> MirrorWorker<'a> {
     pub async fn run(&self) -> Result<(), Error> {
         let work = async { tokio::try_join!(self.send_new(), self.send_backlog(), self.keep_saving()) };
         tokio::select! {
-            ended = work => ended.map(drop),
+            result = work => result.map(drop),
             never = self.keep_reading_back(), if !self.is_stray => match never {},
         }
     }
@@ -121,11 +121,11 @@ impl<'a> MirrorWorker<'a> {
     }
 
     async fn keep_saving(&self) -> Result<(), Error> {
-        let mut checked = Instant::now();
+        let mut checked_at = Instant::now();
         while self.pause(POLL_PERIOD).await {
-            if !self.is_stray && checked.elapsed() >= CHECK_PERIOD {
+            if !self.is_stray && checked_at.elapsed() >= CHECK_PERIOD {
                 self.audit.check_as_worker().await?;
-                checked = Instant::now();
+                checked_at = Instant::now();
             }
             if self.is_changed.get() {
                 self.save().await?;
@@ -171,14 +171,14 @@ impl<'a> MirrorWorker<'a> {
             if let Some((range, files)) = first_batch(page, NEW_BATCH_BYTES, staged_bytes) {
                 let (large, small): (Vec<_>, Vec<_>) =
                     files.into_iter().partition(|file| file.size > STAGED_MAX_BYTES);
-                let mut left = self.send(&small).await?;
-                left.extend(large.iter().map(|file| file.revision));
-                complete(&mut self.position.borrow_mut(), range, &left);
+                let mut unsent = self.send(&small).await?;
+                unsent.extend(large.iter().map(|file| file.revision));
+                complete(&mut self.position.borrow_mut(), range, &unsent);
                 self.is_changed.update(|is_changed| is_changed || has_writes);
                 if range.after > after || !large.is_empty() {
                     self.has_untried.set(true);
                 }
-                if range.after > after || !left.is_empty() {
+                if range.after > after || !unsent.is_empty() {
                     self.cursor.set(u64::MAX);
                 }
             }
@@ -208,9 +208,9 @@ impl<'a> MirrorWorker<'a> {
             };
             files.retain(|file| !self.is_stray || is_recent_file(file, now_ms()));
             self.cursor.set(range.after);
-            let left = self.send(&files).await?;
-            complete(&mut self.position.borrow_mut(), range, &left);
-            let is_progress = files.is_empty() || left.len() < files.len();
+            let unsent = self.send(&files).await?;
+            complete(&mut self.position.borrow_mut(), range, &unsent);
+            let is_progress = files.is_empty() || unsent.len() < files.len();
             self.is_changed.update(|is_changed| is_changed || is_progress);
             if !is_progress {
                 self.back_off().await;

@@ -23,7 +23,7 @@ const LONG_LISTINGS: [&str; 7] = ["-lh", "-hl", "-la", "-al", "-lah", "-lha", "-
 
 const RECURSIVE: &[&str] = &["-r", "-R", "--recursive"];
 /// The command, the options that it rejects, and what to type instead.
-const TIPS: [(&str, &[&str], &str); 10] = [
+const OPTION_TIPS: [(&str, &[&str], &str); 10] = [
     ("list", RECURSIVE, "all levels are listed anyway: rusty-kv list PREFIX"),
     ("list", &["--prefix"], "the argument is a prefix: rusty-kv list PREFIX"),
     ("watch", &["--prefix"], "the argument is a prefix: rusty-kv watch PREFIX"),
@@ -83,13 +83,13 @@ pub fn parse(grammar: Command, argv: &[OsString]) -> Result<Args, clap::Error> {
     let matches = grammar.clone().try_get_matches_from(argv).or_else(|error| {
         // `set KEY --json` stored this text before there was such an option, and still does.
         let without_json = grammar.clone().mut_arg("json", |json| json.long("output-json"));
-        let long = argv.iter().map(|word| match LONG_LISTINGS.iter().any(|options| word == *options) {
-            true => OsString::from("-l"),
-            false => word.clone(),
+        let with_plain_l = argv.iter().map(|word| {
+            let is_long_listing = LONG_LISTINGS.iter().any(|options| word == *options);
+            if is_long_listing { OsString::from("-l") } else { word.clone() }
         });
         without_json
             .try_get_matches_from(argv)
-            .or_else(|_| grammar.clone().try_get_matches_from(long))
+            .or_else(|_| grammar.clone().try_get_matches_from(with_plain_l))
             .map_err(|_| with_tip(error, grammar, argv))
     })?;
     Args::from_arg_matches(&matches)
@@ -112,7 +112,7 @@ fn with_tip(mut error: clap::Error, grammar: Command, argv: &[OsString]) -> clap
     // A known option is followed by the name of its value.
     let option = invalid.split(' ').next().unwrap_or_default();
     let is_conflict = error.kind() == clap::error::ErrorKind::ArgumentConflict;
-    let tip = TIPS.iter().find(|(verb, options, _)| {
+    let tip = OPTION_TIPS.iter().find(|(verb, options, _)| {
         !is_conflict && matches.subcommand_name() == Some(*verb) && options.contains(&option)
     });
     if let Some((_, _, tip)) = tip {
@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn synonyms_name_the_same_subcommand() {
         let grammar = command();
-        let found = |noun, verb| Some(grammar.find_subcommand(noun)?.find_subcommand(verb)?.get_name());
+        let resolve = |noun, verb| Some(grammar.find_subcommand(noun)?.find_subcommand(verb)?.get_name());
         for (noun, list, remove, add) in [
             ("bucket", "list", "delete", "create"),
             ("camera", "list", "remove", "add"),
@@ -137,10 +137,10 @@ mod tests {
             ("notify", "list", "remove", "add"),
             ("token", "show", "revoke", "new"),
         ] {
-            assert_eq!(["ls", "list"].map(|verb| found(noun, verb)), [Some(list); 2]);
-            assert_eq!(["rm", "remove", "delete"].map(|verb| found(noun, verb)), [Some(remove); 3]);
-            assert_eq!(["add", "new", "create"].map(|verb| found(noun, verb)), [Some(add); 3]);
+            assert_eq!(["ls", "list"].map(|verb| resolve(noun, verb)), [Some(list); 2]);
+            assert_eq!(["rm", "remove", "delete"].map(|verb| resolve(noun, verb)), [Some(remove); 3]);
+            assert_eq!(["add", "new", "create"].map(|verb| resolve(noun, verb)), [Some(add); 3]);
         }
-        assert_eq!(found("cluster", "add"), None);
+        assert_eq!(resolve("cluster", "add"), None);
     }
 }

@@ -9,8 +9,8 @@ pub async fn connect_to_ledger_cluster(
     cluster: Option<ClusterId>,
     settings: &Settings,
 ) -> Result<Client, Error> {
-    let named = cluster.map(|cluster| cluster.to_string()).or_else(|| settings.cluster.clone());
-    let mut client = connect(&Settings { cluster: named, ..settings.clone() }).await?;
+    let cluster = cluster.map(|cluster| cluster.to_string()).or_else(|| settings.cluster.clone());
+    let mut client = connect(&Settings { cluster, ..settings.clone() }).await?;
     // Every call gets as much time as the first, even if finding the cluster took long. Nothing here is large
     // enough to need more.
     client.options.timeout = settings.options().timeout;

@@ -71,7 +71,7 @@ impl LedgerContents {
 
     /// Reads what is in the file so far. A run may be writing to it.
     pub fn read(path: &Path) -> Result<Option<LedgerContents>, Error> {
-        let file = File::open(path).map_err(|error| failed("read", path, error))?;
+        let file = File::open(path).map_err(|error| file_error("read", path, error))?;
         LedgerContents::read_all(&file, path)
     }
 
@@ -82,7 +82,9 @@ impl LedgerContents {
 
     fn read_all(file: &File, path: &Path) -> Result<Option<LedgerContents>, Error> {
         let mut bytes = Vec::new();
-        file.take(2 * LEDGER_BYTES).read_to_end(&mut bytes).map_err(|error| failed("read", path, error))?;
+        file.take(2 * LEDGER_BYTES)
+            .read_to_end(&mut bytes)
+            .map_err(|error| file_error("read", path, error))?;
         let shown = path.display();
         LedgerContents::parse(&bytes).map_err(|damage| match damage {
             LedgerDamage::NoLedger => {
@@ -106,7 +108,7 @@ impl LedgerContents {
         let mut history = LedgerContents::new(id, cluster);
         for (line, number) in lines.zip(2..) {
             let is_last = history.bytes as usize + line.len() == bytes.len();
-            if LedgerRecord::parse(line).is_some_and(|record| history.take(record)) {
+            if LedgerRecord::parse(line).is_some_and(|record| history.apply(record)) {
                 history.bytes += line.len() as u64;
             } else if is_last && line.len() <= LINE_BYTES {
                 break;
@@ -118,7 +120,7 @@ impl LedgerContents {
     }
 
     /// Returns false if the record cannot follow the earlier ones.
-    fn take(&mut self, record: LedgerRecord) -> bool {
+    fn apply(&mut self, record: LedgerRecord) -> bool {
         match record {
             LedgerRecord::Run(run) if run == self.runs + 1 => self.runs = run,
             LedgerRecord::Done { name, write }
@@ -138,14 +140,14 @@ impl Ledger {
     /// Opens an existing ledger to continue it, or a new one, which has no history yet.
     pub fn open(path: &Path) -> Result<(Ledger, Option<LedgerContents>), Error> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
-        let file = file.map_err(|error| failed("open", path, error))?;
+        let file = file.map_err(|error| file_error("open", path, error))?;
         file.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => Error::new(
                 Kind::File,
                 format!("a powertest is still writing to {}", path.display()),
                 "end it first, or name another file",
             ),
-            TryLockError::Error(error) => failed("lock", path, error),
+            TryLockError::Error(error) => file_error("lock", path, error),
         })?;
         let history = LedgerContents::read_all(&file, path)?;
         let bytes = history.as_ref().map_or(0, |history| history.bytes);
@@ -164,7 +166,7 @@ impl Ledger {
         synced.and_then(|()| if is_new { sync_directory_of(&self.path) } else { Ok(()) }).map_err(|error| {
             let next = "what was acknowledged until then can be verified; free or check this machine's disk \
                         before the next run";
-            Error { next: next.into(), ..failed("write", &self.path, error) }
+            Error { next: next.into(), ..file_error("write", &self.path, error) }
         })?;
         self.bytes = end;
         Ok(())
@@ -226,8 +228,8 @@ fn sync_directory_of(path: &Path) -> std::io::Result<()> {
     fs::File::open(directory)?.sync_all()
 }
 
-fn failed(what: &str, path: &Path, error: std::io::Error) -> Error {
-    Error::file(format!("cannot {what} {}", path.display()), error)
+fn file_error(verb: &str, path: &Path, error: std::io::Error) -> Error {
+    Error::file(format!("cannot {verb} {}", path.display()), error)
 }
 
 #[cfg(test)]

@@ -14,19 +14,19 @@ pub async fn read(client: &Client, key: &str) -> Result<ReadResult, Error> {
         // The bytes may have changed on their way.
         Err(error) if error.kind == Kind::Verification => match read_once(client, key).await {
             Err(error) if error.kind == Kind::Verification => Ok(ReadResult::Broken),
-            again => again,
+            result => result,
         },
         // A node that is down may hold the bytes.
-        Err(error) if error.reason == Reason::BlobMissing && everybody_answers(client).await => {
+        Err(error) if error.reason == Reason::BlobMissing && all_members_answer(client).await => {
             match read_once(client, key).await {
                 // The nodes may have come back only after that read.
-                Err(error) if error.reason == Reason::BlobMissing && everybody_answers(client).await => {
+                Err(error) if error.reason == Reason::BlobMissing && all_members_answer(client).await => {
                     Ok(ReadResult::Broken)
                 }
-                again => again,
+                result => result,
             }
         }
-        read => read,
+        result => result,
     }
 }
 
@@ -40,7 +40,7 @@ async fn read_once(client: &Client, key: &str) -> Result<ReadResult, Error> {
     }))
 }
 
-async fn everybody_answers(client: &Client) -> bool {
+async fn all_members_answer(client: &Client) -> bool {
     let survey = survey_all(client, SURVEY_TIMEOUT).await;
     survey.is_ok_and(|survey| {
         let view = ClusterView::of(&survey);

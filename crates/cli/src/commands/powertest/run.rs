@@ -32,7 +32,7 @@ use client::{Client, Condition, Error, Kind, Source, Written, view::ClusterView}
 
 /// Number of writers of small values.
 const WRITERS: u32 = 4;
-const KEYS_EACH: u32 = 16;
+const KEYS_PER_WRITER: u32 = 16;
 const VALUE_BYTES: usize = 500;
 const IMAGES: u32 = 8;
 /// Larger than the values that are kept in the database.
@@ -43,7 +43,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 const BOARD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let verify = format!("rusty-kv powertest verify {}", args.ledger.display());
+    let verify_command = format!("rusty-kv powertest verify {}", args.ledger.display());
     if !args.here_anyway && socket::present().is_some() {
         let message = "this machine runs a node: a ledger here would lose power with it, and could not show \
                        what the node has lost";
@@ -55,13 +55,13 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
     }
     let (ledger, history) = Ledger::open(&args.ledger)?;
     if ledger.is_full() {
-        let next = format!("verify it, and begin a new one: `{verify}`");
+        let next = format!("verify it, and begin a new one: `{verify_command}`");
         return Err(Error::new(Kind::Usage, format!("the ledger {} is full", args.ledger.display()), next));
     }
     let test = Arc::new(TestRun::begin(ledger, history, settings).await?);
     let mut tasks = JoinSet::new();
     for writer in 0..WRITERS {
-        let keys = (0..KEYS_EACH).map(|n| format!("value-{:02}", writer * KEYS_EACH + n));
+        let keys = (0..KEYS_PER_WRITER).map(|n| format!("value-{:02}", writer * KEYS_PER_WRITER + n));
         tasks.spawn(
             test.clone().write(test.keys(keys, VALUE_BYTES), Duration::from_secs(1) * WRITERS / args.rate),
         );
@@ -70,21 +70,21 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
     tasks.spawn(test.clone().write(test.keys(images, IMAGE_BYTES), IMAGE_INTERVAL));
     tasks.spawn(test.clone().watch_boards());
     console.message("writing; pull a plug. Ctrl+C ends the test");
-    let ended = tokio::select! {
-        ended = interrupted() => ended,
+    let result = tokio::select! {
+        result = interrupted() => result,
         () = sleep(args.time.unwrap_or(Duration::MAX)) => Ok(()),
-        Some(ended) = tasks.join_next() => Err(ended.expect("a writer does not panic")),
+        Some(error) = tasks.join_next() => Err(error.expect("a writer does not panic")),
         () = test.report(console) => Ok(()),
     };
     // The outcome of the writes in flight is unknown, which the next run and `verify` can handle.
     tasks.shutdown().await;
-    test.print_summary(&verify, console)?;
-    ended?;
+    test.print_summary(&verify_command, console)?;
+    result?;
     match test.progress.lock().unwrap().wrong {
         0 => Ok(Exit::Done),
         wrong => {
             let message = format!("{} did not hold what was acknowledged", counted(wrong, "key"));
-            Err(Error::new(Kind::Verification, message, format!("`{verify}` names what is lost")))
+            Err(Error::new(Kind::Verification, message, format!("`{verify_command}` names what is lost")))
         }
     }
 }
@@ -106,7 +106,7 @@ struct RunProgress {
     /// Number of keys that do not hold what was acknowledged.
     wrong: u64,
     /// Why the last call failed, if no write has been acknowledged since.
-    why: Option<Error>,
+    last_error: Option<Error>,
     ledger_is_full: bool,
     /// Messages that have yet to be printed.
     messages: Vec<String>,
@@ -157,7 +157,7 @@ impl TestRun {
             gaps: GapTracker::new(start),
             acknowledged: 0,
             wrong: 0,
-            why: None,
+            last_error: None,
             ledger_is_full: false,
             messages: Vec::new(),
         };
@@ -192,30 +192,30 @@ impl TestRun {
             for key in &mut keys {
                 ticks.tick().await;
                 let client = self.client.lock().await.clone();
-                let Err(error) = self.advance(key, &client).await else { continue };
-                if self.is_final(&error) {
+                let Err(error) = self.write_once(key, &client).await else { continue };
+                if self.is_fatal(&error) {
                     return error;
                 }
-                self.progress.lock().unwrap().why = Some(error);
+                self.progress.lock().unwrap().last_error = Some(error);
                 self.reconnect(&client).await;
             }
         }
     }
 
     /// Writes to a key once. If the state of the key is unknown, reads it first.
-    async fn advance(&self, key: &mut TestKey, client: &Client) -> Result<(), Error> {
-        let full = format!("{}{}", self.history.prefix(), key.name);
+    async fn write_once(&self, key: &mut TestKey, client: &Client) -> Result<(), Error> {
+        let full_key = format!("{}{}", self.history.prefix(), key.name);
         let condition = match key.state {
             KeyState::Wrong => return Ok(()),
             KeyState::Known(condition) => condition,
             KeyState::Unknown => {
-                let found = read(client, &full).await?;
+                let found = read(client, &full_key).await?;
                 match (check_key(key.last, found), found) {
                     (KeyStatus::Fine, ReadResult::Value { revision, .. }) => Condition::Revision(revision),
                     (KeyStatus::Fine, _) => Condition::Absent,
                     (verdict, _) => {
                         key.state = KeyState::Wrong;
-                        let wrong = KeyMismatch { key: full, verdict, last: key.last, found };
+                        let wrong = KeyMismatch { key: full_key, verdict, last: key.last, found };
                         let mut progress = self.progress.lock().unwrap();
                         progress.wrong += 1;
                         progress.messages.push(format!("{wrong}. The key is left as it is"));
@@ -227,11 +227,11 @@ impl TestRun {
         key.state = KeyState::Unknown;
         key.count += 1;
         let write_id = WriteId { run: self.history.runs, count: key.count };
-        let value = Source::Bytes(write_id.value(&full, key.bytes));
+        let value = Source::Bytes(write_id.value(&full_key, key.bytes));
         // A false condition says nothing about this write: an earlier attempt took effect, or something is
         // wrong. The next read shows which.
         if let Written::Done(meta) =
-            client.put(full.as_bytes(), value, Some(condition), &mut |_, _| {}).await?
+            client.put(full_key.as_bytes(), value, Some(condition), &mut |_, _| {}).await?
         {
             let write = AcknowledgedWrite { write_id, revision: meta.modify_revision };
             self.record_write(&key.name, write)?;
@@ -252,8 +252,8 @@ impl TestRun {
         let mut progress = self.progress.lock().unwrap();
         progress.acknowledged += 1;
         progress.ledger_is_full |= is_full;
-        progress.why = None;
-        if let Some(gap) = progress.gaps.answered(now) {
+        progress.last_error = None;
+        if let Some(gap) = progress.gaps.record_answer(now) {
             progress.messages.push(format!(
                 "{}: writes are acknowledged again, after {:.1} s",
                 self.clock(now),
@@ -265,15 +265,15 @@ impl TestRun {
 
     /// Whether the error ends the test. A user who was admitted once is admitted again, so after the first
     /// acknowledged write a refusal is only a temporary state of the boards.
-    fn is_final(&self, error: &Error) -> bool {
-        let refused = matches!(error.kind, Kind::Rejected | Kind::Usage);
-        error.kind == Kind::File || refused && self.progress.lock().unwrap().acknowledged == 0
+    fn is_fatal(&self, error: &Error) -> bool {
+        let is_refused = matches!(error.kind, Kind::Rejected | Kind::Usage);
+        error.kind == Kind::File || is_refused && self.progress.lock().unwrap().acknowledged == 0
     }
 
     /// Looks for the cluster again, unless another writer has already done so.
-    async fn reconnect(&self, failed: &Client) {
+    async fn reconnect(&self, failed_client: &Client) {
         let mut client = self.client.lock().await;
-        if client.is_clone_of(failed)
+        if client.is_clone_of(failed_client)
             && let Ok(new) = connect_to_ledger_cluster(Some(self.history.cluster), &self.settings).await
         {
             *client = new;
@@ -314,21 +314,22 @@ impl TestRun {
     /// The new messages, the status line, and whether the ledger is full.
     fn take_report(&self, now: Instant) -> (Vec<String>, String, bool) {
         let mut progress = self.progress.lock().unwrap();
-        if progress.gaps.has_begun(now) {
+        if progress.gaps.detect_new_gap(now) {
             progress.messages.push(format!("{}: no write is acknowledged", self.clock(now)));
         }
         let acknowledged = counted(progress.acknowledged, "write");
         let silence = progress
             .gaps
-            .present(now)
+            .current_gap(now)
             .map(|silence| format!(", none for {} s", silence.as_secs()))
             .unwrap_or_default();
-        let why = progress.why.as_ref().map(|error| format!(": {}", error.message)).unwrap_or_default();
+        let why =
+            progress.last_error.as_ref().map(|error| format!(": {}", error.message)).unwrap_or_default();
         let line = format!("{}: {acknowledged} acknowledged{silence}{why}", self.clock(now));
         (std::mem::take(&mut progress.messages), line, progress.ledger_is_full)
     }
 
-    fn print_summary(&self, verify: &str, console: &Console) -> Result<(), Error> {
+    fn print_summary(&self, verify_command: &str, console: &Console) -> Result<(), Error> {
         let progress = self.progress.lock().unwrap();
         let now = Instant::now();
         let acknowledged = progress.acknowledged;
@@ -338,7 +339,7 @@ impl TestRun {
         console.json(&PowertestRun { acknowledged, gaps, longest_gap_ms, wrong: progress.wrong })?;
         console.message(&format!(
             "{} acknowledged in {}; the longest time without one was {:.1} s\nonce all boards are up and \
-             healthy: {verify}",
+             healthy: {verify_command}",
             counted(acknowledged, "write"),
             self.clock(now),
             longest.as_secs_f32()

@@ -27,7 +27,7 @@ use client::{Client, Error, Kind};
 use proto::v1::Reason;
 
 /// Keys read at a time; a blob of each may be in memory.
-const READS: usize = 8;
+const CONCURRENT_READS: usize = 8;
 
 pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let shown = args.ledger.display();
@@ -40,11 +40,14 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
         ));
     };
     // The lock ensures that no run writes while keys are deleted.
-    let alone = args.delete.then(|| Ledger::open(&args.ledger)).transpose()?;
-    let client = connect_to_ledger_cluster(Some(history.cluster), settings).await.map_err(no_answer)?;
-    let (wrong, unread) = compare(&client, &history).await;
-    if let Some(error) = unread.clone().filter(|_| wrong.is_empty()) {
-        return Err(no_answer(error));
+    let locked_ledger = args.delete.then(|| Ledger::open(&args.ledger)).transpose()?;
+    let client =
+        connect_to_ledger_cluster(Some(history.cluster), settings).await.map_err(explain_no_answer)?;
+    let (wrong, read_error) = compare(&client, &history).await;
+    if wrong.is_empty()
+        && let Some(error) = read_error.clone()
+    {
+        return Err(explain_no_answer(error));
     }
     let acknowledged = history.acknowledged;
     let keys = history.last.len();
@@ -54,14 +57,14 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
         let lines: Vec<String> = wrong.iter().map(|wrong| format!("\n  {wrong}")).collect();
         let next = "write nothing more, keep the ledger, and look at `rusty-kv status` and at the logs of \
                     the boards (sudo journalctl -u rusty-kv)";
-        let unread = unread
+        let unread = read_error
             .map(|error| format!("\n  and not all could be read: {}", error.message))
             .unwrap_or_default();
         let message = format!("{count} did not hold what was acknowledged:{}{unread}", lines.concat());
         return Err(Error::new(Kind::Verification, message, next));
     }
     console.message(&format!("{}, none lost", counted(history.acknowledged, "acknowledged write")));
-    let Some(ledger) = alone else { return Ok(Exit::Done) };
+    let Some(ledger) = locked_ledger else { return Ok(Exit::Done) };
     // The ledger is deleted first: after the first deleted key, it would report a loss.
     std::fs::remove_file(&args.ledger)
         .map_err(|error| Error::file(format!("cannot delete {shown}"), error))?;
@@ -76,20 +79,20 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
 /// Returns the wrong keys, and why some keys could not be read. A blob that is on no board in reach does
 /// not hide the loss of another key.
 async fn compare(client: &Client, history: &LedgerContents) -> (Vec<KeyMismatch>, Option<Error>) {
-    let mut reading = JoinSet::new();
+    let mut reads = JoinSet::new();
     let mut wrong = Vec::new();
-    let mut unread = None;
+    let mut read_error = None;
     let mut waiting = history.last.iter();
     loop {
-        while reading.len() < READS
+        while reads.len() < CONCURRENT_READS
             && let Some((name, last)) = waiting.next()
         {
             let client = client.clone();
             let key = format!("{}{name}", history.prefix());
             let last = *last;
-            reading.spawn(async move { read(&client, &key).await.map(|found| (key, last, found)) });
+            reads.spawn(async move { read(&client, &key).await.map(|found| (key, last, found)) });
         }
-        let Some(read) = reading.join_next().await else { break };
+        let Some(read) = reads.join_next().await else { break };
         let (key, last, found) = match read.expect("a read does not panic") {
             Ok(read) => read,
             Err(error) => {
@@ -97,7 +100,7 @@ async fn compare(client: &Client, history: &LedgerContents) -> (Vec<KeyMismatch>
                 if error.reason != Reason::BlobMissing {
                     waiting = Default::default();
                 }
-                unread.get_or_insert(error);
+                read_error.get_or_insert(error);
                 continue;
             }
         };
@@ -107,7 +110,7 @@ async fn compare(client: &Client, history: &LedgerContents) -> (Vec<KeyMismatch>
         }
     }
     wrong.sort_by(|a, b| a.key.cmp(&b.key));
-    (wrong, unread)
+    (wrong, read_error)
 }
 
 fn as_json(wrong: &KeyMismatch) -> WrongKey {
@@ -123,7 +126,7 @@ fn as_json(wrong: &KeyMismatch) -> WrongKey {
     }
 }
 
-fn no_answer(error: Error) -> Error {
+fn explain_no_answer(error: Error) -> Error {
     if error.kind != Kind::NotExecuted {
         return error;
     }

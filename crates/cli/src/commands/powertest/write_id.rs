@@ -19,15 +19,15 @@ pub struct WriteId {
 impl WriteId {
     /// The value that this write stores under `key`. `len` must be larger than the first line.
     pub fn value(self, key: &str, len: usize) -> Bytes {
-        let head = self.head(key);
+        let first_line = self.first_line(key);
         let mut value = vec![0; len];
         // The length is hashed as well, so that the beginning of a value is not itself a valid value.
         blake3::Hasher::new()
-            .update(head.as_bytes())
+            .update(first_line.as_bytes())
             .update(&len.to_le_bytes())
             .finalize_xof()
             .fill(&mut value);
-        value[..head.len()].copy_from_slice(head.as_bytes());
+        value[..first_line.len()].copy_from_slice(first_line.as_bytes());
         value.into()
     }
 
@@ -35,12 +35,12 @@ impl WriteId {
     pub fn of(key: &str, value: &[u8]) -> Option<WriteId> {
         let end = value.iter().position(|byte| *byte == b'\n')?;
         let write_id: WriteId = str::from_utf8(&value[..end]).ok()?.rsplit(' ').next()?.parse().ok()?;
-        let ours =
-            value.starts_with(write_id.head(key).as_bytes()) && write_id.value(key, value.len()) == value;
-        ours.then_some(write_id)
+        let is_ours = value.starts_with(write_id.first_line(key).as_bytes())
+            && write_id.value(key, value.len()) == value;
+        is_ours.then_some(write_id)
     }
 
-    fn head(self, key: &str) -> String {
+    fn first_line(self, key: &str) -> String {
         format!("rusty-kv powertest {key} {self}\n")
     }
 }

@@ -60,7 +60,7 @@ impl RestoreRun<'_> {
         // Before the keys: a program that finds its data again may take a lock at once.
         let has_fences = match fence::raise(&plan.manifest, &target).await {
             Err(error) if is_unsupported(&error) => false,
-            raised => raised.map(|()| true)?,
+            result => result.map(|()| true)?,
         };
         if self.args.access_keys {
             self.access_keys = plan.access_keys.restore(&target).await?;
@@ -80,8 +80,8 @@ impl RestoreRun<'_> {
         }
         // A cluster that has just formed may have reached its feature level meanwhile.
         if !has_fences {
-            let raised = fence::raise(&plan.manifest, &target).await;
-            target.if_supported(raised, "the fencing numbers of locks may be lower than before")?;
+            let result = fence::raise(&plan.manifest, &target).await;
+            target.if_supported(result, "the fencing numbers of locks may be lower than before")?;
         }
         Ok(())
     }

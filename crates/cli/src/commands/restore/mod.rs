@@ -34,7 +34,7 @@ struct RestoreRun<'a> {
     console: &'a Console,
     /// Hidden until the question is answered.
     bar: FilesBar,
-    begun: Instant,
+    started_at: Instant,
     report: TransferReport,
     access_keys: u64,
     cameras: u64,
@@ -50,8 +50,8 @@ enum RestoreEnd {
 pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let prefix = args.prefix.as_ref().map_or(&[][..], |prefix| &prefix.0);
     let dir = args.dir.clone();
-    let wanted = prefix.to_vec();
-    let plan = spawn_blocking(move || RestorePlan::read(&dir, args.number, &wanted));
+    let owned_prefix = prefix.to_vec();
+    let plan = spawn_blocking(move || RestorePlan::read(&dir, args.number, &owned_prefix));
     let plan = plan.await.expect("reading files does not panic")?;
     warn_of_gaps(&plan, console);
     let mut run = RestoreRun {
@@ -60,7 +60,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         prefix,
         console,
         bar: FilesBar::hidden(),
-        begun: Instant::now(),
+        started_at: Instant::now(),
         report: TransferReport::default(),
         access_keys: 0,
         cameras: 0,
@@ -68,9 +68,9 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         is_other_cluster: false,
     };
     if let Some(folder) = &args.to {
-        let ended = unless_interrupted(run.write_to_folder(folder)).await?;
+        let result = unless_interrupted(run.write_to_folder(folder)).await?;
         run.bar.clear();
-        return run.conclude(ended);
+        return run.conclude(result);
     }
     for newer in &plan.unreadable {
         console.warn(&format!(
@@ -79,13 +79,13 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     }
 
     let client = with_transfer_timeout(connect(settings).await?);
-    let ended = unless_interrupted(run.write_to_cluster(&client)).await?;
+    let result = unless_interrupted(run.write_to_cluster(&client)).await?;
     run.bar.clear();
     if run.report.too_old > 0 {
         run.report.warn_of_old(console);
     }
     run.report.changes.report(&client, console).await;
-    run.conclude(ended)
+    run.conclude(result)
 }
 
 impl RestoreRun<'_> {
@@ -105,7 +105,7 @@ impl RestoreRun<'_> {
 
     fn begin_writing(&mut self) {
         self.bar = FilesBar::new(self.console);
-        self.begun = Instant::now();
+        self.started_at = Instant::now();
     }
 
     fn tally(&mut self) -> RestoreTally<'_> {

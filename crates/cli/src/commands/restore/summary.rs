@@ -16,9 +16,9 @@ use crate::{
 
 impl RestoreRun<'_> {
     /// `ended` is `None` if the command was interrupted.
-    pub(super) fn conclude(mut self, ended: Option<Result<RestoreEnd, Error>>) -> Result<Exit, Error> {
+    pub(super) fn conclude(mut self, result: Option<Result<RestoreEnd, Error>>) -> Result<Exit, Error> {
         let unfinished = format!("{}\nrun the same command again to resume", self.summary());
-        match ended {
+        match result {
             Some(Ok(RestoreEnd::Finished)) => self.finish(),
             Some(Ok(RestoreEnd::Declined)) => Ok(Exit::Done),
             Some(Err(error)) if self.report.is_empty() => Err(error),
@@ -38,8 +38,8 @@ impl RestoreRun<'_> {
         let RestorePlan { repository, number, manifest, older, .. } = self.plan;
         let hints: Vec<String> =
             older.iter().map(|older| hint(older, *number, repository, &self.scope())).collect();
-        let restored = self.to_json();
-        console.json(&restored)?;
+        let json_report = self.to_json();
+        console.json(&json_report)?;
         if report.is_empty() && !prefix.is_empty() {
             let text = format!(
                 "backup {number} has no key that begins with \"{}\"{}",
@@ -49,11 +49,11 @@ impl RestoreRun<'_> {
             return Ok(console.no("absent", &[vec![text], hints].concat().join("\n  ")));
         }
         console.message(&self.summary());
-        if !restored.set_up_again.is_empty() {
-            let steps = restored.set_up_again.join("\n  - ");
+        if !json_report.set_up_again.is_empty() {
+            let steps = json_report.set_up_again.join("\n  - ");
             console.message(&format!("set up again what the old boards had of these:\n  - {steps}"));
         }
-        if let Some(command) = restored.settings_command {
+        if let Some(command) = json_report.settings_command {
             console.message(&format!(
                 "a restore changes no settings; if the cameras are to use this cluster, run:\n  {command}"
             ));
@@ -82,7 +82,7 @@ impl RestoreRun<'_> {
             size(report.done.bytes)
         );
         if report.done.bytes > 0 && !args.dry_run {
-            text.push_str(&format!(", {}", rate(report.done.bytes, self.begun.elapsed())));
+            text.push_str(&format!(", {}", rate(report.done.bytes, self.started_at.elapsed())));
         }
         let mut add = |count: u64, what: &str| {
             if count > 0 {
@@ -141,7 +141,7 @@ impl RestoreRun<'_> {
 
     fn to_json(&self) -> RestoreReport {
         let RestoreRun { args, plan, report, .. } = self;
-        let settings = plan.manifest.settings.as_ref().filter(|_| self.is_whole_cluster());
+        let settings = if self.is_whole_cluster() { plan.manifest.settings.as_ref() } else { None };
         let is_on_new_boards = self.is_other_cluster && self.is_whole_cluster();
         RestoreReport {
             result: if report.kept + report.too_old + report.failed == 0 { "done" } else { "incomplete" },

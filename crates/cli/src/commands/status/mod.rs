@@ -50,11 +50,13 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
             console.fail(&error);
             return Ok(Exit::Unavailable);
         }
-        seen => seen?,
+        result => result?,
     };
     let mut view = ClusterView::of(&survey);
     // For a board that belongs to no cluster, no other node would know more.
-    view.warnings.extend(caveat.filter(|_| view.id.is_some()).map(|caveat| caveat.describe(&view)));
+    if view.id.is_some() {
+        view.warnings.extend(caveat.map(|caveat| caveat.describe(&view)));
+    }
     let listed = alerts::fetch_best_effort(client.as_ref(), &survey, settings).await;
     view.verdict = alerts::with_outcomes(view.verdict, listed.as_ref().map_or(&[], |listed| &listed.alerts));
     let printed = if console.is_json() {
@@ -68,8 +70,10 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
         let text = report(&view, console.colours(), width) + &alerts::report(&listed.unwrap_or_default());
         console.text(&text)
     };
+    if !args.check {
+        return printed.map(|()| Exit::Done);
+    }
     match view.verdict {
-        _ if !args.check => printed.map(|()| Exit::Done),
         Verdict::Healthy { .. } => console.answer(Exit::Done, printed),
         Verdict::Degraded { .. } => console.answer(Exit::Degraded, printed),
         Verdict::Unavailable { .. } => console.answer(Exit::Unavailable, printed),
@@ -80,11 +84,12 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
 fn report(view: &ClusterView, colours: bool, width: Option<usize>) -> String {
     let id = view.id.map(|id| format!(" ({})", id.short())).unwrap_or_default();
     // The exit code of `--check` is about the boards. What is lost has its own words, in the first line.
-    let but = match view.lost.len() {
+    let lost_note = match view.lost.len() {
         0 => String::new(),
         blobs => format!(", but {}", lost_blobs::counted(blobs)),
     };
-    let mut text = format!("cluster {}{id}: {}{but}\n", clean(&view.name), verdict(&view.verdict, colours));
+    let mut text =
+        format!("cluster {}{id}: {}{lost_note}\n", clean(&view.name), verdict(&view.verdict, colours));
     if let Verdict::Degraded { why, .. } | Verdict::Unavailable { why } = &view.verdict {
         text.extend(why.iter().map(|why| format!("  {}\n", clean(why))));
     }
@@ -99,7 +104,7 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
         text += &match width {
             Some(width) => {
                 let head = HEAD.map(|name| if name == "FREE" { "AVAILABLE" } else { name });
-                fit::table(head, members.map(|member| short_row(member, view)).collect(), &OPTIONAL, width)
+                fit::table(head, members.map(|member| terminal_row(member, view)).collect(), &OPTIONAL, width)
             }
             None => table(HEAD, members.map(|member| row(member, view)).collect()),
         };
@@ -120,15 +125,15 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
     }
     for member in &view.members {
         let Some(becomes) = future_role(member, view) else { continue };
-        let now = if member.lag == Some(0) {
+        let catch_up = if member.lag == Some(0) {
             String::new()
         } else {
             format!("; {}", clean(&describe_catch_up(member)))
         };
-        text += &format!("{} {becomes}{now}\n", clean(&member.label));
+        text += &format!("{} {becomes}{catch_up}\n", clean(&member.label));
     }
-    let pending = |node_id| view.pending.iter().any(|node| node.node_id == node_id);
-    for wait in view.waits.iter().filter(|wait| !pending(wait.node_id)) {
+    let is_pending = |node_id| view.pending.iter().any(|node| node.node_id == node_id);
+    for wait in view.waits.iter().filter(|wait| !is_pending(wait.node_id)) {
         text += &format!("{}\n", clean(&wait.text));
     }
     for member in &view.members {
@@ -144,7 +149,7 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
         text += &format!("warning: {}\n", clean(warning));
     }
     for lost in &view.lost {
-        text += &format!("{}\n", lost_image(lost));
+        text += &format!("{}\n", lost_blob_warning(lost));
     }
     text
 }
@@ -159,8 +164,8 @@ pub fn describe_unfinished_upload(upload: &UploadView) -> String {
     format!("the unfinished upload {} of {}", upload.number, escape(&upload.key))
 }
 
-fn lost_image(lost: &LostView) -> String {
-    let hash = short(&lost.hash);
+fn lost_blob_warning(lost: &LostView) -> String {
+    let hash = short_hash(&lost.hash);
     let mut keys: Vec<String> = lost.keys.iter().take(LOST_KEYS_SHOWN).map(|key| escape(key)).collect();
     if lost.keys.len() > LOST_KEYS_SHOWN {
         keys.push(format!("and {} more", lost.keys.len() - LOST_KEYS_SHOWN));
@@ -178,7 +183,7 @@ fn lost_image(lost: &LostView) -> String {
     )
 }
 
-fn short(hash: &[u8]) -> String {
+fn short_hash(hash: &[u8]) -> String {
     hex::encode(&hash[..hash.len().min(4)])
 }
 
@@ -209,12 +214,14 @@ fn row(member: &MemberView, view: &ClusterView) -> [String; 9] {
         status.map_or_else(none, |status| size(status.free_bytes)),
         contact(member, view),
         status.map_or_else(none, |status| clean(&status.version)),
-        status.map_or_else(none, |status| format!("{}@{}", short(&status.state_hash), status.applied_index)),
+        status.map_or_else(none, |status| {
+            format!("{}@{}", short_hash(&status.state_hash), status.applied_index)
+        }),
     ]
 }
 
 /// The row on a terminal: without the default port, with the available space, and with how long a member has been down.
-fn short_row(member: &MemberView, view: &ClusterView) -> [String; 9] {
+fn terminal_row(member: &MemberView, view: &ClusterView) -> [String; 9] {
     let [_, id, address, role, lag, free, contact, version, hash] = row(member, view);
     let available = member.status.as_ref().map_or(free, |status| precise_size(status.available_bytes()));
     let address = address.strip_suffix(&format!(":{DEFAULT_PORT}")).unwrap_or(&address).to_owned();

@@ -6,7 +6,7 @@ use discovery::Peer;
 
 const HEADING: &str = "A new board without SSH";
 /// Each option names them all, because clap drops a requirement that conflicts with a given option.
-const OTHER_TOKENS: [&str; 5] = ["client", "name", "role", "prefix", "uses"];
+const CONFLICTING_OPTIONS: [&str; 5] = ["client", "name", "role", "prefix", "uses"];
 const URL_BYTES: usize = 1024;
 const HOSTNAME_BYTES: usize = 63;
 
@@ -14,24 +14,24 @@ const HOSTNAME_BYTES: usize = 63;
 pub struct CloudInit {
     /// Print a user-data file for the boot partition of a blank card: the board installs rusty-kv and joins
     /// at its first boot. The token can be used once, and lies on the card until it expires
-    #[arg(long, requires = "repo", conflicts_with_all = OTHER_TOKENS, help_heading = HEADING)]
+    #[arg(long, requires = "repo", conflicts_with_all = CONFLICTING_OPTIONS, help_heading = HEADING)]
     pub cloud_init: bool,
     /// The apt repository to install from, as the board reaches it
     #[arg(long, value_name = "URL", value_parser = parse_url)]
-    #[arg(requires = "cloud_init", conflicts_with_all = OTHER_TOKENS, help_heading = HEADING)]
+    #[arg(requires = "cloud_init", conflicts_with_all = CONFLICTING_OPTIONS, help_heading = HEADING)]
     pub repo: Option<String>,
     /// The repository's rusty-kv.asc or rusty-kv.sources [default: the key that this machine's apt has for
     /// the URL; else the board fetches it, over https only]
     #[arg(long, value_name = "FILE")]
-    #[arg(requires = "cloud_init", conflicts_with_all = OTHER_TOKENS, help_heading = HEADING)]
+    #[arg(requires = "cloud_init", conflicts_with_all = CONFLICTING_OPTIONS, help_heading = HEADING)]
     pub repo_key: Option<PathBuf>,
     /// The board's host name [default: the one that the card has]
     #[arg(long, value_name = "NAME", value_parser = parse_hostname)]
-    #[arg(requires = "cloud_init", conflicts_with_all = OTHER_TOKENS, help_heading = HEADING)]
+    #[arg(requires = "cloud_init", conflicts_with_all = CONFLICTING_OPTIONS, help_heading = HEADING)]
     pub hostname: Option<String>,
     /// Members for the board to ask: host, host:port or a comma-separated list [default: found by mDNS]
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
-    #[arg(requires = "cloud_init", conflicts_with_all = OTHER_TOKENS, help_heading = HEADING)]
+    #[arg(requires = "cloud_init", conflicts_with_all = CONFLICTING_OPTIONS, help_heading = HEADING)]
     pub join_addr: Vec<Peer>,
 }
 
@@ -66,12 +66,10 @@ fn parse_hostname(text: &str) -> Result<String, String> {
     let is_valid = (1..=HOSTNAME_BYTES).contains(&text.len())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
         && text.trim_matches('-') == text;
-    match is_valid {
-        true => Ok(text.into()),
-        false => {
-            Err(format!("a host name must have 1 to {HOSTNAME_BYTES} letters, digits and inner hyphens"))
-        }
+    if !is_valid {
+        return Err(format!("a host name must have 1 to {HOSTNAME_BYTES} letters, digits and inner hyphens"));
     }
+    Ok(text.into())
 }
 
 #[cfg(test)]
