@@ -165,7 +165,8 @@ pub enum Verb {
     Inspect(inspect::Inspect),
 }
 
-/// Whether the command itself waits for Ctrl+C: because this is its normal end, or to say what it has done.
+/// Returns whether the command handles Ctrl+C itself, because that is its normal end, or to report what it
+/// has done. `main` cancels all other commands.
 pub fn ends_itself(verb: &Verb) -> bool {
     match verb {
         Verb::Powertest(powertest::Powertest::Run(_))

@@ -1,4 +1,6 @@
-//! `notify add|heartbeat|list|remove|test`. Only `list` prints URLs; messages and errors name receivers by id.
+//! `notify add|heartbeat|list|remove|test`: manages *receivers*, the URLs that get alerts or heartbeats.
+//!
+//! A URL may contain a secret, so only `list` prints URLs; messages and errors name receivers by id.
 
 use std::{
     io::{BufRead as _, IsTerminal as _, Read as _, stdin},
@@ -22,7 +24,8 @@ use crate::{
 };
 use client::{Client, Error, Kind, standard};
 
-/// More than a node accepts as a URL, so a line that is cut here is rejected there.
+/// The most that is read from stdin. It is more than a node accepts as a URL, so a line that is cut here is
+/// rejected there.
 const LINE_MAX_BYTES: u64 = 4 << 10;
 const NO_RECEIVERS: &str = "there are no receivers; `rusty-kv notify add URL` adds one";
 const NO_SUCH_RECEIVER: &str = "there is no such receiver; `rusty-kv notify list` shows all";
@@ -81,15 +84,15 @@ pub enum NotifyFormat {
     Telegram,
 }
 
-/// A receiver. Times are in milliseconds since 1970.
+/// A receiver, as `notify list` prints it with `-o json`. Times are in milliseconds since 1970.
 #[derive(Serialize)]
 pub struct Receiver {
     pub id: u64,
-    /// With its secrets.
+    /// The whole URL, including its secrets.
     pub url: String,
     /// `json`, `ntfy`, `slack`, `discord`, `telegram` or `heartbeat`.
     pub format: &'static str,
-    /// Absent for a heartbeat.
+    /// How long a condition must last before it is sent; absent for a heartbeat.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_s: Option<u64>,
     /// Messages that are not delivered yet.
@@ -99,7 +102,7 @@ pub struct Receiver {
     /// Absent before the first delivery, and for a heartbeat.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_success_ms: Option<u64>,
-    /// Present while deliveries fail, as is `failing_since_ms`.
+    /// Why the last delivery failed. Present only while deliveries fail, as is `failing_since_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -160,6 +163,7 @@ pub async fn run(command: Notify, settings: &Settings, console: &Console) -> Res
     }
 }
 
+/// Adds a receiver, or updates the one that has this URL.
 async fn add(
     url: &str,
     format: ReceiverFormat,
@@ -170,6 +174,7 @@ async fn add(
     let response = connect(settings).await?.add_receiver(url, format, after_s).await?;
     let Receiver { id, format, after_s, .. } = response.receiver.unwrap_or_default().into();
     console.json(&json!({"result": "done", "id": id, "existed": response.existed}))?;
+
     let description = match after_s {
         Some(after_s) => format!("it gets alerts that last {}, as {format}", span(after_s)),
         None => "it is called every minute while the cluster serves and stores".into(),
@@ -185,6 +190,7 @@ async fn add(
 async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let receivers = connect(settings).await?.list_receivers().await?;
     let receivers: Vec<Receiver> = receivers.into_iter().map(Receiver::from).collect();
+
     if console.is_json() {
         receivers.iter().try_for_each(|receiver| console.object(receiver))?;
     } else if receivers.is_empty() {
@@ -196,6 +202,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     Ok(Exit::Done)
 }
 
+/// Returns a receiver's row in the table of `notify list`.
 fn row(receiver: &Receiver) -> [String; 7] {
     let state = match (&receiver.error, receiver.last_success_ms) {
         (Some(error), _) => {
@@ -205,6 +212,7 @@ fn row(receiver: &Receiver) -> [String; 7] {
         (None, None) if receiver.after_s.is_some() => "no alert yet".into(),
         (None, None) => "no failed heartbeat".into(),
     };
+
     [
         receiver.id.to_string(),
         receiver.format.into(),
@@ -216,6 +224,7 @@ fn row(receiver: &Receiver) -> [String; 7] {
     ]
 }
 
+/// Replaces the `user:password` in a URL with `***`.
 fn without_login(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.into() };
     match rest.split(['/', '?', '#']).next().and_then(|authority| authority.rfind('@')) {
@@ -228,15 +237,18 @@ async fn remove(given: &str, settings: &Settings, console: &Console) -> Result<E
     let client = connect(settings).await?;
     let id = find_id(&client, given).await?;
     if let Some(id) = id {
-        // It was just listed. If this finds nothing, an attempt whose response was lost has removed it.
+        // The receiver was just listed. If this call does not find it, an attempt whose response was lost has
+        // removed it.
         client.remove_receiver(id).await?;
     }
+
     console.json(&json!({"result": if id.is_some() { "done" } else { "absent" }, "id": id}))?;
     let Some(id) = id else { return Ok(console.no("absent", NO_SUCH_RECEIVER)) };
     console.message(&format!("removed receiver {id}"));
     Ok(Exit::Done)
 }
 
+/// Sends a test message to the receiver with the given id or URL, or to all receivers if `given` is `None`.
 async fn test(given: Option<&str>, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let id = match given {
@@ -246,10 +258,12 @@ async fn test(given: Option<&str>, settings: &Settings, console: &Console) -> Re
     if given.is_some() && id.is_none() {
         return Ok(console.no("absent", NO_SUCH_RECEIVER));
     }
+
     let attempts = client.test_receivers(id).await?;
     if attempts.is_empty() {
         return Ok(console.no("absent", NO_RECEIVERS));
     }
+
     let exit = if attempts.iter().all(|attempt| attempt.error.is_empty()) { Exit::Done } else { Exit::No };
     let printed = attempts.into_iter().try_for_each(|attempt| {
         let id = attempt.receiver.unwrap_or_default().id;
@@ -264,23 +278,26 @@ async fn test(given: Option<&str>, settings: &Settings, console: &Console) -> Re
     console.answer(exit, printed)
 }
 
-/// The id of the receiver that has this id or URL.
+/// Returns the id of the receiver that has this id or URL, or `None` if there is none.
 async fn find_id(client: &Client, given: &str) -> Result<Option<u64>, Error> {
     let receivers = client.list_receivers().await?;
     let known = receivers.iter().find(|known| known.url == given || given.parse() == Ok(known.id));
     Ok(known.map(|known| known.id))
 }
 
-/// `-` stands for a line of stdin, where no process list shows it.
+/// Returns the operand, or the first line of stdin if it is `-`. No process list shows a URL that comes this
+/// way.
 async fn resolve_operand(given: String, console: &Console) -> Result<String, Error> {
     if given != "-" {
         return Ok(given);
     }
+
     let read_error = |error| Error::file("cannot read the URL from stdin", error);
     standard::stdin().map_err(read_error)?;
     if stdin().is_terminal() {
         console.warn("paste the URL, then press Enter:");
     }
+
     let line = tokio::task::spawn_blocking(|| stdin().lock().take(LINE_MAX_BYTES).lines().next().transpose());
     let line = line.await.expect("reading a line does not panic").map_err(read_error)?.unwrap_or_default();
     match line.trim() {

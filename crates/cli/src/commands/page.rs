@@ -1,7 +1,7 @@
 //! `page`: prints a link that logs a browser in, and on a terminal its QR code.
 //!
-//! In a pipe the link is the only data. The fingerprint is printed here because this connection is trusted, while
-//! the page that offers the certificate over plain HTTP can be forged.
+//! In a pipe the link is the only data. The certificate's fingerprint is printed here because this connection
+//! is trusted, while the page that offers the certificate over plain HTTP can be forged.
 
 use proto::v1::{AccessRole, NewAccessKeyRequest, NewLinkResponse};
 use serde_json::json;
@@ -51,8 +51,9 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
         (None, None) => client.new_link("").await?,
     };
     let id = response.key.as_ref().map(|key| clean(&key.id)).unwrap_or_default();
-    // The link works without it.
+    // The link works without the fingerprint, so a failure here does not end the command.
     let fingerprint = client.http_authority().await.map(|root| fingerprint(&root));
+
     if console.is_json() {
         console.object(&json!({
             "links": response.links,
@@ -63,11 +64,13 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
         }))?;
         return Ok(Exit::Done);
     }
+
     let Some((link, others)) = response.links.split_first() else {
         let message = "the node that answered returned no link";
         return Err(Error::new(Kind::NotExecuted, message, "try again at another node, with --addr"));
     };
     console.data(format!("{}\n", clean(link)).as_bytes())?;
+
     let logout_args =
         args.device.as_deref().map_or(format!("rotate {id}"), |name| format!("revoke {}", quote(name)));
     console.message(&format!(
@@ -80,6 +83,7 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
         console.message(&format!("the same at another board: {}", clean(other)));
     }
     console.message(&certificate_notes(link, &fingerprint));
+
     if let Some(columns) = console.width()
         && !console.quiet
     {
@@ -88,7 +92,8 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
     Ok(Exit::Done)
 }
 
-/// Creates an access key that has this name alone, so that the name is enough to revoke it.
+/// Creates an access key for one device, and returns a link for it. No other access key may have the name, so
+/// that the name is enough to revoke it.
 async fn link_for_device(client: &Client, name: &str, is_read_only: bool) -> Result<NewLinkResponse, Error> {
     if name != name.trim() || name.starts_with('-') || name.contains(char::is_control) {
         let message = "the device's name is not valid: it must have no control characters, no spaces \
@@ -103,6 +108,7 @@ async fn link_for_device(client: &Client, name: &str, is_read_only: bool) -> Res
         let message = format!("the name {SHARED_KEY} is reserved for the access key that browsers share");
         return Err(Error::new(Kind::Rejected, message, "choose another name"));
     }
+
     let keys = client.list_access_keys().await?;
     if let Some(taken) = keys.iter().find(|key| key.name.eq_ignore_ascii_case(name) || key.id == name) {
         let message = format!("there is already an access key {}; nothing was changed", clean(&taken.name));
@@ -112,6 +118,7 @@ async fn link_for_device(client: &Client, name: &str, is_read_only: bool) -> Res
         );
         return Err(Error::new(Kind::Rejected, message, next));
     }
+
     let role = if is_read_only { AccessRole::Read } else { AccessRole::Write };
     let request = NewAccessKeyRequest { name: name.into(), role: role.into(), ..Default::default() };
     let id = client.new_access_key(request).await?.key.id;
@@ -119,6 +126,7 @@ async fn link_for_device(client: &Client, name: &str, is_read_only: bool) -> Res
         Ok(response) => return Ok(response),
         Err(error) => error,
     };
+
     // An access key without a link is of no use, and would keep the name taken.
     if client.revoke_access_key(&id).await.is_ok() {
         return Err(error);
@@ -130,17 +138,20 @@ async fn link_for_device(client: &Client, name: &str, is_read_only: bool) -> Res
     })
 }
 
-/// The SHA-256 hash of a certificate, as the dialogs of phones and `openssl x509 -fingerprint` show it.
+/// Formats the SHA-256 hash of a certificate as the dialogs of phones and `openssl x509 -fingerprint` show
+/// it.
 fn fingerprint(der: &[u8]) -> String {
     trust::hash_of(der).map(|byte| format!("{byte:02X}")).join(":")
 }
 
-/// The login page over plain HTTP, on the same port. It lacks the link's pass, which must not travel unencrypted.
+/// Returns the URL of the login page over plain HTTP, on the link's port. It lacks the link's secret pass,
+/// which must not travel unencrypted.
 fn certificate_page(link: &str) -> Option<String> {
     let (address, _) = link.split_once("://")?.1.split_once('/')?;
     Some(format!("http://{address}/"))
 }
 
+/// Returns the text that shows the fingerprint and, for an HTTPS link, how to install the certificate.
 fn certificate_notes(link: &str, fingerprint: &Result<String, Error>) -> String {
     let fingerprint = match fingerprint {
         Ok(fingerprint) => {
@@ -150,12 +161,14 @@ fn certificate_notes(link: &str, fingerprint: &Result<String, Error>) -> String 
             format!("the fingerprint of the cluster's certificate is not available: {}", error.message)
         }
     };
+
     if !link.starts_with("https:") {
         return fingerprint;
     }
     let Some(page) = certificate_page(link) else {
         return fingerprint;
     };
+
     format!(
         "\nthe browser warns that the connection is not private until the certificate is installed\n\
          to install it, first open {} on the phone\n\
@@ -165,7 +178,8 @@ fn certificate_notes(link: &str, fingerprint: &Result<String, Error>) -> String 
     )
 }
 
-/// The code comes last, so that none of it scrolls out of a small window.
+/// Prints the link as a QR code if that fits into `columns`. Call this last, so that none of the code scrolls
+/// out of a small window.
 fn show_code(link: &str, columns: usize, console: &Console) -> Result<(), Error> {
     let Some(code) = qr::draw(link, columns, console.colours()) else {
         console.message("in a wider window, the link is also shown as a QR code");

@@ -26,17 +26,18 @@ use client::{
     view::{ClusterView, LostView, MemberView, UploadView},
 };
 
-/// Blobs without an intact copy that are printed.
+/// The most blobs without an intact copy that are printed.
 const LOST_MAX: usize = 20;
 
-/// What a node found when it read all its blobs, or why it did not.
+/// One node's result with `-o json`: what its scrub has found, or the error that prevented it.
 #[derive(Serialize)]
 pub struct ScrubReport {
     pub node_id: String,
     pub name: String,
+    /// Number of blobs that were read.
     pub images: u64,
     pub bytes: u64,
-    /// What was read of its database; absent if its version does not verify that.
+    /// Bytes that were read of the node's database; absent if its version does not verify the database.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub database_bytes: Option<u64>,
     /// Whether the tables of its database are damaged.
@@ -56,7 +57,9 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
     let client = connect(settings).await?;
     let view = formed_cluster(&client).await?;
     let mut results = scrub_all(&client, &view, console).await;
+
     let mut exit = Exit::Done;
+    // For the hash of each blob without an intact copy, the keys and uploads that need it.
     let mut lost = BTreeMap::new();
     for member in &view.members {
         let result = results.remove(&member.node_id).unwrap_or_else(|| Err(unreachable_error(member)));
@@ -67,6 +70,7 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
                 if response.not_repaired > 0 {
                     exit = Exit::Verification;
                 }
+
                 for blob in response.named {
                     let names: &mut BTreeSet<String> = lost.entry(blob.hash).or_default();
                     names.extend(blob.keys.iter().map(|key| escape(key)));
@@ -85,6 +89,7 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
             }
         }
     }
+
     if !lost.is_empty() && !console.is_json() {
         console.warn(
             "no board that answers has an intact copy of these files. If a board is off, start it. \
@@ -103,7 +108,7 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
     Ok(exit)
 }
 
-/// Asks all members that answer at the same time, and returns what each has found.
+/// Scrubs all members that answer, concurrently, and returns their results by node id.
 async fn scrub_all(
     client: &Client,
     view: &ClusterView,
@@ -112,6 +117,7 @@ async fn scrub_all(
     // Bytes read and bytes to read, of each member.
     let progress: Arc<Mutex<BTreeMap<u64, (u64, u64)>>> = Arc::default();
     let bar = Arc::new(TransferBar::new(console));
+
     let mut tasks = JoinSet::new();
     for member in view.members.iter().filter(|member| member.status.is_some()) {
         let client = client.clone();
@@ -131,6 +137,7 @@ async fn scrub_all(
             (node_id, client.scrub(&addresses, on_progress).await)
         });
     }
+
     tasks.join_all().await.into_iter().collect()
 }
 
@@ -139,7 +146,7 @@ fn unreachable_error(member: &MemberView) -> Error {
     Error::new(Kind::NotExecuted, format!("not asked: {why}"), "start it, then run this again")
 }
 
-/// What a board has found, as one line.
+/// Describes a board's findings in one line.
 fn summary(response: &ScrubNowResponse) -> String {
     let database = response.database_bytes.map(|bytes| format!(" and the database ({})", size(bytes)));
     let read = format!(
@@ -148,12 +155,14 @@ fn summary(response: &ScrubNowResponse) -> String {
         size(response.bytes),
         database.unwrap_or_default()
     );
+
     if response.database_damaged {
         return format!(
             "{read}: the database is damaged; the board fetches a copy from the leader once the others can \
              do without it. Run this again when `rusty-kv status` says healthy"
         );
     }
+
     let repaired = match (response.damaged, response.repaired) {
         (0, _) => String::new(),
         (damaged, repaired) if damaged == repaired => format!(", {damaged} damaged and repaired"),
@@ -174,6 +183,7 @@ fn to_json(member: &MemberView, result: &Result<ScrubNowResponse, Error>) -> Scr
         let uploads = parts.map(UploadView::of).collect();
         json_output::LostBlob::from(&LostView { hash: lost.hash.to_vec(), keys, uploads })
     });
+
     ScrubReport {
         node_id: json_output::node_id(member.node_id),
         name: member.name.clone(),

@@ -56,6 +56,7 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     if is_file {
         local_path::warn_of_destination(&args.key.0, console);
     }
+
     let source = match (args.value, args.file) {
         (Some(value), _) if value.0 == b"-" => stdin()?,
         (Some(value), _) => Source::Bytes(value.0.into()),
@@ -64,17 +65,20 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     };
     let key = &args.key.0;
     let condition = args.condition.condition();
+
     let client = connect(settings).await?;
     let exit = match args.ttl {
         Some(ttl) => store_with_ttl(key, source, condition, ttl, &client, console).await,
         None => {
             let value = Ready::of(source).await?;
-            // Replacing a value is what `set` is for, and must cost no second request.
+            // Look up the old value only for a file. Replacing a plain value is what `set` is for, and must
+            // cost no second request.
             let target =
                 if is_file { TargetKey::find(&client, key, None).await? } else { TargetKey::unchecked(key) };
             store(&target, value, condition, &client, console).await
         }
     }?;
+
     if exit == Exit::Done
         && let Some(warning) = warning
     {
@@ -86,7 +90,7 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     Ok(exit)
 }
 
-/// Stores a value, and says what it replaces.
+/// Stores a value, and prints the result, including whether different contents were replaced.
 pub async fn store(
     target: &TargetKey,
     value: Ready,
@@ -99,6 +103,7 @@ pub async fn store(
     let progress = &mut |done, total| bar.moved(done, total);
     let written = client.put_ready(key, value, condition, progress).await?;
     drop(bar);
+
     match written {
         Written::Done(meta) => {
             let replaced = target.was_replaced_by(&meta, client).await;
@@ -119,7 +124,7 @@ pub async fn store(
     }
 }
 
-/// Stores a small value that is deleted after this time.
+/// Stores a small value that is deleted after `ttl`.
 async fn store_with_ttl(
     key: &[u8],
     source: Source,
@@ -142,6 +147,7 @@ async fn store_with_ttl(
             } else {
                 Ok(())
             };
+
             let seconds = ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0);
             console.message(&format!("stored {} for {}: revision {revision}", escape(key), span(seconds)));
             printed.map(|()| Exit::Done).map_err(|error| not_printed_error(key, error))
@@ -158,6 +164,7 @@ fn meta_of(value: Value) -> Meta {
     meta
 }
 
+/// Adds to an error of the output that the write itself has succeeded.
 fn not_printed_error(key: &[u8], error: Error) -> Error {
     Error { message: format!("{} is stored, but {}", escape(key), error.message), ..error }
 }
@@ -173,9 +180,11 @@ pub fn condition_false(key: &[u8], meta: Option<Meta>, console: &Console) -> Res
         .answer(console.no("condition_false", &format!("{} is left as it is: {state}", escape(key))), printed)
 }
 
+/// Returns stdin as the source of a value: as a file if possible, and otherwise as a pipe.
 pub fn stdin() -> Result<Source, Error> {
     let read_error = |error| Error::file("cannot read stdin", error);
     let mut stdin = standard::stdin().map_err(read_error)?;
+
     // A file is opened again by its path, because only then can it be watched for changes. This is not
     // possible if another user opened it for this one, and not right if a part of it was already read.
     let is_at_start = stdin.metadata().is_ok_and(|meta| meta.is_file())
@@ -185,5 +194,6 @@ pub fn stdin() -> Result<Source, Error> {
         stdin.seek(SeekFrom::End(0)).map_err(read_error)?;
         return Ok(Source::File(STDIN.into()));
     }
+
     Ok(Source::Pipe("stdin".into(), Box::new(File::from_std(stdin))))
 }

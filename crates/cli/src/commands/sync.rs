@@ -80,6 +80,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     local_path::warn_of_destination(&prefix, console);
     let history = &SyncHistory::begin();
     let exclude = &Exclude::new(&args.exclude);
+
     if args.watch {
         let client = with_transfer_timeout(connect_when_available(settings, console).await?);
         let watch = FolderWatch {
@@ -98,12 +99,14 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             Some(Ok(())) | None => Ok(Exit::Done),
         };
     }
+
     let roots = UploadRoots::pin(&[folder.join("")], exclude);
     let client = with_transfer_timeout(connect(settings).await?);
     let bar = FilesBar::new(console);
     if bar.is_shown() {
         count(Walk::within(folder, Vec::new(), exclude), bar.clone());
     }
+
     let mut report = TransferReport::default();
     let sender = FileSender {
         client: &client,
@@ -130,6 +133,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         bar: &bar,
     };
     let evidence = if args.yes { DeletionEvidence::Confirmed } else { DeletionEvidence::None };
+
     let result = unless_interrupted(async {
         history.survey(folder).await;
         let mut inventory = None;
@@ -137,9 +141,11 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
             let walk = Walk::within(folder, Vec::new(), exclude).unordered();
             inventory = Some(spawn_blocking(|| Inventory::take(walk)).await.expect("a walk does not panic"));
         }
+
         let sender = FileSender { inventory: inventory.as_ref(), ..sender };
         sender.send(Walk::within(folder, Vec::new(), exclude), &mut report).await?;
-        // An upload can take hours, in which folders are emptied and disks are mounted.
+
+        // Survey again: an upload can take hours, in which folders are emptied and disks are mounted.
         history.survey(folder).await;
         let Some(inventory) = inventory else { return Ok(()) };
         pruner.prune_all(evidence, Some(&inventory.finish()), &mut report).await?;
@@ -147,6 +153,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     });
     let mut result = result.await?;
     bar.clear();
+
     let action = TransferAction::stored(&prefix, args.dry_run);
     let changes = std::mem::take(&mut report.changes);
     let has_media = report.has_media;
@@ -160,6 +167,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     } else {
         conclude(result, report, &action, console)
     };
+
     changes.report(&client, console).await;
     if has_media {
         bucket_hint::show(&client, &prefix, console).await;
@@ -183,10 +191,12 @@ async fn connect_when_available(settings: &Settings, console: &Console) -> Resul
     }
 }
 
+/// Fails if the prefix is empty, or if `folder` is not an existing folder.
 fn check_operands(folder: &Path, prefix: &[u8]) -> Result<(), Error> {
     if prefix.is_empty() {
         return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example photos/"));
     }
+
     let shown = quote(&folder.to_string_lossy());
     match std::fs::metadata(folder) {
         Ok(meta) if meta.is_dir() => Ok(()),

@@ -1,15 +1,18 @@
 //! `mirror`: keeps copying new files to another site. We decide what to send, and rclone sends it.
 //!
-//! - `election`: which process works; `bucket`: whether it waits for its first file;
-//! - `worker`: what it sends next, and its position (`position`);
-//! - `batch`: how files get to the remote without replacing any, under which `names`;
-//! - `audit`: whether the copy is still there, by the rules of `proof`; `record` stores its findings;
-//! - `remote`: lookups and markers; `compare` reads files back;
-//! - `rclone`: one run of rclone, with its `config` and its `rclone_log`; `http_source` feeds it a file that is
-//!   too large for `tmpfs`;
-//! - `session`: the same for SFTP and disks, through a `daemon`; `parts`: temporary names there; `disk`: whether a
-//!   local destination is mounted;
-//! - `adopt`, `check` and `list`: the commands of these names; `open`: how the first two reach the remote.
+//! The *remote* is rclone's destination, and the *copy* is the mirror's files there. The *position* records
+//! which revisions the copy has. A *marker* is a small file by which a board recognizes the copy.
+//!
+//! - `election` chooses the one process that sends, and `bucket` says whether it waits for its first file.
+//! - `worker` chooses the next files to send, and advances the `position`.
+//! - `batch` sends files without replacing any, under the `names` that each may have.
+//! - `audit` checks that the copy is still there, by the rules of `proof`; `record` stores its findings.
+//! - `remote` looks up names and markers, and `compare` reads files back.
+//! - `rclone` runs the program; `config` and `rclone_log` interpret its settings and its log.
+//! - `tmpfs` holds files until they are sent, and `http_source` streams those that are too large for it.
+//! - `session` reaches SFTP servers and disks through an rclone `daemon`, and `parts` writes to them under
+//!   temporary names. `disk` checks that a local destination is mounted.
+//! - `adopt`, `check` and `list` are the subcommands; the first two reach the remote through `open`.
 
 mod adopt;
 mod args;
@@ -52,6 +55,7 @@ pub use audit::has_files;
 use client::Error;
 pub use list::unmatched_prefix;
 
+/// Runs a subcommand, or the mirror itself if none is given.
 pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match &args.command {
         None => election::run(args, settings, console).await,

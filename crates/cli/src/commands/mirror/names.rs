@@ -1,26 +1,29 @@
 //! The names that a file can have at the remote. Pure.
 //!
-//! The first is its key below the prefix. The others contain its hash, so a file of that name is this one, or a part of it.
+//! The names are numbered. Name 0, the *plain* name, is the file's key below the mirror's prefix. The later
+//! names contain the file's hash, so a remote file with such a name is this file, or an incomplete copy.
 
 use std::fmt::Write as _;
 
 use proto::v1::WrittenFile;
 
-/// Where renames are forbidden, each interrupted transfer can leave a part of the file under one of its names.
+/// The highest number of a name. Many are needed where renames are forbidden, because each interrupted
+/// transfer can then leave an incomplete file under one of the names.
 pub const NAMES_MAX: u32 = 100;
-/// File systems take 255, and the hash needs some.
+/// The length at which a path component is cut. File systems allow 255 bytes, and the hash needs some of
+/// them.
 const COMPONENT_MAX_BYTES: usize = 220;
 const EXTENSION_MAX_BYTES: usize = 10;
-/// Too many for two versions of a key to share them.
+/// How much of the hash a name contains: enough that two versions of a key do not collide.
 const HASH_BYTES: usize = 8;
 
-/// S3 clients mark folders with empty keys, which are not sent.
+/// Returns whether this is an empty value with which an S3 client marks a folder. Those are not sent.
 pub fn is_folder(file: &WrittenFile) -> bool {
     file.size == 0 && file.key.ends_with(b"/")
 }
 
-/// Equal for names that a remote may take for the same, because it ignores case or the encoding of accents. To need no
-/// tables, it leaves out all letters beyond ASCII.
+/// Reduces a name to a form that is equal for all names that a remote may confuse, because it ignores case or
+/// the encoding of accents. Leaves out all letters beyond ASCII, so that no Unicode tables are needed.
 pub fn skeleton(name: &str) -> String {
     let mut skeleton = String::new();
     let mut letters = name.chars().peekable();
@@ -33,28 +36,34 @@ pub fn skeleton(name: &str) -> String {
     skeleton
 }
 
+/// Returns the file's name with this number. Only name 0 can be `None`: if the key is not a safe path.
 pub fn name_of_file(prefix: &[u8], file: &WrittenFile, number: u32) -> Option<String> {
     name_of(file.key.strip_prefix(prefix).unwrap_or(&file.key), &file.hash, number)
 }
 
-/// Name number 0 is `None` if the key is no path as it is.
+/// Builds the name with this number from a key without the prefix: `a.jpg`, `a-HASH.jpg`, `a-HASH-2.jpg`, and
+/// so on. Name 0 is `None` if the key would have to be escaped or shortened.
 fn name_of(key: &[u8], hash: &[u8], number: u32) -> Option<String> {
     let path = key.split(|byte| *byte == b'/').map(safe_component).collect::<Vec<_>>().join("/");
     if number == 0 {
         return Some(path).filter(|path| path.as_bytes() == key);
     }
+
     let file_name_start = path.rfind('/').map_or(0, |slash| slash + 1);
     let dot = path.rfind('.').filter(|dot| *dot > file_name_start && path.len() - dot <= EXTENSION_MAX_BYTES);
     let (stem, extension) = path.split_at(dot.unwrap_or(path.len()));
+
     let counter = if number > 1 { format!("-{number}") } else { String::new() };
     Some(format!("{stem}-{}{counter}{extension}", hex::encode(&hash[..HASH_BYTES.min(hash.len())])))
 }
 
+/// Turns the bytes between two slashes of a key into a valid file name, by escaping and shortening them.
 fn safe_component(component: &[u8]) -> String {
     let mut text = String::new();
     for chunk in component.utf8_chunks() {
         for character in chunk.valid().chars() {
-            // rclone uses these for characters that a remote forbids, and would report such a file under another name.
+            // rclone uses these for characters that a remote forbids, and would report such a file under
+            // another name.
             let is_rewritten =
                 matches!(character, '\u{2400}'..='\u{2421}' | '\u{201b}' | '\u{ff0e}' | '\u{ff0f}');
             if character.is_control() || is_rewritten {
@@ -65,10 +74,12 @@ fn safe_component(component: &[u8]) -> String {
         }
         escape(chunk.invalid(), &mut text);
     }
+
     text.truncate(text.floor_char_boundary(COMPONENT_MAX_BYTES));
     if matches!(&text[..], "" | "." | "..") { format!("%{text}") } else { text }
 }
 
+/// Appends the bytes to `text`, percent-encoded.
 fn escape(bytes: &[u8], text: &mut String) {
     bytes.iter().for_each(|byte| write!(text, "%{byte:02X}").expect("a string takes everything"));
 }

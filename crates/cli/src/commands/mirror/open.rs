@@ -15,6 +15,7 @@ use super::{
 use crate::{exit::Exit, terminal::console::Console};
 use client::{Client, Error, Kind};
 
+/// The folder with the settings of the mirrors that systemd runs.
 const UNIT_SETTINGS: &str = "/etc/rusty-kv/mirror";
 
 /// Runs `command` with the mirror's record once its remote responds, or reports that there is no such mirror.
@@ -28,14 +29,17 @@ pub async fn with_mirror(
     let Some(stored) = record::fetch(client, name).await? else {
         return Ok(super::no_such_mirror(name, console));
     };
+
     let settings = stored.settings.clone().unwrap_or_default();
     let rclone = find_rclone(to, &settings, console).await?;
     let remote = Remote::new(&rclone);
     probe(&remote, console).await?;
+
     command(Audit { client, remote: &remote, settings: &settings }, stored).await
 }
 
-/// The boards' own mirrors may just have used up the logins that a firewall allows.
+/// Probes the remote, and retries if it refuses the connection: the boards' own mirrors may just have used up
+/// the logins that a firewall allows.
 async fn probe(remote: &Remote<'_>, console: &Console) -> Result<(), Error> {
     let mut is_reported = false;
     with_retries(async || {
@@ -48,6 +52,10 @@ async fn probe(remote: &Remote<'_>, console: &Console) -> Result<(), Error> {
     .await
 }
 
+/// Sets up rclone for the mirror's destination, with the configuration of its systemd unit if it has one here
+/// and `RCLONE_CONFIG` is not set.
+///
+/// `to` is needed if the destination is a connection string, whose parameters the cluster does not store.
 async fn find_rclone(
     to: Option<&String>,
     settings: &MirrorSettings,
@@ -61,6 +69,7 @@ async fn find_rclone(
             "pass the same --to with which the mirror runs",
         ));
     }
+
     let folder = Path::new(UNIT_SETTINGS);
     let has_unit = folder.join(format!("{}.conf", settings.name)).exists();
     let config = (has_unit && env::var_os("RCLONE_CONFIG").is_none()).then(|| folder.join("rclone.conf"));

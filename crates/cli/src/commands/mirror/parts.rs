@@ -1,7 +1,10 @@
 //! Writes to SFTP servers and disks, where an interrupted transfer leaves the beginning of a file behind.
 //!
-//! A file is written as a *part* with a unique name, and is renamed when it is complete. Parts are the only files that
-//! a mirror deletes.
+//! A file is written as a *part* with a unique name, and is renamed when it is complete. If the server
+//! forbids that, the file is written *in place*, under its final name. Parts are the only files that a mirror
+//! deletes.
+//!
+//! In a nested `Result`, the inner error concerns one file, and the outer one ends the whole write.
 
 use std::{cell::Cell, io, path::Path, time::Duration};
 
@@ -20,15 +23,18 @@ use crate::{
 };
 use client::Error;
 
-/// The manual's recovery excludes all names that begin with `.rusty-kv-mirror`.
+/// The remote folder for parts. The manual's recovery excludes all names that begin with `.rusty-kv-mirror`.
 const FOLDER: &str = ".rusty-kv-mirror-parts";
-/// Another board or `mirror check` may still be writing a part that has changed within this time.
+/// The age at which a part is deleted. Another board or `mirror check` may still be writing a younger one.
 const STALE_AFTER: Duration = Duration::from_hours(1);
-/// A broken connection must not pass for a server that forbids renames.
+/// How often a rename is tried, so that a broken connection is not mistaken for a server that forbids
+/// renames.
 const RENAME_ATTEMPTS: u32 = 2;
-/// Each attempt costs such a server a second transfer, and a part that it may not let us delete.
+/// How long files are written in place after the server has refused a rename. Each new attempt costs a second
+/// transfer, and leaves a part that the server may not let us delete.
 const RENAME_PAUSE: Duration = Duration::from_hours(24);
 
+/// Writes files as parts, and remembers whether the server refuses to rename them.
 #[derive(Default)]
 pub struct PartWriter {
     /// When the server last accepted a file only under its final name.
@@ -36,13 +42,16 @@ pub struct PartWriter {
 }
 
 impl PartWriter {
-    /// The caller must have found the names free.
+    /// Writes the files of `source`, and returns a verdict for each. The caller must have found the names
+    /// free.
     pub async fn write(&self, session: &Session, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         let uploads = match source {
             UploadSource::Folder(folder) => uploads_in(folder)?,
             UploadSource::Stream { url, name } => vec![Upload::of_stream(url, name)],
         };
-        // A disk is synced once for all files. On a slow link, each file should get its name as soon as it can.
+
+        // A disk is synced once for all files. On a slow link, each file should get its name as soon as it
+        // can.
         let group_size = if session.is_local() { usize::MAX } else { 1 };
         let mut verdicts = Vec::new();
         for group in uploads.chunks(group_size) {
@@ -51,6 +60,8 @@ impl PartWriter {
         Ok(RcloneResult::of_verdicts(verdicts))
     }
 
+    /// Writes all files of a group as parts, syncs once, and then renames them. Returns each file's name and
+    /// verdict.
     async fn write_group(
         &self,
         session: &Session,
@@ -63,12 +74,15 @@ impl PartWriter {
             }
             return Ok(verdicts);
         }
+
         let mut parts = Vec::new();
         for upload in group {
             parts.push(write_part(session, upload).await?);
         }
-        // Otherwise a power cut could keep the new name, and lose the contents.
+
+        // Sync before renaming, or a power cut could keep the new name and lose the contents.
         session.sync().await?;
+
         for (upload, part) in group.iter().zip(parts) {
             let verdict = match part {
                 Ok(part) => self.rename(session, &part, upload).await?,
@@ -80,9 +94,10 @@ impl PartWriter {
         Ok(verdicts)
     }
 
+    /// Gives a complete part its final name. If the server keeps refusing, sends the file again, in place.
     async fn rename(&self, session: &Session, part: &str, upload: &Upload) -> Result<FileVerdict, Error> {
         for _ in 0..RENAME_ATTEMPTS {
-            // rclone's move overwrites, and the transfer may have taken hours.
+            // Check the name again: rclone's move overwrites, and the transfer may have taken hours.
             if let Err(why) = check_free(session, &upload.name).await? {
                 discard(session, part).await?;
                 return Ok(FileVerdict::Failed(why));
@@ -96,6 +111,8 @@ impl PartWriter {
                 Err(_) => {}
             }
         }
+
+        // The server seems to forbid renames.
         discard(session, part).await?;
         let verdict = write_in_place(session, upload).await?;
         if verdict == FileVerdict::Done {
@@ -105,7 +122,7 @@ impl PartWriter {
     }
 }
 
-/// Deletes what interrupted transfers have left, as far as the server allows that.
+/// Deletes the parts that interrupted transfers have left, as far as the server allows that.
 pub async fn delete_stale_parts(session: &Session) -> Result<(), Error> {
     for name in session.list_unchanged(FOLDER, STALE_AFTER).await?.unwrap_or_default() {
         // A complete part has the modification time of its picture, so only its name tells its age.
@@ -116,6 +133,7 @@ pub async fn delete_stale_parts(session: &Session) -> Result<(), Error> {
     Ok(())
 }
 
+/// Lists the files below a local folder. Their paths within it become their names at the remote.
 fn uploads_in(folder: &Path) -> Result<Vec<Upload>, Error> {
     let folder = std::path::absolute(folder).map_err(cannot_stage)?;
     let mut uploads = Vec::new();
@@ -127,34 +145,39 @@ fn uploads_in(folder: &Path) -> Result<Vec<Upload>, Error> {
     Ok(uploads)
 }
 
-/// Returns the path of the part.
+/// Transfers a file to a new part, and returns the part's path.
 async fn write_part(session: &Session, upload: &Upload) -> Result<Result<String, String>, Error> {
-    // A file whose folder cannot exist is tried forever, and must not be transferred each time.
+    // Create the final folder first. A file whose folder cannot exist is retried forever, and must not be
+    // transferred each time.
     if let Some((folder, _)) = upload.name.rsplit_once('/')
         && let Err(why) = session.create_folder(folder).await?
     {
         return Ok(Err(why));
     }
+
     let random = getrandom::u64()
         .map_err(|error| Error::file("cannot name a temporary file", io::Error::other(error.to_string())))?;
     let part = format!("{FOLDER}/{}", part_name(now_ms(), random));
     if let Err(why) = session.copy(upload, &part).await? {
         discard(session, &part).await?;
-        // The log repeats a message only if it has changed.
+        // Keep the random name out of the message, because the worker suppresses only identical warnings.
         return Ok(Err(why.replace(&part, &upload.name)));
     }
     Ok(Ok(part))
 }
 
+/// Transfers a file directly to its final name, unless that name is taken.
 async fn write_in_place(session: &Session, upload: &Upload) -> Result<FileVerdict, Error> {
     if let Err(why) = check_free(session, &upload.name).await? {
         return Ok(FileVerdict::Failed(why));
     }
+
     let Err(why) = session.copy(upload, &upload.name).await? else { return Ok(FileVerdict::Done) };
-    // A lookup takes the name of a folder for a free one.
+    // The lookup sees only files, so the name may belong to a folder.
     Ok(if session.is_folder(&upload.name).await? { FileVerdict::Differs } else { FileVerdict::Failed(why) })
 }
 
+/// Returns an inner error if a file has this name, or if the lookup fails.
 async fn check_free(session: &Session, name: &str) -> Result<Result<(), String>, Error> {
     Ok(match session.size(name).await? {
         Ok(None) => Ok(()),
@@ -163,6 +186,7 @@ async fn check_free(session: &Session, name: &str) -> Result<Result<(), String>,
     })
 }
 
+/// Deletes a part, and ignores the server's refusal to do so.
 async fn discard(session: &Session, part: &str) -> Result<(), Error> {
     let _tried_again_when_stale = session.delete(part).await?;
     Ok(())
@@ -172,7 +196,7 @@ fn part_name(started_ms: u64, random: u64) -> String {
     format!("{started_ms}-{random:016x}.part")
 }
 
-/// `None` unless [`part_name`] has made this name.
+/// Returns the start time in a part's name, or `None` if the name does not come from [`part_name`].
 fn started_ms(name: &str) -> Option<u64> {
     let (started_ms, random) = name.strip_suffix(".part")?.split_once('-')?;
     let started_ms = started_ms.parse().ok()?;

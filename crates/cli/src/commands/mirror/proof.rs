@@ -1,7 +1,8 @@
 //! What a marker proves, and when a mirror counts as verified. Pure.
 //!
-//! The worker writes a dated marker into its copy twice a day, and the cluster remembers the newest. A board that does
-//! not find it is *stray*: it may see another copy, so nothing that it sends counts as sent.
+//! The worker writes a *marker*, a small dated file, into its copy twice a day. The cluster remembers the
+//! newest marker in the mirror's *proof*, with the results of the other checks. A board that does not find
+//! that marker is *stray*: it may see another copy, so nothing that it sends counts as sent.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,7 +11,7 @@ use rules::MIRROR_STRAY_BOARDS_MAX;
 use time::OffsetDateTime;
 
 const MARKER_PERIOD: Duration = Duration::from_hours(12);
-/// No remote has expired a file of this age.
+/// A file younger than this cannot have expired at any remote, so its absence is a loss.
 const RECENT: Duration = Duration::from_hours(23);
 const READ_BACK_PERIOD: Duration = Duration::from_hours(24);
 
@@ -18,6 +19,7 @@ const READ_BACK_PERIOD: Duration = Duration::from_hours(24);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyIdentity {
     Same,
+    /// The board does not find the copy, and so is stray.
     Other,
     /// The board may work, but the mirror is unverified until all files have been compared.
     Unknown,
@@ -27,14 +29,15 @@ pub fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
-/// `None` if the copy has no marker yet.
+/// Returns the path of the newest marker at the remote, or `None` if the copy has no marker yet.
 pub fn marker_name(proof: &MirrorProof) -> Option<String> {
     let MirrorProof { copy_id, marked_ms, .. } = *proof;
     let date = OffsetDateTime::from_unix_timestamp((marked_ms / 1_000) as i64).ok()?.date();
     (copy_id != 0).then(|| format!(".rusty-kv-mirror-markers/{date}-{marked_ms}-{copy_id:016x}"))
 }
 
-/// What it means that the remote lacks a file that was written at `written_ms`, if the copy has no marker yet.
+/// Judges a copy that has no marker yet, and lacks a file that was written at `written_ms`. The absence of an
+/// old file alone proves nothing, because the file may have expired.
 pub fn identity_if_absent(proof: &MirrorProof, written_ms: u64, now_ms: u64) -> CopyIdentity {
     // A loss that was noticed in time does not turn into an expiry by waiting.
     if is_recent(written_ms, now_ms) || !proof.stray_boards.is_empty() {
@@ -44,6 +47,7 @@ pub fn identity_if_absent(proof: &MirrorProof, written_ms: u64, now_ms: u64) -> 
     }
 }
 
+/// Returns whether the file is too young to have expired at the remote.
 pub fn is_recent_file(file: &WrittenFile, now_ms: u64) -> bool {
     is_recent(file.written.unwrap_or_default().ms, now_ms)
 }
@@ -56,21 +60,25 @@ pub fn is_marker_due(proof: &MirrorProof, now_ms: u64) -> bool {
     distance(proof.marked_ms, now_ms) >= MARKER_PERIOD
 }
 
+/// Returns whether it is time to read a file back. That is never due while the copy is known to be
+/// incomplete.
 pub fn is_read_back_due(proof: &MirrorProof, now_ms: u64) -> bool {
     !proof.is_incomplete && distance(proof.read_back_ms, now_ms) >= READ_BACK_PERIOD
 }
 
-/// When a file was last read back; `None` if the mirror is unverified.
+/// Returns when a file was last read back, or `None` if the mirror is unverified.
 pub fn verified_ms(proof: &MirrorProof) -> Option<u64> {
     let is_in_doubt = proof.is_uncertain || proof.is_incomplete || !proof.stray_boards.is_empty();
     (proof.read_back_ms > 0 && !is_in_doubt).then_some(proof.read_back_ms)
 }
 
-/// Whether a copy that could be read is in a doubt that only `mirror check` ends.
+/// Returns whether the copy has been readable, but is in a doubt that only `mirror check` can end.
 pub fn needs_comparison(proof: &MirrorProof) -> bool {
     proof.is_uncertain && proof.read_back_ms > 0
 }
 
+/// Adds `board` to the stray boards if it sees another copy and the list has room. Removes it if it is not
+/// stray.
 pub fn record_board(proof: &mut MirrorProof, board: &str, identity: CopyIdentity) {
     let boards = &mut proof.stray_boards;
     if identity != CopyIdentity::Other {
@@ -80,7 +88,8 @@ pub fn record_board(proof: &mut MirrorProof, board: &str, identity: CopyIdentity
     }
 }
 
-/// In either direction, so that a time from a wrong clock does not put a check off for years.
+/// Returns the time between two moments, whichever comes first, so that a time from a wrong clock does not
+/// put a check off for years.
 fn distance(then_ms: u64, now_ms: u64) -> Duration {
     Duration::from_millis(now_ms.abs_diff(then_ms))
 }

@@ -1,5 +1,7 @@
-//! Runs of rclone. None of them lists a folder at the remote, so their cost does not grow with the copy.
-//! For an SFTP server or a disk, a [`Session`] takes the place of most runs.
+//! Runs rclone to look up, read and write files at the remote.
+//!
+//! No run lists a folder there, so the cost does not grow with the copy. For an SFTP server or a disk, a
+//! [`Session`] takes the place of most runs.
 
 use std::{
     collections::HashMap,
@@ -26,23 +28,30 @@ use super::{
 use crate::terminal::{console::Console, text::clean};
 use client::{Error, Kind};
 
-/// In one run. If all lookups fail, rclone 1.60 hangs with more than twice as many names as it has checkers.
+/// The most names that one run may look up. If all lookups fail, rclone 1.60 hangs with more than twice as
+/// many names as it has checkers.
 pub const LOOKUP_NAMES_MAX: usize = 16;
-/// `ufw limit` counts the attempts of the last 30 seconds, also the refused ones.
+/// The shortest wait after a refused connection. `ufw limit` counts the attempts of the last 30 seconds,
+/// including the refused ones.
 const REFUSED_PAUSE: Duration = Duration::from_secs(35);
-/// Otherwise all mirrors of a house would return at the same moment.
+/// The most that is randomly added to that wait, so that the mirrors of a house do not all retry at once.
 const REFUSED_JITTER_MS: u64 = 30_000;
 const REFUSED_RETRIES: u32 = 2;
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
-/// Only the debug log names a file that was there already. Preallocation would leave an empty file at each attempt on a
-/// full disk. The last two options let a credential work that may only add objects.
+/// The options of every run that reaches the remote.
+///
+/// Only the debug log names a file that was there already. Preallocation would leave an empty file at each
+/// attempt on a full disk. The last two options let a credential work that may only add objects.
 const OPTIONS: &str = "--no-traverse --no-update-modtime --retries=1 --use-json-log --log-level=DEBUG --stats=0 \
                        --local-no-preallocate --s3-no-check-bucket --s3-no-head";
-/// Object lock demands checksums, which rclone computes for a stream only if it uploads parts. While a part passes a slow
-/// link, the stream is idle, and must not time out.
+/// Environment defaults for a streamed file.
+///
+/// Object lock demands checksums, which rclone computes for a stream only in a multipart upload. While a part
+/// passes a slow link, the stream is idle, and must not time out.
 const STREAM_DEFAULTS: [(&str, &str); 2] = [("RCLONE_S3_UPLOAD_CUTOFF", "0"), ("RCLONE_TIMEOUT", "30m")];
-/// For little memory, and for an early answer from a remote that is down. The user's environment overrides them.
+/// Environment defaults that save memory, and make rclone give up early on a remote that is down. The user's
+/// environment overrides them.
 const DEFAULTS: [(&str, &str); 7] = [
     ("GOGC", "20"),
     ("RCLONE_BUFFER_SIZE", "0"),
@@ -53,32 +62,38 @@ const DEFAULTS: [(&str, &str); 7] = [
     ("RCLONE_TIMEOUT", "60s"),
 ];
 
+/// The rclone program, set up for one destination.
 pub struct Rclone {
+    /// The destination: an rclone remote such as `offsite:cams`, or a local folder.
     to: String,
     bwlimit: Option<String>,
-    /// `None` leaves the choice of the file to rclone.
+    /// rclone's configuration file; `None` leaves the choice to rclone.
     config: Option<PathBuf>,
+    /// `None` if the destination is on another machine.
     disk: Option<Arc<LocalDisk>>,
+    /// `None` unless the destination is an SFTP server or a local disk.
     session: Option<Session>,
     part_writer: PartWriter,
 }
 
+/// The files to send: all in a local folder, under their paths within it, or one that is read from a URL.
 #[derive(Clone, Copy)]
 pub enum UploadSource<'a> {
     Folder(&'a Path),
     Stream { url: &'a str, name: &'a str },
 }
 
-/// The result of reading a file. One that is missing reads as empty.
+/// The result of reading a file at the remote. A missing file reads as empty.
 pub enum ReadOutcome {
     Hash(blake3::Hash),
-    /// It cannot be decrypted.
+    /// The file cannot be decrypted.
     Damaged,
-    /// The credential may not read it, or it is archived.
+    /// The credential may not read the file, or the file is archived.
     Withheld,
     Failed(String),
 }
 
+/// An entry in the output of `rclone lsjson`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Listed {
@@ -87,7 +102,8 @@ struct Listed {
 }
 
 impl Rclone {
-    /// Fails if rclone is missing, or rejects the limit. Warns of a weak key.
+    /// Sets up rclone for the destination `to`, and warns if its encryption key is weak. Fails if rclone is
+    /// missing, or rejects `bwlimit`.
     pub async fn find(
         to: String,
         bwlimit: Option<String>,
@@ -97,6 +113,7 @@ impl Rclone {
         let rclone =
             Rclone { to, bwlimit, config, disk: None, session: None, part_writer: PartWriter::default() };
         rclone.check_program().await?;
+
         // A configuration that cannot be read fails the first transfer, with rclone's own message.
         let dump = output(rclone.command().args(["config", "dump"])).await?;
         let destination =
@@ -108,23 +125,25 @@ impl Rclone {
                 clean(name)
             ));
         }
+
         let disk = destination.local_folder.map(|folder| Arc::new(LocalDisk::new(folder)));
         let is_file_system = destination.is_sftp || disk.is_some();
         let session = is_file_system.then(|| Session::new(rclone.root(), rclone.command(), disk.clone()));
         Ok(Rclone { disk, session, ..rclone })
     }
 
-    /// Whether each request costs a run of rclone, so that it pays to combine them.
+    /// Returns whether each request costs a run of rclone, so that it pays to combine requests.
     pub fn prefers_batches(&self) -> bool {
         self.session.is_none()
     }
 
-    /// Succeeds for a destination on another machine.
+    /// Runs `check` on the destination's disk. Always succeeds for a destination on another machine.
     pub async fn check_disk(&self, check: fn(&LocalDisk) -> Result<(), Error>) -> Result<(), Error> {
         let Some(disk) = self.disk.clone() else { return Ok(()) };
         spawn_blocking(move || check(&disk)).await.expect("reading files does not panic")
     }
 
+    /// Fails unless rclone is installed, and starts with our options.
     async fn check_program(&self) -> Result<(), Error> {
         match self.command().arg("version").output().await {
             Ok(output) if output.status.success() => Ok(()),
@@ -145,22 +164,25 @@ impl Rclone {
         }
     }
 
+    /// Returns an rclone command with the common settings, but without a subcommand.
     fn command(&self) -> Command {
         let mut command = Command::new("rclone");
         set_defaults(&mut command, &DEFAULTS);
         command.envs(self.config.iter().map(|path| ("RCLONE_CONFIG", path)));
         command.arg("--ask-password=false");
         command.args(self.bwlimit.iter().map(|limit| format!("--bwlimit={limit}")));
-        // Ctrl+C must not reach it, or it would leave half a file.
+        // Its own process group shields rclone from Ctrl+C, after which it would leave half a file.
         command.stdin(Stdio::null()).process_group(0).kill_on_drop(true);
         command
     }
 
-    /// The sizes of those that exist, or why the lookup has failed. At most [`LOOKUP_NAMES_MAX`].
+    /// Looks up at most [`LOOKUP_NAMES_MAX`] names, and returns the sizes of the files that exist. The inner
+    /// error says why the lookup has failed.
     pub async fn look_up(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
         if let Some(session) = self.session().await? {
             return Box::pin(session.look_up(names)).await;
         }
+
         let mut command =
             self.remote_command("lsjson --recursive --files-only --no-modtime --no-mimetype").await?;
         let _list = limit_to_names(&mut command, names)?;
@@ -168,26 +190,32 @@ impl Rclone {
         if let Some(why) = RcloneResult::of(&output).error {
             return Ok(Err(why));
         }
+
         Ok(match serde_json::from_slice::<Vec<Listed>>(&output.stdout) {
             Ok(listed) => Ok(listed.into_iter().map(|file| (file.path, file.size)).collect()),
             Err(error) => Err(format!("rclone has printed no list of files: {error}")),
         })
     }
 
-    /// Downloads as many of these files as it can. At most [`LOOKUP_NAMES_MAX`].
+    /// Downloads at most [`LOOKUP_NAMES_MAX`] files into `folder`. A file that does not arrive is no error.
     pub async fn fetch(&self, names: &[String], folder: &Path) -> Result<(), Error> {
         let mut command = self.remote_command("copy").await?;
         let _list = limit_to_names(&mut command, names)?;
         output(command.arg("--").arg(self.root()).arg(folder)).await.map(drop)
     }
 
+    /// Reads a file at the remote, and hashes it. `expected_bytes` only decides whether a session's other
+    /// requests wait meanwhile.
     pub async fn read(&self, name: &str, expected_bytes: u64) -> Result<ReadOutcome, Error> {
+        // The session does not say why a read has failed, so a run of rclone repeats it then.
         if let Some(session) = self.session().await?
             && let Some(hash) = Box::pin(session.hash(name, expected_bytes)).await?
         {
             return Ok(ReadOutcome::Hash(hash));
         }
-        // rclone 1.60 reports a damaged last block like a broken connection, which rarely happens three times in a row.
+
+        // rclone 1.60 reports a damaged last block like a broken connection, which rarely happens three times
+        // in a row.
         for _ in 0..3 {
             match self.read_once(name).await? {
                 ReadOutcome::Failed(why) if why.ends_with("output: unexpected EOF") => {}
@@ -197,12 +225,14 @@ impl Rclone {
         Ok(ReadOutcome::Damaged)
     }
 
+    /// Hashes the output of one `rclone cat`. A refused connection is an `Err`, so that the caller can pause.
     async fn read_once(&self, name: &str) -> Result<ReadOutcome, Error> {
         let mut command = self.remote_command("cat").await?;
         let _list = limit_to_names(&mut command, &[name.into()])?;
         command.arg("--").arg(self.root()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(cannot_run)?;
         let mut stdout = child.stdout.take().expect("it is piped");
+
         let hash = async {
             let mut hasher = blake3::Hasher::new();
             let mut buffer = vec![0; READ_BUFFER_BYTES];
@@ -212,6 +242,7 @@ impl Rclone {
             Ok(hasher.finalize())
         };
         let (hash, output) = tokio::try_join!(hash, child.wait_with_output()).map_err(cannot_run)?;
+
         Ok(match RcloneResult::of(&output).error {
             None => ReadOutcome::Hash(hash),
             Some(why) if is_refused(&remote_error(&why)) => return Err(remote_error(&why)),
@@ -227,7 +258,7 @@ impl Rclone {
         Ok(RcloneResult::of(&output(command.arg("--").arg(file).arg(join(&self.to, name))).await?))
     }
 
-    /// The caller must have found the names free.
+    /// Writes files, and may replace existing ones. The caller must have found the names free.
     pub async fn write_unchecked(&self, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         if let Some(session) = self.session().await? {
             return Box::pin(self.part_writer.write(session, source)).await;
@@ -235,14 +266,17 @@ impl Rclone {
         self.copy("copy --no-check-dest --s3-no-head-object", source).await
     }
 
+    /// Deletes the temporary files that interrupted transfers have left on an SFTP server or a disk.
     pub async fn delete_stale_parts(&self) -> Result<(), Error> {
         let Some(session) = self.session().await? else { return Ok(()) };
         Box::pin(delete_stale_parts(session)).await
     }
 
-    /// For a credential that may not look files up. rclone tries anyway, and takes a failure for a free name.
+    /// Writes files with a credential that may not look them up. rclone tries the lookups anyway, and treats
+    /// a name as free if its lookup fails.
     pub async fn add(&self, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         let run = self.copy("copy --immutable", source).await?;
+
         // Since 1.72, rclone does not start if it may not look up the folder that `crypt` wraps.
         let is_root_denied =
             |why: &String| why.contains("create file system") && why.contains("HeadObject") && is_denied(why);
@@ -252,13 +286,14 @@ impl Rclone {
         Ok(run)
     }
 
+    /// Sends `source` to the destination in one run. `verb` is rclone's subcommand with its options.
     async fn copy(&self, verb: &str, source: UploadSource<'_>) -> Result<RcloneResult, Error> {
         let mut command = self.remote_command(verb).await?;
         let (path, _list) = match source {
             UploadSource::Folder(folder) => (folder, None),
             UploadSource::Stream { url, name } => {
                 set_defaults(&mut command, &STREAM_DEFAULTS);
-                // The URL is a secret, so it is no argument.
+                // The URL is a secret, and an argument would show in the process list.
                 command.env("RCLONE_HTTP_URL", url);
                 (Path::new(":http:"), Some(limit_to_names(&mut command, &[name.into()])?))
             }
@@ -266,11 +301,12 @@ impl Rclone {
         Ok(RcloneResult::of(&output(command.arg("--").arg(path).arg(self.root())).await?))
     }
 
-    /// The final slash saves rclone the request whether it is a file.
+    /// Returns the destination as a folder. The final slash saves rclone from asking whether it is a file.
     fn root(&self) -> String {
         join(&self.to, "")
     }
 
+    /// Checks the destination, and returns a command that runs `verb`, a subcommand with its options.
     async fn remote_command(&self, verb: &str) -> Result<Command, Error> {
         self.check_destination().await?;
         let mut command = self.command();
@@ -278,14 +314,17 @@ impl Rclone {
         Ok(command)
     }
 
+    /// Checks the destination, and returns its session if it has one.
     async fn session(&self) -> Result<Option<&Session>, Error> {
         self.check_destination().await?;
         Ok(self.session.as_ref())
     }
 
-    /// Fails if the destination is on a disk that is not mounted, because rclone would create it on the card.
+    /// Fails if the destination is a missing local folder, or is on a disk that is not mounted, because
+    /// rclone would create it on the card.
     async fn check_destination(&self) -> Result<(), Error> {
         self.check_disk(LocalDisk::check).await?;
+
         if split_remote(&self.to).is_none() && !Path::new(&self.to).is_dir() {
             let message = format!("{} is no folder", clean(&self.to));
             return Err(Error::new(
@@ -298,12 +337,13 @@ impl Rclone {
     }
 }
 
-/// How long to wait after a [refused](is_refused) connection.
+/// Returns how long to wait after a [refused](is_refused) connection.
 pub fn refused_pause() -> Duration {
     REFUSED_PAUSE + Duration::from_millis(getrandom::u64().unwrap_or(0) % REFUSED_JITTER_MS)
 }
 
-/// Repeats a request that the remote has refused, for a command that would otherwise have to start again.
+/// Runs a request, and repeats it after a pause if the remote refuses the connection. This is for commands
+/// that would otherwise have to start over.
 pub async fn with_retries<T>(mut request: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
     for _ in 0..REFUSED_RETRIES {
         match request().await {
@@ -323,6 +363,7 @@ fn limit_to_names(command: &mut Command, names: &[String]) -> Result<TempDir, Er
     Ok(folder)
 }
 
+/// Sets those of the environment variables that the user has not set.
 fn set_defaults(command: &mut Command, defaults: &[(&str, &str)]) {
     command.envs(defaults.iter().copied().filter(|(name, _)| env::var_os(name).is_none()));
 }

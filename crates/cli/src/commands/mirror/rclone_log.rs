@@ -1,4 +1,6 @@
-//! What rclone's log says about each file. Its silence says nothing, even after a successful run. Pure.
+//! Derives a verdict for each file from rclone's log, and classifies rclone's error messages. Pure.
+//!
+//! A file that the log does not mention has no verdict, even after a successful run.
 
 use std::{collections::HashMap, process::Output};
 
@@ -7,42 +9,49 @@ use serde::Deserialize;
 use crate::terminal::text::clean;
 use client::{Error, Kind};
 
+/// The start of every `remote_error` message, by which `is_refused` recognizes one.
 const REMOTE_FAILS: &str = "the remote fails";
 
-/// What became of a file.
+/// The outcome of an attempt to send a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileVerdict {
-    /// It is there, by this run or an earlier one.
+    /// The file is at the remote, sent by this run or an earlier one.
     Done,
-    /// Another file has its name.
+    /// A different file, or a folder, has the name.
     Differs,
-    /// Some file has its name, and the remote refuses to replace it.
+    /// A file with unknown contents has the name, and is not replaced.
     Exists,
-    /// Like `Exists`, and the remote has compared the size and the time.
+    /// Like `Exists`, but the remote has said whether the size and the time are the same.
     Refused {
         is_same: bool,
     },
     Failed(String),
 }
 
+/// The outcome of one run of rclone, or of a write through a session.
 pub struct RcloneResult {
-    /// `None` if the run has succeeded.
+    /// Why the run has failed; `None` if it has succeeded.
     pub error: Option<String>,
+    /// The verdicts by file name.
     verdicts: HashMap<String, FileVerdict>,
 }
 
+/// A line of rclone's JSON log.
 #[derive(Deserialize)]
 struct Line {
     level: String,
     msg: String,
+    /// The file that the line is about, if any.
     object: Option<String>,
 }
 
 impl RcloneResult {
+    /// Reads the exit status and the log of a finished run.
     pub fn of(output: &Output) -> RcloneResult {
         RcloneResult::parse(output.status.success(), &String::from_utf8_lossy(&output.stderr))
     }
 
+    /// Builds a result without a log. The first failure becomes its `error`.
     pub fn of_verdicts(verdicts: Vec<(String, FileVerdict)>) -> RcloneResult {
         let error = verdicts.iter().find_map(|(_, verdict)| match verdict {
             FileVerdict::Failed(why) => Some(why.clone()),
@@ -51,12 +60,14 @@ impl RcloneResult {
         RcloneResult { error, verdicts: verdicts.into_iter().collect() }
     }
 
+    /// Collects the first verdict on each file. All files that failed share the log's first error message.
     fn parse(is_success: bool, log: &str) -> RcloneResult {
         let mut verdicts = HashMap::new();
         let mut error = None;
         // Recent versions report the failure of a command as a notice.
         let mut last_notice = None;
-        // Its first debug lines are plain text, and can show secrets from the environment.
+
+        // rclone's first debug lines are plain text, and can show secrets from the environment.
         for text in log.lines().filter(|text| text.starts_with('{') || !text.contains("DEBUG :")) {
             // rclone prints some fatal errors as plain text, after the date and the time.
             let plain = || Line {
@@ -65,6 +76,7 @@ impl RcloneResult {
                 object: None,
             };
             let Line { level, msg, object } = serde_json::from_str(text).unwrap_or_else(|_| plain());
+
             let verdict = match &level[..] {
                 "info" if msg.contains("Copied (") => FileVerdict::Done,
                 "debug" if msg == "Unchanged skipping" => FileVerdict::Done,
@@ -88,18 +100,19 @@ impl RcloneResult {
                 verdicts.entry(object).or_insert(verdict);
             }
         }
+
         RcloneResult {
             error: (!is_success).then(|| error.or(last_notice).unwrap_or_else(|| "rclone has failed".into())),
             verdicts,
         }
     }
 
-    /// `None` if rclone has said nothing about this file.
+    /// Returns the verdict on a file, or `None` if rclone has said nothing about it.
     pub fn verdict(&self, name: &str) -> Option<FileVerdict> {
         self.verdicts.get(name).cloned()
     }
 
-    /// Fails unless the remote has a file of this name now.
+    /// Returns the verdict on a file, but fails unless the name is known to exist at the remote now.
     pub fn require(&self, name: &str) -> Result<FileVerdict, Error> {
         match self.verdict(name) {
             Some(FileVerdict::Failed(_)) | None => Err(remote_error(self.why_unsent())),
@@ -107,27 +120,30 @@ impl RcloneResult {
         }
     }
 
+    /// Returns the reason to report for a file that has not arrived.
     pub fn why_unsent(&self) -> &str {
         self.error.as_deref().unwrap_or("rclone has skipped a file without a reason")
     }
 
-    /// Adds files that rclone never saw.
+    /// Adds the verdicts on files that rclone never saw.
     pub fn with(mut self, verdicts: Vec<(String, FileVerdict)>) -> RcloneResult {
         self.verdicts.extend(verdicts);
         self
     }
 }
 
+/// Wraps a message about the remote in an error that is safe to retry.
 pub fn remote_error(why: &str) -> Error {
     Error::new(Kind::NotExecuted, format!("{REMOTE_FAILS}: {why}"), "")
 }
 
-/// Whether a firewall may have refused the connection, or may count it as a failed login.
+/// Returns whether a firewall may have refused the connection, or may count it as a failed login.
 pub fn is_refused(error: &Error) -> bool {
     error.message.starts_with(REMOTE_FAILS)
         && mentions(&error.message, &["connection refused", "couldn't connect ssh"])
 }
 
+/// Returns whether rclone's message says that the credential lacks a permission.
 pub fn is_denied(why: &str) -> bool {
     mentions(
         why,
@@ -135,10 +151,12 @@ pub fn is_denied(why: &str) -> bool {
     )
 }
 
+/// Returns whether rclone's message says that a file may not be read, or is in an archive tier.
 pub fn is_withheld(why: &str) -> bool {
     is_denied(why) || mentions(why, &["glacier", "invalidobjectstate", "archive tier"])
 }
 
+/// Returns whether rclone's message says that a file cannot be decrypted.
 pub fn is_damage(why: &str) -> bool {
     mentions(
         why,
@@ -146,6 +164,7 @@ pub fn is_damage(why: &str) -> bool {
     )
 }
 
+/// Returns whether the message contains one of the lowercase phrases, ignoring its case.
 fn mentions(why: &str, phrases: &[&str]) -> bool {
     let why = why.to_lowercase();
     phrases.iter().any(|phrase| why.contains(phrase))
@@ -178,6 +197,7 @@ mod tests {
         let refusal = |compared| {
             verdict(&format!("Failed to copy: 403 AccessDenied: {}{compared}, and", rules::EXISTS))
         };
+
         assert_eq!(
             ["", rules::EXISTS_SAME, rules::EXISTS_DIFFERENT].map(refusal),
             [
@@ -188,6 +208,7 @@ mod tests {
         );
         assert_eq!(verdict("Failed to copy: open /srv/a: is a directory"), FileVerdict::Differs);
         assert!(matches!(verdict("Failed to copy: 403 AccessDenied"), FileVerdict::Failed(_)));
+
         let fatal = RcloneResult::parse(false, "2026/12/20 10:00:00 Failed to create file system");
         assert_eq!(
             (fatal.verdict("a"), fatal.error.as_deref()),

@@ -1,10 +1,12 @@
-//! Requests to an SFTP server or a disk. A file takes several, so one [`Daemon`] makes them all.
+//! Requests to an SFTP server or a disk. A file takes several requests, so one long-running rclone, the
+//! [`Daemon`], makes them all.
 //!
-//! That also saves logins, which firewalls limit: `ufw limit ssh` allows five in 30 seconds, for all boards of a house.
-//! Each run of rclone logs in, and so does each concurrent request. So requests take turns, and only a large transfer
-//! runs beside the others, so that it delays no new picture.
+//! That also saves logins, which firewalls limit: `ufw limit ssh` allows five in 30 seconds, for all boards
+//! of a house. Each run of rclone logs in, and so does each concurrent request. So requests take turns, and
+//! only a large transfer runs beside the others, so that it delays no new picture.
 //!
-//! An inner error is rclone's message about one request.
+//! In a nested `Result`, the inner error is rclone's message about one request. The outer one means that the
+//! daemon or the login has failed.
 
 use std::{
     cell::RefCell,
@@ -26,26 +28,28 @@ use super::{daemon::Daemon, disk::LocalDisk, rclone_log::remote_error};
 use crate::files::walk::LocalFile;
 use client::Error;
 
-/// A board that only waits for the mirror's lock keeps no rclone in memory.
+/// How long an unused daemon lives, so that a board that only waits for the mirror's lock keeps no rclone in
+/// memory.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
-/// A new daemon also reads changed settings.
+/// The age at which a daemon is replaced. The new one also reads changed settings.
 const LIFETIME: Duration = Duration::from_hours(1);
-/// A disk has no logins to save.
+/// The lifetime for a local disk, which has no logins to save.
 const LOCAL_LIFETIME: Duration = Duration::from_secs(30);
 /// The largest transfer for which other requests wait.
 const EXCLUSIVE_MAX_BYTES: u64 = 1 << 20;
 
-/// A file as rclone can read it.
+/// A file to send, and where rclone reads it from.
 pub struct Upload {
-    /// Its final name at the remote.
+    /// The file's final name at the remote.
     pub name: String,
     source_root: String,
     source_path: String,
+    /// `u64::MAX` for a stream, which always counts as a large transfer.
     size: u64,
 }
 
 impl Upload {
-    /// Its path must be absolute.
+    /// Describes a local file, whose path must be absolute.
     pub fn of_file(file: &LocalFile) -> Upload {
         Upload {
             name: String::from_utf8_lossy(&file.name).into_owned(),
@@ -55,6 +59,7 @@ impl Upload {
         }
     }
 
+    /// Describes a file that rclone fetches from `url`.
     pub fn of_stream(url: &str, name: &str) -> Upload {
         Upload {
             name: name.into(),
@@ -65,18 +70,23 @@ impl Upload {
     }
 }
 
+/// The newest daemon. It runs only while a request or the idle timer holds a strong reference.
 struct StartedDaemon {
     daemon: Weak<Daemon>,
     started_at: Instant,
 }
 
+/// Access to one destination, through a daemon that is started on demand.
 pub struct Session {
+    /// The destination, to which all names are relative.
     root: String,
+    /// The template for the daemon's command.
     rclone: Command,
+    /// `None` for an SFTP server.
     disk: Option<Arc<LocalDisk>>,
-    /// A request holds this lock while the others have to wait.
+    /// The daemon to use. Requests take turns by holding this lock.
     current: Mutex<StartedDaemon>,
-    /// Owns the daemon between requests.
+    /// The task that keeps the daemon alive between requests. Replacing the set aborts it.
     idle_timer: RefCell<JoinSet<()>>,
 }
 
@@ -95,7 +105,7 @@ impl Session {
         self.disk.is_some()
     }
 
-    /// The sizes of those that exist, or why a lookup has failed.
+    /// Returns the sizes of the files that exist. Stops at the first lookup that fails.
     pub async fn look_up(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
         let mut sizes = HashMap::new();
         for name in names {
@@ -107,7 +117,7 @@ impl Session {
         Ok(Ok(sizes))
     }
 
-    /// `None` if no file has this name.
+    /// Returns a file's size, or `None` if no file has this name.
     pub async fn size(&self, name: &str) -> Result<Result<Option<i64>, String>, Error> {
         let options = json!({"filesOnly": true, "noModTime": true, "noMimeType": true});
         let response =
@@ -115,12 +125,14 @@ impl Session {
         Ok(response.map(|stat| stat["item"]["Size"].as_i64()))
     }
 
-    /// A missing file reads as empty. `None` after any other failure, whose cause the daemon does not give.
+    /// Downloads a file of the expected `size`, and returns its hash. A missing file reads as empty. Returns
+    /// `None` if the daemon cannot read the file, for which it gives no cause.
     pub async fn hash(&self, name: &str, size: u64) -> Result<Option<blake3::Hash>, Error> {
-        // The daemon's URLs have the root in brackets, so it would look elsewhere.
+        // The daemon's URLs enclose the root in brackets, so a bracket in the root would lead elsewhere.
         if self.root.contains(']') {
             return Ok(None);
         }
+
         let download = self.request(size, async |daemon| {
             let mut hasher = blake3::Hasher::new();
             let mut body = match daemon.open(&self.root, name).await? {
@@ -128,6 +140,7 @@ impl Session {
                 Err(why) if why.ends_with("object not found") => return Ok(Ok(hasher.finalize())),
                 Err(why) => return Ok(Err(why)),
             };
+
             while let Some(frame) = body.frame().await {
                 match frame {
                     Ok(frame) => hasher.update(&frame.into_data().unwrap_or_default()),
@@ -144,7 +157,7 @@ impl Session {
         Ok(response.is_err_and(|why| why.contains("is a directory")))
     }
 
-    /// The names of the files in a folder that were last modified at least `age` ago.
+    /// Returns the names of the files in a folder that were last modified at least `age` ago.
     pub async fn list_unchanged(
         &self,
         folder: &str,
@@ -153,6 +166,7 @@ impl Session {
         let options = json!({"filesOnly": true, "noMimeType": true});
         let filter = json!({"MinAge": format!("{}s", age.as_secs())});
         let parameters = json!({"fs": self.root, "remote": folder, "opt": options, "_filter": filter});
+
         Ok(self.call("operations/list", parameters).await?.map(|listing| {
             let files = listing["list"].as_array().into_iter().flatten();
             files.filter_map(|file| file["Name"].as_str().map(str::to_owned)).collect()
@@ -163,7 +177,7 @@ impl Session {
         Ok(self.call("operations/mkdir", json!({"fs": self.root, "remote": name})).await?.map(drop))
     }
 
-    /// Replaces a file named `to`.
+    /// Transfers a file to the name `to`, and replaces any file that has this name.
     pub async fn copy(&self, upload: &Upload, to: &str) -> Result<Result<(), String>, Error> {
         let Upload { source_root, source_path, size, .. } = upload;
         let parameters =
@@ -173,7 +187,7 @@ impl Session {
         Ok(Box::pin(transfer).await?.map(drop))
     }
 
-    /// Replaces a file named `to`.
+    /// Renames a file, and replaces any file that has the name `to`.
     pub async fn rename(&self, from: &str, to: &str) -> Result<Result<(), String>, Error> {
         let parameters = json!({"srcFs": self.root, "srcRemote": from, "dstFs": self.root, "dstRemote": to});
         Ok(self.call("operations/movefile", parameters).await?.map(drop))
@@ -183,16 +197,19 @@ impl Session {
         Ok(self.call("operations/deletefile", json!({"fs": self.root, "remote": name})).await?.map(drop))
     }
 
-    /// Does nothing for a server, which rclone cannot ask to sync.
+    /// Syncs a local disk. Does nothing for a server, which rclone cannot ask to sync.
     pub async fn sync(&self) -> Result<(), Error> {
         let Some(disk) = self.disk.clone() else { return Ok(()) };
         spawn_blocking(move || disk.sync()).await.expect("syncing does not panic")
     }
 
+    /// Calls an operation of rclone's remote control API that transfers no file.
     async fn call(&self, operation: &str, parameters: Value) -> Result<Result<Value, String>, Error> {
         Box::pin(self.request(0, async |daemon| daemon.call(operation, parameters).await)).await
     }
 
+    /// Waits for this request's turn, and runs `send` with the daemon, which it starts if necessary.
+    ///
     /// A failed login is an outer error, so that the caller pauses instead of trying the next file.
     async fn request<T>(
         &self,
@@ -209,10 +226,13 @@ impl Session {
                 daemon
             }
         };
+
+        // A large transfer releases the lock here. Any other request holds it to the end.
         let _exclusive = (transfer_bytes <= EXCLUSIVE_MAX_BYTES).then_some(current);
         let response = send(&daemon).await;
 
-        // After an outer error, nothing keeps the daemon. The next one reads settings that were corrected.
+        // Cancel the idle timer first, so that it does not keep the daemon alive after an outer error. The
+        // next daemon then reads settings that were corrected.
         let mut idle_timer = self.idle_timer.borrow_mut();
         *idle_timer = JoinSet::new();
         let response = response?;
@@ -221,6 +241,7 @@ impl Session {
         {
             return Err(remote_error(why));
         }
+
         idle_timer.spawn(async move {
             sleep(IDLE_TIMEOUT).await;
             drop(daemon);

@@ -1,7 +1,11 @@
-//! Sends new files and the backlog at the same time, each the newest first, so that no backlog and no large file delays
-//! a new picture. A file that fails stays in the backlog, and holds up no other.
+//! The sending loops of the process that holds the mirror's lock.
 //!
-//! A stray worker has not found the marker. It sends only new files, and keeps its position to itself.
+//! *New* files are those after the head of the mirror's position, and the *backlog* is the gaps below it.
+//! Both are sent at the same time, each newest first, so that no backlog and no large file delays a new
+//! picture. A file that fails stays in the backlog, and holds up no other.
+//!
+//! A *stray* worker has not found the marker file that identifies the mirror's copy. It sends only new and
+//! recent files, and does not save its position in the cluster.
 
 use std::{
     cell::{Cell, RefCell},
@@ -27,7 +31,7 @@ use client::{Client, Error};
 
 const POLL_PERIOD: Duration = Duration::from_secs(2);
 const SAVE_PERIOD: Duration = Duration::from_secs(60);
-/// Few enough to pass a slow uplink in seconds.
+/// The size limit of a batch of new files: small enough to pass a slow uplink in seconds.
 const NEW_BATCH_BYTES: u64 = 4 << 20;
 /// The pause of the backlog after a batch of which nothing arrived, and before it tries such files again.
 const FAILURE_PAUSE: Duration = Duration::from_secs(10);
@@ -35,30 +39,34 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(10);
 const BACK_OFF_DIVISOR: u32 = 4;
 const FAILURE_PAUSE_MAX: Duration = Duration::from_mins(5);
 
+/// The state that the loops share. They all run in one task, so cells are enough.
 pub struct MirrorWorker<'a> {
     client: &'a Client,
     audit: Audit<'a>,
     sender: BatchSender<'a>,
     console: &'a Console,
     settings: MirrorSettings,
+    /// The id that the copy had when the worker started. A save fails if it has changed.
     copy_id: u64,
     is_stray: bool,
     position: RefCell<MirrorPosition>,
-    /// Files were written or sent since the position was saved.
+    /// Whether files were written or sent since the position was saved.
     is_changed: Cell<bool>,
-    /// The backlog continues at this revision, downwards.
+    /// The revision at which the backlog continues, downwards. `u64::MAX` starts a new pass.
     cursor: Cell<u64>,
-    /// No file has arrived since one failed at this time.
+    /// When a whole batch first failed; `None` once any file has arrived.
     failing_since: Cell<Option<Instant>>,
-    /// New files were left to the backlog without an attempt.
+    /// Whether new files were left to the backlog without an attempt.
     has_untried: Cell<bool>,
-    /// Files were saved as sent since the last search for a file to read back.
+    /// Whether files were saved as sent since the last search for a file to read back.
     has_saved: Cell<bool>,
     is_stopping: Cell<bool>,
+    /// The last reason of a failure that was printed, so that it is not repeated.
     last_warning: RefCell<String>,
 }
 
 impl<'a> MirrorWorker<'a> {
+    /// Creates a worker that continues at the position in `stored`.
     pub fn new(audit: Audit<'a>, stored: Mirror, is_stray: bool, console: &'a Console) -> MirrorWorker<'a> {
         if stored.missed > 0 {
             console.warn(&format!(
@@ -66,12 +74,14 @@ impl<'a> MirrorWorker<'a> {
                 counted(stored.missed, "file")
             ));
         }
+
         let copy_id = record::copy_id(&stored);
         let mut position = stored.position.unwrap_or_default();
         if is_stray {
-            // They would fill a remote again that was emptied because it was full.
+            // The backlog would refill a remote that was emptied because it was full.
             position.gaps.clear();
         }
+
         MirrorWorker {
             copy_id,
             is_stray,
@@ -91,7 +101,7 @@ impl<'a> MirrorWorker<'a> {
         }
     }
 
-    /// Returns when the remote or the cluster fails, or after [`MirrorWorker::stop`].
+    /// Runs all loops until the remote or the cluster fails, or until [`MirrorWorker::stop`] is called.
     pub async fn run(&self) -> Result<(), Error> {
         let work = async { tokio::try_join!(self.send_new(), self.send_backlog(), self.keep_saving()) };
         tokio::select! {
@@ -100,26 +110,31 @@ impl<'a> MirrorWorker<'a> {
         }
     }
 
+    /// Asks the loops to end once their current transfers are complete.
     pub fn stop(&self) {
         self.is_stopping.set(true);
     }
 
+    /// Saves the position in the cluster if it has changed. A stray worker only syncs the local disks.
     pub async fn save(&self) -> Result<(), Error> {
         if !self.is_changed.replace(false) {
             return Ok(());
         }
+
         let position = self.position.borrow().clone();
         let receipts = self.sender.take_receipts();
         if self.is_stray {
             sync_disks().await;
             return Ok(());
         }
+
         let has_sent = !receipts.is_empty();
         self.audit.save(self.copy_id, position, receipts).await?;
         self.has_saved.update(|has_saved| has_saved || has_sent);
         Ok(())
     }
 
+    /// Saves the position at most once per `SAVE_PERIOD`, and checks the copy once per `CHECK_PERIOD`.
     async fn keep_saving(&self) -> Result<(), Error> {
         let mut checked_at = Instant::now();
         while self.pause(POLL_PERIOD).await {
@@ -127,6 +142,7 @@ impl<'a> MirrorWorker<'a> {
                 self.audit.check_as_worker().await?;
                 checked_at = Instant::now();
             }
+
             if self.is_changed.get() {
                 self.save().await?;
                 self.pause(SAVE_PERIOD).await;
@@ -135,7 +151,8 @@ impl<'a> MirrorWorker<'a> {
         Ok(())
     }
 
-    /// A failure here does not stop new pictures.
+    /// Reads a sent file back whenever that is due. A failure is only printed, so that it does not stop new
+    /// pictures.
     async fn keep_reading_back(&self) -> Infallible {
         loop {
             let has_file = self.audit.read_back().await.unwrap_or_else(|error| {
@@ -146,13 +163,15 @@ impl<'a> MirrorWorker<'a> {
                 sleep(CHECK_PERIOD).await;
                 continue;
             }
+
+            // There is nothing to read back until a file has been sent.
             while !self.has_saved.take() {
                 sleep(POLL_PERIOD).await;
             }
         }
     }
 
-    /// Waits before the backlog is tried again, but no longer than needed once a new file has arrived.
+    /// Waits before the backlog is tried again. A new file that arrives meanwhile shortens the wait.
     async fn back_off(&self) {
         let start = Instant::now();
         let failing_for = || self.failing_since.get().map_or(Duration::ZERO, |since| start - since);
@@ -160,6 +179,8 @@ impl<'a> MirrorWorker<'a> {
         while start.elapsed() < pause() && self.pause(POLL_PERIOD).await {}
     }
 
+    /// Polls for files after the head, and sends the newest batch of them. Leaves the rest to the backlog,
+    /// with the large files and those that fail.
     async fn send_new(&self) -> Result<(), Error> {
         loop {
             let after = self.position.borrow().head;
@@ -168,6 +189,7 @@ impl<'a> MirrorWorker<'a> {
                 .list_written_files(&self.settings.prefix, Revisions { after, through: u64::MAX })
                 .await?;
             let has_writes = page.has_writes;
+
             if let Some((range, files)) = first_batch(page, NEW_BATCH_BYTES, staged_bytes) {
                 let (large, small): (Vec<_>, Vec<_>) =
                     files.into_iter().partition(|file| file.size > STAGED_MAX_BYTES);
@@ -175,6 +197,8 @@ impl<'a> MirrorWorker<'a> {
                 unsent.extend(large.iter().map(|file| file.revision));
                 complete(&mut self.position.borrow_mut(), range, &unsent);
                 self.is_changed.update(|is_changed| is_changed || has_writes);
+
+                // If this has left new gaps, the backlog starts over at the newest.
                 if range.after > after || !large.is_empty() {
                     self.has_untried.set(true);
                 }
@@ -182,12 +206,14 @@ impl<'a> MirrorWorker<'a> {
                     self.cursor.set(u64::MAX);
                 }
             }
+
             if !self.pause(POLL_PERIOD).await {
                 return Ok(());
             }
         }
     }
 
+    /// Sends the files in the position's gaps, in repeated passes from the newest to the oldest.
     async fn send_backlog(&self) -> Result<(), Error> {
         let mut pause = Duration::ZERO;
         while self.pause(pause).await {
@@ -196,20 +222,24 @@ impl<'a> MirrorWorker<'a> {
             }
             let gap = newest_gap(&self.position.borrow(), self.cursor.get());
             let Some(gap) = gap else {
+                // The pass is over. The gaps that it has left hold files that failed.
                 let has_failures =
                     self.cursor.replace(u64::MAX) < u64::MAX && !self.position.borrow().gaps.is_empty();
                 pause = if has_failures { FAILURE_PAUSE } else { POLL_PERIOD };
                 continue;
             };
+
             pause = POLL_PERIOD;
             let page = self.client.list_written_files(&self.settings.prefix, gap).await?;
             let Some((range, mut files)) = first_batch(page, STAGED_MAX_BYTES, |file| file.size) else {
                 continue;
             };
             files.retain(|file| !self.is_stray || is_recent_file(file, now_ms()));
+
             self.cursor.set(range.after);
             let unsent = self.send(&files).await?;
             complete(&mut self.position.borrow_mut(), range, &unsent);
+
             let is_progress = files.is_empty() || unsent.len() < files.len();
             self.is_changed.update(|is_changed| is_changed || is_progress);
             if !is_progress {
@@ -220,12 +250,14 @@ impl<'a> MirrorWorker<'a> {
         Ok(())
     }
 
-    /// Returns the revisions of the files that failed, unless the remote fails as a whole.
+    /// Sends a batch, and returns the revisions of the files that failed. Returns an error if the cluster
+    /// fails, or the remote as a whole.
     async fn send(&self, files: &[WrittenFile]) -> Result<Vec<u64>, Error> {
         let failures = self.sender.send(files).await?;
         if failures.len() < files.len() {
             self.failing_since.set(None);
         }
+
         if let Some((file, why)) = failures.first() {
             if failures.len() == files.len() {
                 self.failing_since.update(|since| since.or(Some(Instant::now())));
@@ -237,10 +269,11 @@ impl<'a> MirrorWorker<'a> {
                 self.console.warn(&format!("rusty-kv: cannot send {count} for now, such as {key}: {why}"));
             }
         }
+
         Ok(failures.iter().map(|(file, _)| file.revision).collect())
     }
 
-    /// Returns false if the worker is to stop.
+    /// Sleeps for `time`. Returns false, possibly early, if the worker is to stop.
     async fn pause(&self, time: Duration) -> bool {
         let end = Instant::now() + time;
         while !self.is_stopping.get() && Instant::now() < end {
@@ -250,6 +283,7 @@ impl<'a> MirrorWorker<'a> {
     }
 }
 
+/// Returns how long the backlog waits when nothing has arrived for `failing_for`.
 fn failure_pause(failing_for: Duration, has_untried: bool) -> Duration {
     // One rejected file looks like a remote that rejects everything, until another file is tried.
     if has_untried {
@@ -258,8 +292,8 @@ fn failure_pause(failing_for: Duration, has_untried: bool) -> Duration {
     (failing_for / BACK_OFF_DIVISOR).clamp(FAILURE_PAUSE, FAILURE_PAUSE_MAX)
 }
 
-/// The first file of a page, and as many more as fit, with the revisions that they cover. `None` if the cluster is still
-/// listing the bucket.
+/// Returns the first file of a page and as many more as fit into `max_bytes`, with the revisions that they
+/// cover. Returns `None` if the cluster is still indexing the bucket.
 pub fn first_batch(
     page: Page,
     max_bytes: u64,
@@ -268,10 +302,11 @@ pub fn first_batch(
     let mut range = page.revisions?;
     let mut files = Vec::<WrittenFile>::new();
     let mut bytes = 0_u64;
+
     for file in page.files {
         let is_first = bytes == 0;
         bytes = bytes.saturating_add(size_of(&file));
-        // The files of a transaction share their revision, and are small.
+        // Never split a revision. The files of a transaction share theirs, and are small.
         if bytes > max_bytes && !is_first && files.last().is_some_and(|last| last.revision != file.revision) {
             range.after = file.revision;
             break;
@@ -281,7 +316,8 @@ pub fn first_batch(
     Some((range, files))
 }
 
-/// A large file is left to the backlog. If its size counted, it would push the pictures before it there too.
+/// Returns a file's share of a batch of new files. A large file counts as 0, because it is left to the
+/// backlog, and its size would push the pictures before it there too.
 fn staged_bytes(file: &WrittenFile) -> u64 {
     if file.size > STAGED_MAX_BYTES { 0 } else { file.size }
 }
@@ -313,6 +349,7 @@ mod tests {
             };
             first_batch(page, 10, staged_bytes).map(|(range, files)| (range.after, files.len()))
         };
+
         assert_eq!(batch(&[(8, 5), (6, 5)]), Some((1, 2)));
         assert_eq!(batch(&[(8, 5), (6, 5), (4, 1)]), Some((4, 2)));
         assert_eq!(batch(&[(8, 99), (6, 0)]), Some((6, 1)), "a large file is alone");

@@ -1,5 +1,5 @@
-//! Words that people type because other programs take them. A synonym works; an option or a command that has no
-//! meaning here gets a tip with the command to type.
+//! Handles the words that people type out of habit from other programs. A synonym is accepted. An option or a
+//! command that has no meaning here gets a tip with the command to type.
 
 use std::ffi::OsString;
 
@@ -15,14 +15,15 @@ const SYNONYMS: [&[&str]; 3] =
     [&["list", "ls", "show"], &["remove", "rm", "delete", "del", "revoke"], &["add", "new", "create"]];
 /// The synonyms that the help and the completions show.
 const VISIBLE: [&str; 3] = ["list", "ls", "rm"];
-/// `cluster add` sounds like adding a board, and must not create a cluster.
+/// The noun that gets no synonyms: `cluster add` sounds like adding a board, and must not create a cluster.
 const WITHOUT_SYNONYMS: &str = "cluster";
 
-/// `ls -l` shows all keys, and units on a terminal. Its `-h` alone remains the help.
+/// Option clusters of `ls` that are read as `-l`, which already shows all keys, and units on a terminal. `-h`
+/// alone remains the help.
 const LONG_LISTINGS: [&str; 7] = ["-lh", "-hl", "-la", "-al", "-lah", "-lha", "-alh"];
 
 const RECURSIVE: &[&str] = &["-r", "-R", "--recursive"];
-/// The command, the options that it rejects, and what to type instead.
+/// Tips for rejected options. Each has the command, the options, and what to type instead.
 const OPTION_TIPS: [(&str, &[&str], &str); 10] = [
     ("list", RECURSIVE, "all levels are listed anyway: rusty-kv list PREFIX"),
     ("list", &["--prefix"], "the argument is a prefix: rusty-kv list PREFIX"),
@@ -45,8 +46,8 @@ const OPTION_TIPS: [(&str, &[&str], &str); 10] = [
 ];
 
 const MEMBERS_TIP: &str = "to list the boards: rusty-kv member list";
-/// The command before the word, if any; the words that are no command there; and what to type instead. A tip repeats
-/// no argument, which may be a token.
+/// Tips for unknown commands. Each has the parent command if any, the unknown words, and what to type
+/// instead. A tip repeats no argument, which may be a token.
 const COMMAND_TIPS: [(Option<&str>, &[&str], &str); 5] = [
     (
         Some("cluster"),
@@ -59,11 +60,13 @@ const COMMAND_TIPS: [(Option<&str>, &[&str], &str); 5] = [
     (None, &["undelete", "undo"], "to get a deleted file back: rusty-kv trash restore KEY"),
 ];
 
+/// Adds the synonyms as aliases to each noun's subcommands, except for words that the noun already uses.
 pub fn with_synonyms(root: Command) -> Command {
     root.mut_subcommands(|noun| {
         if noun.get_name() == WITHOUT_SYNONYMS {
             return noun;
         }
+
         let taken: Vec<String> = noun
             .get_subcommands()
             .flat_map(|verb| verb.get_all_aliases().chain([verb.get_name()]))
@@ -79,14 +82,17 @@ pub fn with_synonyms(root: Command) -> Command {
     })
 }
 
+/// Parses `argv`. If that fails, tries it with `--json` as a value, and then with `-l` for the
+/// `LONG_LISTINGS`. If all fail, returns the first error, with a tip if one applies.
 pub fn parse(grammar: Command, argv: &[OsString]) -> Result<Args, clap::Error> {
     let matches = grammar.clone().try_get_matches_from(argv).or_else(|error| {
-        // `set KEY --json` stored this text before there was such an option, and still does.
+        // For compatibility, `set KEY --json` stores the text `--json`.
         let without_json = grammar.clone().mut_arg("json", |json| json.long("output-json"));
         let with_plain_l = argv.iter().map(|word| {
             let is_long_listing = LONG_LISTINGS.iter().any(|options| word == *options);
             if is_long_listing { OsString::from("-l") } else { word.clone() }
         });
+
         without_json
             .try_get_matches_from(argv)
             .or_else(|_| grammar.clone().try_get_matches_from(with_plain_l))
@@ -95,8 +101,10 @@ pub fn parse(grammar: Command, argv: &[OsString]) -> Result<Args, clap::Error> {
     Args::from_arg_matches(&matches)
 }
 
+/// Adds the matching tip, if there is one, to an error about a command or an option.
 fn with_tip(mut error: clap::Error, grammar: Command, argv: &[OsString]) -> clap::Error {
     let matches = grammar.ignore_errors(true).try_get_matches_from(argv).unwrap_or_default();
+
     if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) {
         let tip = COMMAND_TIPS
             .iter()
@@ -108,6 +116,7 @@ fn with_tip(mut error: clap::Error, grammar: Command, argv: &[OsString]) -> clap
             return error;
         }
     }
+
     let Some(ContextValue::String(invalid)) = error.get(ContextKind::InvalidArg) else { return error };
     // A known option is followed by the name of its value.
     let option = invalid.split(' ').next().unwrap_or_default();
@@ -129,6 +138,7 @@ mod tests {
     fn synonyms_name_the_same_subcommand() {
         let grammar = command();
         let resolve = |noun, verb| Some(grammar.find_subcommand(noun)?.find_subcommand(verb)?.get_name());
+
         for (noun, list, remove, add) in [
             ("bucket", "list", "delete", "create"),
             ("camera", "list", "remove", "add"),

@@ -2,6 +2,7 @@
 
 use clap_complete::Shell;
 
+/// Generates the completion script for `shell`.
 pub fn script(grammar: &mut clap::Command, shell: Shell) -> String {
     let mut script = Vec::new();
     clap_complete::generate(shell, grammar, "rusty-kv", &mut script);

@@ -5,8 +5,9 @@
 
 use clap::Command;
 
+/// The commands that the help lists under one heading.
 struct Group {
-    /// It ends in "commands", by which scripts find the lists.
+    /// Must end in "commands", because scripts find the lists by that word.
     heading: &'static str,
     commands: &'static [&'static str],
 }
@@ -32,15 +33,19 @@ const GROUPS: &[Group] = &[
     Group { heading: "Other commands", commands: &["completion", "version", "help"] },
 ];
 
-/// The result is only for printing help. Its commands are hidden, so that clap does not list them a second time,
+/// Returns the grammar with a help text that lists the commands in groups.
+///
+/// Use the result only to print help. Its commands are hidden, so that clap does not list them a second time,
 /// and manual pages and completions would therefore lack them.
 pub fn with_groups(grammar: Command) -> Command {
     let mut built = grammar.clone();
     // This adds the command `help`.
     built.build();
+
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n\n");
     template.extend(GROUPS.iter().map(|group| group.render(built.clone())));
     template.push_str("{all-args}{after-help}");
+
     grammar
         .mut_subcommands(|command| command.hide(true))
         .override_usage("rusty-kv [OPTIONS] <COMMAND>")
@@ -48,7 +53,8 @@ pub fn with_groups(grammar: Command) -> Command {
 }
 
 impl Group {
-    /// The heading, the commands, and an empty line. clap removes the styles if it does not print to a terminal.
+    /// Renders the heading, the commands, and an empty line. clap removes the styles if it does not print to
+    /// a terminal.
     fn render(&self, grammar: Command) -> String {
         let style = grammar.get_styles().get_header();
         let template = format!("{style}{}:{style:#}\n{{subcommands}}", self.heading);
@@ -85,7 +91,7 @@ mod tests {
         assert_eq!(sorted_lines(grouped), sorted_lines(plain));
     }
 
-    /// Without the headings of commands, and without padding.
+    /// Returns the sorted lines of the help, without the headings of commands, and without padding.
     fn sorted_lines(mut grammar: Command) -> Vec<String> {
         let help = grammar.render_help().to_string();
         let mut lines: Vec<String> = help

@@ -56,13 +56,15 @@ pub struct Args {
     pub verb: Verb,
 }
 
-/// Parses a command line. Returns `Err` once everything is printed: help, version, or what is wrong.
+/// Parses a command line. If there is no command to run, prints the help, the version or the usage error, and
+/// returns the exit code as `Err`.
 pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
     parse_with_grouped_help(&argv.into_iter().collect::<Vec<_>>()).map_err(|error| {
         if error.use_stderr() {
             let _stderr_closed = error.print();
             return Exit::Usage;
         }
+
         let printed = standard::stdout().and_then(|_| error.print()).and_then(|()| stdout().flush());
         let console = Console::new(Format::Text, false);
         printed
@@ -70,7 +72,8 @@ pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
     })
 }
 
-/// Parses a second time if the result is a help text, so that ordinary runs do not pay for rendering the groups.
+/// Parses `argv`, and parses it again with groups if the result is a help text. Ordinary runs thus do not pay
+/// for rendering the groups.
 fn parse_with_grouped_help(argv: &[OsString]) -> Result<Args, clap::Error> {
     aliases::parse(command(), argv).or_else(|error| match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
@@ -80,7 +83,7 @@ fn parse_with_grouped_help(argv: &[OsString]) -> Result<Args, clap::Error> {
     })
 }
 
-/// The whole grammar, which is also used for manual pages and completions.
+/// Returns the whole grammar, which is also used for manual pages and completions.
 pub fn command() -> clap::Command {
     aliases::with_synonyms(Args::command())
 }
@@ -107,6 +110,7 @@ mod tests {
         }
     }
 
+    /// Parses `words` as the arguments of `set`.
     fn set(words: &[&str]) -> Set {
         let argv = ["rusty-kv", "set"].iter().chain(words).map(OsString::from);
         match parse(argv) {
@@ -130,6 +134,7 @@ mod tests {
         ] {
             assert_eq!(set(words).value, Some(Bytes(value.into())), "{words:?}");
         }
+
         assert_eq!(set(&["k", "--file", "f"]).file, Some("f".into()));
         assert_eq!(
             set(&["k", "v", "--if-revision", "7"]).condition.condition(),

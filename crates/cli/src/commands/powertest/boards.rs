@@ -1,9 +1,9 @@
-//! Which boards are down, for a user who decides which one to unplug next.
+//! Reports which boards are down, so that the user can decide which one to unplug next.
 
 use client::view::{ClusterView, Verdict};
 
-/// A sentence about the boards. `None` if no sentence would help, because nobody answers, or because boards
-/// are up and still catching up.
+/// Returns a sentence that names the boards that are down, or says that all are healthy. Returns `None` if no
+/// board answers, or if all are up but not yet healthy.
 pub fn sentence(view: &ClusterView) -> Option<String> {
     if matches!(view.verdict, Verdict::Healthy { .. }) {
         return Some("all boards are up and healthy".into());

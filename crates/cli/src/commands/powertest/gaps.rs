@@ -1,14 +1,15 @@
-//! How long the cluster has acknowledged nothing.
+//! Tracks *gaps*: silences of a second or more in which the cluster acknowledges no write.
 
 use std::time::{Duration, Instant};
 
-/// A shorter silence is not reported: an election on one machine takes less. The test makes many writes
-/// within this time.
+/// The shortest silence that is reported. An election on one machine takes less, and the test makes many
+/// writes within this time.
 const GAP_MIN: Duration = Duration::from_secs(1);
 
-/// Silences between answers.
+/// Measures the silences between the cluster's answers.
 pub struct GapTracker {
     last_answer: Instant,
+    /// Whether the current silence has been reported as a gap.
     is_reported: bool,
     /// Number of silences that were reported.
     pub count: u32,
@@ -29,7 +30,7 @@ impl GapTracker {
         std::mem::take(&mut self.is_reported).then_some(gap)
     }
 
-    /// Whether a silence has just become long enough to report.
+    /// Counts the current silence as a gap if it has become long enough. Returns true once for each gap.
     pub fn detect_new_gap(&mut self, now: Instant) -> bool {
         let is_new_gap = !self.is_reported && self.silence(now) >= GAP_MIN;
         self.is_reported |= is_new_gap;
@@ -37,12 +38,12 @@ impl GapTracker {
         is_new_gap
     }
 
-    /// The length of the present silence, if it was reported.
+    /// Returns the length of the current silence, if it was reported as a gap.
     pub fn current_gap(&self, now: Instant) -> Option<Duration> {
         self.is_reported.then(|| self.silence(now))
     }
 
-    /// The longest silence, including the present one.
+    /// Returns the longest silence, including the current one.
     pub fn longest(&self, now: Instant) -> Duration {
         self.longest.max(self.silence(now))
     }
@@ -64,10 +65,12 @@ mod tests {
         assert_eq!(gaps.record_answer(at(100)), None);
         assert!(!gaps.detect_new_gap(at(1_099)));
         assert_eq!(gaps.record_answer(at(1_099)), None);
+
         assert!(gaps.detect_new_gap(at(2_200)) && !gaps.detect_new_gap(at(3_000)));
         assert_eq!(gaps.current_gap(at(3_099)), Some(Duration::from_secs(2)));
         assert_eq!(gaps.record_answer(at(4_099)), Some(Duration::from_secs(3)));
         assert_eq!((gaps.record_answer(at(4_100)), gaps.current_gap(at(4_100))), (None, None));
+
         assert_eq!((gaps.count, gaps.longest(at(4_200))), (1, Duration::from_secs(3)));
         assert_eq!(gaps.longest(at(9_100)), Duration::from_secs(5), "it goes on when the test ends");
     }

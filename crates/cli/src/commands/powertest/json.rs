@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// What happened while boards were unplugged.
+/// The summary of `powertest run`.
 #[derive(Serialize)]
 pub struct PowertestRun {
     /// Number of acknowledged writes.
@@ -14,7 +14,7 @@ pub struct PowertestRun {
     pub wrong: u64,
 }
 
-/// Whether everything acknowledged is still there.
+/// The result of `powertest verify`: whether every acknowledged write is still there.
 #[derive(Serialize)]
 pub struct VerifyReport {
     /// Number of acknowledged writes, in all runs of the ledger.
@@ -24,6 +24,7 @@ pub struct VerifyReport {
     pub wrong: Vec<WrongKey>,
 }
 
+/// A key that does not hold what was acknowledged.
 #[derive(Serialize)]
 pub struct WrongKey {
     pub key: String,

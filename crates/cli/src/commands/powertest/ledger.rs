@@ -21,19 +21,21 @@ use std::path::{Path, PathBuf};
 use crate::commands::powertest::{verdict::AcknowledgedWrite, write_id::WriteId};
 use client::{ClusterId, Error, Kind};
 
-/// Enough for more than a million writes, which is a day of them.
+/// The size at which a ledger is full: more than a million writes, or about half a day at the default rate.
 const LEDGER_BYTES: u64 = 64 << 20;
-/// No line is longer.
+/// An upper bound on the length of a line. A longer damaged tail cannot be one torn line.
 const LINE_BYTES: usize = 128;
 const FORMAT: u32 = 1;
 
-/// What a ledger records.
+/// The state that results from all records of a ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerContents {
+    /// A random number that sets this ledger's keys apart from those of others.
     pub id: u64,
     pub cluster: ClusterId,
+    /// Number of runs that have begun.
     pub runs: u32,
-    /// Number of writes.
+    /// Number of acknowledged writes, in all runs.
     pub acknowledged: u64,
     /// The last write to each key, by the key's name.
     pub last: BTreeMap<String, AcknowledgedWrite>,
@@ -41,13 +43,15 @@ pub struct LedgerContents {
     bytes: u64,
 }
 
-/// The open file, for the one run that writes to it.
+/// A ledger's file, open for writing and locked until this is dropped.
 pub struct Ledger {
     path: PathBuf,
     file: File,
+    /// The end of the last intact line, where the next record is written.
     bytes: u64,
 }
 
+/// One line of a ledger: its header, the start of a run, or an acknowledged write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LedgerRecord {
     Ledger { id: u64, cluster: ClusterId },
@@ -57,25 +61,27 @@ pub enum LedgerRecord {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LedgerDamage {
+    /// The first line is not a valid header.
     NoLedger,
-    /// Counted from 1.
+    /// The line with this number, counted from 1, is damaged or out of order.
     Line(usize),
 }
 
 impl LedgerContents {
-    /// The history of a ledger that has only its first line.
+    /// Returns the contents of a ledger that has only its first line.
     pub fn new(id: u64, cluster: ClusterId) -> LedgerContents {
         let bytes = LedgerRecord::Ledger { id, cluster }.line().len() as u64;
         LedgerContents { id, cluster, runs: 0, acknowledged: 0, last: BTreeMap::new(), bytes }
     }
 
-    /// Reads what is in the file so far. A run may be writing to it.
+    /// Reads the ledger without locking it, so a run may be writing to it. Returns `None` if the file is
+    /// empty.
     pub fn read(path: &Path) -> Result<Option<LedgerContents>, Error> {
         let file = File::open(path).map_err(|error| file_error("read", path, error))?;
         LedgerContents::read_all(&file, path)
     }
 
-    /// All keys of the test begin with this.
+    /// Returns the prefix of all keys that belong to this ledger.
     pub fn prefix(&self) -> String {
         format!("powertest/{:016x}/", self.id)
     }
@@ -85,6 +91,7 @@ impl LedgerContents {
         file.take(2 * LEDGER_BYTES)
             .read_to_end(&mut bytes)
             .map_err(|error| file_error("read", path, error))?;
+
         let shown = path.display();
         LedgerContents::parse(&bytes).map_err(|damage| match damage {
             LedgerDamage::NoLedger => {
@@ -98,13 +105,14 @@ impl LedgerContents {
         })
     }
 
-    /// None if there is no line yet.
+    /// Replays the lines of a ledger, and ignores a torn last line. Returns `None` if there are no bytes.
     fn parse(bytes: &[u8]) -> Result<Option<LedgerContents>, LedgerDamage> {
         let mut lines = bytes.split_inclusive(|byte| *byte == b'\n');
         let Some(first) = lines.next() else { return Ok(None) };
         let Some(LedgerRecord::Ledger { id, cluster }) = LedgerRecord::parse(first) else {
             return Err(LedgerDamage::NoLedger);
         };
+
         let mut history = LedgerContents::new(id, cluster);
         for (line, number) in lines.zip(2..) {
             let is_last = history.bytes as usize + line.len() == bytes.len();
@@ -119,7 +127,8 @@ impl LedgerContents {
         Ok(Some(history))
     }
 
-    /// Returns false if the record cannot follow the earlier ones.
+    /// Adds a record to the contents. Returns false, and changes nothing, if it cannot follow the earlier
+    /// ones.
     fn apply(&mut self, record: LedgerRecord) -> bool {
         match record {
             LedgerRecord::Run(run) if run == self.runs + 1 => self.runs = run,
@@ -137,7 +146,7 @@ impl LedgerContents {
 }
 
 impl Ledger {
-    /// Opens an existing ledger to continue it, or a new one, which has no history yet.
+    /// Opens or creates a ledger, locks it, and returns it with its contents, which are `None` for a new one.
     pub fn open(path: &Path) -> Result<(Ledger, Option<LedgerContents>), Error> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
         let file = file.map_err(|error| file_error("open", path, error))?;
@@ -149,6 +158,7 @@ impl Ledger {
             ),
             TryLockError::Error(error) => file_error("lock", path, error),
         })?;
+
         let history = LedgerContents::read_all(&file, path)?;
         let bytes = history.as_ref().map_or(0, |history| history.bytes);
         Ok((Ledger { path: path.to_owned(), file, bytes }, history))
@@ -160,6 +170,7 @@ impl Ledger {
         let is_new = self.bytes == 0;
         let written =
             self.file.seek(SeekFrom::Start(self.bytes)).and_then(|_| self.file.write_all(line.as_bytes()));
+
         // This also cuts off a damaged last line, because the line written over it may be shorter.
         let end = self.bytes + line.len() as u64;
         let synced = written.and_then(|()| self.file.set_len(end)).and_then(|()| self.file.sync_data());
@@ -168,6 +179,7 @@ impl Ledger {
                         before the next run";
             Error { next: next.into(), ..file_error("write", &self.path, error) }
         })?;
+
         self.bytes = end;
         Ok(())
     }
@@ -178,16 +190,19 @@ impl Ledger {
 }
 
 impl LedgerRecord {
+    /// Encodes the record with its checksum and a newline.
     fn line(&self) -> String {
         let text = self.to_string();
         format!("{} {text}\n", checksum(&text))
     }
 
+    /// Decodes a line. Returns `None` if it is incomplete, damaged, or of an unknown format.
     fn parse(line: &[u8]) -> Option<LedgerRecord> {
         let (sum, text) = str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
         if sum != checksum(text) {
             return None;
         }
+
         let words: Vec<&str> = text.split(' ').collect();
         match words[..] {
             ["ledger", format, id, cluster] if format.parse() == Ok(FORMAT) => Some(LedgerRecord::Ledger {
@@ -249,7 +264,7 @@ mod tests {
         records.iter().map(LedgerRecord::line).collect::<String>().into_bytes()
     }
 
-    /// Two runs, three writes, the last to `b`.
+    /// Returns a ledger with two runs and three writes, the last of them to `b`.
     fn ledger() -> Vec<u8> {
         let header = LedgerRecord::Ledger { id: 0xab, cluster: CLUSTER };
         lines(&[
@@ -290,6 +305,7 @@ mod tests {
                 "{torn} bytes are missing"
             );
         }
+
         let zeros = [&intact[..], &[0; 30]].concat();
         assert_eq!(LedgerContents::parse(&zeros).unwrap().unwrap().acknowledged, 3);
     }
@@ -307,6 +323,7 @@ mod tests {
             let found = LedgerContents::parse(&damaged).unwrap_err();
             assert_eq!(found == LedgerDamage::NoLedger, at < first, "byte {at}: {found:?}");
         }
+
         let long_tail = [&intact[..], &[0; LINE_BYTES + 1]].concat();
         assert_eq!(LedgerContents::parse(&long_tail), Err(LedgerDamage::Line(7)));
         let missing_line = [&intact[..first], &intact[first + LedgerRecord::Run(1).line().len()..]].concat();
@@ -320,10 +337,12 @@ mod tests {
         let path = dir.path().join("ledger");
         let torn = ledger().len() - 5;
         fs::write(&path, &ledger()[..torn]).unwrap();
+
         let (mut ledger, history) = Ledger::open(&path).unwrap();
         assert_eq!(history.unwrap().acknowledged, 2);
         let Err(error) = Ledger::open(&path) else { panic!("two write to it") };
         assert!(error.message.contains("still writing"), "{error}");
+
         ledger.write(&LedgerRecord::Run(3)).unwrap();
         drop(ledger);
         let history = LedgerContents::read(&path).unwrap().unwrap();

@@ -1,4 +1,4 @@
-//! Reads a key of the test completely.
+//! Reads a key of the test, and tells a lost value from one that is only out of reach.
 
 use proto::v1::Reason;
 
@@ -8,7 +8,8 @@ use crate::{
 };
 use client::{Client, Error, Kind, Sink, view::ClusterView};
 
-/// An error says nothing about the key.
+/// Reads the key's whole value. Reports it as `Broken` only if it is damaged twice, or missing twice while
+/// all members answer. An error says nothing about the key.
 pub async fn read(client: &Client, key: &str) -> Result<ReadResult, Error> {
     match read_once(client, key).await {
         // The bytes may have changed on their way.

@@ -35,7 +35,7 @@ const WRITERS: u32 = 4;
 const KEYS_PER_WRITER: u32 = 16;
 const VALUE_BYTES: usize = 500;
 const IMAGES: u32 = 8;
-/// Larger than the values that are kept in the database.
+/// The size of an image: too large to be kept in the database, so it is stored as a blob.
 const IMAGE_BYTES: usize = 96 << 10;
 const IMAGE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often to check whether there is something to report.
@@ -53,12 +53,14 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
             "run this on a machine that keeps its power, or add --here-anyway",
         ));
     }
+
     let (ledger, history) = Ledger::open(&args.ledger)?;
     if ledger.is_full() {
         let next = format!("verify it, and begin a new one: `{verify_command}`");
         return Err(Error::new(Kind::Usage, format!("the ledger {} is full", args.ledger.display()), next));
     }
     let test = Arc::new(TestRun::begin(ledger, history, settings).await?);
+
     let mut tasks = JoinSet::new();
     for writer in 0..WRITERS {
         let keys = (0..KEYS_PER_WRITER).map(|n| format!("value-{:02}", writer * KEYS_PER_WRITER + n));
@@ -69,6 +71,7 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
     let images = (0..IMAGES).map(|n| format!("image-{n}"));
     tasks.spawn(test.clone().write(test.keys(images, IMAGE_BYTES), IMAGE_INTERVAL));
     tasks.spawn(test.clone().watch_boards());
+
     console.message("writing; pull a plug. Ctrl+C ends the test");
     let result = tokio::select! {
         result = interrupted() => result,
@@ -78,6 +81,7 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
     };
     // The outcome of the writes in flight is unknown, which the next run and `verify` can handle.
     tasks.shutdown().await;
+
     test.print_summary(&verify_command, console)?;
     result?;
     match test.progress.lock().unwrap().wrong {
@@ -89,17 +93,19 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
     }
 }
 
-/// What the writers share.
+/// The state that all tasks of a run share.
 struct TestRun {
+    /// The ledger's contents at the start. Its `runs` is the number of this run.
     history: LedgerContents,
     settings: Settings,
     ledger: Mutex<Ledger>,
-    /// Replaced by a new one after a call without an answer.
+    /// The client of all writers. It is replaced after a call has failed.
     client: tokio::sync::Mutex<Client>,
     start: Instant,
     progress: Mutex<RunProgress>,
 }
 
+/// The counts and events that the run reports to the user.
 struct RunProgress {
     gaps: GapTracker,
     acknowledged: u64,
@@ -112,10 +118,15 @@ struct RunProgress {
     messages: Vec<String>,
 }
 
+/// A key of the test, as its one writer knows it.
 struct TestKey {
+    /// The key without the ledger's prefix.
     name: String,
+    /// The size of each value.
     bytes: usize,
+    /// The last acknowledged write, in this run or an earlier one.
     last: Option<AcknowledgedWrite>,
+    /// Number of writes that this run has attempted.
     count: u32,
     state: KeyState,
 }
@@ -124,13 +135,14 @@ struct TestKey {
 enum KeyState {
     /// A write may have taken effect since the last read, or may still do so.
     Unknown,
-    /// Nobody has changed the key since, unless something is wrong.
+    /// The key meets this condition, unless a write was lost or another program has changed it.
     Known(Condition),
+    /// The key did not hold what was acknowledged, and is no longer written.
     Wrong,
 }
 
 impl TestRun {
-    /// The cluster has to answer once, to show which one it is.
+    /// Connects, and records the start of a run in the ledger. A new ledger gets its header first.
     async fn begin(
         mut ledger: Ledger,
         history: Option<LedgerContents>,
@@ -138,7 +150,9 @@ impl TestRun {
     ) -> Result<TestRun, Error> {
         let client =
             connect_to_ledger_cluster(history.as_ref().map(|history| history.cluster), settings).await?;
+        // The cluster has to answer once, to show which one it is.
         client.get(b"powertest/").await?;
+
         let mut history = match history {
             Some(history) => history,
             None => {
@@ -152,6 +166,7 @@ impl TestRun {
         };
         history.runs += 1;
         ledger.write(&LedgerRecord::Run(history.runs))?;
+
         let start = Instant::now();
         let progress = RunProgress {
             gaps: GapTracker::new(start),
@@ -173,6 +188,7 @@ impl TestRun {
         })
     }
 
+    /// Prepares the keys of one writer, whose values have the size `bytes`.
     fn keys(&self, names: impl Iterator<Item = String>, bytes: usize) -> Vec<TestKey> {
         let key = |name: String| TestKey {
             last: self.history.last.get(&name).copied(),
@@ -184,10 +200,11 @@ impl TestRun {
         names.map(key).collect()
     }
 
-    /// Writes to the keys in turn. Returns only with an error that ends the test.
+    /// Writes to the keys in turn, one per `period`. Returns only with an error that ends the test.
     async fn write(self: Arc<Self>, mut keys: Vec<TestKey>, period: Duration) -> Error {
         let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             for key in &mut keys {
                 ticks.tick().await;
@@ -196,6 +213,7 @@ impl TestRun {
                 if self.is_fatal(&error) {
                     return error;
                 }
+
                 self.progress.lock().unwrap().last_error = Some(error);
                 self.reconnect(&client).await;
             }
@@ -224,10 +242,12 @@ impl TestRun {
                 }
             }
         };
+
         key.state = KeyState::Unknown;
         key.count += 1;
         let write_id = WriteId { run: self.history.runs, count: key.count };
         let value = Source::Bytes(write_id.value(&full_key, key.bytes));
+
         // A false condition says nothing about this write: an earlier attempt took effect, or something is
         // wrong. The next read shows which.
         if let Written::Done(meta) =
@@ -244,11 +264,12 @@ impl TestRun {
     /// Records an acknowledged write. A write counts only once it is in the ledger.
     fn record_write(&self, name: &str, write: AcknowledgedWrite) -> Result<(), Error> {
         let now = Instant::now();
-        // The end of the test does not interrupt this, unlike tasks that wait for the runtime.
+        // Block instead of awaiting, so that the end of the test cannot cancel the task in between.
         let is_full = tokio::task::block_in_place(|| {
             let mut ledger = self.ledger.lock().unwrap();
             ledger.write(&LedgerRecord::Done { name: name.into(), write }).map(|()| ledger.is_full())
         })?;
+
         let mut progress = self.progress.lock().unwrap();
         progress.acknowledged += 1;
         progress.ledger_is_full |= is_full;
@@ -263,8 +284,8 @@ impl TestRun {
         Ok(())
     }
 
-    /// Whether the error ends the test. A user who was admitted once is admitted again, so after the first
-    /// acknowledged write a refusal is only a temporary state of the boards.
+    /// Returns whether the error ends the test. A user who was admitted once is admitted again, so after the
+    /// first acknowledged write a refusal is only a temporary state of the boards.
     fn is_fatal(&self, error: &Error) -> bool {
         let is_refused = matches!(error.kind, Kind::Rejected | Kind::Usage);
         error.kind == Kind::File || is_refused && self.progress.lock().unwrap().acknowledged == 0
@@ -280,6 +301,8 @@ impl TestRun {
         }
     }
 
+    /// Queues a message whenever boards go down or recover. Never returns; the return type is that of the
+    /// writers, whose `JoinSet` it shares.
     async fn watch_boards(self: Arc<Self>) -> Error {
         let mut last = String::new();
         loop {
@@ -294,7 +317,7 @@ impl TestRun {
         }
     }
 
-    /// Reports what happens, until the ledger is full.
+    /// Prints the queued messages and updates the status line, until the ledger is full.
     async fn report(&self, console: &Console) {
         let spinner = Spinner::new(console);
         loop {
@@ -304,6 +327,7 @@ impl TestRun {
                 spinner.print_above(|| console.message(&message));
             }
             spinner.set_message(&line);
+
             if is_full {
                 spinner.print_above(|| console.message("the ledger is full"));
                 return;
@@ -311,12 +335,13 @@ impl TestRun {
         }
     }
 
-    /// The new messages, the status line, and whether the ledger is full.
+    /// Takes the queued messages, and returns them with the status line and whether the ledger is full.
     fn take_report(&self, now: Instant) -> (Vec<String>, String, bool) {
         let mut progress = self.progress.lock().unwrap();
         if progress.gaps.detect_new_gap(now) {
             progress.messages.push(format!("{}: no write is acknowledged", self.clock(now)));
         }
+
         let acknowledged = counted(progress.acknowledged, "write");
         let silence = progress
             .gaps
@@ -336,6 +361,7 @@ impl TestRun {
         let gaps = progress.gaps.count;
         let longest = progress.gaps.longest(now);
         let longest_gap_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
+
         console.json(&PowertestRun { acknowledged, gaps, longest_gap_ms, wrong: progress.wrong })?;
         console.message(&format!(
             "{} acknowledged in {}; the longest time without one was {:.1} s\nonce all boards are up and \
@@ -347,7 +373,7 @@ impl TestRun {
         Ok(())
     }
 
-    /// Minutes and seconds since the start.
+    /// Formats the time since the start as minutes and seconds.
     fn clock(&self, now: Instant) -> String {
         let seconds = now.saturating_duration_since(self.start).as_secs();
         format!("{}:{:02}", seconds / 60, seconds % 60)

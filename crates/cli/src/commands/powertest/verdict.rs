@@ -1,4 +1,4 @@
-//! Checks whether a key holds what it may hold.
+//! Compares the value of a key with its last acknowledged write. The parent module explains the rules.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use crate::commands::powertest::write_id::WriteId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AcknowledgedWrite {
     pub write_id: WriteId,
-    /// Its index in the cluster's log.
+    /// The write's index in the cluster's log.
     pub revision: u64,
 }
 
@@ -17,7 +17,7 @@ pub struct AcknowledgedWrite {
 pub enum ReadResult {
     Nothing,
     Value {
-        /// `None` if the test never wrote it.
+        /// The write that stored the value; `None` if the test never wrote this value.
         write_id: Option<WriteId>,
         revision: u64,
     },
@@ -25,9 +25,10 @@ pub enum ReadResult {
     Broken,
 }
 
+/// The verdict on a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyStatus {
-    /// The last acknowledged write, or a later one whose outcome was unknown.
+    /// The key is as the last acknowledged write left it, or holds a later write whose outcome was unknown.
     Fine,
     /// An acknowledged write is gone.
     Lost,
@@ -35,15 +36,16 @@ pub enum KeyStatus {
     Strange,
 }
 
-/// A key that does not hold what it may hold.
+/// A key that is `Lost` or `Strange`, with the evidence.
 pub struct KeyMismatch {
     pub key: String,
     pub verdict: KeyStatus,
+    /// The last acknowledged write to the key, if there is one.
     pub last: Option<AcknowledgedWrite>,
     pub found: ReadResult,
 }
 
-/// `last` is the last acknowledged write to the key, if there is one.
+/// Judges the result of a read against `last`, the last acknowledged write to the key, if there is one.
 pub fn check_key(last: Option<AcknowledgedWrite>, found: ReadResult) -> KeyStatus {
     match (last, found) {
         (None, ReadResult::Nothing) | (None, ReadResult::Value { write_id: Some(_), .. }) => KeyStatus::Fine,
@@ -67,12 +69,14 @@ impl fmt::Display for KeyMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = if self.verdict == KeyStatus::Lost { "a write is lost" } else { "somebody else wrote" };
         write!(f, "{}: {what}: ", self.key)?;
+
         match self.last {
             Some(last) => {
                 write!(f, "write {} was acknowledged (revision {}), ", last.write_id, last.revision)?
             }
             None => f.write_str("no write was acknowledged, ")?,
         }
+
         match self.found {
             ReadResult::Nothing => f.write_str("there is no such key"),
             ReadResult::Value { write_id: Some(write_id), revision } => {

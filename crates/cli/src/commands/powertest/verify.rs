@@ -1,7 +1,7 @@
 //! `powertest verify`: checks whether everything acknowledged is still there.
 //!
-//! It may run while `run` still writes, because writes made meanwhile belong to later turns. If no node
-//! answers in time, this says nothing about a loss.
+//! It may run while `run` still writes, because writes made meanwhile have larger ids, which are accepted. If
+//! no node answers in time, this says nothing about a loss.
 
 use tokio::task::JoinSet;
 
@@ -26,7 +26,7 @@ use crate::{
 use client::{Client, Error, Kind};
 use proto::v1::Reason;
 
-/// Keys read at a time; a blob of each may be in memory.
+/// How many keys are read at a time. A blob of each may be in memory.
 const CONCURRENT_READS: usize = 8;
 
 pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -39,6 +39,7 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
             next,
         ));
     };
+
     // The lock ensures that no run writes while keys are deleted.
     let locked_ledger = args.delete.then(|| Ledger::open(&args.ledger)).transpose()?;
     let client =
@@ -49,6 +50,7 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
     {
         return Err(explain_no_answer(error));
     }
+
     let acknowledged = history.acknowledged;
     let keys = history.last.len();
     console.json(&VerifyReport { acknowledged, keys, wrong: wrong.iter().map(as_json).collect() })?;
@@ -64,11 +66,13 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
         return Err(Error::new(Kind::Verification, message, next));
     }
     console.message(&format!("{}, none lost", counted(history.acknowledged, "acknowledged write")));
+
     let Some(ledger) = locked_ledger else { return Ok(Exit::Done) };
     // The ledger is deleted first: after the first deleted key, it would report a loss.
     std::fs::remove_file(&args.ledger)
         .map_err(|error| Error::file(format!("cannot delete {shown}"), error))?;
     drop(ledger);
+
     let prefix = history.prefix();
     delete_prefix(&client, prefix.as_bytes(), true, console).await.map_err(|error| {
         let next = format!("`rusty-kv delete --prefix {prefix} --yes` deletes what is left of the test");
@@ -76,13 +80,14 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
     })
 }
 
-/// Returns the wrong keys, and why some keys could not be read. A blob that is on no board in reach does
-/// not hide the loss of another key.
+/// Reads the keys of the ledger. Returns the wrong ones, sorted, and the first error of a read. A blob that
+/// is on no board in reach does not hide the loss of another key.
 async fn compare(client: &Client, history: &LedgerContents) -> (Vec<KeyMismatch>, Option<Error>) {
     let mut reads = JoinSet::new();
     let mut wrong = Vec::new();
     let mut read_error = None;
     let mut waiting = history.last.iter();
+
     loop {
         while reads.len() < CONCURRENT_READS
             && let Some((name, last)) = waiting.next()
@@ -92,6 +97,7 @@ async fn compare(client: &Client, history: &LedgerContents) -> (Vec<KeyMismatch>
             let last = *last;
             reads.spawn(async move { read(&client, &key).await.map(|found| (key, last, found)) });
         }
+
         let Some(read) = reads.join_next().await else { break };
         let (key, last, found) = match read.expect("a read does not panic") {
             Ok(read) => read,
@@ -104,11 +110,13 @@ async fn compare(client: &Client, history: &LedgerContents) -> (Vec<KeyMismatch>
                 continue;
             }
         };
+
         let verdict = check_key(Some(last), found);
         if verdict != KeyStatus::Fine {
             wrong.push(KeyMismatch { key, verdict, last: Some(last), found });
         }
     }
+
     wrong.sort_by(|a, b| a.key.cmp(&b.key));
     (wrong, read_error)
 }
@@ -126,6 +134,7 @@ fn as_json(wrong: &KeyMismatch) -> WrongKey {
     }
 }
 
+/// Adds to a `NotExecuted` error that it proves no loss. Returns other errors unchanged.
 fn explain_no_answer(error: Error) -> Error {
     if error.kind != Kind::NotExecuted {
         return error;

@@ -17,7 +17,7 @@ pub struct WriteId {
 }
 
 impl WriteId {
-    /// The value that this write stores under `key`. `len` must be larger than the first line.
+    /// Returns the value that this write stores under `key`. `len` must be larger than the first line.
     pub fn value(self, key: &str, len: usize) -> Bytes {
         let first_line = self.first_line(key);
         let mut value = vec![0; len];
@@ -31,7 +31,7 @@ impl WriteId {
         value.into()
     }
 
-    /// The write that stored `value` under `key`; `None` if the test never wrote it.
+    /// Returns the id of the write that stored `value` under `key`, or `None` if the test never wrote it.
     pub fn of(key: &str, value: &[u8]) -> Option<WriteId> {
         let end = value.iter().position(|byte| *byte == b'\n')?;
         let write_id: WriteId = str::from_utf8(&value[..end]).ok()?.rsplit(' ').next()?.parse().ok()?;
@@ -78,6 +78,7 @@ mod tests {
     fn what_the_test_never_wrote_has_no_turn() {
         let value = WRITE_ID.value("a/b", 100);
         assert_eq!(WriteId::of("a/c", &value), None, "written to another key");
+
         let mut flipped = value.to_vec();
         flipped[99] ^= 1;
         for strange in [

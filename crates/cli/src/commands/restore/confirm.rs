@@ -1,5 +1,5 @@
-//! Asks before `--overwrite` replaces anything. The question names the folders, because the prefix `photos/rome` also
-//! matches `photos/rome-edited/`.
+//! Asks before `--overwrite` replaces anything. The question names the folders, because the prefix
+//! `photos/rome` also matches `photos/rome-edited/`.
 
 use std::io::{IsTerminal as _, stderr, stdin};
 
@@ -12,10 +12,10 @@ use crate::{
     terminal::{console::Console, escape::escape, prompt::ask_yes_no, text::counted},
 };
 
-/// Folders and files that the question names.
+/// The most folders and files that the question names.
 const NAMED_MAX: usize = 10;
 
-/// The keys that a preview would replace.
+/// Collects, during a preview, the keys that the restore would replace.
 pub struct Replacements<'a> {
     prefix: &'a [u8],
     files: u64,
@@ -23,7 +23,8 @@ pub struct Replacements<'a> {
     named: Vec<(Vec<u8>, u64)>,
 }
 
-/// Scripts are not asked, including those that only hide the question.
+/// Returns whether the user has to confirm replacements. Scripts are not asked, including those that redirect
+/// only stderr, which would hide the question.
 pub fn must_ask(args: &Restore) -> bool {
     args.overwrite && !args.yes && !args.dry_run && stdin().is_terminal() && stderr().is_terminal()
 }
@@ -33,7 +34,8 @@ impl Replacements<'_> {
         Replacements { prefix, files: 0, named: Vec::new() }
     }
 
-    /// Yes, if there are none.
+    /// Asks the user, and returns whether to continue. Returns true without asking if nothing would be
+    /// replaced.
     pub async fn confirm(&self, console: &Console) -> Result<bool, Error> {
         let is_confirmed = self.files == 0 || ask_yes_no(&self.question()).await?;
         if !is_confirmed {
@@ -44,6 +46,7 @@ impl Replacements<'_> {
 
     fn question(&self) -> String {
         let mut text = format!("this replaces {} with different contents:\n", counted(self.files, "file"));
+
         let mut others = self.files;
         for (name, files) in &self.named {
             let count =
@@ -54,18 +57,20 @@ impl Replacements<'_> {
         if others > 0 {
             text.push_str(&format!("  and {others} more\n"));
         }
+
         text + "continue?"
     }
 }
 
 impl OutcomeSink for Replacements<'_> {
-    /// The restore itself reports these.
+    /// Ignores the outcome, which the restore itself reports later.
     fn add(&mut self, _: RestoreOutcome<'_>) {}
 
     fn would_write(&mut self, key: &[u8], replaces: bool) -> Result<(), Error> {
         if !replaces {
             return Ok(());
         }
+
         self.files += 1;
         let name = folders_of(key, self.prefix).next().unwrap_or(key);
         if let Some((_, files)) = self.named.last_mut().filter(|(last, _)| last == name) {

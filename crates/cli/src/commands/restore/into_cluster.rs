@@ -14,6 +14,7 @@ use super::{
 use crate::terminal::backup_progress::on_terminal;
 
 impl RestoreRun<'_> {
+    /// Restores into the cluster, after asking the user if that is needed. A dry run only lists the changes.
     pub(super) async fn write_to_cluster(&mut self, client: &Client) -> Result<RestoreEnd, Error> {
         let mut restorer = Restorer {
             client,
@@ -25,11 +26,13 @@ impl RestoreRun<'_> {
             dry_run: self.args.dry_run,
             progress: on_terminal(self.console, &self.bar),
         };
+
         if self.args.dry_run {
             restorer.buckets(&mut self.tally()).await?;
             restorer.preview(&mut self.tally()).await?;
             return Ok(RestoreEnd::Finished);
         }
+
         if must_ask(self.args) {
             let mut replacements = Replacements::below(self.prefix);
             restorer.preview(&mut replacements).await?;
@@ -37,12 +40,14 @@ impl RestoreRun<'_> {
                 return Ok(RestoreEnd::Declined);
             }
         }
+
         self.begin_writing();
         restorer.progress = on_terminal(self.console, &self.bar);
         self.write_all(&restorer).await?;
         Ok(RestoreEnd::Finished)
     }
 
+    /// Restores the keys and all other records of the backup. The order matters.
     async fn write_all(&mut self, restorer: &Restorer<'_>) -> Result<(), Error> {
         let plan = self.plan;
         let target = RestoreTarget {
@@ -52,16 +57,19 @@ impl RestoreRun<'_> {
             overwrite: self.args.overwrite,
             progress: &*restorer.progress,
         };
+
         restorer.buckets(&mut self.tally()).await?;
         self.is_other_cluster = !target.is_same_cluster();
         plan.cors.restore(&target).await?;
-        // Before the keys, which a revoked login must not read.
+
+        // Logins come before the keys, which a revoked login must not read.
         plan.logins.restore(&target).await?;
-        // Before the keys: a program that finds its data again may take a lock at once.
+        // So do the fencing numbers: a program that finds its data again may take a lock at once.
         let has_fences = match fence::raise(&plan.manifest, &target).await {
             Err(error) if is_unsupported(&error) => false,
             result => result.map(|()| true)?,
         };
+
         if self.args.access_keys {
             self.access_keys = plan.access_keys.restore(&target).await?;
         }
@@ -71,14 +79,19 @@ impl RestoreRun<'_> {
                 plan.known_until
             ));
         }
+
         restorer.keys(&mut self.tally()).await?;
         self.bar.clear();
+
         self.cameras = plan.cameras.restore(&target).await?;
-        // Only on request: the heartbeats of a trial restore would hide the death of the real cluster.
+        // Receivers are restored only on request: the heartbeats of a trial restore would hide the death of
+        // the real cluster.
         if self.args.access_keys {
             self.receivers = plan.receivers.restore(&target).await?;
         }
-        // A cluster that has just formed may have reached its feature level meanwhile.
+
+        // Try the fencing numbers again: a cluster that has just formed may have reached its feature level
+        // meanwhile.
         if !has_fences {
             let result = fence::raise(&plan.manifest, &target).await;
             target.if_supported(result, "the fencing numbers of locks may be lower than before")?;

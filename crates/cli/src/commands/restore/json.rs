@@ -2,16 +2,17 @@
 
 use serde::Serialize;
 
-/// What has come back from a backup. Keys that stay are named on stderr.
+/// The summary of a restore. The keys that were kept are named on stderr.
 #[derive(Serialize)]
 pub struct RestoreReport {
     /// `done`, or `incomplete` if keys stay as they are, were skipped or failed.
     pub result: &'static str,
+    /// Keys that were restored.
     pub keys: u64,
     pub bytes: u64,
-    /// Keys that had the same bytes.
+    /// Keys that already had the backup's value.
     pub unchanged: u64,
-    /// Keys that have other bytes, and stay.
+    /// Keys that have a different value, which was not replaced.
     pub kept: u64,
     /// Keys that were skipped because their bucket would delete newer ones for them.
     pub too_old: u64,
@@ -25,7 +26,7 @@ pub struct RestoreReport {
     /// The `cluster set` command for the settings in the backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings_command: Option<String>,
-    /// What new boards still lack, in words.
+    /// The things that the owner still has to set up on new boards, as text for people.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub set_up_again: Vec<&'static str>,
 }

@@ -32,18 +32,22 @@ struct RestoreRun<'a> {
     plan: &'a RestorePlan,
     prefix: &'a [u8],
     console: &'a Console,
-    /// Hidden until the question is answered.
+    /// The progress bar. It is hidden until writing begins, so that it does not disturb the confirmation.
     bar: FilesBar,
     started_at: Instant,
     report: TransferReport,
+    /// Number of access keys that were restored. The next two fields count likewise.
     access_keys: u64,
     cameras: u64,
     receivers: u64,
+    /// Whether the target is another cluster than the one that the backup was made of.
     is_other_cluster: bool,
 }
 
+/// How a restore has ended without an error.
 enum RestoreEnd {
     Finished,
+    /// The user did not confirm the replacements, so nothing was changed.
     Declined,
 }
 
@@ -54,6 +58,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let plan = spawn_blocking(move || RestorePlan::read(&dir, args.number, &owned_prefix));
     let plan = plan.await.expect("reading files does not panic")?;
     warn_of_gaps(&plan, console);
+
     let mut run = RestoreRun {
         args: &args,
         plan: &plan,
@@ -67,11 +72,13 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         receivers: 0,
         is_other_cluster: false,
     };
+
     if let Some(folder) = &args.to {
         let result = unless_interrupted(run.write_to_folder(folder)).await?;
         run.bar.clear();
         return run.conclude(result);
     }
+
     for newer in &plan.unreadable {
         console.warn(&format!(
             "backup {newer} cannot be read, so keys, logins and cameras that were revoked or removed before it may come back"
@@ -81,6 +88,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let client = with_transfer_timeout(connect(settings).await?);
     let result = unless_interrupted(run.write_to_cluster(&client)).await?;
     run.bar.clear();
+
     if run.report.too_old > 0 {
         run.report.warn_of_old(console);
     }
@@ -89,6 +97,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
 }
 
 impl RestoreRun<'_> {
+    /// Writes the keys as plain files into `folder`, after asking the user if that is needed.
     async fn write_to_folder(&mut self, folder: &Path) -> Result<RestoreEnd, Error> {
         let exporter = Exporter::open(self.plan, self.prefix, folder, self.args.overwrite)?;
         if must_ask(self.args) {
@@ -98,22 +107,25 @@ impl RestoreRun<'_> {
                 return Ok(RestoreEnd::Declined);
             }
         }
+
         self.begin_writing();
         exporter.write(&*on_terminal(self.console, &self.bar), &mut self.tally()).await?;
         Ok(RestoreEnd::Finished)
     }
 
+    /// Shows the progress bar and restarts the clock, so that the rate leaves out the wait for the user.
     fn begin_writing(&mut self) {
         self.bar = FilesBar::new(self.console);
         self.started_at = Instant::now();
     }
 
+    /// Returns a sink that counts outcomes in this run's report.
     fn tally(&mut self) -> RestoreTally<'_> {
         RestoreTally { report: &mut self.report, console: self.console, bar: &self.bar }
     }
 }
 
-/// Says what the chosen backup lacks.
+/// Warns of each way in which the chosen backup may lack data.
 fn warn_of_gaps(plan: &RestorePlan, console: &Console) {
     let RestorePlan { number, manifest, .. } = plan;
     if let Some(stale) = &manifest.stale {
@@ -127,6 +139,7 @@ fn warn_of_gaps(plan: &RestorePlan, console: &Console) {
             "backup {later} is stale, and may have newer files; --number {later} restores it"
         ));
     }
+
     for bucket in &manifest.trimmed {
         let bucket = escape(bucket.as_bytes());
         console.warn(&format!("backup {number} gave up the bucket {bucket} when its disk was full"));

@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl RestoreRun<'_> {
-    /// `ended` is `None` if the command was interrupted.
+    /// Prints how the restore has ended, and returns the exit code. `result` is `None` if it was interrupted.
     pub(super) fn conclude(mut self, result: Option<Result<RestoreEnd, Error>>) -> Result<Exit, Error> {
         let unfinished = format!("{}\nrun the same command again to resume", self.summary());
         match result {
@@ -33,6 +33,7 @@ impl RestoreRun<'_> {
         }
     }
 
+    /// Reports a restore that ran to its end, with the steps that are left to the user.
     fn finish(mut self) -> Result<Exit, Error> {
         let RestoreRun { console, report, prefix, .. } = &self;
         let RestorePlan { repository, number, manifest, older, .. } = self.plan;
@@ -40,6 +41,7 @@ impl RestoreRun<'_> {
             older.iter().map(|older| hint(older, *number, repository, &self.scope())).collect();
         let json_report = self.to_json();
         console.json(&json_report)?;
+
         if report.is_empty() && !prefix.is_empty() {
             let text = format!(
                 "backup {number} has no key that begins with \"{}\"{}",
@@ -48,6 +50,7 @@ impl RestoreRun<'_> {
             );
             return Ok(console.no("absent", &[vec![text], hints].concat().join("\n  ")));
         }
+
         console.message(&self.summary());
         if !json_report.set_up_again.is_empty() {
             let steps = json_report.set_up_again.join("\n  - ");
@@ -58,15 +61,18 @@ impl RestoreRun<'_> {
                 "a restore changes no settings; if the cameras are to use this cluster, run:\n  {command}"
             ));
         }
+
         // Some keys are deleted every day. Only a large loss is worth a warning.
         let keys = report.done.files + report.unchanged.files + report.kept + report.too_old;
         let is_urgent = !manifest.is_complete() || older.iter().any(|older| older.keys > keys);
         for hint in &hints {
             if is_urgent { console.warn(hint) } else { console.message(hint) }
         }
+
         self.report.exit()
     }
 
+    /// Describes what has been restored so far.
     fn summary(&self) -> String {
         let RestoreRun { args, plan, report, .. } = self;
         let action = match &args.to {
@@ -84,6 +90,7 @@ impl RestoreRun<'_> {
         if report.done.bytes > 0 && !args.dry_run {
             text.push_str(&format!(", {}", rate(report.done.bytes, self.started_at.elapsed())));
         }
+
         let mut add = |count: u64, what: &str| {
             if count > 0 {
                 text.push_str(&format!("; {count} {what}"));
@@ -94,7 +101,9 @@ impl RestoreRun<'_> {
         add(report.too_old, "too old for their bucket");
         add(report.failed, "failed (see above)");
         text.push_str(&self.other_records());
-        // Otherwise a user who restores onto new boards only notices when the cameras fail.
+
+        // Mention the secrets that were left out, or a user who restores onto new boards only notices when
+        // the cameras fail.
         let secrets = [
             (plan.access_keys.records.len(), "access key"),
             (plan.receivers.records.len(), "notification receiver"),
@@ -107,12 +116,15 @@ impl RestoreRun<'_> {
         if !args.access_keys && self.is_whole_cluster() && !secrets.is_empty() {
             text.push_str(&format!("\n--access-keys also restores {}", secrets.join(" and ")));
         }
+
         if args.dry_run {
             text.push_str("\nthis dry run changed nothing, and compared only keys and buckets");
         }
         text
     }
 
+    /// Returns the counts of the restored records other than keys, each after a semicolon. Empty if there are
+    /// none.
     fn other_records(&self) -> String {
         let others = [
             (self.cameras, "camera", "restored"),
@@ -123,11 +135,12 @@ impl RestoreRun<'_> {
         others.map(|(count, noun, what)| format!("; {} {what}", counted(count, noun))).collect()
     }
 
+    /// Returns whether this restores the whole backup into a cluster, rather than a prefix or into a folder.
     fn is_whole_cluster(&self) -> bool {
         self.prefix.is_empty() && self.args.to.is_none()
     }
 
-    /// The options that a suggested restore shares with this one.
+    /// Returns the options that a suggested restore shares with this one, each after a space.
     fn scope(&self) -> String {
         let mut options = String::new();
         if !self.prefix.is_empty() {
@@ -143,6 +156,7 @@ impl RestoreRun<'_> {
         let RestoreRun { args, plan, report, .. } = self;
         let settings = if self.is_whole_cluster() { plan.manifest.settings.as_ref() } else { None };
         let is_on_new_boards = self.is_other_cluster && self.is_whole_cluster();
+
         RestoreReport {
             result: if report.kept + report.too_old + report.failed == 0 { "done" } else { "incomplete" },
             keys: report.done.files,
@@ -163,7 +177,7 @@ impl RestoreRun<'_> {
     }
 }
 
-/// How to get keys that the chosen backup lacks.
+/// Suggests the command that restores the keys which an older backup has, and the chosen one lacks.
 fn hint(older: &OlderBackup, chosen: u64, repository: &Repository, scope: &str) -> String {
     format!(
         "backup {} from {} has {} that backup {chosen} lacks: `{program} restore {} --number {}{scope}`",

@@ -13,6 +13,7 @@ use crate::{
     terminal::{console::Console, escape::escape, files_bar::FilesBar},
 };
 
+/// The sink for a restore's outcomes. In a dry run, it also prints each key that would be written.
 pub struct RestoreTally<'a> {
     pub report: &'a mut TransferReport,
     pub console: &'a Console,

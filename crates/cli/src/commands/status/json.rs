@@ -13,7 +13,7 @@ pub struct Status {
     pub cluster_id: Option<String>,
     /// `healthy`, `degraded` or `unavailable`.
     pub verdict: &'static str,
-    /// Sentences for people.
+    /// Why the cluster is not healthy, in sentences for people.
     pub why: Vec<String>,
     /// How many more voters may fail; absent when unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -27,7 +27,9 @@ pub struct Status {
     /// keys need 1.
     pub feature_level: u32,
     pub members: Vec<Member>,
+    /// Nodes that belong to no cluster.
     pub pending: Vec<PendingNode>,
+    /// Problems that do not change the verdict.
     pub warnings: Vec<String>,
     pub waits: Vec<String>,
     /// The membership change in progress, as text for people.
@@ -47,6 +49,7 @@ impl From<&ClusterView> for Status {
             Verdict::Degraded { can_lose, why } => ("degraded", why.clone(), Some(*can_lose)),
             Verdict::Unavailable { why } => ("unavailable", why.clone(), None),
         };
+
         Status {
             cluster_name: view.name.clone(),
             cluster_id: view.id.map(|id| id.to_string()),

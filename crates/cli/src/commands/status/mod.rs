@@ -1,7 +1,8 @@
-//! `status`: every member, reachable or not, and one verdict.
+//! `status`: shows every member, reachable or not, and one verdict on the cluster.
 //!
 //! On a terminal the members are sorted by name, and the text fits its width. A pipe gets all columns and
-//! unwrapped lines, in the order of the ids, because scripts read them. For them it also keeps the raw `FREE`.
+//! unwrapped lines, in the order of the ids, because scripts read them. It also gets the raw `FREE` space,
+//! where a terminal shows the `AVAILABLE` space.
 
 mod json;
 
@@ -30,7 +31,7 @@ use client::{
 };
 
 const HEAD: [&str; 9] = ["NAME", "ID", "ADDRESS", "ROLE", "LAG", "FREE", "CONTACT", "VERSION", "HASH@INDEX"];
-/// The columns that a narrow terminal goes without, the least useful first.
+/// The columns that are dropped on a narrow terminal, the least useful first.
 const OPTIONAL: [&str; 5] = ["HASH@INDEX", "ID", "VERSION", "LAG", "ADDRESS"];
 /// Maximum number of keys shown with a lost blob.
 const LOST_KEYS_SHOWN: usize = 3;
@@ -52,13 +53,15 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
         }
         result => result?,
     };
+
     let mut view = ClusterView::of(&survey);
-    // For a board that belongs to no cluster, no other node would know more.
+    // A board that belongs to no cluster needs no caveat, because no other node would know more.
     if view.id.is_some() {
         view.warnings.extend(caveat.map(|caveat| caveat.describe(&view)));
     }
     let listed = alerts::fetch_best_effort(client.as_ref(), &survey, settings).await;
     view.verdict = alerts::with_outcomes(view.verdict, listed.as_ref().map_or(&[], |listed| &listed.alerts));
+
     let printed = if console.is_json() {
         console.object(&json::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })
     } else {
@@ -70,6 +73,7 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
         let text = report(&view, console.colours(), width) + &alerts::report(&listed.unwrap_or_default());
         console.text(&text)
     };
+
     if !args.check {
         return printed.map(|()| Exit::Done);
     }
@@ -80,14 +84,15 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
     }
 }
 
-/// `width` is that of the terminal, if there is one.
+/// Formats the verdict, its reasons and the details. `width` is that of the terminal, or `None` for a pipe.
 fn report(view: &ClusterView, colours: bool, width: Option<usize>) -> String {
     let id = view.id.map(|id| format!(" ({})", id.short())).unwrap_or_default();
-    // The exit code of `--check` is about the boards. What is lost has its own words, in the first line.
+    // The exit code of `--check` is about the boards, so the first line mentions lost blobs separately.
     let lost_note = match view.lost.len() {
         0 => String::new(),
         blobs => format!(", but {}", lost_blobs::counted(blobs)),
     };
+
     let mut text =
         format!("cluster {}{id}: {}{lost_note}\n", clean(&view.name), verdict(&view.verdict, colours));
     if let Verdict::Degraded { why, .. } | Verdict::Unavailable { why } = &view.verdict {
@@ -96,6 +101,7 @@ fn report(view: &ClusterView, colours: bool, width: Option<usize>) -> String {
     text + &details(view, width)
 }
 
+/// Formats the table of members, followed by the changes in progress and the warnings.
 fn details(view: &ClusterView, width: Option<usize>) -> String {
     let mut text = String::new();
     if !view.members.is_empty() {
@@ -110,6 +116,7 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
         };
     }
     text += &failover::status_lines(view);
+
     for node in &view.pending {
         text += &format!(
             "{}: {} ({}) at {}: {}\n",
@@ -120,6 +127,7 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
             clean(&node.why)
         );
     }
+
     if let Some(change) = &view.change {
         text += &format!("membership change in progress: {}\n", clean(change));
     }
@@ -132,10 +140,12 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
         };
         text += &format!("{} {becomes}{catch_up}\n", clean(&member.label));
     }
+
     let is_pending = |node_id| view.pending.iter().any(|node| node.node_id == node_id);
     for wait in view.waits.iter().filter(|wait| !is_pending(wait.node_id)) {
         text += &format!("{}\n", clean(&wait.text));
     }
+
     for member in &view.members {
         if let Some(usage) = member.status.as_ref().and_then(|status| status.disk_usage) {
             let label = clean(&member.label);
@@ -154,28 +164,31 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
     text
 }
 
-/// What fills a disk.
+/// Describes how the used space of a disk divides between the store and other files.
 pub fn disk_usage(DiskUsage { store_bytes, other_bytes }: DiskUsage) -> String {
     format!("other files take {} and the store {}", size(other_bytes), size(store_bytes))
 }
 
-/// Names an upload in parts that is not complete.
+/// Names a multipart upload that is not complete.
 pub fn describe_unfinished_upload(upload: &UploadView) -> String {
     format!("the unfinished upload {} of {}", upload.number, escape(&upload.key))
 }
 
+/// Returns the warning about a lost blob: the keys and uploads that need it, and what to do.
 fn lost_blob_warning(lost: &LostView) -> String {
     let hash = short_hash(&lost.hash);
     let mut keys: Vec<String> = lost.keys.iter().take(LOST_KEYS_SHOWN).map(|key| escape(key)).collect();
     if lost.keys.len() > LOST_KEYS_SHOWN {
         keys.push(format!("and {} more", lost.keys.len() - LOST_KEYS_SHOWN));
     }
+
     let uploads = lost.uploads.iter().take(LOST_KEYS_SHOWN).map(describe_unfinished_upload);
     let stored = match &keys[..] {
         [] => String::new(),
         keys => format!(", stored under {}", keys.join(", ")),
     };
     let part_of: String = uploads.map(|upload| format!(", a part of {upload}")).collect();
+
     let next = if keys.is_empty() && !lost.uploads.is_empty() { NEXT_OF_UPLOAD } else { lost_blobs::NEXT };
     format!(
         "warning: no board that answers has an intact copy of the file {hash}{stored}{part_of}; if a \
@@ -187,6 +200,7 @@ fn short_hash(hash: &[u8]) -> String {
     hex::encode(&hash[..hash.len().min(4)])
 }
 
+/// Formats the verdict, in green, yellow or red if `colours` is set.
 fn verdict(verdict: &Verdict, colours: bool) -> String {
     let (colour, text) = match verdict {
         Verdict::Healthy { can_lose } => (32, format!("healthy (can lose {can_lose})")),
@@ -196,6 +210,7 @@ fn verdict(verdict: &Verdict, colours: bool) -> String {
     if colours { format!("\x1b[{colour}m{text}\x1b[0m") } else { text }
 }
 
+/// Returns a member's row as a pipe gets it, with the columns of `HEAD`.
 fn row(member: &MemberView, view: &ClusterView) -> [String; 9] {
     let none = || "-".to_string();
     let status = member.status.as_ref();
@@ -205,6 +220,7 @@ fn row(member: &MemberView, view: &ClusterView) -> [String; 9] {
         Some(_) if !member.voter => "learner".into(),
         Some(status) => json_output::role(status.role()).to_string(),
     };
+
     [
         name_or_id(&member.name, member.node_id),
         short_id(member.node_id),
@@ -220,17 +236,20 @@ fn row(member: &MemberView, view: &ClusterView) -> [String; 9] {
     ]
 }
 
-/// The row on a terminal: without the default port, with the available space, and with how long a member has been down.
+/// Returns a member's row for a terminal: without the default port, with the available space, and with how
+/// long the member has been down.
 fn terminal_row(member: &MemberView, view: &ClusterView) -> [String; 9] {
     let [_, id, address, role, lag, free, contact, version, hash] = row(member, view);
     let available = member.status.as_ref().map_or(free, |status| precise_size(status.available_bytes()));
     let address = address.strip_suffix(&format!(":{DEFAULT_PORT}")).unwrap_or(&address).to_owned();
+
     let now_ms = view.members.iter().filter_map(|member| Some(member.status.as_ref()?.clock_ms)).max();
     let contact = view.down_since_ms(member.node_id).map_or(contact, |since_ms| {
         now_ms
             .and_then(|now_ms| now_ms.checked_sub(since_ms))
             .map_or("down".into(), |ms| format!("down {}", age(ms)))
     });
+
     [clean(&member.label), id, address, role, lag, available, contact, version, hash]
 }
 
@@ -272,6 +291,7 @@ mod tests {
         };
         let view =
             ClusterView::of(&Survey { answers: vec![("10.0.0.1".parse().unwrap(), status)], silent: vec![] });
+
         assert_eq!(
             report(&view, false, None),
             "\

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use discovery::Peer;
 
 const HEADING: &str = "A new board without SSH";
-/// Each option names them all, because clap drops a requirement that conflicts with a given option.
+/// The options of `token new` that do not apply to a cloud-init token. Each option below must name them all,
+/// because clap drops a requirement that conflicts with a given option.
 const CONFLICTING_OPTIONS: [&str; 5] = ["client", "name", "role", "prefix", "uses"];
 const URL_BYTES: usize = 1024;
 const HOSTNAME_BYTES: usize = 63;
@@ -35,13 +36,15 @@ pub struct CloudInit {
     pub join_addr: Vec<Peer>,
 }
 
-/// Returns the URL without slashes at its end.
+/// Checks that the URL of a repository is safe to put into apt's sources, and returns it without trailing
+/// slashes.
 fn parse_url(text: &str) -> Result<String, String> {
     let url = text.trim_end_matches('/');
     let Some(rest) = ["https://", "http://", "file:///"].iter().find_map(|scheme| url.strip_prefix(scheme))
     else {
         return Err("write https://HOST/PATH, http://HOST/PATH or file:///PATH".into());
     };
+
     let host = rest.split('/').next().unwrap_or_default();
     if host.is_empty() || host.starts_with(':') {
         return Err("the host is missing".into());
@@ -49,6 +52,7 @@ fn parse_url(text: &str) -> Result<String, String> {
     if host.contains('@') {
         return Err("a user name or password would be readable by everybody on the board".into());
     }
+
     // apt splits the field at spaces, replaces `$(ARCH)`, and appends paths, which rules out a query.
     if let Some(bad) = url.chars().find(|c| !c.is_ascii_alphanumeric() && !"-._~:/%+=,@[]".contains(*c)) {
         return Err(format!("{bad:?} must be percent-encoded"));
@@ -59,6 +63,7 @@ fn parse_url(text: &str) -> Result<String, String> {
     if [".sources", ".asc", ".deb"].iter().any(|extension| url.ends_with(extension)) && rest != host {
         return Err("name the directory that contains rusty-kv.sources, not a file".into());
     }
+
     Ok(url.into())
 }
 
@@ -81,6 +86,7 @@ mod tests {
         for good in ["https://a.github.io/rusty-kv", "http://[fd00::1]:8000/a%20b", "file:///boot/apt"] {
             assert_eq!(parse_url(&format!("{good}/")).as_deref(), Ok(good));
         }
+
         let long = format!("http://a/{}", "b".repeat(URL_BYTES));
         let incomplete = ["", "pi1:8000", "ftp://a", "http://", "http:///a", "http://:80", "file://a"];
         let unsafe_for_apt = ["http://a b", "http://a\nTrusted: yes", "http://a/$(ARCH)", "http://a/?b"];
@@ -104,6 +110,7 @@ mod tests {
             let line = format!("rusty-kv token new {options}");
             crate::command().try_get_matches_from(line.split(' ')).is_ok()
         };
+
         assert!(parses("--client --role read --uses 2"));
         assert!(parses("--cloud-init --repo http://a --ttl 1h --hostname pi4 --join-addr pi1,pi2:7"));
         for bad in ["--cloud-init", "--repo http://a", "--hostname pi4", "--client --repo-key a"] {
