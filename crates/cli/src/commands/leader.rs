@@ -44,17 +44,17 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
     let client = connect(settings).await?;
     let deadline = Instant::now() + client.options.timeout;
     let view = wait_for_leader(&client, deadline).await?;
-    let before = view.leader_id;
-    let among = node_name::members(&view);
+    let old_leader = view.leader_id;
+    let members = node_name::members(&view);
     let target = match &args.node {
         None => None,
-        Some(wanted) => match find_node(wanted, &among)? {
-            None => return Ok(report_unknown_node(console, wanted, &among)),
+        Some(wanted) => match find_node(wanted, &members)? {
+            None => return Ok(report_unknown_node(console, wanted, &members)),
             Some(node) => Some(node.node_id),
         },
     };
     if let Some(target) = target {
-        if before == Some(target) {
+        if old_leader == Some(target) {
             return report_leader(&view, "unchanged", "leads already", console);
         }
         if view.member(target).is_some_and(|member| !member.voter) {
@@ -66,14 +66,14 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
             ));
         }
     }
-    if !view.voters().any(|voter| before != Some(voter.node_id)) {
+    if !view.voters().any(|voter| old_leader != Some(voter.node_id)) {
         return Err(Error::new(
             Kind::NotExecuted,
             "there is no other voter",
             "add one first: rusty-kv member add NODE",
         ));
     }
-    let unknown = match client.transfer_leader(target).await {
+    let unknown_outcome = match client.transfer_leader(target).await {
         Ok(_) => None,
         // The new leader will show whether the transfer took place.
         Err(error) if error.kind == Kind::Unknown => Some(error),
@@ -81,20 +81,22 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
     };
     let mut requested_at = Instant::now();
     loop {
-        let past = Instant::now() >= deadline;
-        let now = wait_for_leader(&client, deadline).await;
-        if let Ok(view) = &now
-            && (view.leader_id == target || target.is_none() && view.leader_id != before)
+        let is_past_deadline = Instant::now() >= deadline;
+        let latest_view = wait_for_leader(&client, deadline).await;
+        if let Ok(view) = &latest_view
+            && (view.leader_id == target || target.is_none() && view.leader_id != old_leader)
         {
             return report_leader(view, "done", "leads now", console);
         }
-        if past {
-            return Err(unknown.unwrap_or_else(|| match now {
+        if is_past_deadline {
+            return Err(unknown_outcome.unwrap_or_else(|| match latest_view {
                 Ok(view) => still_leader_error(&view),
                 Err(error) => error,
             }));
         }
-        if requested_at.elapsed() >= RETRY_INTERVAL && now.is_ok_and(|view| view.leader_id == before) {
+        if requested_at.elapsed() >= RETRY_INTERVAL
+            && latest_view.is_ok_and(|view| view.leader_id == old_leader)
+        {
             // The result does not matter: the new leader shows whether the request was accepted.
             let _ = timeout(time_until(deadline), client.transfer_leader(target)).await;
             requested_at = Instant::now();

@@ -60,20 +60,20 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
         let prefix = folder_named(&client, &prefix).await?.unwrap_or(prefix);
         return list_levels(&client, &prefix, depth.get(), &after, &args, console).await;
     }
-    let mut selection = AgeFilter::of(&args.ages);
-    let mut left = args.limit.unwrap_or(u64::MAX);
+    let mut age_filter = AgeFilter::of(&args.ages);
+    let mut remaining = args.limit.unwrap_or(u64::MAX);
     // A limit counts the keys that are shown, so the node cannot know where to stop if some are left out.
-    let limit = args.limit.filter(|limit| *limit == 0 || !selection.is_needed());
+    let limit = args.limit.filter(|limit| *limit == 0 || !age_filter.is_needed());
     let mut listing = client.list(&prefix, &after, limit);
     let mut is_empty = true;
-    while left > 0
+    while remaining > 0
         && console.is_read()
         && let Some(mut page) = listing.next_page().await?
     {
         let now = listing.now();
-        page.retain(|item| selection.has(item, now));
-        page.truncate(usize::try_from(left).unwrap_or(usize::MAX));
-        left -= page.len() as u64;
+        page.retain(|item| age_filter.has(item, now));
+        page.truncate(usize::try_from(remaining).unwrap_or(usize::MAX));
+        remaining -= page.len() as u64;
         if page.is_empty() {
             continue;
         }
@@ -86,9 +86,9 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
         }
         console.data(&lines)?;
     }
-    if let Some(remark) = selection.remark() {
+    if let Some(remark) = age_filter.remark() {
         console.warn(&remark);
-    } else if is_empty && selection.is_needed() && args.limit != Some(0) {
+    } else if is_empty && age_filter.is_needed() && args.limit != Some(0) {
         console.message("no key has this age");
     } else if is_empty && args.limit != Some(0) {
         console.message(&no_keys_message(&prefix, !after.is_empty()));
@@ -179,13 +179,13 @@ fn no_keys_message(prefix: &[u8], is_after: bool) -> String {
         return if is_after { "no key comes after that one" } else { "there are no keys yet" }.into();
     }
     let after = if is_after { " and comes after that one" } else { "" };
-    let found = format!("no key begins with \"{}\"{after}", escape(prefix));
+    let message = format!("no key begins with \"{}\"{after}", escape(prefix));
     match prefix.iter().position(|byte| matches!(byte, b'*' | b'?' | b'[')) {
         Some(wildcard) => {
             let plain = String::from_utf8_lossy(&prefix[..wildcard]);
             let plain = if plain.is_empty() { String::new() } else { format!(" {}", quote(&plain)) };
-            format!("{found}; `rusty-kv list{plain}` shows all keys with this prefix, without a wildcard")
+            format!("{message}; `rusty-kv list{plain}` shows all keys with this prefix, without a wildcard")
         }
-        None => found,
+        None => message,
     }
 }

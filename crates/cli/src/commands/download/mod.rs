@@ -75,7 +75,7 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
         return download_prefix(&source, &args.key.0, folder, args.no_clobber, console).await;
     }
     if args.file.is_none() {
-        own_name(&args.key.0)?;
+        file_name_of(&args.key.0)?;
     }
     let source = ReadSource::open(args.stale, settings, console).await?;
     let key = match source.cluster() {
@@ -107,9 +107,9 @@ async fn download_key(
         };
     }
     let file = match &file {
-        Some(folder) if folder.is_dir() => folder.join(own_name(key)?),
+        Some(folder) if folder.is_dir() => folder.join(file_name_of(key)?),
         Some(file) => file.clone(),
-        None => own_name(key)?.into(),
+        None => file_name_of(key)?.into(),
     };
     if keeps_existing && file.is_file() {
         return Ok(console.no("condition_false", &format!("{} exists, and is kept", file.display())));
@@ -166,7 +166,7 @@ impl OldFile {
 }
 
 /// The last part of a key, as the name of its file.
-fn own_name(key: &[u8]) -> Result<&Path, Error> {
+fn file_name_of(key: &[u8]) -> Result<&Path, Error> {
     match last_part(key) {
         b"" | b"." | b".." => {
             let message = format!("{} does not end with the name of a file", escape(key));
@@ -184,11 +184,12 @@ async fn download_prefix(
     console: &Console,
 ) -> Result<Exit, Error> {
     let mut listing = source.list(prefix);
-    let Some(first) = listing.next_page().await? else {
+    let Some(first_page) = listing.next_page().await? else {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
     };
     // A key may end in a slash and be a value like any other.
-    if first.len() == 1 && first[0].key == prefix && first[0].meta.size > 0 && !folder.is_dir() {
+    if first_page.len() == 1 && first_page[0].key == prefix && first_page[0].meta.size > 0 && !folder.is_dir()
+    {
         return download_key(source, prefix, Some(folder.into()), keeps_existing, console).await;
     }
     if folder.exists() && !folder.is_dir() {
@@ -197,23 +198,23 @@ async fn download_prefix(
         return Err(download_args.no_folder(folder).await);
     }
     mounts::check_listed(folder)?;
-    let is_new = !folder.exists();
+    let is_new_folder = !folder.exists();
     let bar = FilesBar::new(console);
     if bar.is_shown()
         && let Some(client) = source.cluster()
     {
-        tokio::spawn(count(client.clone(), prefix.to_vec(), bar.clone()));
+        tokio::spawn(count_for_bar(client.clone(), prefix.to_vec(), bar.clone()));
     }
     let mut tasks = FetchTasks::new();
     let mut report = TransferReport::default();
     let fetcher = FolderFetcher { source, prefix, path: folder, keeps_existing, console, bar: &bar };
-    let ended = unless_interrupted(fetcher.fetch(first, listing, &mut tasks, &mut report)).await?;
+    let outcome = unless_interrupted(fetcher.fetch(first_page, listing, &mut tasks, &mut report)).await?;
     // What is half written is removed.
     let _best_effort = timeout(CLEANUP_TIMEOUT, tasks.shutdown()).await;
     bar.clear();
-    let exit = conclude(ended, report, &TransferAction::Fetched(folder), console)?;
+    let exit = conclude(outcome, report, &TransferAction::Fetched(folder), console)?;
     let file = folder.join(folder.file_name().unwrap_or_default());
-    if is_new && file.is_file() {
+    if is_new_folder && file.is_file() {
         console.message(&format!(
             "{} is in this folder, because {} means everything below it",
             file.display(),
@@ -224,7 +225,7 @@ async fn download_prefix(
 }
 
 /// Counts the keys for the bar. Without their number it shows less.
-async fn count(client: Client, prefix: Vec<u8>, bar: FilesBar) {
+async fn count_for_bar(client: Client, prefix: Vec<u8>, bar: FilesBar) {
     let mut files = 0;
     let mut bytes = 0;
     let mut listing = client.list(&prefix, b"", None);

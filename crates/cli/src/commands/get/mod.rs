@@ -80,22 +80,22 @@ async fn write_pair(
 
 /// Writes only text to a terminal, unless forced; anything to a file or a pipe.
 pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -> Result<Exit, Error> {
-    let terminal = std::io::stdout().is_terminal();
+    let is_terminal = std::io::stdout().is_terminal();
     match client.get(key).await? {
         None => Ok(report_absent(key, console)),
         Some(Value::Inline(_, value)) => {
-            if terminal && !force && !is_text(&value) {
+            if is_terminal && !force && !is_text(&value) {
                 return Err(binary_value_error(key, value.len() as u64));
             }
             console.data(&value)?;
-            if terminal && !value.ends_with(b"\n") {
+            if is_terminal && !value.ends_with(b"\n") {
                 console.data(b"\n")?;
             }
             Ok(Exit::Done)
         }
         // Nobody reads this much on a terminal, and whether it is text would show only when half of it is
         // there.
-        Some(Value::Large(meta)) if terminal && !force => Err(binary_value_error(key, meta.size)),
+        Some(Value::Large(meta)) if is_terminal && !force => Err(binary_value_error(key, meta.size)),
         Some(Value::Large(_)) => stream(client, key, console).await,
     }
 }
@@ -103,8 +103,8 @@ pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -
 /// Writes a value to stdout, whatever it is.
 pub async fn stream(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
     let mut sink = Sink::stream("stdout", File::from_std(stdout()?));
-    let found = ReadSource::Cluster(client.clone()).fetch(key, &mut sink, console).await?;
-    Ok(if found.is_some() { Exit::Done } else { report_absent(key, console) })
+    let meta = ReadSource::Cluster(client.clone()).fetch(key, &mut sink, console).await?;
+    Ok(if meta.is_some() { Exit::Done } else { report_absent(key, console) })
 }
 
 fn stdout() -> Result<std::fs::File, Error> {

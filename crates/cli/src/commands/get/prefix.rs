@@ -22,16 +22,22 @@ use crate::{
 const BUFFER_MAX_BYTES: usize = 32 << 20;
 
 pub async fn print(client: &Client, args: &Get, console: &Console) -> Result<Exit, Error> {
-    let mut printer =
-        Printer { client, args, console, buffer: ChangeBuffer::default(), has_printed: false, doubt: None };
+    let mut printer = Printer {
+        client,
+        args,
+        console,
+        buffer: ChangeBuffer::default(),
+        has_printed: false,
+        inconsistency: None,
+    };
     if let Some(obstacle) = printer.print_from_watch().await? {
-        printer.doubt = Some(obstacle);
+        printer.inconsistency = Some(obstacle);
         printer.print_one_by_one().await?;
     }
     if !printer.has_printed {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(&args.key.0))));
     }
-    if let Some(why) = printer.doubt {
+    if let Some(why) = printer.inconsistency {
         console.warn(&format!("rusty-kv: warning: these values may be from different moments: {why}"));
     }
     Ok(Exit::Done)
@@ -43,13 +49,13 @@ struct ChangeBuffer {
     changes: BTreeMap<Bytes, KeyChanged>,
     bytes: usize,
     /// The last key that has left the buffer.
-    passed: Bytes,
+    last_popped: Bytes,
 }
 
 impl ChangeBuffer {
     /// Returns false if the change comes too late.
     fn add(&mut self, change: KeyChanged) -> bool {
-        if change.key <= self.passed {
+        if change.key <= self.last_popped {
             return false;
         }
         if self.changes.get(&change.key).is_none_or(|known| known.revision < change.revision) {
@@ -66,7 +72,7 @@ impl ChangeBuffer {
         }
         let (key, change) = self.changes.pop_first()?;
         self.bytes -= memory_of(&change);
-        self.passed = key;
+        self.last_popped = key;
         Some(change)
     }
 }
@@ -83,7 +89,7 @@ struct Printer<'a> {
     buffer: ChangeBuffer,
     has_printed: bool,
     /// Why the output may not be of one revision.
-    doubt: Option<String>,
+    inconsistency: Option<String>,
 }
 
 impl Printer<'_> {
@@ -103,7 +109,7 @@ impl Printer<'_> {
                     self.print_beyond(BUFFER_MAX_BYTES).await?;
                 }
                 Ok(Watched::TooOld { .. }) => return Ok(Some("too much has changed meanwhile".into())),
-                Err(error) if may_spare_listings(&error) => return Ok(Some(error.message)),
+                Err(error) if can_fall_back_to_listing(&error) => return Ok(Some(error.message)),
                 Err(error) => return Err(error),
             }
         }
@@ -115,7 +121,7 @@ impl Printer<'_> {
         for change in changes {
             let key = change.key.clone();
             if !self.buffer.add(change) {
-                self.record_change(&key);
+                self.record_late_change(&key);
             }
         }
     }
@@ -132,7 +138,7 @@ impl Printer<'_> {
                 What::Put { meta, value: None, .. } => {
                     self.print_current(&key).await?;
                     if !matches!(self.client.get(&key).await?, Some(Value::Large(now)) if now == meta) {
-                        self.record_change(&key);
+                        self.record_late_change(&key);
                     }
                 }
                 What::Deleted(_) => {}
@@ -142,7 +148,7 @@ impl Printer<'_> {
     }
 
     async fn print_one_by_one(&mut self) -> Result<(), Error> {
-        let mut listing = self.client.list(&self.args.key.0, &self.buffer.passed, None);
+        let mut listing = self.client.list(&self.args.key.0, &self.buffer.last_popped, None);
         while let Some(page) = listing.next_page().await? {
             for item in page {
                 if !self.console.is_read() {
@@ -165,13 +171,13 @@ impl Printer<'_> {
         write_pair(self.client, key, value, self.args.force, self.console).await
     }
 
-    fn record_change(&mut self, key: &[u8]) {
-        self.doubt.get_or_insert_with(|| format!("{} has changed meanwhile", escape(key)));
+    fn record_late_change(&mut self, key: &[u8]) {
+        self.inconsistency.get_or_insert_with(|| format!("{} has changed meanwhile", escape(key)));
     }
 }
 
 /// Listings also work with old members, with a login for a part of the prefix, beside many watches, and around damage.
-fn may_spare_listings(error: &Error) -> bool {
+fn can_fall_back_to_listing(error: &Error) -> bool {
     error.kind != Kind::NotExecuted
         || matches!(
             error.reason,

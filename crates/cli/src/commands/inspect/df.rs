@@ -60,9 +60,12 @@ pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), 
     }
     view.members.sort_by_key(|member| natural_order(&member.name));
     let has_leader = survey.answers.iter().any(|(_, status)| status.leader_id != 0);
-    let trashes = match client.filter(|_| has_leader) {
-        Some(client) => trash::trashes(&client).await,
-        None => Vec::new(),
+    let trashes = if let Some(client) = client
+        && has_leader
+    {
+        trash::trashes(&client).await
+    } else {
+        Vec::new()
     };
     if console.is_json() {
         let trash_bytes = trashes.iter().map(|trash| trash.bytes).reduce(u64::saturating_add);
@@ -102,10 +105,14 @@ fn disk(member: &MemberView) -> Disk {
 fn row(member: &MemberView, has_units: bool) -> [String; 7] {
     let disk = disk(member);
     let size = |bytes: u64| if has_units { precise_size(bytes) } else { bytes.to_string() };
-    let time = |seconds: u64| match seconds / DAY_S {
-        _ if !has_units => seconds.to_string(),
-        0..2 => age(seconds * 1_000),
-        days => format!("{days} days"),
+    let time = |seconds: u64| {
+        if !has_units {
+            return seconds.to_string();
+        }
+        match seconds / DAY_S {
+            0..2 => age(seconds * 1_000),
+            days => format!("{days} days"),
+        }
     };
     let used = disk.size_bytes.zip(disk.free_bytes).map(|(size, free)| size.saturating_sub(free));
     let percent =

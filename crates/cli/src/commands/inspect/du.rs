@@ -44,7 +44,7 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
     if prefixes.is_empty() {
         prefixes.push(Vec::new());
     }
-    let mut rows = RowWriter { console, has_units: args.units.human_readable, has_heading: false };
+    let mut rows = RowWriter { console, has_units: args.units.human_readable, wrote_heading: false };
     let mut exit = Exit::Done;
     let trashes = trash::trashes(&client).await;
     for prefix in prefixes {
@@ -55,9 +55,10 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
         } else {
             rows.write(&prefix, total)?;
         }
-        let is_near = |folder: &[u8]| folder.starts_with(&prefix) || prefix.starts_with(folder);
-        let near = trashes.iter().filter(|trash| is_near(format!("{}/", trash.bucket).as_bytes()));
-        near.filter_map(trash::remark).for_each(|remark| console.message(&remark));
+        let overlaps_prefix = |folder: &[u8]| folder.starts_with(&prefix) || prefix.starts_with(folder);
+        let overlapping =
+            trashes.iter().filter(|trash| overlaps_prefix(format!("{}/", trash.bucket).as_bytes()));
+        overlapping.filter_map(trash::remark).for_each(|remark| console.message(&remark));
     }
     Ok(exit)
 }
@@ -72,21 +73,22 @@ async fn measure(
     let mut listing = client.list(prefix, b"", None);
     let mut total = KeyTotals::default();
     // The folders of the last key, the outermost first.
-    let mut open: Vec<(Vec<u8>, KeyTotals)> = Vec::new();
+    let mut open_folders: Vec<(Vec<u8>, KeyTotals)> = Vec::new();
     while rows.console.is_read()
         && let Some(page) = listing.next_page().await?
     {
         for item in &page {
-            while let Some((folder, total)) = open.pop_if(|(folder, _)| !item.key.starts_with(folder)) {
+            while let Some((folder, total)) = open_folders.pop_if(|(folder, _)| !item.key.starts_with(folder))
+            {
                 rows.write(&folder, total)?;
             }
-            let entered = folders_of(&item.key, prefix).take(depth).skip(open.len());
-            open.extend(entered.map(|folder| (folder.to_vec(), KeyTotals::default())));
-            open.iter_mut().for_each(|(_, total)| total.count(item));
+            let new_folders = folders_of(&item.key, prefix).take(depth).skip(open_folders.len());
+            open_folders.extend(new_folders.map(|folder| (folder.to_vec(), KeyTotals::default())));
+            open_folders.iter_mut().for_each(|(_, total)| total.count(item));
             total.count(item);
         }
     }
-    for (folder, total) in open.into_iter().rev() {
+    for (folder, total) in open_folders.into_iter().rev() {
         rows.write(&folder, total)?;
     }
     Ok(total)
@@ -96,7 +98,7 @@ struct RowWriter<'a> {
     console: &'a Console,
     /// Even in a pipe.
     has_units: bool,
-    has_heading: bool,
+    wrote_heading: bool,
 }
 
 impl RowWriter<'_> {
@@ -110,8 +112,8 @@ impl RowWriter<'_> {
             let size = if self.has_units { precise_size(bytes) } else { bytes.to_string() };
             return self.console.data(format!("{size}\t{keys}\t{}\n", escape_line(prefix)).as_bytes());
         }
-        let heading = if self.has_heading { "" } else { "      SIZE      KEYS  PREFIX\n" };
-        self.has_heading = true;
+        let heading = if self.wrote_heading { "" } else { "      SIZE      KEYS  PREFIX\n" };
+        self.wrote_heading = true;
         let name = if prefix.is_empty() { "(all keys)".into() } else { escape(prefix) };
         self.console.data(format!("{heading}{:>10} {keys:>9}  {name}\n", precise_size(bytes)).as_bytes())
     }

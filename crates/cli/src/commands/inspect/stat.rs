@@ -56,9 +56,10 @@ pub async fn stat(args: Stat, settings: &Settings, console: &Console) -> Result<
                 separator = "\n";
             }
             None => {
-                let hint = match is_folder(&client, &key, console).await {
-                    true => format!("; `rusty-kv du {}` shows the size of this folder", quote(&escape(&key))),
-                    false => String::new(),
+                let hint = if is_folder(&client, &key, console).await {
+                    format!("; `rusty-kv du {}` shows the size of this folder", quote(&escape(&key)))
+                } else {
+                    String::new()
                 };
                 exit = console.no("absent", &format!("there is no key {}{hint}", escape(&key)));
             }
@@ -84,10 +85,12 @@ async fn time_to_live_s(client: &Client, item: &Item, console: &Console) -> Opti
 
 fn report(item: &Item, has_units: bool) -> String {
     let bytes = item.meta.size;
-    let size = match has_units {
-        true if bytes >= 1024 => format!("{} ({bytes} bytes)", precise_size(bytes)),
-        true => counted(bytes, "byte"),
-        false => bytes.to_string(),
+    let size = if !has_units {
+        bytes.to_string()
+    } else if bytes >= 1024 {
+        format!("{} ({bytes} bytes)", precise_size(bytes))
+    } else {
+        counted(bytes, "byte")
     };
     let fields = [
         ("key:", escape(&item.key)),

@@ -63,22 +63,22 @@ pub struct AccessKey {
 }
 
 impl From<&NewAccessKey> for NewKey {
-    fn from(made: &NewAccessKey) -> NewKey {
+    fn from(new_key: &NewAccessKey) -> NewKey {
         NewKey {
-            id: made.key.id.clone(),
-            secret: made.secret.clone(),
-            role: access_role(&made.key),
-            prefix: bytes("prefix", &made.key.prefix),
+            id: new_key.key.id.clone(),
+            secret: new_key.secret.clone(),
+            role: access_role(&new_key.key),
+            prefix: bytes("prefix", &new_key.key.prefix),
         }
     }
 }
 
 impl RotatedKey {
-    pub fn new(made: &NewAccessKey, camera: Option<NewCamera>) -> RotatedKey {
+    pub fn new(new_key: &NewAccessKey, camera: Option<NewCamera>) -> RotatedKey {
         let (camera, upload_url, ftp_address) = camera
             .map(|camera| (Some(camera.name), camera.upload_url, camera.ftp_address))
             .unwrap_or_default();
-        RotatedKey { result: "done", key: made.into(), camera, upload_url, ftp_address }
+        RotatedKey { result: "done", key: new_key.into(), camera, upload_url, ftp_address }
     }
 }
 

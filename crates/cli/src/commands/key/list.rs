@@ -17,21 +17,21 @@ use crate::{
 use client::Error;
 
 pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let listed = connect(settings).await?.list_access_keys_with_activity().await?;
-    if listed.keys.is_empty() {
+    let response = connect(settings).await?.list_access_keys_with_activity().await?;
+    if response.keys.is_empty() {
         console.message("there are no access keys yet; `rusty-kv key new NAME` creates one");
     } else if console.is_json() {
-        for (index, key) in listed.keys.iter().enumerate() {
-            console.object(&AccessKey::new(key, listed.activity.get(index)))?;
+        for (index, key) in response.keys.iter().enumerate() {
+            console.object(&AccessKey::new(key, response.activity.get(index)))?;
         }
     } else if console.is_for_humans() {
-        console.data(with_dates(&listed).as_bytes())?;
-        if listed.activity.is_empty() {
+        console.data(table_with_dates(&response).as_bytes())?;
+        if response.activity.is_empty() {
             console.message("the last use is recorded once all members run this version");
         }
     } else {
         let head = ["ID", "ROLE", "HTTP", "PREFIX", "NAME"];
-        console.data(table(head, listed.keys.iter().map(row).collect()).as_bytes())?;
+        console.data(table(head, response.keys.iter().map(row).collect()).as_bytes())?;
     }
     Ok(Exit::Done)
 }
@@ -43,13 +43,13 @@ fn row(key: &v1::AccessKey) -> [String; 5] {
 }
 
 /// By name, because the ids are random.
-fn with_dates(listed: &v1::ListAccessKeysResponse) -> String {
-    let dated = |(index, key): (usize, &v1::AccessKey)| {
+fn table_with_dates(response: &v1::ListAccessKeysResponse) -> String {
+    let dated_row = |(index, key): (usize, &v1::AccessKey)| {
         let [id, role, http, prefix, name] = row(key);
-        let used = listed.activity.get(index).and_then(|activity| activity.last_used);
+        let used = response.activity.get(index).and_then(|activity| activity.last_used);
         [name, id, role, http, prefix, day(key.created), day(used)]
     };
-    let mut rows: Vec<_> = listed.keys.iter().enumerate().map(dated).collect();
+    let mut rows: Vec<_> = response.keys.iter().enumerate().map(dated_row).collect();
     rows.sort();
     table(["NAME", "ID", "ROLE", "HTTP", "PREFIX", "CREATED", "LAST USE"], rows)
 }
@@ -74,7 +74,7 @@ mod tests {
             ..Default::default()
         };
         let used = |last_used| v1::AccessKeyActivity { last_used, ..Default::default() };
-        let listed = v1::ListAccessKeysResponse {
+        let response = v1::ListAccessKeysResponse {
             keys: vec![key("RK1", "yard"), key("RK2", "page"), key("RK3", "front")],
             activity: vec![used(at(2, true)), used(None), used(at(3, false))],
         };
@@ -84,6 +84,6 @@ front  RK3  write  -     -       1970-01-01  1970-01-04?
 page   RK2  write  -     -       1970-01-01  -
 yard   RK1  write  -     -       1970-01-01  1970-01-03
 ";
-        assert_eq!(with_dates(&listed), expected);
+        assert_eq!(table_with_dates(&response), expected);
     }
 }

@@ -22,11 +22,11 @@ use client::{Client, Error, Kind, NewAccessKey};
 use recipes::{KeyScope, RESTIC_BUCKET, caveat, is_for_backups, keeps_all, recipes};
 
 /// The bucket in the examples, if there is none.
-const SOME_BUCKET: &str = "photos";
+const EXAMPLE_BUCKET: &str = "photos";
 /// Keys among which a camera's folder is looked for.
-const LOOKED_AT_MAX: u64 = 500;
+const SCANNED_KEYS_MAX: u64 = 500;
 /// Placeholder for an unknown address; no client accepts it as one.
-const SOME_ADDRESS: &str = "HOST:PORT";
+const ADDRESS_PLACEHOLDER: &str = "HOST:PORT";
 
 pub async fn run(command: Key, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     match command {
@@ -43,7 +43,7 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
         KeyRole::Add => v1::AccessRole::Add,
         KeyRole::Write => v1::AccessRole::Write,
     };
-    let prefix = args.prefix.map(|prefix| within_bucket(prefix.0)).transpose()?;
+    let prefix = args.prefix.map(|prefix| normalize_prefix(prefix.0)).transpose()?;
     let request = v1::NewAccessKeyRequest {
         name: args.name,
         role: role.into(),
@@ -54,12 +54,12 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
     // This comes first, because after the secret is made nothing may fail that could keep it from the user.
     let examples =
         if console.is_json() { None } else { Some(Examples::find(&client, &request.prefix, role).await?) };
-    let made = client.new_access_key(request).await?;
+    let new_key = client.new_access_key(request).await?;
     let printed = match &examples {
-        None => console.object(&json::NewKey::from(&made)),
-        Some(examples) => show(&made, examples, console),
+        None => console.object(&json::NewKey::from(&new_key)),
+        Some(examples) => show(&new_key, examples, console),
     };
-    let id = &made.key.id;
+    let id = &new_key.key.id;
     let not_printed = |error: Error| Error {
         message: format!("the access key {id} was created, but {}", error.message),
         next: format!("nobody has its secret: `rusty-kv key revoke {id}` removes it"),
@@ -71,7 +71,7 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
 /// `cams` means the bucket, and not all buckets whose names begin like this. `/cams` is the same, as in an
 /// address. `$BUCKET` without a value must not open everything, so an empty prefix is an error. A slash alone
 /// stays, and the node refuses it.
-fn within_bucket(mut prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
+fn normalize_prefix(mut prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
     if prefix.is_empty() {
         return Err(Error::new(Kind::Usage, "the prefix is empty", "leave out --prefix to open all buckets"));
     }
@@ -97,9 +97,10 @@ impl Examples {
         let buckets = client.list_buckets().await?;
         let is_album = |bucket: &&v1::Bucket| keeps_all(bucket) && !is_for_backups(&bucket.name);
         // Reading is safe in any bucket, also in one that deletes.
-        let readable = buckets.first().filter(|_| role == v1::AccessRole::Read);
-        let any = buckets.iter().find(is_album).or(readable).map_or(SOME_BUCKET, |bucket| &bucket.name);
-        let Some(scope) = KeyScope::of(prefix, any) else {
+        let readable = if role == v1::AccessRole::Read { buckets.first() } else { None };
+        let default_bucket =
+            buckets.iter().find(is_album).or(readable).map_or(EXAMPLE_BUCKET, |bucket| &bucket.name);
+        let Some(scope) = KeyScope::of(prefix, default_bucket) else {
             return Ok(Examples { scope: None, has_bucket: false });
         };
         let scope = scope.with_backup(!prefix.is_empty(), &buckets);
@@ -108,23 +109,24 @@ impl Examples {
             return Ok(Examples { scope: Some(scope), has_bucket });
         }
         // Without an answer, the example is a little less exact.
-        let first = client.list(scope.prefix().as_bytes(), b"", Some(LOOKED_AT_MAX)).next_page().await;
-        let keys = first.iter().flatten().flatten().map(|item| &item.key[..]);
+        let first_page =
+            client.list(scope.prefix().as_bytes(), b"", Some(SCANNED_KEYS_MAX)).next_page().await;
+        let keys = first_page.iter().flatten().flatten().map(|item| &item.key[..]);
         Ok(Examples { scope: Some(scope.with_camera(keys)), has_bucket })
     }
 }
 
-fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(), Error> {
-    let id = clean(&made.key.id);
-    console.data(format!("id      {id}\nsecret  {}\n", clean(&made.secret)).as_bytes())?;
+fn show(new_key: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(), Error> {
+    let id = clean(&new_key.key.id);
+    console.data(format!("id      {id}\nsecret  {}\n", clean(&new_key.secret)).as_bytes())?;
     console.message(&format!(
         "the secret is not shown again; `rusty-kv key revoke {id}` revokes the access key"
     ));
-    let address = made.addresses.first().map_or(SOME_ADDRESS, String::as_str);
-    if made.addresses.is_empty() {
+    let address = new_key.addresses.first().map_or(ADDRESS_PLACEHOLDER, String::as_str);
+    if new_key.addresses.is_empty() {
         console.message(&format!(
             "the node that answered does not serve HTTP: start it with `--http ADDRESS`, or set \
-             `network.http` in its configuration; {SOME_ADDRESS} stands for this address"
+             `network.http` in its configuration; {ADDRESS_PLACEHOLDER} stands for this address"
         ));
     }
     let Some(scope) = &examples.scope else { return Ok(()) };
@@ -134,14 +136,14 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
             scope.bucket
         ));
     }
-    if let Some(caveat) = caveat(address, &made.addresses) {
+    if let Some(caveat) = caveat(address, &new_key.addresses) {
         console.message(caveat);
     }
-    for recipe in recipes(made, address, scope) {
+    for recipe in recipes(new_key, address, scope) {
         console.message(&format!("\n{}:", recipe.purpose));
         console.data(recipe.lines.as_bytes())?;
     }
-    if made.key.role() == v1::AccessRole::Write && scope.backup_bucket.is_none() {
+    if new_key.key.role() == v1::AccessRole::Write && scope.backup_bucket.is_none() {
         console.message(&format!(
             "\nrestic needs a bucket of its own that deletes nothing: `rusty-kv key new NAME --prefix \
              {RESTIC_BUCKET}/` prints its lines"
@@ -152,13 +154,13 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
 
 async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let meant = access_key::find_id(&client, &args.id).await?;
-    let (id, was_there) = match &meant {
+    let resolved_id = access_key::find_id(&client, &args.id).await?;
+    let (id, was_there) = match &resolved_id {
         Ok(id) => (id, client.revoke_access_key(id).await?),
         Err(_) => (&args.id, false),
     };
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "id": id}))?;
-    if !was_there && meant.is_ok() && did_you_mean::is_login(&client, &args.id, console).await {
+    if !was_there && resolved_id.is_ok() && did_you_mean::is_login(&client, &args.id, console).await {
         let name = clean(id);
         let word = quote(id);
         let text = format!(
@@ -168,7 +170,7 @@ async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> Resu
     }
     if !was_there {
         let unknown = || format!("there is no access key {}; `rusty-kv key list` shows all", clean(id));
-        return Ok(console.no("absent", &meant.clone().err().unwrap_or_else(unknown)));
+        return Ok(console.no("absent", &resolved_id.clone().err().unwrap_or_else(unknown)));
     }
     let name = if *id == args.id { String::new() } else { format!(" ({})", clean(&args.id)) };
     console.message(&format!("revoked {}{name}", clean(id)));
@@ -189,13 +191,13 @@ mod tests {
             ("/cams/front", "cams/front"),
             ("//cams", "/cams"),
         ] {
-            assert_eq!(within_bucket(given.into()).unwrap(), prefix.as_bytes());
+            assert_eq!(normalize_prefix(given.into()).unwrap(), prefix.as_bytes());
         }
     }
 
     #[test]
     fn a_variable_without_a_value_does_not_open_all_buckets() {
-        assert_eq!(within_bucket(Vec::new()).unwrap_err().kind, Kind::Usage);
-        assert_eq!(within_bucket(b"/".into()).unwrap(), b"/");
+        assert_eq!(normalize_prefix(Vec::new()).unwrap_err().kind, Kind::Usage);
+        assert_eq!(normalize_prefix(b"/".into()).unwrap(), b"/");
     }
 }

@@ -17,7 +17,7 @@ use crate::terminal::quote::quote;
 /// The file that the user writes the authority's certificate to.
 const AUTHORITY_FILE: &str = "rusty-kv-ca.pem";
 /// Placeholder for an unknown folder.
-const SOME_CAMERA: &str = "CAMERA/";
+const CAMERA_PLACEHOLDER: &str = "CAMERA/";
 /// The bucket that is proposed for repositories. restic creates it if it is missing.
 pub const RESTIC_BUCKET: &str = "restic";
 
@@ -43,9 +43,9 @@ pub struct Recipe {
 impl KeyScope {
     /// The scope of an access key with this prefix; `any`: a bucket for one that opens all. `None` if the
     /// prefix is not a line of text, because most programs could not name such objects.
-    pub fn of(prefix: &[u8], any: &str) -> Option<KeyScope> {
+    pub fn of(prefix: &[u8], default_bucket: &str) -> Option<KeyScope> {
         let prefix = str::from_utf8(prefix).ok().filter(|prefix| !prefix.contains(char::is_control))?;
-        let (bucket, folder) = prefix.split_once('/').unwrap_or((any, ""));
+        let (bucket, folder) = prefix.split_once('/').unwrap_or((default_bucket, ""));
         let end = if folder.is_empty() || folder.ends_with('/') { "" } else { "/" };
         Some(KeyScope {
             bucket: bucket.into(),
@@ -97,32 +97,32 @@ pub fn is_for_backups(bucket: &str) -> bool {
 }
 
 /// `address`: where a node serves HTTP.
-pub fn recipes(made: &NewAccessKey, address: &str, scope: &KeyScope) -> Vec<Recipe> {
-    let mut recipes = vec![curl(made, address, scope)];
-    let role = made.key.role();
+pub fn recipes(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Vec<Recipe> {
+    let mut recipes = vec![curl(new_key, address, scope)];
+    let role = new_key.key.role();
     if role != AccessRole::Add {
-        let address = without_mdns(address, &made.addresses);
-        recipes.push(rclone(made, &address, scope, role));
-        recipes.push(aws(made, &address, scope, role));
+        let address = without_mdns(address, &new_key.addresses);
+        recipes.push(rclone(new_key, &address, scope, role));
+        recipes.push(aws(new_key, &address, scope, role));
     }
     recipes
 }
 
 /// The official builds of rclone and restic do not resolve `.local`. They get a board's address in place of the
 /// shared name. A board that has no address in a network reports its own name, and loopback is what remains.
-fn without_mdns(address: &str, all: &[String]) -> String {
+fn without_mdns(address: &str, addresses: &[String]) -> String {
     let Some((_, port)) = address.rsplit_once(".local:") else { return address.into() };
-    board_address(all).map_or_else(|| format!("127.0.0.1:{port}"), Into::into)
+    board_address(addresses).map_or_else(|| format!("127.0.0.1:{port}"), Into::into)
 }
 
-fn board_address(all: &[String]) -> Option<&str> {
-    all.iter().map(String::as_str).find(|address| !address.contains(".local:"))
+fn board_address(addresses: &[String]) -> Option<&str> {
+    addresses.iter().map(String::as_str).find(|address| !address.contains(".local:"))
 }
 
 /// What limits the examples at this address, if anything does.
-pub fn caveat(address: &str, all: &[String]) -> Option<&'static str> {
+pub fn caveat(address: &str, addresses: &[String]) -> Option<&'static str> {
     let needs_mdns = address.contains(".local:");
-    if needs_mdns && board_address(all).is_some() {
+    if needs_mdns && board_address(addresses).is_some() {
         return Some(
             "rclone and restic do not resolve .local, so the lines for S3 clients name one board and fail while \
              it is off; `rusty-kv cluster set --shared-address IP` gives all boards one address",
@@ -141,18 +141,19 @@ pub fn caveat(address: &str, all: &[String]) -> Option<&'static str> {
     )
 }
 
-fn curl(made: &NewAccessKey, address: &str, scope: &KeyScope) -> Recipe {
-    let (scheme, trust) = match made.key.allow_http {
-        true => ("http", String::new()),
-        false => ("https", format!(" --cacert {AUTHORITY_FILE}")),
+fn curl(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Recipe {
+    let (scheme, trust) = if new_key.key.allow_http {
+        ("http", String::new())
+    } else {
+        ("https", format!(" --cacert {AUTHORITY_FILE}"))
     };
-    let url = |folder: &str| format!("{scheme}://{address}/{}/{}", scope.bucket, escape(folder));
-    let (what, fail, action) = match made.key.role() {
+    let url = |folder: &str| format!("{scheme}://{address}/{}/{}", scope.bucket, encode_url_path(folder));
+    let (what, fail_flag, action) = match new_key.key.role() {
         AccessRole::Read => {
             // A bucket has a folder for each camera. Whoever opens one folder alone has named it for a camera.
             let (what, folder) = match &scope.camera {
                 None if scope.folder.is_empty() => {
-                    ("fetch the newest picture of the folder CAMERA", SOME_CAMERA)
+                    ("fetch the newest picture of the folder CAMERA", CAMERA_PLACEHOLDER)
                 }
                 camera => {
                     ("fetch the newest picture of a camera", camera.as_deref().unwrap_or(&scope.folder))
@@ -170,25 +171,26 @@ fn curl(made: &NewAccessKey, address: &str, scope: &KeyScope) -> Recipe {
             ("store a picture", "--fail-with-body", format!("-T picture.jpg {}", quote(&url(&scope.folder))))
         }
     };
-    let before = match made.key.allow_http {
-        true => String::new(),
-        false => format!(", after `rusty-kv ca export > {AUTHORITY_FILE}`"),
+    let prerequisite = if new_key.key.allow_http {
+        String::new()
+    } else {
+        format!(", after `rusty-kv ca export > {AUTHORITY_FILE}`")
     };
     Recipe {
-        purpose: format!("to {what} with curl{before}"),
+        purpose: format!("to {what} with curl{prerequisite}"),
         lines: format!(
-            "curl {fail}{trust} -u {} {action}\n",
-            quote(&format!("{}:{}", made.key.id, made.secret))
+            "curl {fail_flag}{trust} -u {} {action}\n",
+            quote(&format!("{}:{}", new_key.key.id, new_key.secret))
         ),
     }
 }
 
-fn rclone(made: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
-    let remote = remote(&made.key);
-    let there = quote(&format!("{remote}:{}/{}", scope.bucket, scope.folder));
+fn rclone(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
+    let remote = remote_name(&new_key.key);
+    let location = quote(&format!("{remote}:{}/{}", scope.bucket, scope.folder));
     let (what, action) = match role {
-        AccessRole::Read => ("list the objects", format!("ls {there}")),
-        _ => ("copy a folder", format!("copy photos {there}")),
+        AccessRole::Read => ("list the objects", format!("ls {location}")),
+        _ => ("copy a folder", format!("copy photos {location}")),
     };
     // Without `no_check_bucket`, rclone creates a missing bucket, which then has no trash.
     let lines = format!(
@@ -196,8 +198,8 @@ fn rclone(made: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole
          no_check_bucket=true\n\
          rclone {action}\n",
         quote(&remote),
-        quote(&made.key.id),
-        quote(&made.secret),
+        quote(&new_key.key.id),
+        quote(&new_key.secret),
         quote(&format!("http://{address}")),
     );
     Recipe { purpose: format!("to {what} with rclone"), lines }
@@ -205,7 +207,7 @@ fn rclone(made: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole
 
 /// What rclone calls the cluster: the name of the access key, so that a second one does not replace the first.
 /// rclone allows few characters, and takes a hyphen at the beginning for a flag.
-fn remote(key: &AccessKey) -> String {
+fn remote_name(key: &AccessKey) -> String {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
     let name: String = key.name.chars().map(|c| if is_allowed(c) { c } else { '_' }).collect();
     match name.trim_matches(['_', '-']) {
@@ -214,24 +216,24 @@ fn remote(key: &AccessKey) -> String {
     }
 }
 
-fn aws(made: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
+fn aws(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
     let KeyScope { bucket, folder, .. } = scope;
-    let there = quote(&format!("s3://{bucket}/{folder}"));
+    let location = quote(&format!("s3://{bucket}/{folder}"));
     let login = format!(
         "export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={} AWS_DEFAULT_REGION=us-east-1\n",
-        quote(&made.key.id),
-        quote(&made.secret)
+        quote(&new_key.key.id),
+        quote(&new_key.secret)
     );
     let endpoint = quote(&format!("http://{address}"));
-    let store = format!("aws --endpoint-url {endpoint} s3 cp picture.jpg {there}\n");
+    let store = format!("aws --endpoint-url {endpoint} s3 cp picture.jpg {location}\n");
     let (purpose, lines) = match (role, &scope.backup_bucket) {
         (AccessRole::Read, _) => {
-            ("to list the objects with aws", format!("aws --endpoint-url {endpoint} s3 ls {there}\n"))
+            ("to list the objects with aws", format!("aws --endpoint-url {endpoint} s3 ls {location}\n"))
         }
         (_, None) => ("to store a picture with aws", store),
         (_, Some(bucket)) => {
-            let path = if folder.is_empty() { remote(&made.key) } else { format!("{folder}restic") };
-            let repository = quote(&format!("s3:http://{address}/{bucket}/{}", escape(&path)));
+            let path = if folder.is_empty() { remote_name(&new_key.key) } else { format!("{folder}restic") };
+            let repository = quote(&format!("s3:http://{address}/{bucket}/{}", encode_url_path(&path)));
             (
                 "to begin a backup with restic, which creates its bucket, or store a picture with aws",
                 format!("restic -r {repository} init\n{store}"),
@@ -242,7 +244,7 @@ fn aws(made: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -
 }
 
 /// A path as it stands in a URL.
-fn escape(path: &str) -> String {
+fn encode_url_path(path: &str) -> String {
     const RESERVED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
     utf8_percent_encode(path, RESERVED).to_string()
@@ -263,9 +265,9 @@ mod tests {
             allow_http,
             ..AccessKey::default()
         };
-        let made = NewAccessKey { key, secret: "S3cret".into(), addresses: vec![ADDRESS.into()] };
+        let new_key = NewAccessKey { key, secret: "S3cret".into(), addresses: vec![ADDRESS.into()] };
         let scope = KeyScope::of(prefix.as_bytes(), "photos").unwrap().with_backup(!prefix.is_empty(), &[]);
-        recipes(&made, ADDRESS, &scope).into_iter().map(|recipe| recipe.lines).collect()
+        recipes(&new_key, ADDRESS, &scope).into_iter().map(|recipe| recipe.lines).collect()
     }
 
     #[test]
@@ -302,8 +304,8 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
     #[test]
     fn s3_clients_get_no_mdns_name() {
         let key = AccessKey { role: AccessRole::Write.into(), ..AccessKey::default() };
-        let made = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
-        let all = recipes(&made, "pi1.local:50080", &KeyScope::of(b"", "photos").unwrap());
+        let new_key = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
+        let all = recipes(&new_key, "pi1.local:50080", &KeyScope::of(b"", "photos").unwrap());
         assert!(all[0].lines.contains("https://pi1.local:50080/"));
         for Recipe { lines, .. } in &all[1..] {
             assert!(lines.contains("//127.0.0.1:50080") && !lines.contains(".local"), "{lines}");
@@ -342,9 +344,9 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
         assert_eq!(camera("cams/", &keys[..1]), None);
 
         let key = AccessKey { role: AccessRole::Read.into(), ..AccessKey::default() };
-        let made = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
+        let new_key = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
         let scope = KeyScope::of(b"cams/", "photos").unwrap().with_camera(keys.map(str::as_bytes));
-        assert!(recipes(&made, ADDRESS, &scope)[0].lines.ends_with("/cams/front%20door/latest\n"));
+        assert!(recipes(&new_key, ADDRESS, &scope)[0].lines.ends_with("/cams/front%20door/latest\n"));
         assert!(lines(AccessRole::Read, "cams/front/", false).contains("/cams/front/latest\n"));
     }
 
@@ -366,7 +368,7 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
             ("\u{43a}\u{43e}\u{442}", "RKID"),
         ] {
             let key = AccessKey { id: "RKID".into(), name: name.into(), ..AccessKey::default() };
-            assert_eq!(remote(&key), expected);
+            assert_eq!(remote_name(&key), expected);
         }
     }
 

@@ -17,11 +17,11 @@ use client::{Error, Kind, NewAccessKey};
 pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let v1::ListAccessKeysResponse { keys, activity } = client.list_access_keys_with_activity().await?;
-    let found = access_key::resolve(&args.id, &keys).and_then(|id| {
+    let position = access_key::resolve(&args.id, &keys).and_then(|id| {
         let unknown = || format!("there is no access key {}; `rusty-kv key list` shows all", clean(&id));
         keys.iter().position(|key| key.id == id).ok_or_else(unknown)
     });
-    let index = match found {
+    let index = match position {
         Ok(index) => index,
         Err(why) => {
             console.json(&json!({"result": "absent", "id": args.id}))?;
@@ -34,25 +34,21 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
     let rotations = activity.get(index).map_or(0, |activity| activity.rotations);
     let rotated = client.rotate_access_key(&key.id, rotations).await?;
 
-    let camera = as_camera(key, &rotated);
-    let made = NewAccessKey { key: key.clone(), secret: rotated.secret, addresses: rotated.addresses };
+    let camera = camera_setup(key, &rotated);
+    let new_key = NewAccessKey { key: key.clone(), secret: rotated.secret, addresses: rotated.addresses };
     let id = clean(&key.id);
     let name = clean(&key.name);
-    let printed = match camera {
-        _ if console.is_json() => {
-            console.object(&RotatedKey::new(&made, camera.as_ref().map(CameraSetup::json)))
+    let printed = if console.is_json() {
+        console.object(&RotatedKey::new(&new_key, camera.as_ref().map(CameraSetup::json)))
+    } else if let Some(setup) = camera {
+        console.message(&format!("the camera {name} cannot upload until you enter its new password\n"));
+        console.data(setup.settings().as_bytes()).inspect(|()| console.message(&setup.notes()))
+    } else {
+        console.message(&format!("rotated {name}: its old secret, links and sessions no longer work"));
+        if key.name == "page" {
+            console.message("`rusty-kv page` prints a new link for browsers");
         }
-        Some(setup) => {
-            console.message(&format!("the camera {name} cannot upload until you enter its new password\n"));
-            console.data(setup.settings().as_bytes()).inspect(|()| console.message(&setup.notes()))
-        }
-        None => {
-            console.message(&format!("rotated {name}: its old secret, links and sessions no longer work"));
-            if key.name == "page" {
-                console.message("`rusty-kv page` prints a new link for browsers");
-            }
-            show(&made, &examples, console)
-        }
+        show(&new_key, &examples, console)
     };
     // Other commands end silently at a closed pipe.
     let unread = || Error::new(Kind::File, "the reader of stdout has gone", "");
@@ -63,7 +59,7 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
     })
 }
 
-fn as_camera(key: &v1::AccessKey, rotated: &v1::RotateAccessKeyResponse) -> Option<CameraSetup> {
+fn camera_setup(key: &v1::AccessKey, rotated: &v1::RotateAccessKeyResponse) -> Option<CameraSetup> {
     let name = Some(rotated.camera.clone()).filter(|name| !name.is_empty())?;
     let v1::RotateAccessKeyResponse { secret, node_name, host, http_address, ftp_address, .. } =
         rotated.clone();

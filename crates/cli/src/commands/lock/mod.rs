@@ -37,7 +37,7 @@ use crate::{
 };
 use client::{Answer, Error, Kind, LockHolder};
 
-const FENCE: &str = "RUSTY_KV_FENCE";
+const FENCE_VARIABLE: &str = "RUSTY_KV_FENCE";
 const LOST: Exit = Exit::Passed(124);
 const NEVER_RAN: Exit = Exit::Passed(125);
 
@@ -50,8 +50,8 @@ const WAIT: Duration = Duration::from_secs(50);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Pause before a command that has ended runs here again. It doubles each time, unless the command ran for
 /// longer than the longest pause.
-const AGAIN_MIN: Duration = Duration::from_secs(1);
-const AGAIN_MAX: Duration = Duration::from_secs(60);
+const RESTART_PAUSE_MIN: Duration = Duration::from_secs(1);
+const RESTART_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// How often the processes that a command has left are looked up. One that becomes a daemon sends no signal.
 const LEFTOVER_POLL: Duration = Duration::from_millis(500);
@@ -81,13 +81,13 @@ enum CommandEnd {
 
 pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let mut signals = Signals::new()?;
-    let until = settings.timeout.map(|time| Instant::now() + time);
-    let taken = tokio::select! {
-        taken = wait(settings, &args, until, console) => taken,
+    let deadline = settings.timeout.map(|time| Instant::now() + time);
+    let result = tokio::select! {
+        result = wait_for_lock(settings, &args, deadline, console) => result,
         _ = signals.interrupted() => Err(Error::new(Kind::NotExecuted, "interrupted before the command ran", "")),
     };
-    let Some(lock) = or_report(taken, settings, console) else { return Ok(NEVER_RAN) };
-    Ok(match run(&args, lock, LeftoverPolicy::Await, &mut signals, console).await {
+    let Some(lock) = or_report(result, settings, console) else { return Ok(NEVER_RAN) };
+    Ok(match run_locked(&args, lock, LeftoverPolicy::Await, &mut signals, console).await {
         CommandEnd::Ended { code, .. } => Exit::Passed(code),
         CommandEnd::Lost { .. } => LOST,
         CommandEnd::NeverRan => NEVER_RAN,
@@ -96,15 +96,15 @@ pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<
 
 pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let mut signals = Signals::new()?;
-    let mut pause = AGAIN_MIN;
+    let mut pause = RESTART_PAUSE_MIN;
     loop {
-        let taken = tokio::select! {
-            taken = campaign(&args, settings, console) => taken,
+        let result = tokio::select! {
+            result = campaign(&args, settings, console) => result,
             _ = signals.interrupted() => return Ok(Exit::Done),
         };
-        let Some(lock) = or_report(taken, settings, console) else { return Ok(NEVER_RAN) };
-        let begun = Instant::now();
-        match run(&args, lock, LeftoverPolicy::End, &mut signals, console).await {
+        let Some(lock) = or_report(result, settings, console) else { return Ok(NEVER_RAN) };
+        let started_at = Instant::now();
+        match run_locked(&args, lock, LeftoverPolicy::End, &mut signals, console).await {
             // Dying from the forwarded signal is a clean shutdown.
             CommandEnd::Ended { code, stop_signal: Some(signal) }
                 if i32::from(code) == 128 + signal.as_raw() =>
@@ -113,19 +113,19 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
             }
             CommandEnd::Ended { code, stop_signal: Some(_) } => return Ok(Exit::Passed(code)),
             CommandEnd::Ended { code, stop_signal: None } => {
-                if begun.elapsed() > AGAIN_MAX {
-                    pause = AGAIN_MIN;
+                if started_at.elapsed() > RESTART_PAUSE_MAX {
+                    pause = RESTART_PAUSE_MIN;
                 }
                 console.warn(&format!(
                     "rusty-kv: {} exited with {code}; this machine tries again in {} s",
-                    shown(&args.command),
+                    program_name(&args.command),
                     pause.as_secs()
                 ));
                 tokio::select! {
                     () = sleep(pause) => {}
                     _ = signals.interrupted() => return Ok(Exit::Done),
                 }
-                pause = (pause * 2).min(AGAIN_MAX);
+                pause = (pause * 2).min(RESTART_PAUSE_MAX);
             }
             CommandEnd::Lost { interrupted: true } => return Ok(LOST),
             CommandEnd::Lost { interrupted: false } => {}
@@ -135,15 +135,15 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
 }
 
 /// The error is printed here, because its own exit code could be taken for the command's.
-fn or_report<T>(taken: Result<T, Error>, settings: &Settings, console: &Console) -> Option<T> {
-    taken.map_err(|error| console.fail(&explain_stopped_node(error, settings))).ok()
+fn or_report<T>(result: Result<T, Error>, settings: &Settings, console: &Console) -> Option<T> {
+    result.map_err(|error| console.fail(&explain_stopped_node(error, settings))).ok()
 }
 
 /// Waits for the lock, however long the cluster is away: a service may be started before it.
 async fn campaign(args: &Lock, settings: &Settings, console: &Console) -> Result<client::Lock, Error> {
     let mut is_reported = false;
     loop {
-        match wait(settings, args, None, console).await {
+        match wait_for_lock(settings, args, None, console).await {
             Err(error) if error.kind == Kind::NotExecuted || error.is_cluster_recovered() => {
                 if !std::mem::replace(&mut is_reported, true) {
                     console.fail(&error);
@@ -156,10 +156,10 @@ async fn campaign(args: &Lock, settings: &Settings, console: &Console) -> Result
 }
 
 /// Waits for the lock. Once a node has said who holds it, the cluster may be away for a while.
-async fn wait(
+async fn wait_for_lock(
     settings: &Settings,
     args: &Lock,
-    until: Option<Instant>,
+    deadline: Option<Instant>,
     console: &Console,
 ) -> Result<client::Lock, Error> {
     let client = connect(settings).await?;
@@ -168,10 +168,10 @@ async fn wait(
     let mut is_reported = console.shows_progress();
     let who = format!("{} (process {})", uname().nodename().to_string_lossy(), getpid());
     let mut queue = client.queue_for_lock(&args.name, &who, args.ttl.unwrap_or(LEASE_DEFAULT))?;
-    let is_late = || until.is_some_and(|until| Instant::now() >= until);
+    let is_late = || deadline.is_some_and(|deadline| Instant::now() >= deadline);
     let mut wait_time = FIRST_WAIT;
     loop {
-        let left = until.map_or(wait_time, |until| until.saturating_duration_since(Instant::now()));
+        let left = deadline.map_or(wait_time, |deadline| deadline.saturating_duration_since(Instant::now()));
         match queue.acquire(wait_time.min(left)).await {
             Ok(Answer::Taken(lock)) => return Ok(*lock),
             Ok(Answer::Held(holder)) => {
@@ -206,7 +206,7 @@ fn describe_holder(name: &str, holder: Option<LockHolder>) -> String {
 }
 
 /// Runs the command while the lock is held, and gives the lock back.
-async fn run(
+async fn run_locked(
     args: &Lock,
     lock: client::Lock,
     leftovers: LeftoverPolicy,
@@ -216,16 +216,16 @@ async fn run(
     let name = clean(&args.name);
     let mut stop_signal = None;
     let mut command = Command::new(&args.command[0]);
-    command.args(&args.command[1..]).env(FENCE, lock.fence().to_string());
+    command.args(&args.command[1..]).env(FENCE_VARIABLE, lock.fence().to_string());
     let end = match Program::start(command) {
         Err(error) => {
-            console.fail(&Error::file(format!("cannot run {}", shown(&args.command)), error));
+            console.fail(&Error::file(format!("cannot run {}", program_name(&args.command)), error));
             CommandEnd::NeverRan
         }
         Ok(mut program) => {
             let job = async {
-                let code = command_end(&mut program, signals, &mut stop_signal).await;
-                leftovers_end(args, &mut program, leftovers, signals, &mut stop_signal, console)
+                let code = wait_for_command(&mut program, signals, &mut stop_signal).await;
+                wait_for_leftovers(args, &mut program, leftovers, signals, &mut stop_signal, console)
                     .await
                     .unwrap_or(code)
             };
@@ -237,7 +237,7 @@ async fn run(
                 console.warn(&format!(
                     "rusty-kv: the cluster no longer confirms that this machine holds {name}, so {} is \
                      terminated",
-                    shown(&args.command)
+                    program_name(&args.command)
                 ));
                 if !program.end(lock.expired()).await {
                     console.warn(
@@ -260,7 +260,11 @@ async fn run(
 
 /// Waits for the command itself, and returns its exit code. Signals go to it alone, because it may want to stop
 /// its children in an order of its own.
-async fn command_end(program: &mut Program, signals: &mut Signals, stop_signal: &mut Option<Signal>) -> u8 {
+async fn wait_for_command(
+    program: &mut Program,
+    signals: &mut Signals,
+    stop_signal: &mut Option<Signal>,
+) -> u8 {
     loop {
         match signals.next().await {
             SignalEvent::ChildEnded => {
@@ -269,7 +273,9 @@ async fn command_end(program: &mut Program, signals: &mut Signals, stop_signal: 
                 }
             }
             SignalEvent::Received(signal) => {
-                *stop_signal = stop_signal.or(Some(signal).filter(|signal| signals::means_end(*signal)));
+                if stop_signal.is_none() && signals::means_end(signal) {
+                    *stop_signal = Some(signal);
+                }
                 program.pass_on(signal);
             }
         }
@@ -278,7 +284,7 @@ async fn command_end(program: &mut Program, signals: &mut Signals, stop_signal: 
 
 /// Waits for what the command has left. Returns another exit code if a signal cuts short a job that the command
 /// left running.
-async fn leftovers_end(
+async fn wait_for_leftovers(
     args: &Lock,
     program: &mut Program,
     leftovers: LeftoverPolicy,
@@ -286,7 +292,7 @@ async fn leftovers_end(
     stop_signal: &mut Option<Signal>,
     console: &Console,
 ) -> Option<u8> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let mut code = None;
     let mut is_reported = false;
     // Always SIGTERM: a shell's background jobs ignore SIGINT and SIGQUIT.
@@ -294,21 +300,22 @@ async fn leftovers_end(
         program.terminate();
     }
     while let Some(pid) = program.leftover(stop_signal.is_some() || leftovers == LeftoverPolicy::End) {
-        if begun.elapsed() >= LEFTOVER_POLL && !std::mem::replace(&mut is_reported, true) {
+        if started_at.elapsed() >= LEFTOVER_POLL && !std::mem::replace(&mut is_reported, true) {
             console.message(&format!(
                 "rusty-kv: {} has ended; {} stays locked while what it started still runs (process {pid})",
-                shown(&args.command),
+                program_name(&args.command),
                 clean(&args.name)
             ));
         }
-        if leftovers == LeftoverPolicy::End && begun.elapsed() >= args.ttl.unwrap_or(LEASE_DEFAULT) {
+        if leftovers == LeftoverPolicy::End && started_at.elapsed() >= args.ttl.unwrap_or(LEASE_DEFAULT) {
             program.kill();
         }
         if let Ok(SignalEvent::Received(signal)) = timeout(LEFTOVER_POLL, signals.next()).await
             && signals::means_end(signal)
         {
             if stop_signal.is_none() {
-                (*stop_signal, code) = (Some(signal), Some(128 + signal.as_raw() as u8));
+                *stop_signal = Some(signal);
+                code = Some(128 + signal.as_raw() as u8);
             }
             program.terminate();
         }
@@ -316,6 +323,6 @@ async fn leftovers_end(
     code
 }
 
-fn shown(command: &[OsString]) -> String {
+fn program_name(command: &[OsString]) -> String {
     escape(command[0].as_encoded_bytes())
 }

@@ -27,9 +27,9 @@ use super::{
     watchdog::Watchdog,
 };
 
-const POLL: Duration = Duration::from_millis(20);
+const POLL_PERIOD: Duration = Duration::from_millis(20);
 /// A process that survives SIGKILL for so long hangs in the kernel, or belongs to another user.
-const STUBBORN: Duration = Duration::from_secs(2);
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Program {
     child: Child,
@@ -37,7 +37,7 @@ pub struct Program {
     code: Option<u8>,
     /// Descendants that are not the command's: the watchdog, and those of a shell that became this program by
     /// `exec`.
-    others: Vec<Pid>,
+    unrelated: Vec<Pid>,
     /// `None` on a system without `/proc`.
     watchdog: Option<Watchdog>,
 }
@@ -51,36 +51,36 @@ impl Program {
         die_with(parent, &mut program);
         let watchdog =
             Watchdog::start(&mut program).inspect_err(|error| log::warn!(error:%; "no watchdog")).ok();
-        let others = descendants(&[]).iter().map(|process| process.pid).collect();
-        Ok(Program { child: program.spawn()?, code: None, others, watchdog })
+        let unrelated = descendants(&[]).iter().map(|process| process.pid).collect();
+        Ok(Program { child: program.spawn()?, code: None, unrelated, watchdog })
     }
 
     /// The exit code if the command has ended; for one that a signal has ended 128 and its number, as shells
     /// say. Collects all children that have ended.
     pub fn ended(&mut self) -> Option<u8> {
-        self.collect();
+        self.reap();
         self.code
     }
 
     /// Returns whether any child had ended.
-    fn collect(&mut self) -> bool {
-        let mut any = false;
+    fn reap(&mut self) -> bool {
+        let mut has_reaped = false;
         while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
-            any = true;
-            self.others.retain(|other| *other != pid);
+            has_reaped = true;
+            self.unrelated.retain(|other| *other != pid);
             if pid == self.pid() {
-                self.code.get_or_insert(code(status));
+                self.code.get_or_insert(exit_code(status));
             }
         }
-        any
+        has_reaped
     }
 
     /// The processes of the command that still run.
     fn running(&mut self) -> Vec<Process> {
         loop {
-            let running = descendants(&self.others);
+            let running = descendants(&self.unrelated);
             // One that ended during the search may have started another one, which the search missed.
-            if !self.collect() {
+            if !self.reap() {
                 return running;
             }
         }
@@ -119,21 +119,21 @@ impl Program {
 
     /// Ends the command and all that it has started: by SIGTERM, and once `over` returns by SIGKILL. Returns
     /// false if something is left.
-    pub async fn end(mut self, over: impl Future<Output = ()>) -> bool {
-        let mut over = std::pin::pin!(over);
+    pub async fn end(mut self, grace_period: impl Future<Output = ()>) -> bool {
+        let mut grace_period = std::pin::pin!(grace_period);
         let mut killing_since: Option<Instant> = None;
         self.terminate();
         loop {
             tokio::select! {
-                () = &mut over, if killing_since.is_none() => killing_since = Some(Instant::now()),
-                () = sleep(POLL) => {}
+                () = &mut grace_period, if killing_since.is_none() => killing_since = Some(Instant::now()),
+                () = sleep(POLL_PERIOD) => {}
             }
             if self.ended().is_some() && self.running().is_empty() {
                 self.release();
                 return true;
             }
             if let Some(since) = killing_since {
-                if since.elapsed() > STUBBORN {
+                if since.elapsed() > KILL_TIMEOUT {
                     return false;
                 }
                 // Again each time, because a process may have started another one meanwhile.
@@ -143,7 +143,7 @@ impl Program {
     }
 
     fn signal_all(&self, signals: &[Signal]) {
-        let mut all: Vec<Pid> = descendants(&self.others).iter().map(|process| process.pid).collect();
+        let mut all: Vec<Pid> = descendants(&self.unrelated).iter().map(|process| process.pid).collect();
         if self.code.is_none() && !all.contains(&self.pid()) {
             all.push(self.pid());
         }
@@ -159,7 +159,7 @@ impl Program {
     }
 }
 
-fn code(status: WaitStatus) -> u8 {
+fn exit_code(status: WaitStatus) -> u8 {
     match (status.exit_status(), status.terminating_signal()) {
         (Some(code), _) => code as u8,
         (None, Some(signal)) => 128 + signal as u8,

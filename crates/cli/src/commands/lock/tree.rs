@@ -13,22 +13,22 @@ pub struct Process {
 }
 
 /// All that descend from this process, except for `others` and what descends from them.
-pub fn descendants(others: &[Pid]) -> Vec<Process> {
-    let mut all = all();
-    all.retain(|process| !others.contains(&process.pid));
-    below(&[getpid()], &all)
+pub fn descendants(excluded: &[Pid]) -> Vec<Process> {
+    let mut all = all_processes();
+    all.retain(|process| !excluded.contains(&process.pid));
+    descendants_of(&[getpid()], &all)
 }
 
 /// All that were started with this entry in their environment, and what descends from them.
-pub fn marked(entry: &[u8]) -> Vec<Pid> {
-    let all = all();
+pub fn with_environment_entry(entry: &[u8]) -> Vec<Pid> {
+    let all = all_processes();
     let is_marked = |pid: &Pid| {
         let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        environment.split(|byte| *byte == 0).any(|found| found == entry)
+        environment.split(|byte| *byte == 0).any(|variable| variable == entry)
     };
-    let mut found: Vec<Pid> = all.iter().map(|process| process.pid).filter(is_marked).collect();
-    found.extend(below(&found, &all).iter().map(|process| process.pid));
-    found
+    let mut pids: Vec<Pid> = all.iter().map(|process| process.pid).filter(is_marked).collect();
+    pids.extend(descendants_of(&pids, &all).iter().map(|process| process.pid));
+    pids
 }
 
 /// Zero in a container whose session began outside of it.
@@ -36,7 +36,7 @@ pub fn own_session() -> Option<i32> {
     parse(&String::from_utf8_lossy(&fs::read("/proc/self/stat").ok()?)).map(|process| process.session)
 }
 
-fn all() -> Vec<Process> {
+fn all_processes() -> Vec<Process> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let stats = pids.filter_map(|pid| fs::read(format!("/proc/{pid}/stat")).ok());
@@ -50,22 +50,22 @@ fn parse(stat: &str) -> Option<Process> {
     let state = fields.next()?;
     let parent = fields.next()?.parse().ok()?;
     let session = fields.nth(1)?.parse().ok()?;
-    let is_over = matches!(state, "Z" | "X");
-    (!is_over).then_some(Process { pid: Pid::from_raw(pid.parse().ok()?)?, parent, session })
+    let has_exited = matches!(state, "Z" | "X");
+    (!has_exited).then_some(Process { pid: Pid::from_raw(pid.parse().ok()?)?, parent, session })
 }
 
 /// What descends from the roots, without them.
-fn below(roots: &[Pid], all: &[Process]) -> Vec<Process> {
+fn descendants_of(roots: &[Pid], all: &[Process]) -> Vec<Process> {
     let mut parents = roots.to_vec();
-    let mut found = Vec::new();
+    let mut descendants = Vec::new();
     while let Some(parent) = parents.pop() {
         let children = all.iter().filter(|process| process.parent == parent.as_raw_pid());
         for child in children.filter(|child| !roots.contains(&child.pid)) {
             parents.push(child.pid);
-            found.push(*child);
+            descendants.push(*child);
         }
     }
-    found
+    descendants
 }
 
 #[cfg(test)]
@@ -88,7 +88,7 @@ mod tests {
     fn children_of_children_are_found_and_nobody_else() {
         let all = [(2, 1), (9, 4), (4, 3), (3, 2), (5, 1), (6, 3)].map(|(pid, parent)| process(pid, parent));
         let mut found: Vec<i32> =
-            below(&[all[0].pid], &all).iter().map(|found| found.pid.as_raw_pid()).collect();
+            descendants_of(&[all[0].pid], &all).iter().map(|found| found.pid.as_raw_pid()).collect();
         found.sort_unstable();
         assert_eq!(found, [3, 4, 6, 9]);
     }

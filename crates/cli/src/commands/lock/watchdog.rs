@@ -15,12 +15,12 @@ use std::{
 
 use rustix::process::{Signal, kill_process};
 
-use super::tree::marked;
+use super::tree::with_environment_entry;
 
 /// The first argument of a watchdog. The second one is the variable.
 pub const FLAG: &str = "--lock-watchdog";
 /// Each job has a variable of its own, so that locks can be nested.
-const MARK: &str = "RUSTYKV_JOB_";
+const VARIABLE_PREFIX: &str = "RUSTYKV_JOB_";
 /// A process may start another one before it is killed, so the search is repeated.
 const ROUNDS_MAX: u32 = 100;
 const PAUSE: Duration = Duration::from_millis(20);
@@ -32,7 +32,7 @@ impl Watchdog {
     /// Covers all processes that `job` will start.
     pub fn start(job: &mut Command) -> io::Result<Watchdog> {
         let id = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
-        let name = format!("{MARK}{id:016X}");
+        let name = format!("{VARIABLE_PREFIX}{id:016X}");
         job.env(&name, "1");
         let mut watchdog = Command::new("/proc/self/exe");
         // In a group of its own, signals from the terminal do not reach it.
@@ -50,14 +50,14 @@ impl Watchdog {
 
 /// What the watchdog's process does.
 pub fn main(name: &OsStr) {
-    let Some(name) = name.to_str().filter(|name| name.starts_with(MARK)) else { return };
+    let Some(name) = name.to_str().filter(|name| name.starts_with(VARIABLE_PREFIX)) else { return };
     let _closed = io::copy(&mut io::stdin(), &mut io::sink());
     for _ in 0..ROUNDS_MAX {
-        let left = marked(format!("{name}=1").as_bytes());
-        if left.is_empty() {
+        let survivors = with_environment_entry(format!("{name}=1").as_bytes());
+        if survivors.is_empty() {
             return;
         }
-        for pid in left {
+        for pid in survivors {
             let _ended_meanwhile = kill_process(pid, Signal::KILL);
         }
         sleep(PAUSE);

@@ -41,14 +41,14 @@ async fn accepted_login(settings: &Settings) -> Result<Login, Error> {
     {
         return Err(error);
     }
-    let Some(used) = &client.options.login else {
+    let Some(active) = &client.options.login else {
         let message = "there is no login to export, because this cluster is open";
         return Err(Error::new(Kind::Usage, message, "connect without TLS"));
     };
     // Read again, because connecting renews a login that is due.
     let stored = Logins::of_user().map(|logins| logins.load()).unwrap_or_default();
-    let is_used = |login: &Login| login.cluster_id == used.cluster_id && login.id() == used.id();
-    stored.into_iter().find(is_used).ok_or_else(|| {
+    let is_active = |login: &Login| login.cluster_id == active.cluster_id && login.id() == active.id();
+    stored.into_iter().find(is_active).ok_or_else(|| {
         let message = "there is no login to export: the certificate of root on a board lasts only a day";
         let next = "log in with a token from `sudo rusty-kv token new --client`, and export without sudo";
         Error::new(Kind::Usage, message, next)

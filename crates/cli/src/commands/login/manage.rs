@@ -25,8 +25,9 @@ const NAMED_MAX: usize = 10;
 const UNLISTED: &str = "a login from an earlier version is listed once it has been used";
 
 pub async fn list(all: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let listed = connect(settings).await?.list_logins().await;
-    let mut logins = listed.map_err(|error| advise(error, "logins are listed from feature level 7 on"))?;
+    let response = connect(settings).await?.list_logins().await;
+    let mut logins =
+        response.map_err(|error| advise_if_too_old(error, "logins are listed from feature level 7 on"))?;
     logins.retain(|login| all || login.revoked.is_none());
     if console.is_json() {
         logins.iter().try_for_each(|login| console.object(&Login::from(login)))?;
@@ -54,14 +55,14 @@ fn row(login: &v1::Login) -> [String; 6] {
 pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let logins = client.list_logins().await.map_err(|error| {
-        advise(
+        advise_if_too_old(
             error,
             "nothing was revoked. Until all members have this version, only `rusty-kv ca rotate` and at once its \
              --finish lock a login out, along with all others, and only if it is not used in between",
         )
     })?;
-    let meant = matching_logins(given, &logins);
-    if meant.is_empty() && did_you_mean::is_access_key(&client, given, console).await {
+    let targets = matching_logins(given, &logins);
+    if targets.is_empty() && did_you_mean::is_access_key(&client, given, console).await {
         let name = clean(given);
         let word = quote(given);
         let text = format!(
@@ -69,64 +70,65 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
         );
         return Ok(console.no("absent", &text));
     }
-    if meant.is_empty() {
+    if targets.is_empty() {
         let text = format!("there is no login {}; see `rusty-kv login list` ({UNLISTED})", clean(given));
         return Ok(console.no("absent", &text));
     }
-    if meant.len() > 1 && !all {
+    if targets.len() > 1 && !all {
         let message = format!(
             "nothing was revoked, because several logins have this name: {}",
-            describe_logins(&meant)
+            describe_logins(&targets)
         );
         return Err(Error::new(Kind::Usage, message, "give the id of one, or add --all"));
     }
     let tokens = client.list_tokens().await?.tokens;
     let is_usable = |token: &&v1::TokenInfo| token.left_s != Some(0) && token.uses_left != Some(0);
-    let (gone, others): (Vec<_>, Vec<_>) = tokens
+    let (revoked_tokens, other_tokens): (Vec<_>, Vec<_>) = tokens
         .iter()
         .filter(is_usable)
-        .partition(|token| meant.iter().any(|login| login.token_id == token.id));
+        .partition(|token| targets.iter().any(|login| login.token_id == token.id));
     // This user's own login goes last, because nothing can be asked after it.
-    let own = client.options.login.as_ref().and_then(client::Login::id);
-    let mut in_order = meant.clone();
-    in_order.sort_by_key(|login| Some(login.id) == own);
+    let own_id = client.options.login.as_ref().and_then(client::Login::id);
+    let mut in_order = targets.clone();
+    in_order.sort_by_key(|login| Some(login.id) == own_id);
     for login in in_order {
         client.revoke_login(login.id).await?;
-        let is_new = login.revoked.is_none();
-        let result = if is_new { "done" } else { "unchanged" };
+        let was_valid = login.revoked.is_none();
+        let result = if was_valid { "done" } else { "unchanged" };
         console.json(&json!({"result": result, "id": login_id(login.id), "name": login.name}))?;
         console.message(&format!(
             "{} {}",
             describe_logins(&[login]),
-            if is_new { "is revoked" } else { "was revoked before" }
+            if was_valid { "is revoked" } else { "was revoked before" }
         ));
     }
-    for token in gone {
+    for token in revoked_tokens {
         console.message(&format!(
             "so is the token {}, which would have let it log in again",
             hex::encode(&token.id)
         ));
     }
     // Listed again: the token may have been used until a moment ago.
-    let now = client.list_logins().await.unwrap_or_else(|_| logins.clone());
+    let current_logins = client.list_logins().await.unwrap_or_else(|_| logins.clone());
     let is_sibling = |other: &&v1::Login| {
         other.revoked.is_none()
             && !other.token_id.is_empty()
-            && meant.iter().all(|login| login.id != other.id)
-            && meant.iter().any(|login| login.token_id == other.token_id)
+            && targets.iter().all(|login| login.id != other.id)
+            && targets.iter().any(|login| login.token_id == other.token_id)
     };
-    let siblings: Vec<_> = now.iter().filter(is_sibling).collect();
+    let siblings: Vec<_> = current_logins.iter().filter(is_sibling).collect();
     if !siblings.is_empty() {
         console.warn(&format!("made with the same token, and still valid: {}", describe_logins(&siblings)));
     }
-    let open = others.iter().filter(|token| token.role() != ClientRole::Unspecified).count() as u64;
-    if open > 0 && meant.iter().any(|login| login.token_id.is_empty()) {
+    let login_tokens =
+        other_tokens.iter().filter(|token| token.role() != ClientRole::Unspecified).count() as u64;
+    if login_tokens > 0 && targets.iter().any(|login| login.token_id.is_empty()) {
         console.warn(&format!(
             "its token is not known, and {} can still log users in: see `rusty-kv token show`",
-            counted(open, "token")
+            counted(login_tokens, "token")
         ));
     }
-    if meant.iter().any(|login| login.role() == ClientRole::Admin) {
+    if targets.iter().any(|login| login.role() == ClientRole::Admin) {
         console.warn(
             "it was an administrator's. If it was stolen, remove what you do not know from `token show`, `login \
              list`, `member list`, `key list` (with links to the page) and `notify list`. It could also read the \
@@ -158,7 +160,7 @@ pub fn describe_logins(logins: &[&v1::Login]) -> String {
 }
 
 /// `next`: what to say if the cluster is too old.
-fn advise(error: Error, next: &str) -> Error {
+fn advise_if_too_old(error: Error, next: &str) -> Error {
     if error.reason == Reason::ProtocolVersion { Error { next: next.into(), ..error } } else { error }
 }
 

@@ -43,7 +43,7 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
         Some(peers) => peers.clone(),
         None => find::all_addresses(settings.cluster.as_deref(), settings.options().timeout).await?,
     };
-    let login = admission::log_in(&token, &user(), &peers, settings.options().timeout).await;
+    let login = admission::log_in(&token, &user_at_host(), &peers, settings.options().timeout).await;
     let login = login.map_err(|error| match error.reason {
         Reason::OtherCluster if settings.peers.is_none() => cluster_not_found(),
         _ => error,
@@ -79,16 +79,16 @@ pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Erro
         [] => return absent(),
         [login] => login.clone(),
         several => {
-            let each = several
+            let choices = several
                 .iter()
                 .map(|login| format!("{} (\"{}\")", login.cluster_id, clean(&login.cluster_name)));
-            let next = format!("choose one with --cluster: {}", each.collect::<Vec<_>>().join(", "));
+            let next = format!("choose one with --cluster: {}", choices.collect::<Vec<_>>().join(", "));
             return Err(Error::new(Kind::Usage, "this user has logins to several clusters", next));
         }
     };
     // After a recovery, the nodes report another id than the one that may have selected the login.
-    let own = Settings { login: Some(login.clone()), cluster: None, ..settings.clone() };
-    let revoked = match connect(&own).await {
+    let own_settings = Settings { login: Some(login.clone()), cluster: None, ..settings.clone() };
+    let revocation = match connect(&own_settings).await {
         Ok(client) => client.log_out().await,
         Err(error) if error.reason == Reason::NotAdmitted => Ok(()),
         Err(error) => Err(error),
@@ -96,11 +96,11 @@ pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Erro
     let path = logins.remove(&login)?;
     let id = login.id().map(login_id).unwrap_or_default();
     if console.is_json() {
-        console.object(&json!({"result": "done", "id": id, "revoked": revoked.is_ok(), "path": path}))?;
+        console.object(&json!({"result": "done", "id": id, "revoked": revocation.is_ok(), "path": path}))?;
     }
     let cluster = clean(&login.cluster_name);
     let path = path.display();
-    match revoked {
+    match revocation {
         Ok(()) => console.message(&format!("logged out of cluster \"{cluster}\": the login is revoked, and {path} is deleted")),
         Err(error) => console.warn(&format!(
             "{path} is deleted, but cluster \"{cluster}\" did not confirm a revocation: {}\n  a copy of the file may \
@@ -113,23 +113,24 @@ pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Erro
 
 pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let known = match client.who_am_i().await {
+    let identity = match client.who_am_i().await {
         // Nodes of earlier versions know no names, but they have accepted the login.
         Err(error) if error.reason == Reason::ProtocolVersion => Default::default(),
-        known => known?,
+        identity => identity?,
     };
     let Some(login) = &client.options.login else {
-        match console.is_json() {
-            true => console.object(&json!({"kind": "open", "role": "admin"}))?,
-            false => console.data(b"no login: this cluster is open, and everybody is its administrator\n")?,
+        if console.is_json() {
+            console.object(&json!({"kind": "open", "role": "admin"}))?;
+        } else {
+            console.data(b"no login: this cluster is open, and everybody is its administrator\n")?;
         }
         return Ok(Exit::Done);
     };
-    let name = known.login.map(|known| known.name);
+    let name = identity.login.map(|identity| identity.name);
     let id = login.id().map(login_id).unwrap_or_default();
     if console.is_json() {
         let mut object = json!({"kind": "local", "role": login.grant(), "cluster_name": login.cluster_name});
-        if !known.local {
+        if !identity.local {
             object["kind"] = "login".into();
             object["id"] = id.into();
         }
@@ -139,7 +140,7 @@ pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Erro
         console.object(&object)?;
         return Ok(Exit::Done);
     }
-    let who = match (known.local, name) {
+    let who = match (identity.local, name) {
         (true, _) => "root on this board".into(),
         (false, Some(name)) => format!("{} (login {id})", clean(&name)),
         (false, None) => format!("login {id}"),
@@ -158,9 +159,9 @@ fn cluster_not_found() -> Error {
         .because(Reason::OtherCluster)
 }
 
-fn user() -> String {
-    let mut named = ["USER", "LOGNAME"].into_iter().filter_map(|name| std::env::var(name).ok());
-    let name = named
+fn user_at_host() -> String {
+    let mut names = ["USER", "LOGNAME"].into_iter().filter_map(|name| std::env::var(name).ok());
+    let name = names
         .find(|name| !name.is_empty())
         .unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()));
     format!("{name}@{}", rustix::system::uname().nodename().to_string_lossy())

@@ -29,14 +29,14 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
     if console.is_for_humans() {
         view.members.sort_by_key(|member| natural_order(&member.name));
     }
-    let listed = alerts::fetch_best_effort(Some(&client), &survey, settings).await;
+    let alert_list = alerts::fetch_best_effort(Some(&client), &survey, settings).await;
     if console.is_json() {
-        console.object(&Members { alerts: listed.as_ref().map(Into::into), ..(&view).into() })?;
+        console.object(&Members { alerts: alert_list.as_ref().map(Into::into), ..(&view).into() })?;
     } else {
         shown_address::choose(&mut view, settings).await;
         console.data(report(&view).as_bytes())?;
         // On stderr, because scripts search the table for the names of boards.
-        alerts::report(&listed.unwrap_or_default()).lines().for_each(|line| console.message(line));
+        alerts::report(&alert_list.unwrap_or_default()).lines().for_each(|line| console.message(line));
     }
     if view.leader().is_none() {
         console.message("no leader answers; the list may be stale");

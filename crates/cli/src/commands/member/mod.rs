@@ -52,9 +52,9 @@ pub async fn run(command: Member, settings: &Settings, console: &Console) -> Res
 
 async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let operation = MembershipChange::begin("add", settings, console, args.waiting).await?;
-    let among = operation.all_nodes();
-    let Some(node) = find_node(&args.node, &among)? else {
-        return Ok(report_unknown_node(console, &args.node, &among));
+    let candidates = operation.all_nodes();
+    let Some(node) = find_node(&args.node, &candidates)? else {
+        return Ok(report_unknown_node(console, &args.node, &candidates));
     };
     refuse_removed(&node)?;
     let node_id = node.node_id;
@@ -64,8 +64,8 @@ async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<
         Some(Standing::Learner(Intent::Stay)) if !args.learner => Some(Change::Promote { node_id }),
         Some(_) => None,
     };
-    let votes = standing.is_some_and(|standing| !matches!(standing, Standing::Learner(_)));
-    let what = if args.learner && !votes { "a learner" } else { "a voter" };
+    let is_voter = standing.is_some_and(|standing| !matches!(standing, Standing::Learner(_)));
+    let what = if args.learner && !is_voter { "a learner" } else { "a voter" };
     let goal = if args.learner { MembershipGoal::Member(node_id) } else { MembershipGoal::Voter(node_id) };
     operation.apply(node_id, change, goal, format!("is {what}")).await
 }
@@ -82,14 +82,14 @@ async fn promote(args: PromoteMember, settings: &Settings, console: &Console) ->
         return Ok(report_unknown_node(console, &args.node, &members));
     };
     let node_id = node.node_id;
-    let stays = operation
+    let stays_learner = operation
         .view
         .member(node_id)
         .is_some_and(|member| member.standing == Standing::Learner(Intent::Stay));
     operation
         .apply(
             node_id,
-            stays.then_some(Change::Promote { node_id }),
+            stays_learner.then_some(Change::Promote { node_id }),
             MembershipGoal::Voter(node_id),
             "is a voter".into(),
         )
@@ -101,15 +101,15 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
     let (voters, learners): (Vec<NodeCandidate>, Vec<NodeCandidate>) = node_name::members(&operation.view)
         .into_iter()
         .partition(|member| operation.view.member(member.node_id).is_some_and(|member| member.voter));
-    let outside = [node_name::pending(&operation.view), learners.clone()].concat();
+    let non_voters = [node_name::pending(&operation.view), learners.clone()].concat();
     // A wiped board has the name of the voter that it replaces, so the voters come last.
-    let new = match find_node(&args.new, &outside)? {
+    let new = match find_node(&args.new, &non_voters)? {
         Some(new) => Some(new),
         None => find_node(&args.new, &voters)?,
     };
     let Some(new) = new else { return Ok(report_unknown_node(console, &args.new, &operation.all_nodes())) };
     refuse_removed(&new)?;
-    let votes = voters.contains(&new);
+    let is_voter = voters.contains(&new);
     let Some(old) = find_node(&args.old, &voters)? else {
         if let Some(learner) = find_node(&args.old, &learners)? {
             let message = format!(
@@ -119,13 +119,13 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
             return Err(Error::new(Kind::Rejected, message, "to remove it: rusty-kv member remove NODE")
                 .because(Reason::NotAMember));
         }
-        if !votes || !node_name::is_full_id(&args.old) {
+        if !is_voter || !node_name::is_full_id(&args.old) {
             return Ok(report_unknown_node(console, &args.old, &operation.all_nodes()));
         }
         let state = format!("is a voter, and {} is not", args.old);
         return operation.apply(new.node_id, None, MembershipGoal::Voter(new.node_id), state).await;
     };
-    if votes && !operation.view.is_joint() {
+    if is_voter && !operation.view.is_joint() {
         let message = format!(
             "{} is a voter itself and cannot replace {}",
             operation.label(new.node_id),
@@ -143,12 +143,13 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
         .view
         .member(new_id)
         .is_some_and(|member| member.standing == Standing::Learner(Intent::Replace(old_id)));
-    let change = (!in_progress && !votes).then_some(Change::Replace { old_id, new_id, address: new.address });
+    let change =
+        (!in_progress && !is_voter).then_some(Change::Replace { old_id, new_id, address: new.address });
     let state = format!("is the replacement for {}", operation.label(old_id));
-    let card = operation.left_behind(old_id);
+    let warning = operation.card_warning(old_id);
     let exit =
         operation.apply(new_id, change, MembershipGoal::Replaced { old: old_id, new: new_id }, state).await?;
-    card.into_iter().for_each(|text| console.message(&text));
+    warning.into_iter().for_each(|text| console.message(&text));
     Ok(exit)
 }
 
@@ -195,7 +196,7 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
             return Ok(Exit::Done);
         }
     }
-    let card = operation.left_behind(node_id);
+    let warning = operation.card_warning(node_id);
     let exit = operation
         .apply(
             node_id,
@@ -204,7 +205,7 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
             "is not a member".into(),
         )
         .await?;
-    card.into_iter().for_each(|text| console.message(&text));
+    warning.into_iter().for_each(|text| console.message(&text));
     Ok(exit)
 }
 
@@ -229,7 +230,7 @@ struct MembershipChange<'a> {
     view: ClusterView,
     waits: bool,
     deadline: Instant,
-    time: Duration,
+    timeout: Duration,
 }
 
 impl<'a> MembershipChange<'a> {
@@ -239,11 +240,11 @@ impl<'a> MembershipChange<'a> {
         console: &'a Console,
         waiting: WaitOptions,
     ) -> Result<MembershipChange<'a>, Error> {
-        let time = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
-        let deadline = Instant::now() + time;
+        let timeout = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
+        let deadline = Instant::now() + timeout;
         let client = connect(settings).await?;
         let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
-        Ok(MembershipChange { verb, client, console, view, waits: !waiting.no_wait, deadline, time })
+        Ok(MembershipChange { verb, client, console, view, waits: !waiting.no_wait, deadline, timeout })
     }
 
     /// All nodes that can be named: those outside the cluster, and those that are members already.
@@ -257,7 +258,7 @@ impl<'a> MembershipChange<'a> {
 
     /// A warning about the card of a member that leaves a closed cluster: the data on it is enough to admit
     /// others.
-    fn left_behind(&self, node_id: u64) -> Option<String> {
+    fn card_warning(&self, node_id: u64) -> Option<String> {
         let card =
             format!("the card of {} still holds the key of the cluster's authority", self.label(node_id));
         self.view.closed.then(|| {
@@ -291,28 +292,28 @@ impl<'a> MembershipChange<'a> {
         };
         // A request that was lost on its way to a leader that failed is repeated. This is safe, because a
         // repeated request does not make the change twice.
-        let mut lost: Option<Error> = None;
+        let mut first_error: Option<Error> = None;
         let changed = loop {
             self.client.options.timeout = self.client.options.timeout.min(time_until(self.deadline));
             let error = match self.client.change_member(&change).await {
                 Ok(changed) => break changed,
-                Err(error) if error.kind == Kind::Unknown && self.waits => lost.unwrap_or(error),
-                Err(error) => return Err(lost.unwrap_or(error)),
+                Err(error) if error.kind == Kind::Unknown && self.waits => first_error.unwrap_or(error),
+                Err(error) => return Err(first_error.unwrap_or(error)),
             };
             // The membership itself may show whether the change was made.
             match self.wait_for(node_id, goal, &state, "done", Some(error)).await {
                 Err(error) if error.kind == Kind::Unknown && Instant::now() < self.deadline => {
-                    lost = Some(error)
+                    first_error = Some(error)
                 }
-                ended => return ended,
+                outcome => return outcome,
             }
         };
-        let done = matches!(changed.stage, Stage::Done | Stage::Unchanged);
+        let is_done = matches!(changed.stage, Stage::Done | Stage::Unchanged);
         if changed.stage == Stage::Done || !self.waits {
             let next =
                 if changed.next.is_empty() { "the change continues automatically" } else { &changed.next };
-            let text = if done { format!("{label} {state}") } else { format!("{label}: {next}") };
-            let result = if done { "done" } else { "under_way" };
+            let text = if is_done { format!("{label} {state}") } else { format!("{label}: {next}") };
+            let result = if is_done { "done" } else { "under_way" };
             return self.report(node_id, &label, result, &changed.next, &text);
         }
         if !changed.next.is_empty() {
@@ -325,7 +326,7 @@ impl<'a> MembershipChange<'a> {
             };
             self.console.message(&format!("{label}: {next}"));
         }
-        self.wait_for(node_id, goal, &state, if done { "unchanged" } else { "done" }, None).await
+        self.wait_for(node_id, goal, &state, if is_done { "unchanged" } else { "done" }, None).await
     }
 
     /// Waits until the goal is reached. `unknown` is set if it is not known whether the change was accepted.
@@ -335,43 +336,44 @@ impl<'a> MembershipChange<'a> {
         goal: MembershipGoal,
         state: &str,
         result: &'static str,
-        unknown: Option<Error>,
+        unknown_outcome: Option<Error>,
     ) -> Result<Exit, Error> {
         let spinner = Spinner::new(self.console);
         let mut unseen_since = None;
         let mut last_fit = Instant::now();
         let label = loop {
             let label = self.label(node_id);
-            let past = Instant::now() >= self.deadline;
+            let is_past_deadline = Instant::now() >= self.deadline;
             match wait_for_leader(&self.client, self.deadline).await {
                 Ok(view) => self.view = view,
-                Err(error) => return Err(unknown.unwrap_or(error)),
+                Err(error) => return Err(unknown_outcome.unwrap_or(error)),
             }
-            let how_far = match goal.progress(&self.view) {
+            let progress = match goal.progress(&self.view) {
                 ChangeProgress::Done => break label,
-                ChangeProgress::Running(how_far) => {
+                ChangeProgress::Running(progress) => {
                     unseen_since = None;
-                    how_far
+                    progress
                 }
                 ChangeProgress::NotStarted => {
                     let since = *unseen_since.get_or_insert_with(Instant::now);
                     if since.elapsed() >= VISIBLE_WITHIN {
-                        return Err(unknown.unwrap_or_else(|| superseded_error(&label)));
+                        return Err(unknown_outcome.unwrap_or_else(|| superseded_error(&label)));
                     }
                     "the leader does not show the change yet".into()
                 }
             };
             match small_disk_advice(&self.view, node_id) {
-                Some(message) if past || last_fit.elapsed() >= UNFIT_TIME => {
-                    return Err(does_not_fit(message));
+                Some(message) if is_past_deadline || last_fit.elapsed() >= UNFIT_TIME => {
+                    return Err(disk_too_small_error(message));
                 }
                 Some(_) => {}
                 None => last_fit = Instant::now(),
             }
-            if past {
-                return Err(unknown.unwrap_or_else(|| not_finished_error(&label, state, &how_far, self.time)));
+            if is_past_deadline {
+                return Err(unknown_outcome
+                    .unwrap_or_else(|| not_finished_error(&label, state, &progress, self.timeout)));
             }
-            spinner.set_message(&how_far);
+            spinner.set_message(&progress);
             sleep(POLL_INTERVAL.min(time_until(self.deadline))).await;
         };
         drop(spinner);
@@ -396,15 +398,15 @@ impl<'a> MembershipChange<'a> {
     }
 }
 
-fn not_finished_error(label: &str, state: &str, how_far: &str, time: Duration) -> Error {
+fn not_finished_error(label: &str, state: &str, progress: &str, timeout: Duration) -> Error {
     let message =
-        format!("timed out after {} s waiting until {label} {state}: {how_far}", time.as_secs_f32());
+        format!("timed out after {} s waiting until {label} {state}: {progress}", timeout.as_secs_f32());
     let next = "the change continues: `rusty-kv status` shows its progress, and the same command waits \
          for it again";
     Error::new(Kind::NotExecuted, message, next)
 }
 
-fn does_not_fit(message: String) -> Error {
+fn disk_too_small_error(message: String) -> Error {
     let next = "if that board has an SSD, check that it is mounted; the board stays a learner, and the change \
          continues once all files fit";
     Error::new(Kind::NotExecuted, message, next)

@@ -43,8 +43,8 @@ async fn confirm_and_adopt(
     console: &Console,
 ) -> Result<Exit, Error> {
     let identity = audit.identify(&stored).await?;
-    let is_new = needs_marker(audit, &stored, identity);
-    if is_new {
+    let is_new_copy = needs_marker(audit, &stored, identity);
+    if is_new_copy {
         check_new_copy(audit, identity, console).await?;
         if !args.yes && stdin().is_terminal() {
             if !ask_yes_no("Adopt this copy?").await? {
@@ -54,7 +54,7 @@ async fn confirm_and_adopt(
             check_other_boards(audit, identity).await?;
         }
     }
-    adopt(audit, stored, is_new).await?;
+    adopt(audit, stored, is_new_copy).await?;
     console.json(&json!({"result": "done", "name": args.name}))?;
     console.message(&format!(
         "the mirror {} continues with this copy as it is; to send the older files too: {}",
@@ -107,8 +107,8 @@ fn other_board_with_copy<'a>(stored: &'a Mirror, this_board: &str) -> Option<&'a
     (!worker.is_empty() && worker != this_board && !is_stray).then_some(worker)
 }
 
-async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new: bool) -> Result<(), Error> {
-    if is_new {
+async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new_copy: bool) -> Result<(), Error> {
+    if is_new_copy {
         stored.position.get_or_insert_default().gaps.clear();
     }
     // Without these one or two files, the next check would raise the alert again.
@@ -119,14 +119,15 @@ async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new: bool) -> Result<(),
     }
     sync_disks().await;
     let holds_albums = !has_deletion_rule(audit.client, &audit.settings.prefix).await?;
-    let marked = if is_new { Some(audit.write_marker(0).await?) } else { None };
-    record::update(audit.client, &stored, stored.position.clone().filter(|_| is_new), |proof| {
-        if let Some(marked) = marked {
-            (proof.copy_id, proof.marked_ms) = marked;
+    let marker = if is_new_copy { Some(audit.write_marker(0).await?) } else { None };
+    let position = if is_new_copy { stored.position.clone() } else { None };
+    record::update(audit.client, &stored, position, |proof| {
+        if let Some(marker) = marker {
+            (proof.copy_id, proof.marked_ms) = marker;
         }
-        proof.is_uncertain |= is_new || proof.is_incomplete;
+        proof.is_uncertain |= is_new_copy || proof.is_incomplete;
         // Nothing expires among the albums, so their alert lasts until the copy is filled.
-        proof.is_incomplete = (is_new || proof.is_incomplete) && holds_albums;
+        proof.is_incomplete = (is_new_copy || proof.is_incomplete) && holds_albums;
         // This forgets boards that are gone. The others report again.
         proof.stray_boards.clear();
     })

@@ -68,16 +68,16 @@ impl Audit<'_> {
         let identity = self.require_copy(&stored).await?;
         // First, because they may have filled the disk.
         self.remote.rclone.delete_stale_parts().await?;
-        let mut marked = (proof.copy_id, proof.marked_ms);
+        let mut marker = (proof.copy_id, proof.marked_ms);
         if self.remote.access() != RemoteAccess::Blind
             && (proof.copy_id == 0 || is_marker_due(proof, now_ms()))
         {
-            marked = self.write_marker(proof.copy_id).await?;
+            marker = self.write_marker(proof.copy_id).await?;
         }
         let has_matched = proof.has_matched || has_files(self.client, &self.settings.prefix).await?;
         let is_outdated = self.lacks_newest_file(&stored).await?;
         record::update(self.client, &stored, None, |proof| {
-            (proof.copy_id, proof.marked_ms) = marked;
+            (proof.copy_id, proof.marked_ms) = marker;
             proof.is_uncertain |=
                 identity != CopyIdentity::Same || self.remote.access() != RemoteAccess::Read;
             proof.is_incomplete |= is_outdated;
@@ -143,11 +143,11 @@ impl Audit<'_> {
         if !is_due || self.remote.access() != RemoteAccess::Read {
             return Ok(true);
         }
-        let Some((file, found)) = self.find_recent_file(&stored).await? else { return Ok(false) };
+        let Some((file, comparison)) = self.compare_recent_file(&stored).await? else { return Ok(false) };
         if self.require_copy(&stored).await? != CopyIdentity::Same {
             return Ok(true);
         }
-        let is_intact = match found {
+        let is_intact = match comparison {
             Comparison::Same => true,
             // It may have expired, and then the marker is the only recent file. That one has just been read.
             Comparison::Nothing => !is_recent_file(&file, now_ms()),
@@ -177,7 +177,7 @@ impl Audit<'_> {
             return Ok(CopyIdentity::Unknown);
         }
         // A position of 0.4.0 has no marker, so a file takes its place.
-        Ok(match self.find_recent_file(stored).await? {
+        Ok(match self.compare_recent_file(stored).await? {
             None | Some((_, Comparison::Same | Comparison::SameSize)) => CopyIdentity::Same,
             Some((file, Comparison::Nothing)) => {
                 identity_if_absent(proof, file.written.unwrap_or_default().ms, now_ms())
@@ -239,8 +239,8 @@ impl Audit<'_> {
         }
         // In one lookup, so that a disk that is away for a moment does not count.
         names.push(marker.clone());
-        let found = self.remote.look_up(&names).await?;
-        Ok(found.len() == 1 && found.get(&marker).is_some_and(Result::is_ok))
+        let lookups = self.remote.look_up(&names).await?;
+        Ok(lookups.len() == 1 && lookups.get(&marker).is_some_and(Result::is_ok))
     }
 
     /// The files for which the regular checks look.
@@ -252,10 +252,11 @@ impl Audit<'_> {
         Ok(sampled)
     }
 
-    async fn find_recent_file(&self, stored: &Mirror) -> Result<Option<(WrittenFile, Comparison)>, Error> {
+    async fn compare_recent_file(&self, stored: &Mirror) -> Result<Option<(WrittenFile, Comparison)>, Error> {
         let Some(file) = file_to_read_back(self.newest_sent_files(stored).await?) else { return Ok(None) };
-        let found = find(self.remote, &self.settings.prefix, std::slice::from_ref(&file)).await?.remove(0);
-        Ok(Some((file, found)))
+        let comparison =
+            find(self.remote, &self.settings.prefix, std::slice::from_ref(&file)).await?.remove(0);
+        Ok(Some((file, comparison)))
     }
 
     /// At most one page, the newest first.

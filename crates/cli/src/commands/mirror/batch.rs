@@ -65,16 +65,16 @@ impl<'a> BatchSender<'a> {
         if files.is_empty() {
             return Ok(failures);
         }
-        let memory = temp_dir_in_memory()?;
-        let folder = Arc::new(Folder::open(memory.path()).map_err(cannot_stage)?);
+        let staging_dir = temp_dir_in_memory()?;
+        let folder = Arc::new(Folder::open(staging_dir.path()).map_err(cannot_stage)?);
         let access = self.remote.access();
         for (number, file) in files.iter().enumerate().filter(|(_, file)| !is_folder(file)) {
             let is_plain = access != RemoteAccess::Blind
                 && !file.overwritten
                 && name_of_file(self.prefix, file, 0).is_some();
-            let mut one = PendingFile { file, staged: None, name_number: (!is_plain).into() };
+            let mut pending = PendingFile { file, staged: None, name_number: (!is_plain).into() };
             if file.size <= STAGED_MAX_BYTES {
-                one.staged = Some(memory.path().join(number.to_string()));
+                pending.staged = Some(staging_dir.path().join(number.to_string()));
                 match self.stage(&folder, number.to_string().as_ref(), file).await {
                     Ok(true) => {}
                     Ok(false) => continue,
@@ -85,41 +85,44 @@ impl<'a> BatchSender<'a> {
                     }
                 }
             }
-            waiting.push(one);
+            waiting.push(pending);
         }
         while !waiting.is_empty() {
             let round: Vec<_> = waiting
-                .extract_if(.., |one| self.in_flight.borrow_mut().insert(skeleton(&self.current_name(one))))
+                .extract_if(.., |pending| {
+                    self.in_flight.borrow_mut().insert(skeleton(&self.current_name(pending)))
+                })
                 .collect();
             if round.is_empty() {
-                failures
-                    .extend(waiting.drain(..).map(|one| (one.file, "a similar name is being sent".into())));
+                failures.extend(
+                    waiting.drain(..).map(|pending| (pending.file, "a similar name is being sent".into())),
+                );
             }
-            let verdicts = self.attempt(access, &round, memory.path()).await;
-            for one in &round {
-                self.in_flight.borrow_mut().remove(&skeleton(&self.current_name(one)));
+            let verdicts = self.attempt(access, &round, staging_dir.path()).await;
+            for pending in &round {
+                self.in_flight.borrow_mut().remove(&skeleton(&self.current_name(pending)));
             }
             let mut receipt = None;
-            for (one, verdict) in round.into_iter().zip(verdicts?) {
+            for (pending, verdict) in round.into_iter().zip(verdicts?) {
                 match verdict {
                     Some(FileVerdict::Done | FileVerdict::Refused { is_same: true }) => {
-                        receipt = Some(self.current_name(&one))
+                        receipt = Some(self.current_name(&pending))
                     }
-                    Some(FileVerdict::Exists) if one.name_number > 0 => {
-                        receipt = Some(self.current_name(&one))
+                    Some(FileVerdict::Exists) if pending.name_number > 0 => {
+                        receipt = Some(self.current_name(&pending))
                     }
                     Some(
                         FileVerdict::Exists | FileVerdict::Differs | FileVerdict::Refused { is_same: false },
                     ) => {
-                        if one.name_number < NAMES_MAX {
-                            waiting.push(PendingFile { name_number: one.name_number + 1, ..one });
+                        if pending.name_number < NAMES_MAX {
+                            waiting.push(PendingFile { name_number: pending.name_number + 1, ..pending });
                         } else {
-                            failures.push((one.file, "all its names are taken".into()));
+                            failures.push((pending.file, "all its names are taken".into()));
                         }
                     }
-                    Some(FileVerdict::Failed(why)) => failures.push((one.file, why)),
+                    Some(FileVerdict::Failed(why)) => failures.push((pending.file, why)),
                     // rclone skips one of two folders with similar names.
-                    None => waiting.push(one),
+                    None => waiting.push(pending),
                 }
             }
             self.receipts.borrow_mut().extend(receipt);
@@ -132,15 +135,15 @@ impl<'a> BatchSender<'a> {
         &self,
         access: RemoteAccess,
         round: &[PendingFile<'_>],
-        memory: &Path,
+        staging_dir: &Path,
     ) -> Result<Vec<Option<FileVerdict>>, Error> {
         let mut verdicts = vec![None; round.len()];
         if access == RemoteAccess::Read {
             // A single new picture is the usual batch, and each further run of rclone costs requests.
-            if let [one @ PendingFile { staged: Some(staged), .. }] = round
+            if let [pending @ PendingFile { staged: Some(staged), .. }] = round
                 && self.remote.rclone.prefers_batches()
             {
-                let run = self.remote.rclone.write_if_free(staged, &self.current_name(one)).await?;
+                let run = self.remote.rclone.write_if_free(staged, &self.current_name(pending)).await?;
                 if let Some(verdict) = run.verdict(&staged.file_name().unwrap_or_default().to_string_lossy())
                 {
                     return Ok(vec![Some(verdict)]);
@@ -148,16 +151,16 @@ impl<'a> BatchSender<'a> {
             }
             verdicts = self.compare_taken_names(round).await?;
         }
-        let (free, open): (Vec<_>, Vec<_>) =
+        let (free, open_verdicts): (Vec<_>, Vec<_>) =
             round.iter().zip(&mut verdicts).filter(|(_, verdict)| verdict.is_none()).unzip();
         if !free.is_empty() {
-            let run = self.copy(access, &free, memory).await?;
-            let is_stuck = free.iter().all(|one| run.verdict(&self.current_name(one)).is_none());
-            for (one, verdict) in free.into_iter().zip(open) {
+            let run = self.copy(access, &free, staging_dir).await?;
+            let is_stuck = free.iter().all(|pending| run.verdict(&self.current_name(pending)).is_none());
+            for (pending, verdict) in free.into_iter().zip(open_verdicts) {
                 *verdict = if is_stuck {
                     Some(FileVerdict::Failed(run.why_unsent().into()))
                 } else {
-                    run.verdict(&self.current_name(one))
+                    run.verdict(&self.current_name(pending))
                 };
             }
         }
@@ -169,9 +172,9 @@ impl<'a> BatchSender<'a> {
         &self,
         round: &[PendingFile<'_>],
     ) -> Result<Vec<Option<FileVerdict>>, Error> {
-        let named: Vec<_> = round.iter().map(|one| (self.current_name(one), one.file)).collect();
+        let named: Vec<_> = round.iter().map(|pending| (self.current_name(pending), pending.file)).collect();
         let results = compare(self.remote, &named).await?;
-        let verdicts = results.into_iter().map(|found| match found {
+        let verdicts = results.into_iter().map(|comparison| match comparison {
             Comparison::Nothing => None,
             Comparison::Same => Some(FileVerdict::Done),
             Comparison::SameSize => Some(FileVerdict::Exists),
@@ -185,8 +188,8 @@ impl<'a> BatchSender<'a> {
     async fn stage(&self, folder: &Arc<Folder>, path: &Path, file: &WrittenFile) -> Result<bool, Error> {
         let written = file.written.map(|time| WallTime { ms: time.ms, is_certain: time.certain });
         let mut sink = folder.sink(path, written).await?.with_mtime();
-        let found = lost_blobs::download(self.client, &file.key, &mut sink, &mut |_, _| {}, &|_| {}).await?;
-        Ok(found.is_some_and(|meta| meta.modify_revision == file.revision))
+        let meta = lost_blobs::download(self.client, &file.key, &mut sink, &mut |_, _| {}, &|_| {}).await?;
+        Ok(meta.is_some_and(|meta| meta.modify_revision == file.revision))
     }
 
     /// Sends only the first large file if there is one.
@@ -194,14 +197,14 @@ impl<'a> BatchSender<'a> {
         &self,
         access: RemoteAccess,
         waiting: &[&PendingFile<'_>],
-        memory: &Path,
+        staging_dir: &Path,
     ) -> Result<RcloneResult, Error> {
-        let tree = TempDir::new_in(memory).map_err(cannot_stage)?;
+        let tree = TempDir::new_in(staging_dir).map_err(cannot_stage)?;
         let mut unlinked = Vec::new();
-        for one in waiting {
-            let name = self.current_name(one);
-            let Some(staged) = &one.staged else {
-                return http_source::serve(self.client, one.file, async |url| {
+        for pending in waiting {
+            let name = self.current_name(pending);
+            let Some(staged) = &pending.staged else {
+                return http_source::serve(self.client, pending.file, async |url| {
                     self.remote.write(access, UploadSource::Stream { url, name: &name }).await
                 })
                 .await;
@@ -217,7 +220,8 @@ impl<'a> BatchSender<'a> {
         Ok(self.remote.write(access, UploadSource::Folder(tree.path())).await?.with(unlinked))
     }
 
-    fn current_name(&self, one: &PendingFile<'_>) -> String {
-        name_of_file(self.prefix, one.file, one.name_number).expect("only a plain name can be missing")
+    fn current_name(&self, pending: &PendingFile<'_>) -> String {
+        name_of_file(self.prefix, pending.file, pending.name_number)
+            .expect("only a plain name can be missing")
     }
 }

@@ -10,7 +10,7 @@ use client::{Client, Error, Kind};
 const OUTSIDE_BUCKET: &str = "has keys, but is no bucket, so the mirror cannot copy them";
 
 pub async fn has_deletion_rule(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
-    let rules = find(client, prefix).await?.and_then(|bucket| bucket.rules).unwrap_or_default();
+    let rules = find_bucket(client, prefix).await?.and_then(|bucket| bucket.rules).unwrap_or_default();
     Ok(rules.keep_s > 0 || rules.when_full() == WhenFull::DeleteOldest)
 }
 
@@ -28,7 +28,7 @@ pub async fn is_awaited(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
     let Some(name) = whole_bucket(prefix) else { return Ok(false) };
     // In this order, because a bucket and its first file may appear in between.
     let has_keys = has_files(client, prefix).await?;
-    if find(client, prefix).await?.is_some() {
+    if find_bucket(client, prefix).await?.is_some() {
         return Ok(false);
     }
     if has_keys {
@@ -51,7 +51,7 @@ fn whole_bucket(prefix: &[u8]) -> Option<&[u8]> {
     prefix.strip_suffix(b"/").filter(|name| !name.is_empty() && !name.contains(&b'/'))
 }
 
-async fn find(client: &Client, prefix: &[u8]) -> Result<Option<Bucket>, Error> {
+async fn find_bucket(client: &Client, prefix: &[u8]) -> Result<Option<Bucket>, Error> {
     let name = prefix.split(|byte| *byte == b'/').next().unwrap_or_default();
     Ok(client.list_buckets().await?.into_iter().find(|bucket| bucket.name.as_bytes() == name))
 }

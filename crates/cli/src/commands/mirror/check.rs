@@ -86,9 +86,9 @@ async fn check_copy(
 
 /// Makes what this machine sees the mirror's copy. The alert lasts until a check has filled it.
 async fn adopt(audit: Audit<'_>, stored: &Mirror) -> Result<(), Error> {
-    let marked = audit.write_marker(0).await?;
+    let marker = audit.write_marker(0).await?;
     record::update(audit.client, stored, None, |proof| {
-        (proof.copy_id, proof.marked_ms) = marked;
+        (proof.copy_id, proof.marked_ms) = marker;
         proof.read_back_ms = 0;
         proof.is_incomplete = true;
     })
@@ -134,11 +134,11 @@ impl CopyCheck<'_> {
         let results = find(self.audit.remote, &self.audit.settings.prefix, &files).await?;
         drop(spinner);
         let mut missing = Vec::new();
-        for (file, found) in files.into_iter().zip(results) {
-            match found {
+        for (file, comparison) in files.into_iter().zip(results) {
+            match comparison {
                 Comparison::Same => self.tally.intact += 1,
                 Comparison::Nothing | Comparison::Other => {
-                    self.has_loss |= found == Comparison::Other || is_recent_file(&file, now_ms());
+                    self.has_loss |= comparison == Comparison::Other || is_recent_file(&file, now_ms());
                     missing.push(file);
                 }
                 Comparison::SameSize => self.record_unreadable(&file, "the remote does not hand it out")?,

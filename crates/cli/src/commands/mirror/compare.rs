@@ -33,20 +33,21 @@ pub async fn find(
     files: &[WrittenFile],
 ) -> Result<Vec<Comparison>, Error> {
     let mut results = vec![Comparison::Nothing; files.len()];
-    let mut open: Vec<usize> = (0..files.len()).collect();
+    let mut undecided: Vec<usize> = (0..files.len()).collect();
     for number in 0..=NAMES_MAX {
-        let (indexes, named): (Vec<_>, Vec<_>) = open
+        let (indexes, named): (Vec<_>, Vec<_>) = undecided
             .iter()
             .filter_map(|&at| Some((at, (name_of_file(prefix, &files[at], number)?, &files[at]))))
             .unzip();
-        for (at, found) in indexes.into_iter().zip(compare(remote, &named).await?) {
+        for (at, comparison) in indexes.into_iter().zip(compare(remote, &named).await?) {
             // A file may have skipped its plain name, but no later one.
-            let may_be_later = found == Comparison::Other || number == 0 && found != Comparison::Same;
+            let may_be_later =
+                comparison == Comparison::Other || number == 0 && comparison != Comparison::Same;
             if !may_be_later {
-                open.retain(|other| *other != at);
+                undecided.retain(|other| *other != at);
             }
-            if found != Comparison::Nothing {
-                results[at] = found;
+            if comparison != Comparison::Nothing {
+                results[at] = comparison;
             }
         }
     }
@@ -74,15 +75,15 @@ pub async fn compare(
     while !unread.is_empty() {
         let count = batch_len(unread.iter().map(|at| named[*at].1.size));
         let group: Vec<_> = unread.drain(..count).collect();
-        let memory = temp_dir_in_memory()?;
+        let temp_dir = temp_dir_in_memory()?;
         if group.len() > 1 && remote.rclone.prefers_batches() {
             let names: Vec<_> = group.iter().map(|at| names[*at].clone()).collect();
-            remote.rclone.fetch(&names, memory.path()).await?;
+            remote.rclone.fetch(&names, temp_dir.path()).await?;
         }
         for at in group {
             let (name, file) = &named[at];
-            let is_fetched = hash_of(&memory.path().join(name)).is_some_and(|hash| hash == file.hash[..]);
-            results[at] = if is_fetched { Comparison::Same } else { read(remote, name, file).await? };
+            let is_verified = hash_of(&temp_dir.path().join(name)).is_some_and(|hash| hash == file.hash[..]);
+            results[at] = if is_verified { Comparison::Same } else { read(remote, name, file).await? };
         }
     }
     Ok(results)

@@ -37,11 +37,12 @@ impl Destination {
             if setting("type") == Some("crypt") && setting("password").is_some_and(is_weak) {
                 destination.weak_remote = Some(name.into());
             }
-            to = match (setting("type"), setting("remote")) {
-                (Some("local"), _) => path.into(),
-                _ if name == ":local" => path.into(),
-                (_, Some(wrapped)) => join(wrapped, path),
-                _ => break,
+            to = if setting("type") == Some("local") || name == ":local" {
+                path.into()
+            } else if let Some(wrapped) = setting("remote") {
+                join(wrapped, path)
+            } else {
+                break;
             };
         }
         destination

@@ -42,7 +42,7 @@ impl Daemon {
     /// `rclone` has the common options and the environment.
     pub async fn start(rclone: &std::process::Command) -> Result<Daemon, Error> {
         let mut secret = [0; 16];
-        getrandom::fill(&mut secret).map_err(failed)?;
+        getrandom::fill(&mut secret).map_err(daemon_error)?;
         let password = hex::encode(secret);
 
         let mut command = Command::new("/bin/sh");
@@ -54,14 +54,14 @@ impl Daemon {
         // would reject the option, but ignore the variable.
         command.env("RCLONE_INPLACE", "true");
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
-        let mut supervisor = command.spawn().map_err(failed)?;
+        let mut supervisor = command.spawn().map_err(daemon_error)?;
         let log = supervisor.stderr.take().expect("it is piped");
-        let address = timeout(START_TIMEOUT, announced_address(log)).await.map_err(failed)??;
+        let address = timeout(START_TIMEOUT, announced_address(log)).await.map_err(daemon_error)??;
 
         // Without the password, every user of this machine could read the copy.
         let mut daemon = Daemon { address, authorization: String::new(), _supervisor: supervisor };
         if daemon.request(Method::POST, "/rc/noop", "{}".into()).await?.status() != StatusCode::UNAUTHORIZED {
-            return Err(failed("it ignores RCLONE_RC_PASS; install another version"));
+            return Err(daemon_error("it ignores RCLONE_RC_PASS; install another version"));
         }
         daemon.authorization = format!("Basic {}", STANDARD.encode(format!("{USER}:{password}")));
         Ok(daemon)
@@ -73,7 +73,7 @@ impl Daemon {
         parameters["_group"] = USER.into();
         let response = self.request(Method::POST, &format!("/{operation}"), parameters.to_string()).await?;
         match body_of(response).await? {
-            Ok(body) => serde_json::from_slice(&collect(body).await?).map(Ok).map_err(failed),
+            Ok(body) => serde_json::from_slice(&collect(body).await?).map(Ok).map_err(daemon_error),
             Err(why) => Ok(Err(why)),
         }
     }
@@ -85,8 +85,8 @@ impl Daemon {
     }
 
     async fn request(&self, method: Method, path: &str, body: String) -> Result<Response<Incoming>, Error> {
-        let stream = TcpStream::connect(self.address).await.map_err(failed)?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
+        let stream = TcpStream::connect(self.address).await.map_err(daemon_error)?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(daemon_error)?;
         tokio::spawn(connection);
         let request = Request::builder()
             .method(method)
@@ -95,7 +95,7 @@ impl Daemon {
             .header(header::AUTHORIZATION, &self.authorization)
             .header(header::CONTENT_TYPE, "application/json")
             .body(Full::new(Bytes::from(body)));
-        sender.send_request(request.map_err(failed)?).await.map_err(failed)
+        sender.send_request(request.map_err(daemon_error)?).await.map_err(daemon_error)
     }
 }
 
@@ -103,7 +103,7 @@ impl Daemon {
 async fn announced_address(log: ChildStderr) -> Result<SocketAddr, Error> {
     let mut lines = BufReader::new(log).lines();
     let mut last_line = String::new();
-    while let Some(line) = lines.next_line().await.map_err(failed)? {
+    while let Some(line) = lines.next_line().await.map_err(daemon_error)? {
         let address = line.split_once("http://").and_then(|(_, rest)| rest.split('/').next()?.parse().ok());
         if let Some(address) = address {
             tokio::spawn(
@@ -113,7 +113,7 @@ async fn announced_address(log: ChildStderr) -> Result<SocketAddr, Error> {
         }
         last_line = line;
     }
-    Err(failed(clean(&last_line)))
+    Err(daemon_error(clean(&last_line)))
 }
 
 async fn body_of(response: Response<Incoming>) -> Result<Result<Incoming, String>, Error> {
@@ -126,9 +126,9 @@ async fn body_of(response: Response<Incoming>) -> Result<Result<Incoming, String
 }
 
 async fn collect(body: Incoming) -> Result<Bytes, Error> {
-    Ok(body.collect().await.map_err(failed)?.to_bytes())
+    Ok(body.collect().await.map_err(daemon_error)?.to_bytes())
 }
 
-fn failed(why: impl Display) -> Error {
+fn daemon_error(why: impl Display) -> Error {
     Error::new(Kind::File, format!("cannot use rclone rcd: {why}"), "")
 }

@@ -29,7 +29,7 @@ impl LocalDisk {
             folder.ancestors().find_map(|path| mounts::depth(path, fs::metadata(path).ok()?.dev()).ok());
         let depth = depth.unwrap_or(0);
         if depth < self.deepest_mount.fetch_max(depth, Ordering::Relaxed) {
-            return Err(self.unmounted("mount it"));
+            return Err(self.unmounted_error("mount it"));
         }
         Ok(())
     }
@@ -37,10 +37,12 @@ impl LocalDisk {
     /// Where no marker vouches for the disk, this also fails if it is probably missing.
     pub fn check_without_marker(&self) -> Result<(), Error> {
         if mounts::MountTable::read().lacks_unlisted_disk(&mounts::resolve(&self.folder)) {
-            return Err(self.unmounted("mount it"));
+            return Err(self.unmounted_error("mount it"));
         }
         if !self.folder.is_dir() {
-            return Err(self.unmounted("mount it; or create that folder, if the disk is new or was emptied"));
+            return Err(
+                self.unmounted_error("mount it; or create that folder, if the disk is new or was emptied")
+            );
         }
         Ok(())
     }
@@ -50,7 +52,7 @@ impl LocalDisk {
         self.check_without_marker()?;
         let is_empty = fs::read_dir(&self.folder).is_ok_and(|mut entries| entries.next().is_none());
         if is_empty && self.deepest_mount.load(Ordering::Relaxed) == 0 {
-            return Err(self.unmounted(
+            return Err(self.unmounted_error(
                 "mount it; or, if you have emptied that folder: sudo rusty-kv mirror adopt NAME",
             ));
         }
@@ -60,8 +62,9 @@ impl LocalDisk {
     /// Syncs only this disk, to spare the card.
     pub fn sync(&self) -> Result<(), Error> {
         // `crypt` may have given the last folders other names.
-        let opened = mounts::resolve(&self.folder).ancestors().find_map(|path| fs::File::open(path).ok());
-        let Some(folder) = opened else { return Ok(()) };
+        let nearest_folder =
+            mounts::resolve(&self.folder).ancestors().find_map(|path| fs::File::open(path).ok());
+        let Some(folder) = nearest_folder else { return Ok(()) };
         rustix::fs::syncfs(&folder).map_err(|error| {
             Error::file(format!("cannot sync the disk of {}", self.folder.display()), error.into())
         })?;
@@ -70,7 +73,7 @@ impl LocalDisk {
         Ok(())
     }
 
-    fn unmounted(&self, next: &str) -> Error {
+    fn unmounted_error(&self, next: &str) -> Error {
         Error::new(Kind::File, format!("the disk of {} seems not to be mounted", self.folder.display()), next)
     }
 }

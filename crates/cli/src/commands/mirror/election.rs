@@ -57,7 +57,7 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
     let client = with_transfer_timeout(connect(settings).await?);
     let remote = Remote::new(&rclone);
     let audit = Audit { client: &client, remote: &remote, settings: &mirror };
-    let candidate = Candidate { audit, console, reported: RefCell::default() };
+    let candidate = Candidate { audit, console, last_error: RefCell::default() };
     // Before the remote is tried, so that a mirror that never works has an alert too.
     let is_registered = candidate.register().await?;
     console.message(&format!(
@@ -89,7 +89,7 @@ struct Candidate<'a> {
     audit: Audit<'a>,
     console: &'a Console,
     /// The last error that was printed.
-    reported: RefCell<String>,
+    last_error: RefCell<String>,
 }
 
 impl<'a> Candidate<'a> {
@@ -98,12 +98,12 @@ impl<'a> Candidate<'a> {
         let mut failing_since = None;
         let mut pause = Duration::ZERO;
         loop {
-            let elected = tokio::select! {
-                elected = async { sleep(pause).await; self.elect().await } => elected,
+            let election = tokio::select! {
+                election = async { sleep(pause).await; self.elect().await } => election,
                 stopped = &mut stop => return stopped,
             };
             let elected_at = Instant::now();
-            let ended = match elected {
+            let outcome = match election {
                 Ok((lock, is_stray)) => Box::pin(self.work_and_release(lock, is_stray, &mut stop)).await,
                 Err(error) => Err(error),
             };
@@ -111,7 +111,7 @@ impl<'a> Candidate<'a> {
             if elected_at.elapsed() > LONG_RETRY_PAUSE {
                 failing_since = None;
             }
-            pause = match ended {
+            pause = match outcome {
                 Ok(ReleaseReason::Stopped) => return Ok(()),
                 Ok(ReleaseReason::MarkerFound) => Duration::ZERO,
                 Err(error) if matches!(error.reason, Reason::Permission | Reason::OtherCluster) => {
@@ -128,7 +128,7 @@ impl<'a> Candidate<'a> {
     }
 
     fn report(&self, error: &Error) {
-        if self.reported.replace(error.message.clone()) != error.message {
+        if self.last_error.replace(error.message.clone()) != error.message {
             self.console.fail(error);
             self.console.warn("  the mirror keeps trying");
         }
@@ -152,7 +152,7 @@ impl<'a> Candidate<'a> {
         }
         let mut queue = self.queue()?;
         loop {
-            if self.is_stray().await? {
+            if self.check_stray().await? {
                 self.report(&self.audit.other_copy());
                 if let Answer::Taken(lock) = queue.acquire(Duration::ZERO).await? {
                     return Ok((lock, true));
@@ -160,8 +160,8 @@ impl<'a> Candidate<'a> {
                 sleep(STRAY_PERIOD).await;
                 continue;
             }
-            let checked = Instant::now();
-            while checked.elapsed() < CHECK_PERIOD {
+            let checked_at = Instant::now();
+            while checked_at.elapsed() < CHECK_PERIOD {
                 if let Answer::Taken(lock) = queue.acquire(LOCK_WAIT).await? {
                     return Ok((lock, false));
                 }
@@ -178,7 +178,7 @@ impl<'a> Candidate<'a> {
     }
 
     /// Fails if a stray process would write below a bare mount point.
-    async fn is_stray(&self) -> Result<bool, Error> {
+    async fn check_stray(&self) -> Result<bool, Error> {
         if Box::pin(self.audit.check_as_spare()).await? != CopyIdentity::Other {
             return Ok(false);
         }
@@ -196,11 +196,11 @@ impl<'a> Candidate<'a> {
         stop: &mut StopSignal,
     ) -> Result<ReleaseReason, Error> {
         let mut lock = Some(lock);
-        let ended = self.work(&mut lock, is_stray, stop).await;
+        let outcome = self.work(&mut lock, is_stray, stop).await;
         if let Some(lock) = lock {
             let _expires_otherwise = timeout(RELEASE_TIMEOUT, lock.release()).await;
         }
-        ended
+        outcome
     }
 
     async fn work(
@@ -219,18 +219,18 @@ impl<'a> Candidate<'a> {
             self.console.message("this process sends new files anyway, until a board finds the copy");
         } else {
             self.console.message("this process sends the files now");
-            self.reported.take();
+            self.last_error.take();
         }
         let mut work = Box::pin(worker.run());
-        let end = tokio::select! {
-            ended = &mut work => return ended.map(|()| ReleaseReason::Stopped),
+        let reason = tokio::select! {
+            outcome = &mut work => return outcome.map(|()| ReleaseReason::Stopped),
             held = self.hold(lock, is_stray) => held.map(|()| ReleaseReason::MarkerFound)?,
             _ = stop => ReleaseReason::Stopped,
         };
         worker.stop();
         let _sent_again_otherwise =
             timeout(STOP_TIMEOUT, async { work.await.and(worker.save().await) }).await;
-        Ok(end)
+        Ok(reason)
     }
 
     async fn take_over(&self, is_stray: bool) -> Result<MirrorWorker<'a>, Error> {
@@ -247,13 +247,16 @@ impl<'a> Candidate<'a> {
     async fn hold(&self, lock: &mut Option<Box<Lock>>, is_stray: bool) -> Result<(), Error> {
         loop {
             let is_still_stray = tokio::select! {
-                found = async { sleep(STRAY_PERIOD).await; self.is_stray().await }, if is_stray => found?,
+                result = async { sleep(STRAY_PERIOD).await; self.check_stray().await }, if is_stray => result?,
                 error = expiry(lock.as_deref()) => return Err(error),
             };
-            let Some(offered) = lock.take_if(|_| is_still_stray) else { return Ok(()) };
+            if !is_still_stray {
+                return Ok(());
+            }
+            let Some(offered) = lock.take() else { return Ok(()) };
             offered.release().await?;
-            let Answer::Taken(again) = self.queue()?.acquire(Duration::ZERO).await? else { return Ok(()) };
-            *lock = Some(again);
+            let Answer::Taken(new_lock) = self.queue()?.acquire(Duration::ZERO).await? else { return Ok(()) };
+            *lock = Some(new_lock);
         }
     }
 }

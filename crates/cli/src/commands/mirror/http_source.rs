@@ -26,12 +26,12 @@ pub async fn serve(
     file: &WrittenFile,
     read: impl AsyncFnOnce(&str) -> Result<RcloneResult, Error>,
 ) -> Result<RcloneResult, Error> {
-    let cannot = |error| Error::file("cannot offer a file to rclone", error);
+    let serve_error = |error| Error::file("cannot offer a file to rclone", error);
     let mut secret = [0; 16];
-    getrandom::fill(&mut secret).map_err(|error| cannot(io::Error::other(error.to_string())))?;
+    getrandom::fill(&mut secret).map_err(|error| serve_error(io::Error::other(error.to_string())))?;
     let path = format!("/{}/", hex::encode(secret));
-    let listener = TcpListener::bind("127.0.0.1:0").await.map_err(cannot)?;
-    let url = format!("http://{}{path}", listener.local_addr().map_err(cannot)?);
+    let listener = TcpListener::bind("127.0.0.1:0").await.map_err(serve_error)?;
+    let url = format!("http://{}{path}", listener.local_addr().map_err(serve_error)?);
     let modified = client.modified(&file.key).await?.unwrap_or_else(|| {
         std::time::UNIX_EPOCH + Duration::from_millis(file.written.unwrap_or_default().ms)
     });
@@ -48,7 +48,7 @@ pub async fn serve(
     };
     tokio::select! {
         run = read(&url) => run,
-        failed = respond_to_all => Result::<RcloneResult, io::Error>::map_err(failed, cannot),
+        failed = respond_to_all => Result::<RcloneResult, io::Error>::map_err(failed, serve_error),
     }
 }
 
@@ -75,9 +75,8 @@ async fn respond(
     }
     let (writer, mut reader) = duplex(BUFFER_BYTES);
     let download = async {
-        let found = client.download(&file.key, &mut Sink::stream("rclone", writer), &mut |_, _| {}).await;
-        let is_same =
-            found.is_ok_and(|found| found.is_some_and(|meta| meta.modify_revision == file.revision));
+        let result = client.download(&file.key, &mut Sink::stream("rclone", writer), &mut |_, _| {}).await;
+        let is_same = result.is_ok_and(|meta| meta.is_some_and(|meta| meta.modify_revision == file.revision));
         is_same.then_some(()).ok_or(io::ErrorKind::InvalidData.into())
     };
     let all_but_last = async {

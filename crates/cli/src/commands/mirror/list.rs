@@ -27,15 +27,15 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
         let MirrorSettings { name, prefix, remote, .. } = settings.unwrap_or_default();
         let worker = Some(worker).filter(|worker| !worker.is_empty());
         let verified = proof.as_ref().and_then(verified_ms);
-        let mut facts = json!({"name": name, "to": remote, "behind_s": behind_s, "missed": missed});
+        let mut object = json!({"name": name, "to": remote, "behind_s": behind_s, "missed": missed});
         if let Some(worker) = &worker {
-            facts["worker"] = json!(worker);
+            object["worker"] = json!(worker);
         }
         if let Some(verified) = verified {
-            facts["verified_ms"] = json!(verified);
+            object["verified_ms"] = json!(verified);
         }
         if let Some(warning) = unmatched {
-            facts["never_matched"] = json!(true);
+            object["never_matched"] = json!(true);
             warnings.push(warning);
         }
         if proof.as_ref().is_some_and(needs_comparison) {
@@ -45,7 +45,7 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
                  `sudo rusty-kv mirror check {name} --send`"
             ));
         }
-        console.json(&json_output::with("prefix", &prefix, facts))?;
+        console.json(&json_output::with("prefix", &prefix, object))?;
         rows.push([
             clean(&name),
             console.key(&prefix),
