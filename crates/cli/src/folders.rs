@@ -75,7 +75,7 @@ pub struct DepthListing<'a> {
     prefix: &'a [u8],
     depth: usize,
     /// Folders up to this one are not returned again.
-    last: Vec<u8>,
+    last_folder: Vec<u8>,
     /// Where the next request starts.
     after: Vec<u8>,
 }
@@ -83,7 +83,7 @@ pub struct DepthListing<'a> {
 impl<'a> DepthListing<'a> {
     /// `depth` is at least 1. `after` is a key or a folder, or empty.
     pub fn new(client: &'a Client, prefix: &'a [u8], depth: usize, after: &[u8]) -> DepthListing<'a> {
-        DepthListing { client, prefix, depth, last: after.to_vec(), after: after.to_vec() }
+        DepthListing { client, prefix, depth, last_folder: after.to_vec(), after: after.to_vec() }
     }
 
     /// The next entries, which may be none; `None` at the end.
@@ -100,8 +100,8 @@ impl<'a> DepthListing<'a> {
             };
             // Only keys that go on with this byte, which is not UTF-8, can come later in the folder.
             self.after = [&folder[..], b"\xff"].concat().max(item.key.to_vec());
-            if folder > self.last {
-                self.last.clone_from(&folder);
+            if folder > self.last_folder {
+                self.last_folder.clone_from(&folder);
                 entries.push(TreeEntry::Folder(folder));
             }
         }

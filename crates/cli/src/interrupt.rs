@@ -32,7 +32,7 @@ pub async fn interrupted_or_hung_up() -> Result<(), Error> {
 /// The result of some work; `None` if it was interrupted.
 pub async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Result<Option<T>, Error> {
     tokio::select! {
-        done = work => Ok(Some(done)),
+        output = work => Ok(Some(output)),
         signal = interrupted() => signal.map(|()| None),
     }
 }

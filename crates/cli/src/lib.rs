@@ -98,10 +98,13 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     let explain = |error| suggest_stale_read(explain_stopped_node(error, &settings), is_read);
     let exit = runtime.block_on(async {
         tokio::select! {
-            done = run(args.verb, &settings, &console) => {
-                done.unwrap_or_else(|error| console.fail(&explain(error)))
+            result = run(args.verb, &settings, &console) => {
+                result.unwrap_or_else(|error| console.fail(&explain(error)))
             }
-            signal = interrupted(), if !ends_itself => signal.map_or_else(|error| console.fail(&error), |()| console.interrupted()),
+            signal = interrupted(), if !ends_itself => match signal {
+                Ok(()) => console.interrupted(),
+                Err(error) => console.fail(&error),
+            },
         }
     });
     shutdown::shut_down(runtime);

@@ -39,20 +39,20 @@ pub async fn download(
     notify: &(dyn Fn(&str) + Sync),
 ) -> Result<Option<Meta>, Error> {
     let has_begun = AtomicBool::new(false);
-    let mut moved = |done, total| {
+    let mut on_progress = |done, total| {
         has_begun.store(done > 0, Ordering::Relaxed);
         progress(done, total);
     };
-    let found = tokio::select! {
-        found = client.download(key, sink, &mut moved) => found,
+    let result = tokio::select! {
+        result = client.download(key, sink, &mut on_progress) => result,
         () = wait_until_lost(client, key, &has_begun, notify) => return Err(no_copy_error(&[])),
     };
-    match found {
+    match result {
         Err(error) if error.reason == Reason::BlobMissing => match fetch_view(client).await {
             Some(view) => Err(no_copy_error(&silent_members(&view))),
             None => Err(error),
         },
-        found => found,
+        result => result,
     }
 }
 

@@ -38,8 +38,8 @@ impl MembershipGoal {
         }
         let is_reached = match self {
             MembershipGoal::Member(id) => view.member(id).is_some(),
-            MembershipGoal::Voter(id) => votes(view, id) && !view.is_joint(),
-            MembershipGoal::Replaced { old, new } => votes(view, new) && view.member(old).is_none(),
+            MembershipGoal::Voter(id) => is_voter(view, id) && !view.is_joint(),
+            MembershipGoal::Replaced { old, new } => is_voter(view, new) && view.member(old).is_none(),
             MembershipGoal::Gone(id) => view.member(id).is_none(),
         };
         if is_reached {
@@ -67,7 +67,10 @@ pub fn describe_catch_up(learner: &MemberView) -> String {
     let label = &learner.label;
     // While cameras upload, it always lacks a few entries too, but the files take the time.
     let is_refilling = learner.status.as_ref().is_some_and(|status| status.refill.is_some());
-    if let Some(files) = learner.files_to_fetch().filter(|_| is_refilling && !learner.snapshot_under_way) {
+    if let Some(files) = learner.files_to_fetch()
+        && is_refilling
+        && !learner.snapshot_under_way
+    {
         return format!("{label} has yet to fetch {files}");
     }
     match (learner.is_silent(), learner.snapshot_under_way, learner.lag) {
@@ -115,7 +118,7 @@ pub fn future_role(member: &MemberView, view: &ClusterView) -> Option<String> {
     }
 }
 
-fn votes(view: &ClusterView, id: u64) -> bool {
+fn is_voter(view: &ClusterView, id: u64) -> bool {
     view.member(id).is_some_and(|member| member.standing == Standing::Voter)
 }
 

@@ -54,20 +54,20 @@ impl Settings {
 
     fn merge(global: &Global, file: Defaults) -> Result<Settings, Error> {
         // An empty variable in the environment means that it is not set.
-        let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
-        let peers = given(&global.addr).or(file.addr).map(|list| peers_of(&list)).transpose();
-        let in_file = |key: &str, why: String| usage(format!("client.toml: {key}: {why}"));
+        let non_empty = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
+        let peers = non_empty(&global.addr).or(file.addr).map(|list| peers_of(&list)).transpose();
+        let file_error = |key: &str, why: String| usage(format!("client.toml: {key}: {why}"));
         let timeout = file
             .timeout
             .map(|text| parse_duration(&text))
             .transpose()
-            .map_err(|why| in_file("timeout", why))?;
+            .map_err(|why| file_error("timeout", why))?;
         let output = file.output.map(|text| Format::from_str(&text, false)).transpose();
         let output =
-            output.map_err(|_| in_file("output", "unknown format: it must be text or json".into()))?;
+            output.map_err(|_| file_error("output", "unknown format: it must be text or json".into()))?;
         Ok(Settings {
             peers: peers.map_err(|bad| usage(bad.to_string()))?,
-            cluster: given(&global.cluster).or(file.cluster),
+            cluster: non_empty(&global.cluster).or(file.cluster),
             login: None,
             remember: true,
             timeout: global.timeout.or(timeout),
@@ -100,8 +100,8 @@ fn peers_of(list: &str) -> Result<Vec<Peer>, BadPeer> {
         // `parse_peers` below reports what is wrong with it.
         Err(_) => true,
     };
-    let once: Vec<&str> = list.split(',').filter(|piece| is_new(piece)).collect();
-    parse_peers(&once.join(","))
+    let unique: Vec<&str> = list.split(',').filter(|piece| is_new(piece)).collect();
+    parse_peers(&unique.join(","))
 }
 
 fn read(path: &Path) -> Result<Defaults, Error> {

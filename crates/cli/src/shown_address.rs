@@ -60,13 +60,13 @@ fn sort_reported(view: &mut ClusterView) {
 
 /// An address of this machine on which its node listens, for a board that no other one reports.
 async fn own_address(member: &MemberView, port: u16) -> Option<SocketAddr> {
-    let shared = member.status.as_ref()?.shared.as_ref().and_then(|shared| shared.address.parse().ok());
+    let shared_ip = member.status.as_ref()?.shared.as_ref().and_then(|shared| shared.address.parse().ok());
     let interfaces = if_addrs::get_if_addrs().ok()?.into_iter();
     let address = interfaces
-        .filter(|found| found.is_oper_up() && Scope::Lan.admits(&found.name, found.ip()))
-        .map(|found| SocketAddr::new(found.ip(), port))
+        .filter(|interface| interface.is_oper_up() && Scope::Lan.admits(&interface.name, interface.ip()))
+        .map(|interface| SocketAddr::new(interface.ip(), port))
         .filter(|address| {
-            Some(address.ip()) != shared && scope_of(&address.to_string()) == AddressScope::Network
+            Some(address.ip()) != shared_ip && scope_of(&address.to_string()) == AddressScope::Network
         })
         .min_by_key(SocketAddr::is_ipv6)?;
     timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.ok()?.ok().map(|_| address)

@@ -11,10 +11,10 @@ const EXIT_GRACE: Duration = Duration::from_millis(100);
 pub fn shut_down(runtime: Runtime) {
     // A task that is still being polled finds its subtasks cancelled, and its `expect` fails. That only unwinds a
     // task that was to be dropped anyway, so it is not reported.
-    let report = panic::take_hook();
+    let previous_hook = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
         if !panic.payload_as_str().is_some_and(|message| message.contains("JoinError::Cancelled")) {
-            report(panic);
+            previous_hook(panic);
         }
     }));
     // Not `shutdown_background`: it detaches threads while they exit, which can crash in glibc 2.36.

@@ -42,9 +42,9 @@ impl SurveyCaveat {
     pub fn describe(&self, view: &ClusterView) -> String {
         match self {
             SurveyCaveat::Several(error) => {
-                let shown = view.id.map(|id| id.short()).unwrap_or_default();
+                let short_id = view.id.map(|id| id.short()).unwrap_or_default();
                 format!(
-                    "{}; this is \"{}\" ({shown}), and every other command needs --cluster",
+                    "{}; this is \"{}\" ({short_id}), and every other command needs --cluster",
                     error.message, view.name
                 )
             }
@@ -67,16 +67,19 @@ pub struct SurveyResult {
 /// The answers of all nodes. If no other node can be asked, root on a board gets what the board's own node
 /// knows.
 pub async fn survey_all_or_local(settings: &Settings) -> Result<SurveyResult, Error> {
-    let found = match connect_unchecked(settings).await {
+    let client = match connect_unchecked(settings).await {
         Err(error) if error.kind == Kind::NotExecuted && settings.peers.is_none() => {
             let survey = local_status(settings).await.ok_or_else(|| error.clone())?;
             return Ok(SurveyResult { survey, caveat: Some(SurveyCaveat::LocalOnly(error)), client: None });
         }
-        found => found?,
+        result => result?,
     };
-    let survey = survey_all(&found, settings.timeout.unwrap_or(SURVEY_TIMEOUT)).await?;
-    let caveat = found.ambiguity().filter(|_| settings.peers.is_some()).map(SurveyCaveat::Several);
-    Ok(SurveyResult { survey, caveat, client: Some(found) })
+    let survey = survey_all(&client, settings.timeout.unwrap_or(SURVEY_TIMEOUT)).await?;
+    let caveat = match client.ambiguity() {
+        Some(error) if settings.peers.is_some() => Some(SurveyCaveat::Several(error)),
+        _ => None,
+    };
+    Ok(SurveyResult { survey, caveat, client: Some(client) })
 }
 
 async fn local_status(settings: &Settings) -> Option<Survey> {
@@ -108,8 +111,8 @@ pub async fn wait_for_leader(client: &Client, deadline: Instant) -> Result<Clust
 /// Selects the cluster of this board's node, `own`, if several are in sight. The socket admits root to a
 /// closed cluster; an open one is asked through the node.
 pub fn to_own_cluster(settings: &Settings, own: &StatusResponse) -> Settings {
-    let here = Peer { host: "127.0.0.1".into(), port: u16::try_from(own.port).unwrap_or_default() };
-    let peers = settings.peers.clone().or_else(|| (!own.closed).then(|| vec![here]));
+    let local_peer = Peer { host: "127.0.0.1".into(), port: u16::try_from(own.port).unwrap_or_default() };
+    let peers = settings.peers.clone().or_else(|| (!own.closed).then(|| vec![local_peer]));
     Settings { peers, cluster: Some(own.cluster_name.clone()), ..settings.clone() }
 }
 

@@ -35,9 +35,9 @@ const FOLDERS_MAX: usize = 1_000;
 pub struct ChangedKeys {
     count: u64,
     /// The first keys in byte order.
-    named: Vec<Vec<u8>>,
+    first_keys: Vec<Vec<u8>>,
     /// What all keys begin with.
-    common: Vec<u8>,
+    common_prefix: Vec<u8>,
     /// The top-level folders of the keys; an empty name for keys outside of folders.
     folders: BTreeSet<Vec<u8>>,
     since: Option<WallTime>,
@@ -57,17 +57,16 @@ impl ChangedKeys {
 
     pub fn add(&mut self, key: &[u8]) {
         if self.count == 0 {
-            self.common = key.to_vec();
+            self.common_prefix = key.to_vec();
         }
-        self.common.truncate(self.common.iter().zip(key).take_while(|(a, b)| a == b).count());
+        self.common_prefix.truncate(self.common_prefix.iter().zip(key).take_while(|(a, b)| a == b).count());
         self.count += 1;
         if self.folders.len() < FOLDERS_MAX {
-            self.folders.insert(
-                key[..key.iter().position(|byte| *byte == b'/').map_or(0, |slash| slash + 1)].to_vec(),
-            );
+            let folder_end = key.iter().position(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
+            self.folders.insert(key[..folder_end].to_vec());
         }
-        self.named.insert(self.named.partition_point(|named| named[..] < *key), key.to_vec());
-        self.named.truncate(NAMED_MAX);
+        self.first_keys.insert(self.first_keys.partition_point(|other| other[..] < *key), key.to_vec());
+        self.first_keys.truncate(NAMED_MAX);
     }
 
     /// Asks whether these keys may be replaced for good. Yes, if there are none.
@@ -77,7 +76,7 @@ impl ChangedKeys {
         }
         let question = format!(
             "this replaces {}\n  there is no trash, so it cannot be undone; --no-clobber keeps existing files\ncontinue?",
-            self.listed()
+            self.summary()
         );
         let is_confirmed = ask_yes_no(&question).await?;
         if !is_confirmed {
@@ -88,14 +87,14 @@ impl ChangedKeys {
 
     pub async fn report_replaced(&self, client: &Client, console: &Console) {
         if self.count > 0 && console.shows_messages() {
-            console.message(&self.replaced(buckets_for_hint(client).await.as_deref()));
+            console.message(&self.replacement_message(buckets_for_hint(client).await.as_deref()));
         }
     }
 
     pub async fn report_deleted(&self, client: &Client, console: &Console) {
         if self.count > 0 && console.shows_messages() {
             let buckets = buckets_for_hint(client).await.unwrap_or_default();
-            self.deleted(&buckets).iter().for_each(|line| console.message(line));
+            self.deletion_advice(&buckets).iter().for_each(|line| console.message(line));
             self.report_space(client, &buckets, console).await;
         }
     }
@@ -119,9 +118,9 @@ impl ChangedKeys {
     }
 
     /// `buckets` is `None` if the cluster did not answer.
-    fn replaced(&self, buckets: Option<&[Bucket]>) -> String {
-        let restore = self.restore(&self.prefix());
-        let advice = match (buckets.map(|buckets| bucket_of(buckets, &self.common)), restore) {
+    fn replacement_message(&self, buckets: Option<&[Bucket]>) -> String {
+        let restore = self.restore_command(&self.prefix());
+        let advice = match (buckets.map(|buckets| bucket_of(buckets, &self.common_prefix)), restore) {
             (None, Some(restore)) if self.moved_from.is_some() => {
                 format!("to get them back, if there is a trash: {restore}")
             }
@@ -134,11 +133,11 @@ impl ChangedKeys {
                     None => format!("to get them back beside the new files: {restore}"),
                 }
             }
-            (Some(Some(bucket)), _) => no_trash(bucket),
+            (Some(Some(bucket)), _) => no_trash_advice(bucket),
             (Some(None), Some(_)) => self.undo_in_each(buckets.unwrap_or_default()),
             _ => ONLY_BUCKETS.into(),
         };
-        format!("replaced {}\n  {advice}", self.listed())
+        format!("replaced {}\n  {advice}", self.summary())
     }
 
     /// For keys that are not all in one bucket.
@@ -149,7 +148,7 @@ impl ChangedKeys {
             .filter(|folder| bucket_of(buckets, folder).is_some_and(|bucket| bucket.trash_s > 0));
         let overwrite = if self.moved_from.is_some() { "" } else { " --overwrite" };
         let mut lines: Vec<String> = with_trash
-            .filter_map(|folder| Some(format!("to undo: {}{overwrite}", self.restore(folder)?)))
+            .filter_map(|folder| Some(format!("to undo: {}{overwrite}", self.restore_command(folder)?)))
             .collect();
         if lines.is_empty() {
             lines.push(ONLY_BUCKETS.into());
@@ -162,17 +161,21 @@ impl ChangedKeys {
     /// Undoing a move has to restore its source too, or the moved files would be left in the trash. `None` if it cannot.
     fn move_back(&self, buckets: &[Bucket]) -> Option<String> {
         let Some(source) = &self.moved_from else { return Some(String::new()) };
-        bucket_of(buckets, source)
-            .filter(|bucket| bucket.trash_s > 0 && escape(source).as_bytes() == source)?;
-        Some(format!(" && {} --overwrite", self.restore(source)?))
+        let bucket = bucket_of(buckets, source)?;
+        if bucket.trash_s == 0 || escape(source).as_bytes() != source {
+            return None;
+        }
+        Some(format!(" && {} --overwrite", self.restore_command(source)?))
     }
 
     /// One line for each bucket that the keys may be in.
-    fn deleted(&self, buckets: &[Bucket]) -> Vec<String> {
+    fn deletion_advice(&self, buckets: &[Bucket]) -> Vec<String> {
         let line = |bucket: &Bucket| {
             let prefix = self.prefix_in(bucket)?;
-            let restore = self.restore(&prefix).filter(|_| bucket.trash_s > 0);
-            Some(restore.map_or_else(|| no_trash(bucket), |restore| format!("to undo: {restore}")))
+            Some(match self.restore_command(&prefix) {
+                Some(restore) if bucket.trash_s > 0 => format!("to undo: {restore}"),
+                _ => no_trash_advice(bucket),
+            })
         };
         buckets.iter().filter_map(line).collect()
     }
@@ -180,28 +183,32 @@ impl ChangedKeys {
     /// The prefix that covers the keys in this bucket. `None` if none of them can be in it.
     fn prefix_in(&self, bucket: &Bucket) -> Option<Vec<u8>> {
         let folder = format!("{}/", bucket.name).into_bytes();
-        if self.common.starts_with(&folder) {
+        if self.common_prefix.starts_with(&folder) {
             return Some(self.prefix());
         }
-        (self.count > 1 && folder.starts_with(&self.common)).then_some(folder)
+        (self.count > 1 && folder.starts_with(&self.common_prefix)).then_some(folder)
     }
 
-    fn listed(&self) -> String {
-        let mut names: Vec<String> = self.named.iter().map(|key| escape(key)).collect();
+    fn summary(&self) -> String {
+        let mut names: Vec<String> = self.first_keys.iter().map(|key| escape(key)).collect();
         let others = self.count - names.len() as u64;
-        names.extend((others > 0).then(|| format!("and {others} more")));
+        if others > 0 {
+            names.push(format!("and {others} more"));
+        }
         format!("{} with different contents: {}", counted(self.count, "file"), names.join(", "))
     }
 
     /// The only key, or else the deepest folder around all keys, whose name can be typed as it is shown.
     fn prefix(&self) -> Vec<u8> {
-        let is_whole = |prefix: &&[u8]| prefix.ends_with(b"/") || self.count == 1 && **prefix == self.common;
-        let mut prefixes = (1..=self.common.len()).rev().map(|end| &self.common[..end]).filter(is_whole);
+        let is_whole =
+            |prefix: &&[u8]| prefix.ends_with(b"/") || self.count == 1 && **prefix == self.common_prefix;
+        let mut prefixes =
+            (1..=self.common_prefix.len()).rev().map(|end| &self.common_prefix[..end]).filter(is_whole);
         prefixes.find(|prefix| escape(prefix).as_bytes() == *prefix).unwrap_or_default().to_vec()
     }
 
     /// `None` if the nodes are too old to report their time. Such nodes have no trash either.
-    fn restore(&self, prefix: &[u8]) -> Option<String> {
+    fn restore_command(&self, prefix: &[u8]) -> Option<String> {
         // A script may have written the same key earlier in that second.
         let ms = self.since?.ms;
         let since = timestamp(ms).replace('Z', &format!(".{:03}Z", ms % 1_000));
@@ -222,7 +229,7 @@ pub fn trash_command(bucket: &str) -> String {
     format!("{} bucket set {} --trash 7d", program(), quote(bucket))
 }
 
-fn no_trash(bucket: &Bucket) -> String {
+fn no_trash_advice(bucket: &Bucket) -> String {
     format!("this cannot be undone; for the next time: {}", trash_command(&bucket.name))
 }
 
@@ -260,18 +267,19 @@ mod tests {
     #[test]
     fn names_the_first_keys_and_the_earliest_time() {
         let changes = changes(&[b"b/it's/4", b"b/it's/2", b"b/it's/5", b"b/it's/1", b"b/it's/3"]);
-        let text = changes.replaced(Some(&[bucket("b", 60)]));
+        let text = changes.replacement_message(Some(&[bucket("b", 60)]));
         let listed = "replaced 5 files with different contents: b/it's/1, b/it's/2, b/it's/3, and 2 more\n";
         let line = r"rusty-kv trash restore 'b/it'\''s/' --since 1970-01-01T00:00:01.999Z --overwrite";
         assert!(text.starts_with(listed) && text.contains(line), "{text}");
-        assert!(changes.replaced(None).contains(line));
+        assert!(changes.replacement_message(None).contains(line));
     }
 
     #[test]
     fn moved_files_are_never_left_in_the_trash() {
         let buckets = [bucket("b", 60), bucket("c", 0)];
-        let advice =
-            |source: &[u8]| changes(&[b"b/anna/1"]).moved_from(Some(source)).replaced(Some(&buckets));
+        let advice = |source: &[u8]| {
+            changes(&[b"b/anna/1"]).moved_from(Some(source)).replacement_message(Some(&buckets))
+        };
         assert!(
             advice(b"b/ben/").contains(&format!("--overwrite && {} trash restore b/ben/ --since", program()))
         );
@@ -281,7 +289,7 @@ mod tests {
     #[test]
     fn replacement_across_buckets_gets_a_line_for_each_trash() {
         let buckets = [bucket("b", 60), bucket("c", 60), bucket("untouched", 60)];
-        let text = changes(&[b"b/1", b"c/1", b"plain"]).replaced(Some(&buckets));
+        let text = changes(&[b"b/1", b"c/1", b"plain"]).replacement_message(Some(&buckets));
         assert!(
             text.contains("restore b/ ") && text.contains("restore c/ ") && text.contains("other keys"),
             "{text}"
@@ -295,10 +303,10 @@ mod tests {
     #[test]
     fn a_deletion_across_buckets_gets_a_line_for_each() {
         let buckets = [bucket("cams", 0), bucket("cars", 60), bucket("photos", 60)];
-        let lines = changes(&[b"cams/1", b"cars/1"]).deleted(&buckets);
+        let lines = changes(&[b"cams/1", b"cars/1"]).deletion_advice(&buckets);
         assert!(
             lines.len() == 2 && lines[0].contains("set cams --trash") && lines[1].contains("restore cars/ ")
         );
-        assert!(changes(&[b"car"]).deleted(&buckets).is_empty());
+        assert!(changes(&[b"car"]).deletion_advice(&buckets).is_empty());
     }
 }

@@ -14,7 +14,7 @@ fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (String, String) 
 }
 
 /// Ten keys, one for each of the last ten days, and one without a certain time.
-fn ten_days(node: &Fake) {
+fn insert_ten_days(node: &Fake) {
     let now = node.state.clock.lock().unwrap().unwrap();
     for day in 0..10 {
         let key = format!("cams/{day}");
@@ -29,7 +29,7 @@ fn ten_days(node: &Fake) {
 #[test]
 fn keys_are_listed_and_deleted_by_their_age() {
     let (user, node) = (User::new("ages"), Fake::start());
-    ten_days(&node);
+    insert_ten_days(&node);
     let (stdout, stderr) = run(&user, &node, &["list", "--older-than", "7d"], 0);
     assert_eq!(stdout, "cams/7\ncams/8\ncams/9\n");
     assert!(stderr.starts_with("1 key was left out"), "{stderr}");
@@ -50,7 +50,7 @@ fn keys_are_listed_and_deleted_by_their_age() {
 #[test]
 fn unsynchronized_clock_lists_but_deletes_only_if_trusted() {
     let (user, node) = (User::new("ages-uncertain"), Fake::start());
-    ten_days(&node);
+    insert_ten_days(&node);
     node.state.clock.lock().unwrap().as_mut().unwrap().certain = false;
     node.state.written.lock().unwrap().values_mut().for_each(|written| written.certain = false);
     assert_eq!(run(&user, &node, &["list", "--newer-than", "2d"], 0).0, "cams/0\ncams/1\n");
@@ -69,7 +69,7 @@ fn unsynchronized_clock_lists_but_deletes_only_if_trusted() {
 #[test]
 fn age_filter_needs_timestamps() {
     let (user, node) = (User::new("ages-old"), Fake::start());
-    ten_days(&node);
+    insert_ten_days(&node);
     *node.state.clock.lock().unwrap() = None;
     let (_, stderr) = run(&user, &node, &["delete", "--prefix", "cams/", "--older-than", "1s", "--yes"], 0);
     assert!(stderr.starts_with("11 keys were left out"), "{stderr}");
@@ -80,7 +80,7 @@ fn age_filter_needs_timestamps() {
 fn without_a_certain_clock_all_objects_count_as_too_old() {
     let (user, node) = (User::new("rules-clock"), Fake::start());
     run(&user, &node, &["bucket", "create", "cams"], 0);
-    ten_days(&node);
+    insert_ten_days(&node);
     *node.state.clock.lock().unwrap() = Some(WallTime { ms: 7, certain: false });
     let keep = |time: &str, code| run(&user, &node, &["bucket", "set", "cams", "--keep", time], code).1;
     let stderr = keep("30d", 2);
@@ -100,7 +100,7 @@ fn without_a_certain_clock_all_objects_count_as_too_old() {
 fn rules_are_set_one_by_one_and_nobody_loses_objects_unasked() {
     let (user, node) = (User::new("rules"), Fake::start());
     run(&user, &node, &["bucket", "create", "cams", "--max", "20GiB"], 0);
-    ten_days(&node);
+    insert_ten_days(&node);
     let rules = || node.state.objects.lock().unwrap().buckets["cams"];
     let set = ["bucket", "set", "cams", "--keep", "7d"];
     let (_, stderr) = run(&user, &node, &set, 2);
@@ -136,7 +136,7 @@ fn bucket_create_asks_before_it_creates() {
     assert_eq!(node.state.objects.lock().unwrap().buckets["cams"].keep_s, 360);
 
     node.state.objects.lock().unwrap().buckets.clear();
-    ten_days(&node);
+    insert_ten_days(&node);
     let (_, stderr) = run(&user, &node, &["bucket", "create", "cams", "--keep", "7d"], 2);
     assert!(stderr.contains("3 objects (15 B) of cams will be") && stderr.contains("--yes"), "{stderr}");
     assert!(node.state.objects.lock().unwrap().buckets.is_empty());

@@ -20,8 +20,8 @@ fn raise(node: &Fake, names: &[&str]) {
         since: Some(WallTime { ms: SINCE_MS, certain: true }),
         node_id: PI3,
     };
-    let listed = ListAlertsResponse { alerts: names.iter().map(alert).collect(), unchecked: Vec::new() };
-    *node.state.alerts.lock().unwrap() = Some(listed);
+    let response = ListAlertsResponse { alerts: names.iter().map(alert).collect(), unchecked: Vec::new() };
+    *node.state.alerts.lock().unwrap() = Some(response);
 }
 
 #[test]

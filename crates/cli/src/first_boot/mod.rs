@@ -48,31 +48,33 @@ impl FirstBoot {
             text += &format!("hostname: {}\nmanage_etc_hosts: true\n", json!(hostname));
         }
         text += "write_files:\n";
-        let mut file = |path: &str, mode: &str, content: &str| {
+        let mut add_file = |path: &str, mode: &str, content: &str| {
             text += &format!("- path: {path}\n  permissions: \"{mode}\"\n  content: |\n");
             for line in content.lines() {
                 text += &if line.is_empty() { "\n".into() } else { format!("    {line}\n") };
             }
         };
         let url = &self.repository.url;
-        file(&format!("{DIR}/token"), "0600", admission.token);
+        add_file(&format!("{DIR}/token"), "0600", admission.token);
         if !self.members.is_empty() {
             let members: Vec<String> = self.members.iter().map(ToString::to_string).collect();
-            file(&format!("{DIR}/addr"), "0644", &members.join(","));
+            add_file(&format!("{DIR}/addr"), "0644", &members.join(","));
         }
         let name = format!("cluster.name = {}", json!(admission.cluster_name));
-        file("/etc/rusty-kv/conf.d/10-first-boot.toml", "0644", &name);
+        add_file("/etc/rusty-kv/conf.d/10-first-boot.toml", "0644", &name);
         let sources =
             format!("Types: deb\nURIs: {url}\nSuites: stable\nComponents: main\nSigned-By: {KEYRING}");
-        file(&format!("{DIR}/sources"), "0644", &sources);
+        add_file(&format!("{DIR}/sources"), "0644", &sources);
         match &self.repository.key {
-            SigningKey::Pinned(key) => file(KEYRING, "0644", key),
-            SigningKey::Fetched => file(&format!("{DIR}/key-url"), "0644", &format!("{url}/rusty-kv.asc")),
+            SigningKey::Pinned(key) => add_file(KEYRING, "0644", key),
+            SigningKey::Fetched => {
+                add_file(&format!("{DIR}/key-url"), "0644", &format!("{url}/rusty-kv.asc"))
+            }
         }
-        file(&format!("{DIR}/run"), "0644", include_str!("run.sh"));
+        add_file(&format!("{DIR}/run"), "0644", include_str!("run.sh"));
         let unit = include_str!("rusty-kv-first-boot.service");
-        file("/etc/systemd/system/rusty-kv-first-boot.service", "0644", unit);
-        file("/var/lib/cloud/scripts/per-boot/rusty-kv-first-boot", "0755", include_str!("start.sh"));
+        add_file("/etc/systemd/system/rusty-kv-first-boot.service", "0644", unit);
+        add_file("/var/lib/cloud/scripts/per-boot/rusty-kv-first-boot", "0755", include_str!("start.sh"));
         text
     }
 }

@@ -38,14 +38,14 @@ pub enum SigningKey {
 impl AptRepository {
     /// Takes the key from `key_file`, or else from `own_sources` if that names the same repository.
     pub fn find(url: &str, key_file: Option<&Path>, own_sources: &Path) -> Result<AptRepository, Error> {
-        let is_own = || -> Result<bool, Error> {
+        let is_own_repository = || -> Result<bool, Error> {
             let sources = if own_sources.exists() { read(own_sources)? } else { String::new() };
             let mut urls = field(&sources, "URIs").unwrap_or_default().split_whitespace();
             Ok(urls.any(|own| own.trim_end_matches('/') == url))
         };
         let key = match key_file {
             Some(path) => SigningKey::Pinned(key_in(path)?),
-            None if is_own()? => SigningKey::Pinned(key_in(own_sources)?),
+            None if is_own_repository()? => SigningKey::Pinned(key_in(own_sources)?),
             None if url.starts_with("https://") => SigningKey::Fetched,
             None => {
                 let message = format!(
@@ -53,7 +53,7 @@ impl AptRepository {
                      key only over https",
                     own_sources.display()
                 );
-                return Err(no_key(message));
+                return Err(no_key_error(message));
             }
         };
         Ok(AptRepository { url: url.into(), key })
@@ -63,17 +63,17 @@ impl AptRepository {
 /// The keys in a file, or in the file that its field `Signed-By` names.
 fn key_in(path: &Path) -> Result<String, Error> {
     let text = read(path)?;
-    let named = field(&text, "Signed-By").filter(|value| value.starts_with('/')).map(Path::new);
-    let keys = match named {
-        Some(named) => public_keys(&read(named)?),
+    let keyring = field(&text, "Signed-By").filter(|value| value.starts_with('/')).map(Path::new);
+    let keys = match keyring {
+        Some(keyring) => public_keys(&read(keyring)?),
         None => public_keys(&text),
     };
     keys.ok_or_else(|| {
-        no_key(format!("{} has no intact public key in ASCII armor", named.unwrap_or(path).display()))
+        no_key_error(format!("{} has no intact public key in ASCII armor", keyring.unwrap_or(path).display()))
     })
 }
 
-fn no_key(message: String) -> Error {
+fn no_key_error(message: String) -> Error {
     let next = "name the repository's rusty-kv.asc or rusty-kv.sources with --repo-key FILE";
     Error::new(Kind::Usage, message, next)
 }
@@ -84,16 +84,16 @@ fn read(path: &Path) -> Result<String, Error> {
         .and_then(|file| file.take(KEY_FILE_BYTES + 1).read_to_end(&mut bytes))
         .map_err(|error| Error::file(format!("cannot read {}", path.display()), error))?;
     if bytes.len() as u64 > KEY_FILE_BYTES {
-        return Err(no_key(format!("{} has more than {KEY_FILE_BYTES} bytes", path.display())));
+        return Err(no_key_error(format!("{} has more than {KEY_FILE_BYTES} bytes", path.display())));
     }
-    let bytes = decode(bytes).map_err(|why| no_key(format!("{} {why}", path.display())))?;
+    let bytes = decode(bytes).map_err(|why| no_key_error(format!("{} {why}", path.display())))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The first line of a field of a `.sources` file.
 fn field<'a>(sources: &'a str, name: &str) -> Option<&'a str> {
     let mut fields = sources.lines().filter_map(|line| line.split_once(':'));
-    fields.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+    fields.find(|(field_name, _)| field_name.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 
 /// All blocks of public keys, without their headers. `None` if there is none, or if one is malformed.

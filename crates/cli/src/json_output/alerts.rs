@@ -35,10 +35,10 @@ pub struct Alert {
 }
 
 impl From<&v1::ListAlertsResponse> for Alerts {
-    fn from(listed: &v1::ListAlertsResponse) -> Alerts {
+    fn from(response: &v1::ListAlertsResponse) -> Alerts {
         Alerts {
-            alerts: listed.alerts.iter().map(Alert::from).collect(),
-            unchecked: listed.unchecked.clone(),
+            alerts: response.alerts.iter().map(Alert::from).collect(),
+            unchecked: response.unchecked.clone(),
         }
     }
 }

@@ -133,9 +133,9 @@ pub struct PendingNode {
 impl From<&LostView> for LostBlob {
     fn from(lost: &LostView) -> LostBlob {
         let upload = |upload: &UploadView| {
-            let mut shown = bytes("key", &upload.key);
-            shown.insert("upload".into(), upload.number.into());
-            shown
+            let mut fields = bytes("key", &upload.key);
+            fields.insert("upload".into(), upload.number.into());
+            fields
         };
         LostBlob {
             hash: hex::encode(&lost.hash),

@@ -33,18 +33,22 @@ impl FailoverStatus {
             .into_iter()
             .filter_map(|(label, report)| Some((label, report?)))
             .collect();
-        let first = |field: fn(&SharedEndpoint) -> &String| {
+        let first_non_empty = |field: fn(&SharedEndpoint) -> &String| {
             reports.iter().map(|(_, report)| field(report)).find(|text| !text.is_empty()).cloned()
         };
-        let boards = |does: fn(&SharedEndpoint) -> bool| {
-            reports.iter().filter(|(_, report)| does(report)).map(|(label, _)| (*label).to_owned()).collect()
+        let boards_where = |predicate: fn(&SharedEndpoint) -> bool| {
+            reports
+                .iter()
+                .filter(|(_, report)| predicate(report))
+                .map(|(label, _)| (*label).to_owned())
+                .collect()
         };
         let shared = FailoverStatus {
-            name: first(|report| &report.name).map(|name| format!("{name}.local")),
-            address: first(|report| &report.address),
-            holders: boards(|report| report.holds_address),
-            announcers: boards(|report| report.announces_name),
-            name_conflict: first(|report| &report.name_conflict),
+            name: first_non_empty(|report| &report.name).map(|name| format!("{name}.local")),
+            address: first_non_empty(|report| &report.address),
+            holders: boards_where(|report| report.holds_address),
+            announcers: boards_where(|report| report.announces_name),
+            name_conflict: first_non_empty(|report| &report.name_conflict),
         };
         (shared.name.is_some() || shared.address.is_some()).then_some(shared)
     }

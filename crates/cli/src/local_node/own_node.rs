@@ -17,7 +17,7 @@ use serde::Deserialize;
 use client::{ClusterId, Error, Kind, Login};
 
 /// A larger file was not written by the node.
-const FILE_BYTES: u64 = 64 * 1024;
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 const PEERS_FILE: &str = "peers.toml";
 const CREDENTIALS_FILE: &str = "papers.toml";
 
@@ -82,7 +82,7 @@ impl StoppedNode {
             );
             return StoppedNode { trouble: Some(trouble), ..StoppedNode::default() };
         }
-        let looking = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             let description = program.and_then(|program| describe(&program, data_dir.as_deref()));
             let dir = description.as_ref().map(|description| description.data_dir.clone()).or(data_dir);
             let own = description.map(StoppedNode::from).unwrap_or_default();
@@ -90,7 +90,7 @@ impl StoppedNode {
             let (others, login) = read_cached_members(&dir, own.cluster_name.as_deref().unwrap_or_default());
             StoppedNode { others, login, ..own }
         });
-        looking.await.expect("looking at files does not panic")
+        task.await.expect("looking at files does not panic")
     }
 
     pub fn addresses(&self) -> impl Iterator<Item = &Peer> {
@@ -150,7 +150,7 @@ pub fn read_cached_members(data_dir: &Path, cluster_name: &str) -> (Vec<OtherMem
 
 /// Returns an empty text if the file cannot be read.
 fn read(path: &Path) -> String {
-    if std::fs::metadata(path).map_or(true, |meta| meta.len() > FILE_BYTES) {
+    if std::fs::metadata(path).map_or(true, |meta| meta.len() > FILE_BYTES_MAX) {
         return String::new();
     }
     std::fs::read_to_string(path).unwrap_or_default()

@@ -6,12 +6,12 @@ use std::sync::OnceLock;
 
 use client::{Error, Kind, home};
 
-const OF_THE_SERVICE: [&str; 2] = ["/run/rusty-kv/control.sock", "/var/lib/rusty-kv/control.sock"];
-const DATA_OF_THE_SERVICE: &str = "/var/lib/rusty-kv";
-const OF_THE_USER: &str = "50051/control.sock";
+const SERVICE_SOCKETS: [&str; 2] = ["/run/rusty-kv/control.sock", "/var/lib/rusty-kv/control.sock"];
+const SERVICE_DATA_DIR: &str = "/var/lib/rusty-kv";
+const USER_SOCKET: &str = "50051/control.sock";
 
 /// The socket that the command line names. It takes precedence over the environment.
-static GIVEN: OnceLock<PathBuf> = OnceLock::new();
+static COMMAND_LINE_SOCKET: OnceLock<PathBuf> = OnceLock::new();
 
 /// How to start the node of this board again.
 pub const START: &str = "start it: `sudo systemctl start rusty-kv`";
@@ -37,12 +37,12 @@ pub fn path(named: Option<&Path>) -> Result<PathBuf, Error> {
 
 /// Names the node for the rest of this process, as `RUSTY_KV_SOCKET` does.
 pub fn name(socket: PathBuf) {
-    GIVEN.get_or_init(|| socket);
+    COMMAND_LINE_SOCKET.get_or_init(|| socket);
 }
 
 /// The named socket, unless it is that of the service.
 pub fn of_another_node() -> Option<PathBuf> {
-    named().filter(|named| !OF_THE_SERVICE.iter().any(|own| is_same_path(named, Path::new(own))))
+    named().filter(|named| !SERVICE_SOCKETS.iter().any(|own| is_same_path(named, Path::new(own))))
 }
 
 /// Also if one leads there through links, or is relative.
@@ -57,13 +57,13 @@ pub fn is_named() -> bool {
 
 fn named() -> Option<PathBuf> {
     let in_environment = || env::var_os("RUSTY_KV_SOCKET").filter(|path| !path.is_empty()).map(PathBuf::from);
-    GIVEN.get().cloned().or_else(in_environment)
+    COMMAND_LINE_SOCKET.get().cloned().or_else(in_environment)
 }
 
 /// Whether this is root on a board whose node does not run. Other users cannot see the socket, so they cannot
 /// know.
 pub fn is_missing_service() -> bool {
-    rustix::process::geteuid().is_root() && present().is_none() && Path::new(DATA_OF_THE_SERVICE).is_dir()
+    rustix::process::geteuid().is_root() && present().is_none() && Path::new(SERVICE_DATA_DIR).is_dir()
 }
 
 /// The node's socket: the named one, whether or not it exists, or else one that exists at a default path.
@@ -71,7 +71,7 @@ pub fn present() -> Option<PathBuf> {
     if let Some(named) = named() {
         return Some(named);
     }
-    let of_the_user = home::state().map(|state| state.join(OF_THE_USER));
-    let mut all = OF_THE_SERVICE.map(PathBuf::from).into_iter().chain(of_the_user);
-    all.find(|path| path.exists())
+    let user_socket = home::state().map(|state| state.join(USER_SOCKET));
+    let mut candidates = SERVICE_SOCKETS.map(PathBuf::from).into_iter().chain(user_socket);
+    candidates.find(|path| path.exists())
 }

@@ -25,13 +25,13 @@ pub fn resolve(given: &str, keys: &[AccessKey]) -> Result<String, String> {
         [] => Ok(given.into()),
         [one] => Ok(one.id.clone()),
         _ => {
-            let shown = named.iter().map(|key| {
+            let choices = named.iter().map(|key| {
                 let prefix =
                     if key.prefix.is_empty() { String::new() } else { format!(", {}", escape(&key.prefix)) };
                 format!("{} ({}{prefix})", clean(&key.id), access_role(key))
             });
-            let shown = shown.collect::<Vec<_>>().join(", ");
-            Err(format!("several access keys are called {}; type the id of one: {shown}", clean(given)))
+            let choices = choices.collect::<Vec<_>>().join(", ");
+            Err(format!("several access keys are called {}; type the id of one: {choices}", clean(given)))
         }
     }
 }

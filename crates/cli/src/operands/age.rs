@@ -51,11 +51,11 @@ impl AgeFilter {
             return false;
         };
         let ago = |age: Duration| now.ms.saturating_sub(age.as_millis() as u64);
-        let has_age =
+        let is_in_range =
             (self.newer_than.map_or(0, ago)..self.older_than.map_or(u64::MAX, ago)).contains(&written.ms);
         let is_reliable = !self.needs_certainty || now.is_certain && written.is_certain;
-        self.uncertain += u64::from(has_age && !is_reliable);
-        has_age && is_reliable
+        self.uncertain += u64::from(is_in_range && !is_reliable);
+        is_in_range && is_reliable
     }
 
     /// What to say about the keys that were left out, if there are any.

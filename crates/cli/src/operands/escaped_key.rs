@@ -10,8 +10,8 @@ use client::{Client, Error, Kind};
 /// this.
 pub async fn resolve_key(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Error> {
     let Some(key) = unescape(&given) else { return Ok(given) };
-    let is_other = !exists(client, &given).await? && exists(client, &key).await?;
-    Ok(if is_other { key } else { given })
+    let means_unescaped = !exists(client, &given).await? && exists(client, &key).await?;
+    Ok(if means_unescaped { key } else { given })
 }
 
 /// The same for a key that will be deleted. Fails if there is a key with exactly this name and another one
@@ -21,14 +21,14 @@ pub async fn resolve_unambiguous_key(client: &Client, given: Vec<u8>) -> Result<
     match (exists(client, &given).await?, exists(client, &key).await?) {
         (true, true) => {
             let shown = escape(&key);
-            let own = escape(&given);
+            let escaped_literal = escape(&given);
             let message = format!(
                 "two keys may be meant by {shown}: one has exactly this name, and list shows the other \
                  one like this"
             );
             let next = format!(
                 "the first: delete {}; for the second type its bytes, as the shell's $'...' does",
-                quote(&own)
+                quote(&escaped_literal)
             );
             Err(Error::new(Kind::Usage, message, next))
         }
@@ -41,6 +41,6 @@ pub async fn resolve_unambiguous_key(client: &Client, given: Vec<u8>) -> Result<
 async fn exists(client: &Client, key: &[u8]) -> Result<bool, Error> {
     match client.get(key).await {
         Err(error) if error.kind == Kind::Rejected => Ok(false),
-        found => found.map(|value| value.is_some()),
+        result => result.map(|value| value.is_some()),
     }
 }

@@ -16,12 +16,12 @@ pub async fn read(given: &str, console: &Console) -> Result<Token, Error> {
     if given != "-" {
         return parse(given);
     }
-    let failed = |error| Error::file("cannot read the token from stdin", error);
-    standard::stdin().map_err(failed)?;
+    let read_error = |error| Error::file("cannot read the token from stdin", error);
+    standard::stdin().map_err(read_error)?;
     if stdin().is_terminal() {
         console.warn("paste the token, then press Enter:");
     }
-    let line = tokio::task::spawn_blocking(|| {
+    let reader = tokio::task::spawn_blocking(|| {
         for line in stdin().lock().take(LINE_BYTES).split(b'\n') {
             // A token is ASCII, so this also reads UTF-16 and drops a byte order mark.
             let line: String =
@@ -32,10 +32,10 @@ pub async fn read(given: &str, console: &Console) -> Result<Token, Error> {
         }
         Ok(None)
     });
-    let line = line.await.expect("reading a line does not panic").map_err(failed)?;
-    parse(&line.ok_or_else(|| {
-        Error::new(Kind::Usage, "no token came on stdin", "`rusty-kv token new` prints one")
-    })?)
+    let Some(line) = reader.await.expect("reading a line does not panic").map_err(read_error)? else {
+        return Err(Error::new(Kind::Usage, "no token came on stdin", "`rusty-kv token new` prints one"));
+    };
+    parse(&line)
 }
 
 /// Ignores what comes along when a token is copied: the command before it, quotes, spaces and line ends.

@@ -27,14 +27,14 @@ fn path(word: &[u8]) -> &Path {
     Path::new(OsStr::from_bytes(word))
 }
 
-fn typed(word: &[u8]) -> String {
+fn shell_word(word: &[u8]) -> String {
     quote(&String::from_utf8_lossy(word))
 }
 
 /// Fails with the line to type if an operand of `copy` or `move`, which is the `verb`, is a relative path.
 pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
-    let source = typed(from);
-    let target = typed(to);
+    let source = shell_word(from);
+    let target = shell_word(to);
     let moves = verb == "move";
     let mut next = match (is_relative(from), is_relative(to)) {
         (false, false) => return Ok(()),
@@ -81,7 +81,7 @@ pub fn download_hint(key: &[u8]) -> Option<String> {
         return None;
     }
     let dashes = if key.starts_with(b"-") { " --" } else { "" };
-    let name = typed(key);
+    let name = shell_word(key);
     Some(format!("\n  for a file on this machine: {} download{dashes} {name} {name}", program()))
 }
 
@@ -110,13 +110,13 @@ pub fn warn_of_destination(key: &[u8], console: &Console) {
 fn literal_warning(key: &[u8]) -> Option<String> {
     let is_url = key.get(..S3_SCHEME.len()).is_some_and(|start| start.eq_ignore_ascii_case(S3_SCHEME));
     let rest = if is_url { &key[S3_SCHEME.len()..] } else { key.strip_prefix(b"/")? };
-    let meant = match rest.iter().position(|byte| *byte != b'/') {
-        Some(start) => typed(&rest[start..]),
+    let suggestion = match rest.iter().position(|byte| *byte != b'/') {
+        Some(start) => shell_word(&rest[start..]),
         None => "BUCKET/".into(),
     };
     Some(format!(
         "rusty-kv: warning: {} is taken literally, so it is in no bucket\n  for the web page, HTTP and S3, leave \
-         out the {}: {meant}",
+         out the {}: {suggestion}",
         escape(key),
         if is_url { "s3://" } else { "leading slash" }
     ))
@@ -126,8 +126,8 @@ fn literal_warning(key: &[u8]) -> Option<String> {
 pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
     path(value).is_file().then(|| {
         let text = escape(value);
-        let key = typed(key);
-        let file = typed(value);
+        let key = shell_word(key);
+        let file = shell_word(value);
         format!(
             "rusty-kv: warning: the value is the text \"{text}\", not the file of this name\n  \
              to store the file: rusty-kv set {key} --file {file}"

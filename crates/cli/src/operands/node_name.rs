@@ -39,17 +39,17 @@ enum ResolveError {
 
 /// The node among these that `wanted` refers to.
 fn resolve(wanted: &str, among: &[NodeCandidate]) -> Result<NodeCandidate, ResolveError> {
-    let mut named: Vec<&NodeCandidate> =
+    let mut by_name: Vec<&NodeCandidate> =
         among.iter().filter(|candidate| !wanted.is_empty() && candidate.name == wanted).collect();
-    if named.iter().any(|candidate| candidate.what != REMOVED) {
-        named.retain(|candidate| candidate.what != REMOVED);
+    if by_name.iter().any(|candidate| candidate.what != REMOVED) {
+        by_name.retain(|candidate| candidate.what != REMOVED);
     }
     let digits = wanted.to_ascii_lowercase();
     let long_enough = digits.len() >= PREFIX_MIN_DIGITS;
     let by_id = among
         .iter()
         .filter(|candidate| long_enough && format!("{:016x}", candidate.node_id).starts_with(&digits));
-    let matching = if named.is_empty() { by_id.collect() } else { named };
+    let matching = if by_name.is_empty() { by_id.collect() } else { by_name };
     match matching[..] {
         [] => Err(ResolveError::Unknown),
         [one] => Ok(one.clone()),
@@ -81,15 +81,15 @@ pub fn pending(view: &ClusterView) -> Vec<NodeCandidate> {
 
 /// `pi1 (00000001, voter), pi2 (00000002, pending)`; with full ids where their beginnings are equal.
 pub fn list(candidates: &[NodeCandidate]) -> String {
-    let shown = candidates.iter().map(|candidate| {
+    let labels = candidates.iter().map(|candidate| {
         let id = distinct_id(candidate.node_id, candidates.iter().map(|other| other.node_id));
         match &candidate.name {
             name if name.is_empty() => format!("{id} ({})", candidate.what),
             name => format!("{name} ({id}, {})", candidate.what),
         }
     });
-    let shown: Vec<String> = shown.collect();
-    if shown.is_empty() { "none".into() } else { shown.join(", ") }
+    let labels: Vec<String> = labels.collect();
+    if labels.is_empty() { "none".into() } else { labels.join(", ") }
 }
 
 /// Whether this is a full id.

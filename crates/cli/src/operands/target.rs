@@ -38,7 +38,7 @@ impl TargetKey {
             {
                 Ok(TargetKey::unchecked(key))
             }
-            found => found,
+            result => result,
         }
     }
 
@@ -81,13 +81,14 @@ async fn hash_of(client: &Client, item: &Item) -> Option<[u8; 32]> {
 
 async fn resolve(client: &Client, key: &[u8], file_name: Option<&[u8]>) -> Result<TargetKey, Error> {
     let (target, has_longer_keys) = look_up(client, key).await?;
-    let Some(name) = file_name.filter(|name| !name.is_empty() && target.old.is_none()) else {
+    let Some(name) = file_name else { return Ok(target) };
+    if name.is_empty() || target.old.is_some() {
         return Ok(target);
-    };
+    }
     let folder = as_folder(key.to_vec());
-    let is_top = folder.iter().filter(|byte| **byte == b'/').count() == 1;
-    let exists = is_top || has_longer_keys && folder_named(client, key).await?.is_some();
-    if exists && bucket_of(&buckets(client).await?, &folder).is_some() {
+    let is_top_level = folder.iter().filter(|byte| **byte == b'/').count() == 1;
+    let may_be_folder = is_top_level || has_longer_keys && folder_named(client, key).await?.is_some();
+    if may_be_folder && bucket_of(&buckets(client).await?, &folder).is_some() {
         return Ok(look_up(client, &[&folder[..], name].concat()).await?.0);
     }
     Ok(target)
@@ -97,11 +98,11 @@ async fn resolve(client: &Client, key: &[u8], file_name: Option<&[u8]>) -> Resul
 async fn look_up(client: &Client, key: &[u8]) -> Result<(TargetKey, bool), Error> {
     let mut listing = client.list(key, b"", Some(1)).with_hashes();
     let first = listing.next_page().await?.and_then(|page| page.into_iter().next());
-    let is_any = first.is_some();
+    let has_keys_with_prefix = first.is_some();
     let mut old = first.filter(|item| item.key == key);
     // The first release lists no hashes of small values, and after the write it is too late.
     if let Some(old) = &mut old {
         old.hash = hash_of(client, old).await;
     }
-    Ok((TargetKey { key: key.to_vec(), old, listed_at: listing.now() }, is_any))
+    Ok((TargetKey { key: key.to_vec(), old, listed_at: listing.now() }, has_keys_with_prefix))
 }

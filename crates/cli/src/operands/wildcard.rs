@@ -21,13 +21,14 @@ pub fn check(key: &[u8], file: &Path) -> Result<(), Error> {
         return Ok(());
     }
     let dashes = if [first, file].iter().any(|path| starts_with_dash(path)) { " --" } else { "" };
-    let each = match first.file_name() == file.file_name() {
+    let each = if first.file_name() == file.file_name() {
         // Below one prefix, both would have the same name.
-        true => format!("{} && {}", upload_file_command(first, first), upload_file_command(file, file)),
-        false => upload_files_command(&[first, file], SOME_PREFIX),
+        format!("{} && {}", upload_file_command(first, first), upload_file_command(file, file))
+    } else {
+        upload_files_command(&[first, file], SOME_PREFIX)
     };
-    let key = word(first);
-    let file = word(file);
+    let key = shell_word(first);
+    let file = shell_word(file);
     let message = format!("{key} is a file, too; nothing was stored, as {file} would get its name");
     let next = format!(
         "each under its own name: {each}\n  \
@@ -41,7 +42,7 @@ pub fn check(key: &[u8], file: &Path) -> Result<(), Error> {
 pub fn no_prefix_error(words: &[&Path]) -> Error {
     let message = match words {
         [key] if !key.exists() => {
-            let message = format!("upload needs a key and a file, and there is no file {}", word(key));
+            let message = format!("upload needs a key and a file, and there is no file {}", shell_word(key));
             let next = format!("if that is the key: {}", upload_file_command(key, Path::new("FILE")));
             return Error::new(Kind::Usage, message, next);
         }
@@ -78,18 +79,19 @@ pub fn is_destination(word: &Path, others: &[&Path]) -> bool {
 /// The line that stores a file under this key.
 pub fn upload_file_command(key: &Path, file: &Path) -> String {
     let dashes = if [key, file].iter().any(|path| starts_with_dash(path)) { " --" } else { "" };
-    format!("{} upload{dashes} {} {}", program(), word(key), word(file))
+    format!("{} upload{dashes} {} {}", program(), shell_word(key), shell_word(file))
 }
 
 /// The line that stores these files below a prefix.
 pub fn upload_files_command(words: &[&Path], prefix: &str) -> String {
     let prefix = quote(prefix);
-    let shown = words.iter().take(NAMES_MAX).map(|path| word(path)).collect::<Vec<_>>().join(" ");
+    let names = words.iter().take(NAMES_MAX).map(|path| shell_word(path)).collect::<Vec<_>>().join(" ");
     let more = if words.len() > NAMES_MAX { " ..." } else { "" };
-    match words.iter().any(|path| starts_with_dash(path)) {
+    if words.iter().any(|path| starts_with_dash(path)) {
         // Such a name would be taken for an option.
-        true => format!("{} upload --to {prefix} -- {shown}{more}", program()),
-        false => format!("{} upload {shown}{more} --to {prefix}", program()),
+        format!("{} upload --to {prefix} -- {names}{more}", program())
+    } else {
+        format!("{} upload {names}{more} --to {prefix}", program())
     }
 }
 
@@ -99,7 +101,7 @@ pub fn upload_contents_command(folder: &Path, prefix: &str) -> String {
     upload_files_command(&[&folder.join("")], prefix)
 }
 
-fn word(path: &Path) -> String {
+fn shell_word(path: &Path) -> String {
     quote(&path.to_string_lossy())
 }
 

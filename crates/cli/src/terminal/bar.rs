@@ -23,8 +23,8 @@ impl TransferBar {
     }
 
     /// Prints something above the bar.
-    pub fn print_above(&self, notify: impl FnOnce()) {
-        self.bar.suspend(notify);
+    pub fn print_above(&self, print: impl FnOnce()) {
+        self.bar.suspend(print);
     }
 }
 

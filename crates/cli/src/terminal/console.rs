@@ -52,7 +52,7 @@ impl Console {
                 self.reader_gone.store(true, Ordering::Relaxed);
                 Ok(())
             }
-            written => written.map_err(|error| Error::file("cannot write to stdout", error)),
+            result => result.map_err(|error| Error::file("cannot write to stdout", error)),
         }
     }
 

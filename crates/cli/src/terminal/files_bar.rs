@@ -22,7 +22,7 @@ pub struct FilesBar {
 struct FileCounts {
     done: AtomicU64,
     /// 0 as long as nobody has counted the files.
-    all: AtomicU64,
+    total: AtomicU64,
 }
 
 /// The part of one file. What it has added is taken back if the file begins again.
@@ -49,7 +49,7 @@ impl FilesBar {
 
     /// Called once all files are counted.
     pub fn expect(&self, files: u64, bytes: u64) {
-        self.counts.all.store(files, Ordering::Relaxed);
+        self.counts.total.store(files, Ordering::Relaxed);
         self.bar.set_style(style("{msg} {bytes}/{total_bytes} {bytes_per_sec} {eta} {wide_bar}"));
         self.bar.set_length(bytes);
         self.update_message();
@@ -71,10 +71,10 @@ impl FilesBar {
 
     fn update_message(&self) {
         let done = self.counts.done.load(Ordering::Relaxed);
-        let all = self.counts.all.load(Ordering::Relaxed);
-        self.bar.set_message(match all {
+        let total = self.counts.total.load(Ordering::Relaxed);
+        self.bar.set_message(match total {
             0 => counted(done, "file"),
-            all => format!("{done}/{all} files"),
+            total => format!("{done}/{total} files"),
         });
     }
 }

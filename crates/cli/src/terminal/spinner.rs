@@ -19,7 +19,7 @@ impl Spinner {
     }
 
     /// Prints something else above the line.
-    pub fn print_above(&self, notify: impl FnOnce()) {
-        self.bar.suspend(notify);
+    pub fn print_above(&self, print: impl FnOnce()) {
+        self.bar.suspend(print);
     }
 }

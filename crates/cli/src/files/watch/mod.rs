@@ -74,13 +74,13 @@ struct ClassifiedPaths {
     gone: Vec<(PathBuf, ChangeKind)>,
     denied: Vec<PathBuf>,
     /// They still change.
-    later: Vec<(PathBuf, ChangeKind)>,
+    still_changing: Vec<(PathBuf, ChangeKind)>,
 }
 
 impl FolderWatch<'_> {
     /// Ends only with a permanent error.
     pub async fn run(&self) -> Result<(), Error> {
-        let first = identity(self.folder).await;
+        let original_folder = identity(self.folder).await;
         // Most likely the disk is not mounted yet. A service manager starts the command again.
         if self.deletes && !has_files(self.folder) {
             match self
@@ -101,9 +101,9 @@ impl FolderWatch<'_> {
             let changes = Arc::new(PendingChanges::default());
             let path = self.folder.to_path_buf();
             let watcher_changes = changes.clone();
-            let begun = spawn_blocking(move || Watcher::begin(&path, &watcher_changes)).await;
-            let watcher = match begun.expect("watching a folder does not panic") {
-                Ok(begun) => begun,
+            let watcher = spawn_blocking(move || Watcher::begin(&path, &watcher_changes)).await;
+            let watcher = match watcher.expect("watching a folder does not panic") {
+                Ok(watcher) => watcher,
                 // It vanished a moment ago.
                 Err(_) if identity(self.folder).await != Some(folder) => continue,
                 Err(error) => {
@@ -115,13 +115,13 @@ impl FolderWatch<'_> {
             self.announce(&watcher);
             // A program that writes to the mount point of an unplugged disk leaves a folder that is not
             // empty.
-            let deletes = self.deletes && first == Some(folder);
+            let deletes = self.deletes && original_folder == Some(folder);
             if self.deletes && !deletes {
                 self.console.warn("the folder was replaced: nothing is deleted until you start this again");
             }
             tokio::select! {
-                ended = self.scan(&changes, deletes) => return ended,
-                ended = self.follow(&changes, deletes) => return ended,
+                result = self.scan(&changes, deletes) => return result,
+                result = self.follow(&changes, deletes) => return result,
                 () = self.maintain(watcher, folder) => {}
             }
             self.console.warn(&format!(
@@ -148,17 +148,19 @@ impl FolderWatch<'_> {
                 return;
             }
             let history = self.history.clone();
-            let before = watcher.polls_because;
-            let maintained = spawn_blocking(move || {
+            let old_polling_reason = watcher.polls_because;
+            let maintenance = spawn_blocking(move || {
                 let mounts = MountTable::read();
                 history.mounts.lock().unwrap().update(mounts.clone());
                 (watcher.maintain(mounts), watcher)
             });
             let result;
-            (result, watcher) = maintained.await.expect("watching a folder does not panic");
+            (result, watcher) = maintenance.await.expect("watching a folder does not panic");
             let was_failing = std::mem::replace(&mut is_failing, result.is_err());
             match result {
-                Ok(()) if was_failing || watcher.polls_because != before => self.announce(&watcher),
+                Ok(()) if was_failing || watcher.polls_because != old_polling_reason => {
+                    self.announce(&watcher)
+                }
                 Err(error) if !was_failing => {
                     self.console.warn(&format!("cannot watch {}: {error}; retrying", self.folder.display()));
                 }
@@ -176,10 +178,10 @@ impl FolderWatch<'_> {
             let mut withheld = WithheldKeys::default();
             let mut report = TransferReport::default();
             self.history.survey(self.folder).await;
-            let within = Walk::within(self.folder, Vec::new(), self.exclude);
-            let mut scanned = self.send(within, changes, &mut report).await;
-            if scanned.is_ok() && deletes {
-                scanned = self
+            let walk = Walk::within(self.folder, Vec::new(), self.exclude);
+            let mut result = self.send(walk, changes, &mut report).await;
+            if result.is_ok() && deletes {
+                result = self
                     .pruner(&FilesBar::hidden())
                     .prune(b"", DeletionEvidence::None, &mut withheld, &mut report)
                     .await;
@@ -188,14 +190,16 @@ impl FolderWatch<'_> {
                 self.console.message(&report.summary(&TransferAction::Stored(self.prefix)));
             }
             self.show_notices(&report).await;
-            if let Err(error) = scanned {
+            if let Err(error) = result {
                 let pause = outage.pause(error)?;
                 changes.update_queue(|queue| queue.scan(Instant::now() + pause));
                 continue;
             }
             outage.end();
             let refusal = withheld.refusal(self.folder, self.prefix, self.exclude);
-            if let Some(new) = refusal.as_ref().filter(|_| refusal != last_refusal) {
+            if let Some(new) = &refusal
+                && refusal != last_refusal
+            {
                 self.console.fail(new);
             }
             last_refusal = refusal;
@@ -210,16 +214,16 @@ impl FolderWatch<'_> {
             let due =
                 changes.wait(|queue, now| Some(queue.take_due(now)).filter(|due| !due.is_empty())).await;
             let mut report = TransferReport::default();
-            let synced = self.sync_paths(due.clone(), &mut last_files, changes, deletes, &mut report).await;
+            let result = self.sync_paths(due.clone(), &mut last_files, changes, deletes, &mut report).await;
             self.show_notices(&report).await;
-            match synced {
+            match result {
                 Ok(()) => outage.end(),
                 Err(error) => {
                     let now = Instant::now();
-                    let later = now + outage.pause(error)?;
+                    let retry_at = now + outage.pause(error)?;
                     changes.update_queue(|queue| {
                         due.into_iter()
-                            .for_each(|(path, change_kind)| queue.put_back(path, change_kind, now, later))
+                            .for_each(|(path, change_kind)| queue.put_back(path, change_kind, now, retry_at))
                     });
                 }
             }
@@ -251,7 +255,10 @@ impl FolderWatch<'_> {
         classified.folders.retain(|path| !self.exclude.has(&self.folder_name(path)));
         let now = Instant::now();
         changes.update_queue(|queue| {
-            classified.later.into_iter().for_each(|(path, change_kind)| queue.record(path, change_kind, now))
+            classified
+                .still_changing
+                .into_iter()
+                .for_each(|(path, change_kind)| queue.record(path, change_kind, now))
         });
         for path in classified.denied {
             if deletes {
@@ -270,8 +277,8 @@ impl FolderWatch<'_> {
         let pruner = self.pruner(&bar);
         self.sender(&bar).send(classified.files.into_iter().map(WalkEntry::File), report).await?;
         for path in &classified.folders {
-            let within = Walk::within(path, self.folder_name(path), self.exclude);
-            self.send(within, changes, report).await?;
+            let walk = Walk::within(path, self.folder_name(path), self.exclude);
+            self.send(walk, changes, report).await?;
         }
         if !deletes {
             return Ok(());
@@ -279,13 +286,15 @@ impl FolderWatch<'_> {
         // In reverse, so that the files of a folder come before it.
         for (path, change_kind) in classified.gone.into_iter().rev() {
             let name = name_of(self.folder, &path);
-            let before = (report.deleted, withheld.keys(), withheld.renamed);
+            let deleted_before = report.deleted;
+            let withheld_before = withheld.keys();
+            let renamed_before = withheld.renamed;
             if change_kind == ChangeKind::Removed {
                 pruner.prune(&name, DeletionEvidence::Observed, &mut withheld, report).await?;
             }
-            if withheld.keys() > before.1 {
+            if withheld.keys() > withheld_before {
                 last_files.push(path);
-            } else if report.deleted == before.0 && withheld.renamed == before.2 {
+            } else if report.deleted == deleted_before && withheld.renamed == renamed_before {
                 pruner.prune(&name, DeletionEvidence::None, &mut withheld, report).await?;
             }
         }
@@ -312,8 +321,8 @@ impl FolderWatch<'_> {
         report: &mut TransferReport,
     ) -> Result<(), Error> {
         let changes = changes.clone();
-        let at_rest = walk.filter(move |visited| {
-            match visited {
+        let at_rest = walk.filter(move |entry| {
+            match entry {
                 WalkEntry::File(file)
                     if may_change(file.modified, ChangeKind::Changed.pause(), SystemTime::now()) =>
                 {
@@ -427,9 +436,11 @@ fn classify(folder: &Path, due: Vec<(PathBuf, ChangeKind)>, now: SystemTime) -> 
             && change_kind != ChangeKind::Ended
             && may_change(modified, change_kind.pause(), now)
         {
-            classified.later.push((path, change_kind));
+            classified.still_changing.push((path, change_kind));
         } else if meta.is_file() {
-            classified.denied.extend(is_denied(&path).then(|| path.clone()));
+            if is_denied(&path) {
+                classified.denied.push(path.clone());
+            }
             let name = name_of(folder, &path);
             let size = meta.len();
             classified.files.push(LocalFile { name, path, size, modified });
@@ -482,7 +493,7 @@ mod tests {
         assert_eq!(names, [b"a", b"b"]);
         assert_eq!(classified.folders, [dir.join("sea")]);
         assert_eq!(classified.gone, [(dir.join("sea/gone"), ChangeKind::Ended)]);
-        assert_eq!(classified.later, [(dir.join("growing"), ChangeKind::Changed)]);
+        assert_eq!(classified.still_changing, [(dir.join("growing"), ChangeKind::Changed)]);
     }
 
     #[test]

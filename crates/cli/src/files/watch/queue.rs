@@ -46,7 +46,7 @@ pub struct ChangeQueue {
 #[derive(Clone, Copy)]
 struct PendingFile {
     change_kind: ChangeKind,
-    first: Instant,
+    first_change_at: Instant,
     due: Instant,
 }
 
@@ -77,12 +77,9 @@ impl ChangeQueue {
     /// Looks at a path again at this time, because it could not be stored.
     pub fn put_back(&mut self, path: PathBuf, change_kind: ChangeKind, now: Instant, due: Instant) {
         if !self.paths.contains_key(&path) {
-            self.put(
-                path,
-                if change_kind == ChangeKind::Removed { change_kind } else { ChangeKind::Ended },
-                now,
-                due,
-            );
+            let change_kind =
+                if change_kind == ChangeKind::Removed { change_kind } else { ChangeKind::Ended };
+            self.put(path, change_kind, now, due);
         }
     }
 
@@ -92,17 +89,15 @@ impl ChangeQueue {
             self.scan(due);
             return;
         }
-        let new = PendingFile { change_kind, first: now, due };
+        let new = PendingFile { change_kind, first_change_at: now, due };
         let waiting = self.paths.entry(path).or_insert(new);
         // Only what ends again and again must not wait for ever.
-        if ![waiting.change_kind, change_kind]
-            .iter()
-            .all(|change_kind| matches!(change_kind, ChangeKind::Ended | ChangeKind::Removed))
-        {
+        let is_finished = |kind: ChangeKind| matches!(kind, ChangeKind::Ended | ChangeKind::Removed);
+        if !is_finished(waiting.change_kind) || !is_finished(change_kind) {
             *waiting = new;
         }
         waiting.change_kind = change_kind;
-        let latest = waiting.first + DELAY_MAX;
+        let latest = waiting.first_change_at + DELAY_MAX;
         waiting.due = due.min(latest.max(now));
     }
 
@@ -123,9 +118,9 @@ impl ChangeQueue {
             .paths
             .values()
             .any(|waiting| waiting.change_kind == ChangeKind::Removed && waiting.due <= now);
-        let early = now + if has_removal { RENAME_WINDOW } else { Duration::ZERO };
+        let rename_cutoff = now + if has_removal { RENAME_WINDOW } else { Duration::ZERO };
         let due = self.paths.extract_if(.., |_, waiting| {
-            waiting.due <= if waiting.change_kind == ChangeKind::Ended { early } else { now }
+            waiting.due <= if waiting.change_kind == ChangeKind::Ended { rename_cutoff } else { now }
         });
         due.map(|(path, waiting)| (path, waiting.change_kind)).collect()
     }

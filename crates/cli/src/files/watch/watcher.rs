@@ -28,13 +28,13 @@ use super::queue::{ChangeKind, ChangeQueue};
 use crate::files::mounts::MountTable;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(100);
+const MIN_SLEEP: Duration = Duration::from_millis(100);
 /// Maximum number of paths that wait to become readable. Beyond that, the whole folder is scanned every
 /// [`RESCAN_INTERVAL`].
 const DENIED_MAX: usize = 1_000;
 const RESCAN_INTERVAL: Duration = Duration::from_mins(10);
 /// File systems whose files other machines may write: 9p, AFS, Ceph, CIFS, FUSE, NFS, SMB and SMB2.
-const SHARED: [u32; 8] =
+const SHARED_FILE_SYSTEMS: [u32; 8] =
     [0x0102_1997, 0x5346_414f, 0x00c3_6400, 0xff53_4d42, 0x6573_5546, 0x0000_6969, 0x0000_517b, 0xfe53_4d42];
 
 /// The changes that the watcher has recorded, and that are still to be synced.
@@ -56,7 +56,7 @@ pub struct Watcher {
     polling: Option<PollWatcher>,
     /// The mounts in the folder when the watches were set up, and the time of that.
     mounts: MountTable,
-    begun: Instant,
+    started_at: Instant,
     /// Why the whole folder has to be polled, if it does.
     pub polls_because: Option<&'static str>,
 }
@@ -71,9 +71,9 @@ impl PendingChanges {
     }
 
     pub fn update_queue<T>(&self, change: impl FnOnce(&mut ChangeQueue) -> T) -> T {
-        let changed = change(&mut self.queue.lock().unwrap());
+        let result = change(&mut self.queue.lock().unwrap());
         self.wakeup.notify_waiters();
-        changed
+        result
     }
 
     /// Waits until `take` finds something to do.
@@ -82,22 +82,22 @@ impl PendingChanges {
             let wakeup = self.wakeup.notified();
             let next = {
                 let mut queue = self.queue.lock().unwrap();
-                if let Some(taken) = take(&mut queue, Instant::now()) {
-                    return taken;
+                if let Some(work) = take(&mut queue, Instant::now()) {
+                    return work;
                 }
                 queue.next()
             };
             // What is due may be for somebody else to take, who is busy.
-            let soon = Instant::now() + PAUSE;
-            let later = async {
+            let earliest = Instant::now() + MIN_SLEEP;
+            let timer = async {
                 match next {
-                    Some(next) => sleep_until(next.max(soon).into()).await,
+                    Some(next) => sleep_until(next.max(earliest).into()).await,
                     None => pending().await,
                 }
             };
             tokio::select! {
                 () = wakeup => {}
-                () = later => {}
+                () = timer => {}
             }
         }
     }
@@ -112,7 +112,7 @@ impl Watcher {
             native: None,
             polling: None,
             mounts: MountTable::default(),
-            begun: Instant::now(),
+            started_at: Instant::now(),
             polls_because: None,
         };
         watcher.restart().map(|()| watcher)
@@ -122,13 +122,13 @@ impl Watcher {
     /// again.
     pub fn maintain(&mut self, mounts: MountTable) -> notify::Result<()> {
         let denied = self.changes.denied.lock().unwrap().clone();
-        let is_overdue = denied.len() >= DENIED_MAX && self.begun.elapsed() >= RESCAN_INTERVAL;
+        let is_overdue = denied.len() >= DENIED_MAX && self.started_at.elapsed() >= RESCAN_INTERVAL;
         let is_remounted = mounts.below(&self.folder.canonicalize()?) != self.mounts;
-        let allowed: Vec<PathBuf> = denied.into_iter().filter(|path| !is_denied(path)).collect();
-        self.changes.denied.lock().unwrap().retain(|path| allowed.binary_search(path).is_err());
+        let readable: Vec<PathBuf> = denied.into_iter().filter(|path| !is_denied(path)).collect();
+        self.changes.denied.lock().unwrap().retain(|path| readable.binary_search(path).is_err());
         let mut is_stale = self.changes.is_stale.swap(false, Ordering::Relaxed) || is_remounted || is_overdue;
         if !is_stale
-            && allowed.iter().any(|path| path.is_dir())
+            && readable.iter().any(|path| path.is_dir())
             && let Some(native) = &mut self.native
         {
             // This keeps the existing watches, and adds the missing ones.
@@ -138,7 +138,8 @@ impl Watcher {
             return self.restart().inspect_err(|_| self.changes.is_stale.store(true, Ordering::Relaxed));
         }
         let now = Instant::now();
-        self.changes.update_queue(|queue| allowed.into_iter().for_each(|path| queue.record_found(path, now)));
+        self.changes
+            .update_queue(|queue| readable.into_iter().for_each(|path| queue.record_found(path, now)));
         Ok(())
     }
 
@@ -146,19 +147,20 @@ impl Watcher {
         // The old watches count against the kernel's limit. The scan finds what happens meanwhile.
         (self.native, self.polling) = (None, None);
         let absolute = self.folder.canonicalize()?;
-        (self.mounts, self.begun) = (MountTable::read().below(&absolute), Instant::now());
+        self.mounts = MountTable::read().below(&absolute);
+        self.started_at = Instant::now();
         self.polls_because = is_shared(&self.folder).then_some("other machines may write to it");
         if self.polls_because.is_none() {
             match self.watch_natively() {
                 Ok(native) => self.native = Some(native),
-                Err(error) if is_limit(&error) => {
+                Err(error) if is_watch_limit(&error) => {
                     self.polls_because =
                         Some("the kernel's watch limit is reached (fs.inotify.max_user_watches)");
                 }
                 Err(error) => return Err(error),
             }
         }
-        let polled: Vec<PathBuf> = match self.polls_because {
+        let polled_folders: Vec<PathBuf> = match self.polls_because {
             Some(_) => vec![self.folder.clone()],
             None => {
                 let shared = self.mounts.points().filter(|point| is_shared(point));
@@ -167,10 +169,10 @@ impl Watcher {
                     .collect()
             }
         };
-        if !polled.is_empty() {
+        if !polled_folders.is_empty() {
             let config = Config::default().with_poll_interval(POLL_INTERVAL);
             let mut polling = PollWatcher::new(self.handler(false), config.with_follow_symlinks(false))?;
-            polled.iter().try_for_each(|folder| polling.watch(folder, RecursiveMode::Recursive))?;
+            polled_folders.iter().try_for_each(|folder| polling.watch(folder, RecursiveMode::Recursive))?;
             self.polling = Some(polling);
         }
         self.changes.update_queue(|queue| queue.scan(Instant::now()));
@@ -178,11 +180,11 @@ impl Watcher {
     }
 
     fn watch_natively(&self) -> notify::Result<RecommendedWatcher> {
-        let wanted = EventKindMask::CREATE
+        let event_kinds = EventKindMask::CREATE
             | EventKindMask::REMOVE
             | EventKindMask::MODIFY_NAME
             | EventKindMask::ACCESS_CLOSE;
-        let config = Config::default().with_follow_symlinks(false).with_event_kinds(wanted);
+        let config = Config::default().with_follow_symlinks(false).with_event_kinds(event_kinds);
         let mut native = RecommendedWatcher::new(self.handler(true), config)?;
         native.watch(&self.folder, RecursiveMode::Recursive)?;
         Ok(native)
@@ -204,7 +206,7 @@ impl Watcher {
                         });
                     }
                 }
-                Err(error) if is_limit(&error) => changes.is_stale.store(true, Ordering::Relaxed),
+                Err(error) if is_watch_limit(&error) => changes.is_stale.store(true, Ordering::Relaxed),
                 Err(notify::Error { kind: notify::ErrorKind::Io(error), paths, .. })
                     if error.kind() == ErrorKind::PermissionDenied && !paths.is_empty() =>
                 {
@@ -224,7 +226,7 @@ pub fn is_denied(path: &Path) -> bool {
 }
 
 fn is_shared(folder: &Path) -> bool {
-    statfs(folder).is_ok_and(|disk| SHARED.contains(&(disk.f_type as u32)))
+    statfs(folder).is_ok_and(|disk| SHARED_FILE_SYSTEMS.contains(&(disk.f_type as u32)))
 }
 
 /// Whether the kernel has dropped events, a disk was unmounted, or the folder itself was removed or renamed.
@@ -253,7 +255,7 @@ fn classify_event(event: EventKind, is_native: bool) -> Option<ChangeKind> {
     }
 }
 
-fn is_limit(error: &notify::Error) -> bool {
+fn is_watch_limit(error: &notify::Error) -> bool {
     match &error.kind {
         notify::ErrorKind::MaxFilesWatch => true,
         notify::ErrorKind::Io(error) => [Errno::MFILE, Errno::NOSPC]
