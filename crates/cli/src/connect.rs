@@ -18,9 +18,9 @@ pub async fn connect(settings: &Settings) -> Result<Client, Error> {
 pub async fn connect_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
     let started = Instant::now();
     let mut client = connect_unchecked_with(settings, may_remember).await?;
-    let left = client.options.timeout;
+    let timeout = client.options.timeout;
     if settings.peers.is_some() {
-        client.identify_nodes(left / 2).await;
+        client.identify_nodes(timeout / 2).await;
         client.ambiguity().map_or(Ok(()), Err)?;
     }
     client.options.timeout = time_left(settings, started);
@@ -53,23 +53,23 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
     options.remember &= may_remember;
     let mut peers = settings.peers.clone();
     let wanted = settings.cluster.as_deref();
-    let mut away = None;
+    let mut fallback_login = None;
     // A user who names the socket of a node means that node, even if there are logins to other clusters.
     let is_node_named = peers.is_none() && settings.cluster.is_none() && socket::is_named();
     options.login = match (&settings.login, Logins::of_user()) {
         (None, Some(logins)) if !is_node_named => {
-            let mut meant = logins.matching(wanted)?;
-            if meant.is_empty()
+            let mut candidates = logins.matching(wanted)?;
+            if candidates.is_empty()
                 && let Some(name) = wanted.and_then(remembered_name)
             {
-                meant = logins.matching(Some(&name))?;
+                candidates = logins.matching(Some(&name))?;
             }
-            match meant.len() {
-                0 | 1 => meant.pop(),
+            match candidates.len() {
+                0 | 1 => candidates.pop(),
                 _ => {
-                    away = meant.last().cloned();
+                    fallback_login = candidates.last().cloned();
                     find::reachable_login(
-                        meant,
+                        candidates,
                         peers.as_deref(),
                         AddressCache::of_user().as_ref(),
                         options.timeout / 2,
@@ -104,7 +104,7 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
     }
     // With a login, the client talks only to nodes that prove their identity, even while none of the login's
     // clusters is in reach: anybody could run the open cluster that is found instead.
-    options.login = options.login.or(away);
+    options.login = options.login.or(fallback_login);
     options.timeout = time_left(settings, started);
     let targets = peers.map_or(Targets::Find, Targets::Given);
     let mut client = Client::connect(targets, options).await?;

@@ -16,7 +16,7 @@ pub fn decode(bytes: Vec<u8>) -> Result<Vec<u8>, &'static str> {
     let unit = if is_little_endian { u16::from_le_bytes } else { u16::from_be_bytes };
     let (pairs, rest) = units.as_chunks::<2>();
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    let text = text.ok().filter(|_| rest.is_empty());
+    let text = if rest.is_empty() { text.ok() } else { None };
     text.map(String::into_bytes).ok_or("begins as UTF-16, but is cut off or goes on in another encoding")
 }
 

@@ -49,9 +49,10 @@ impl EvictionGuard {
 
     /// Counts a value that is about to be moved or restored.
     pub fn take(&mut self, size: u64) -> Result<(), Error> {
-        let Some(left_bytes) = self.left_bytes.as_mut().filter(|_| size <= INLINE_VALUE_BYTES as u64) else {
+        let Some(left_bytes) = self.left_bytes.as_mut() else { return Ok(()) };
+        if size > INLINE_VALUE_BYTES as u64 {
             return Ok(());
-        };
+        }
         *left_bytes = left_bytes.checked_sub(size).ok_or_else(|| {
             Error::new(
                 Kind::Rejected,

@@ -29,8 +29,10 @@ impl FromStr for Pattern {
 
     fn from_str(text: &str) -> Result<Pattern, String> {
         let path = text.trim_end_matches('/');
+        if path.is_empty() {
+            return Err("it names no file".into());
+        }
         let glob = match path.strip_prefix('/').or(path.strip_prefix("./")) {
-            _ if path.is_empty() => return Err("it names no file".into()),
             Some(from_top) => from_top.into(),
             None => format!("**/{path}"),
         };

@@ -38,7 +38,10 @@ pub fn failover(view: &ClusterView) -> Failover<'_> {
 /// A warning if no other board could take the cameras over from this one.
 pub fn no_standby_warning(view: &ClusterView, node_id: u64) -> Option<String> {
     let failover = failover(view);
-    let address = failover.address().filter(|_| failover.is_last_able(node_id))?;
+    let address = failover.address()?;
+    if !failover.is_last_able(node_id) {
+        return None;
+    }
     Some(clean(&format!(
         "warning: no other board could take the cameras at {address} over from {}; see `rusty-kv alerts`",
         view.label(node_id)

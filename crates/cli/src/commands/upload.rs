@@ -108,7 +108,7 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     };
     // A revision is that of this very key, and what is no regular file has no name worth keeping.
     let is_named_file = file.0 != b"-" && path.is_file() && args.condition.if_revision.is_none();
-    let name = path.file_name().filter(|_| is_named_file).map(|name| name.as_bytes());
+    let name = if is_named_file { path.file_name().map(|name| name.as_bytes()) } else { None };
     let target = TargetKey::find(&client, &key.0, name).await?;
     let exit = store(&target, value, args.condition.condition(), &client, console).await?;
     if exit == Exit::Done && target.key.ends_with(b"/") {
@@ -135,11 +135,10 @@ fn open_single_file(key: &Path, file: &Path) -> Result<Source, Error> {
     if !file.exists() && !file.is_symlink() && key.exists() {
         let message = format!("cannot read {}: there is no such file", file.display());
         let prefix = file.to_string_lossy();
-        let next = match key.is_dir() || prefix.ends_with('/') {
-            true => {
-                format!("if that is the destination: {}", wildcard::upload_files_command(&[key], &prefix))
-            }
-            false => format!("the key comes before the file: {}", wildcard::upload_file_command(file, key)),
+        let next = if key.is_dir() || prefix.ends_with('/') {
+            format!("if that is the destination: {}", wildcard::upload_files_command(&[key], &prefix))
+        } else {
+            format!("the key comes before the file: {}", wildcard::upload_file_command(file, key))
         };
         return Err(Error::new(Kind::File, message, next));
     }
@@ -151,9 +150,10 @@ fn open_single_file(key: &Path, file: &Path) -> Result<Source, Error> {
 fn no_folder_hint(key: &Path, file: &Path) -> String {
     let prefix = key.to_string_lossy();
     let name = quote(&prefix);
-    let line = match file == Path::new("-") {
-        true => format!("rusty-kv upload {} -", quote(&format!("{prefix}NAME"))),
-        false => wildcard::upload_files_command(&[file], &prefix),
+    let line = if file == Path::new("-") {
+        format!("rusty-kv upload {} -", quote(&format!("{prefix}NAME")))
+    } else {
+        wildcard::upload_files_command(&[file], &prefix)
     };
     format!(
         "{name} is a key, not a folder; to store the file below it instead:\n  {line} && {} delete {name}",
@@ -192,7 +192,7 @@ async fn upload_many(
         count(walk()?, bar.clone());
     }
     let mut report = TransferReport::default();
-    let to = FileSender {
+    let sender = FileSender {
         client: &client,
         prefix: &prefix,
         is_only_new,
@@ -205,11 +205,11 @@ async fn upload_many(
         console,
         bar: &bar,
     };
-    let ended = unless_interrupted(to.send(files, &mut report)).await?;
+    let result = unless_interrupted(sender.send(files, &mut report)).await?;
     bar.clear();
     let has_media = report.has_media;
     let changes = std::mem::take(&mut report.changes);
-    let exit = conclude(ended, report, &TransferAction::stored(&prefix, args.dry_run), console);
+    let exit = conclude(result, report, &TransferAction::stored(&prefix, args.dry_run), console);
     changes.report(&client, console).await;
     if has_media {
         bucket_hint::show(&client, &prefix, console).await;
@@ -227,12 +227,12 @@ async fn would_replace(
     let mut lookup = RemoteLookup::new(client.clone(), prefix);
     let mut changes = ChangedKeys::default();
     let spinner = Spinner::new(console);
-    for visited in files {
-        let WalkEntry::File(file) = visited else { continue };
-        let Some(there) = lookup.find(&[prefix, &file.name].concat()).await? else { continue };
+    for entry in files {
+        let WalkEntry::File(file) = entry else { continue };
+        let Some(existing) = lookup.find(&[prefix, &file.name].concat()).await? else { continue };
         spinner.set_message(&format!("comparing {}", file.path.display()));
-        if !has_bytes_of(client, &file, &there).await? {
-            changes.add(&there.key);
+        if !has_bytes_of(client, &file, &existing).await? {
+            changes.add(&existing.key);
         }
     }
     Ok(changes)

@@ -23,7 +23,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit for asking all members once.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The key for a read that needs a leader and a quorum. Any key will do, as long as the login allows it.
-const PROBE: &[u8] = b"ready?";
+const PROBE_KEY: &[u8] = b"ready?";
 
 #[derive(clap::Args)]
 #[command(group = ArgGroup::new("until").required(true), override_usage = "rusty-kv wait [OPTIONS] \
@@ -38,16 +38,16 @@ pub struct Wait {
 }
 
 pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let time = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
-    let deadline = Instant::now() + time;
-    let mut found = find(settings, deadline).await?;
+    let timeout = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
+    let deadline = Instant::now() + timeout;
+    let mut client = connect_until(settings, deadline).await?;
     let result = if args.healthy { "healthy" } else { "ready" };
     if args.healthy {
-        wait_until_healthy(&found, deadline, time).await?;
+        wait_until_healthy(&client, deadline, timeout).await?;
     } else {
-        let key = found.options.login.as_ref().map_or_else(|| PROBE.to_vec(), Login::readable_key);
-        found.options.timeout = time_until(deadline);
-        found.get(&key).await?;
+        let key = client.options.login.as_ref().map_or_else(|| PROBE_KEY.to_vec(), Login::readable_key);
+        client.options.timeout = time_until(deadline);
+        client.get(&key).await?;
     }
     let printed = console.json(&json!({"result": result}));
     console.message(&format!("the cluster is {result}"));
@@ -55,45 +55,48 @@ pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<
 }
 
 /// Tries until the deadline, because nodes that are still booting are not in sight yet.
-async fn find(settings: &Settings, deadline: Instant) -> Result<Client, Error> {
+async fn connect_until(settings: &Settings, deadline: Instant) -> Result<Client, Error> {
     loop {
         let settings = Settings { timeout: Some(time_until(deadline)), ..settings.clone() };
-        match connect(&of_this_board(settings).await).await {
+        match connect(&prefer_own_cluster(settings).await).await {
             Err(error) if error.kind == Kind::NotExecuted && Instant::now() < deadline => {
                 sleep(POLL_INTERVAL).await
             }
-            done => return done,
+            result => return result,
         }
     }
 }
 
 /// On a board, the open cluster of the board's own node is meant, unless the user names another one. This
 /// holds whatever other clusters are in sight, and also if no node announces itself.
-async fn of_this_board(settings: Settings) -> Settings {
+async fn prefer_own_cluster(settings: Settings) -> Settings {
     let has_logged_in = || Logins::of_user().is_some_and(|logins| !logins.load().is_empty());
-    let is_said =
+    let is_cluster_chosen =
         settings.peers.is_some() || settings.cluster.is_some() || settings.login.is_some() || has_logged_in();
-    let Some(socket) = socket::present().filter(|_| !is_said) else { return settings };
+    let Some(socket) = socket::present() else { return settings };
+    if is_cluster_chosen {
+        return settings;
+    }
     match admission::local_status(&socket, settings.options().timeout).await {
         Ok(own) if !own.closed && !own.cluster_id.is_empty() => to_own_cluster(&settings, &own),
         _ => settings,
     }
 }
 
-async fn wait_until_healthy(client: &Client, deadline: Instant, time: Duration) -> Result<(), Error> {
+async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duration) -> Result<(), Error> {
     loop {
         let survey = client.survey(time_until(deadline).min(SURVEY_TIMEOUT)).await;
-        let nobody = explain::no_answer(&survey);
-        if survey.answers.is_empty() && nobody.kind == Kind::Rejected {
+        let no_answer_error = explain::no_answer(&survey);
+        if survey.answers.is_empty() && no_answer_error.kind == Kind::Rejected {
             // Waiting does not help a user who is not admitted.
-            return Err(nobody);
+            return Err(no_answer_error);
         }
         let why = match ClusterView::of(&survey).verdict {
             Verdict::Healthy { .. } => return Ok(()),
             Verdict::Degraded { why, .. } | Verdict::Unavailable { why } => why.join("; "),
         };
         if Instant::now() >= deadline {
-            let message = format!("the cluster is not healthy after {} s: {why}", time.as_secs_f32());
+            let message = format!("the cluster is not healthy after {} s: {why}", timeout.as_secs_f32());
             return Err(Error::new(Kind::NotExecuted, message, "`rusty-kv status` shows every member"));
         }
         sleep(POLL_INTERVAL.min(time_until(deadline))).await;

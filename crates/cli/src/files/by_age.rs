@@ -107,7 +107,7 @@ impl<'a> AgeSorter<'a> {
         if bytes == 0 {
             return Some((file, existing));
         }
-        let time_ms = date(&file.path, file.modified);
+        let time_ms = file_time_ms(&file.path, file.modified);
         let is_new = self.is_watching && time_ms >= millis(SystemTime::now() - RECENT);
         let time_ms = if is_new { NEW } else { time_ms };
         let incoming = IncomingFile { bucket, file: DatedFile { bytes, time_ms }, needs_disk: true };
@@ -130,16 +130,16 @@ impl<'a> AgeSorter<'a> {
             self.evicting.refresh().await?;
         }
         let skipped =
-            self.evicting.skipped(&incoming, self.prefix, |item, now| self.time_of(item, now)).await?;
+            self.evicting.skipped(&incoming, self.prefix, |item, now| self.key_time_ms(item, now)).await?;
         Ok(self.held.drain(..).map(PackedCandidate::into_candidate).zip(skipped))
     }
 
     /// By the clock of this machine. `node_now`: what the clock of the listing node says.
-    fn time_of(&self, item: &Item, node_now: Option<WallTime>) -> u64 {
+    fn key_time_ms(&self, item: &Item, node_now: Option<WallTime>) -> u64 {
         let local = item.key.strip_prefix(self.prefix).and_then(|name| {
             self.roots.iter().map(|root| root.join(OsStr::from_bytes(name))).find_map(|path| {
                 let file = path.metadata().ok().filter(|file| file.len() == item.meta.size)?;
-                Some(date(&path, file.modified().ok()?))
+                Some(file_time_ms(&path, file.modified().ok()?))
             })
         });
         match (local, item.written.zip(node_now)) {
@@ -154,7 +154,7 @@ impl<'a> AgeSorter<'a> {
     }
 }
 
-fn date(path: &Path, modified: SystemTime) -> u64 {
+fn file_time_ms(path: &Path, modified: SystemTime) -> u64 {
     let modified_ms = millis(modified);
     let now_ms = millis(SystemTime::now());
     if (MODIFIED_MIN_MS..=now_ms).contains(&modified_ms) {
@@ -179,9 +179,12 @@ mod tests {
         let now = SystemTime::now();
         let yesterday = now - Duration::from_secs(86_400);
         let tomorrow = now + Duration::from_secs(86_400);
-        assert_eq!(date(&path, yesterday), millis(yesterday));
+        assert_eq!(file_time_ms(&path, yesterday), millis(yesterday));
         let arrived_s = path.metadata().unwrap().ctime() as u64;
-        assert_eq!([UNIX_EPOCH, tomorrow].map(|modified| date(&path, modified) / 1_000), [arrived_s; 2]);
+        assert_eq!(
+            [UNIX_EPOCH, tomorrow].map(|modified| file_time_ms(&path, modified) / 1_000),
+            [arrived_s; 2]
+        );
     }
 
     #[test]

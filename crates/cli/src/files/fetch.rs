@@ -66,7 +66,7 @@ struct FetchContext {
     /// Permits for large files.
     large: Semaphore,
     /// Permits for files that are read to compare them.
-    compared: Semaphore,
+    comparisons: Semaphore,
     /// Says what is waited for. The first time is enough: other files wait for the same boards.
     notify: Box<dyn Fn(&str) + Send + Sync>,
 }
@@ -90,13 +90,14 @@ impl FolderFetcher<'_> {
         tasks: &mut FetchTasks,
         report: &mut TransferReport,
     ) -> Result<(), Error> {
-        let cannot = |what: &str, error| Error::file(format!("cannot {what} {}", self.path.display()), error);
-        let folder = Arc::new(Folder::open(self.path).map_err(|error| cannot("open", error))?);
-        let pinned = PinnedFolder::open(self.path).map_err(|error| cannot("open", error))?;
+        let folder_error =
+            |what: &str, error| Error::file(format!("cannot {what} {}", self.path.display()), error);
+        let folder = Arc::new(Folder::open(self.path).map_err(|error| folder_error("open", error))?);
+        let pinned = PinnedFolder::open(self.path).map_err(|error| folder_error("open", error))?;
         let context = Arc::new(FetchContext {
             keeps_existing: self.keeps_existing,
             large: Semaphore::new(LARGE_MAX),
-            compared: Semaphore::new(COMPARED_MAX),
+            comparisons: Semaphore::new(COMPARED_MAX),
             notify: self.notify_once(),
         });
         let mut mapper = PathMapper::new(folder.clone());
@@ -107,7 +108,7 @@ impl FolderFetcher<'_> {
                     Ok(None) => continue,
                     Err(why) => {
                         let message = format!("{} cannot be a file here: {why}", escape(&item.key));
-                        self.failed(&Error::new(Kind::File, message, ""), report);
+                        self.report_failure(&Error::new(Kind::File, message, ""), report);
                         continue;
                     }
                 };
@@ -119,7 +120,7 @@ impl FolderFetcher<'_> {
                 let context = context.clone();
                 let mut share = self.bar.begin(item.meta.size);
                 tasks.spawn(async move {
-                    let result = get(&source, &folder, &context, &item, &path, &mut share).await;
+                    let result = fetch_file(&source, &folder, &context, &item, &path, &mut share).await;
                     share.end();
                     FetchResult { item, path, result }
                 });
@@ -131,7 +132,7 @@ impl FolderFetcher<'_> {
             self.record_result(tasks, &folder, report).await?;
         }
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
-        synced.map_err(|error| cannot("sync", error))?;
+        synced.map_err(|error| folder_error("sync", error))?;
         pinned.check()
     }
 
@@ -144,19 +145,19 @@ impl FolderFetcher<'_> {
         let Some(joined) = tasks.join_next().await else { return Ok(()) };
         let FetchResult { item, path, result } = joined.expect("a download does not panic");
         let path = self.path.join(path);
-        let shown = escape(path.as_os_str().as_encoded_bytes());
+        let shown_path = escape(path.as_os_str().as_encoded_bytes());
         let replaced = matches!(result, Ok(FetchOutcome::Replaced));
         let outcome = match result {
             Ok(FetchOutcome::Replaced) => {
                 report.done.add(item.meta.size);
                 report.replaced_files += 1;
-                self.bar.print_above(|| self.console.message(&format!("replaced {shown}")));
+                self.bar.print_above(|| self.console.message(&format!("replaced {shown_path}")));
                 "done"
             }
             Ok(FetchOutcome::Kept) => {
                 report.keep();
                 self.bar.print_above(|| {
-                    self.console.message(&format!("{shown} has other contents, and is kept"))
+                    self.console.message(&format!("{shown_path} has other contents, and is kept"))
                 });
                 "condition_false"
             }
@@ -175,7 +176,7 @@ impl FolderFetcher<'_> {
                     Kind::File => error.message,
                     _ => format!("{} is not fetched: {}", escape(&item.key), error.message),
                 };
-                self.failed(&Error { message, ..error }, report);
+                self.report_failure(&Error { message, ..error }, report);
                 return Ok(());
             }
         };
@@ -194,13 +195,13 @@ impl FolderFetcher<'_> {
         })
     }
 
-    fn failed(&self, error: &Error, report: &mut TransferReport) {
+    fn report_failure(&self, error: &Error, report: &mut TransferReport) {
         report.fail(error);
         self.bar.print_above(|| self.console.fail(error));
     }
 }
 
-async fn get(
+async fn fetch_file(
     source: &ReadSource,
     folder: &Arc<Folder>,
     context: &FetchContext,
@@ -213,9 +214,9 @@ async fn get(
     let local_path = path.to_path_buf();
     let size = item.meta.size;
     let comparison = async {
-        let _permit = context.compared.acquire().await.expect("nobody closes it");
-        let known = item.hash;
-        let compared = spawn_blocking(move || existing(&local_folder, &local_path, size, known));
+        let _permit = context.comparisons.acquire().await.expect("nobody closes it");
+        let stored_hash = item.hash;
+        let compared = spawn_blocking(move || existing(&local_folder, &local_path, size, stored_hash));
         compared.await.expect("reading a file does not panic")
     };
     let outcome = match comparison.await {
@@ -232,6 +233,6 @@ async fn get(
         if is_large { Some(context.large.acquire().await.expect("nobody closes it")) } else { None };
     let mut sink = folder.sink(path, item.written).await?.with_mtime();
     let mut progress = |moved, _| share.moved(moved);
-    let found = source.download(&item.key, &mut sink, &mut progress, &*context.notify).await?;
-    Ok(if found.is_some() { outcome } else { FetchOutcome::Gone })
+    let meta = source.download(&item.key, &mut sink, &mut progress, &*context.notify).await?;
+    Ok(if meta.is_some() { outcome } else { FetchOutcome::Gone })
 }

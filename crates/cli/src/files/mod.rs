@@ -34,7 +34,7 @@ use report::{TransferAction, TransferReport};
 use walk::{Walk, WalkEntry};
 
 /// Appended to the summary when a command stops early.
-const GO_ON: &str = "run the same command again to resume";
+const RESUME_HINT: &str = "run the same command again to resume";
 
 /// Gives every request the timeout of a large transfer, because an election must not stop them all.
 pub fn with_transfer_timeout(mut client: Client) -> Client {
@@ -47,7 +47,7 @@ pub fn count(files: Walk, bar: FilesBar) {
     spawn_blocking(move || {
         let sizes = files
             .unordered()
-            .filter_map(|visited| if let WalkEntry::File(file) = visited { Some(file.size) } else { None });
+            .filter_map(|entry| if let WalkEntry::File(file) = entry { Some(file.size) } else { None });
         let (files, bytes) = sizes.fold((0, 0), |(files, bytes), size| (files + 1, bytes + size));
         bar.expect(files, bytes);
     });
@@ -55,19 +55,19 @@ pub fn count(files: Walk, bar: FilesBar) {
 
 /// Prints the summary. `ended` is `None` if the command was interrupted.
 pub fn conclude(
-    ended: Option<Result<(), Error>>,
+    result: Option<Result<(), Error>>,
     mut report: TransferReport,
     action: &TransferAction,
     console: &Console,
 ) -> Result<Exit, Error> {
-    match ended {
+    match result {
         None => {
-            console.warn(&format!("rusty-kv: interrupted: {}; {GO_ON}", report.summary(action)));
+            console.warn(&format!("rusty-kv: interrupted: {}; {RESUME_HINT}", report.summary(action)));
             Ok(Exit::Interrupted)
         }
         Some(Err(error)) if report.is_empty() => Err(error),
         Some(Err(error)) => {
-            console.message(&format!("{}; {GO_ON}", report.summary(action)));
+            console.message(&format!("{}; {RESUME_HINT}", report.summary(action)));
             report.ended_by(error, console)
         }
         Some(Ok(())) => {

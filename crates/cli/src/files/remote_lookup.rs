@@ -9,13 +9,13 @@ pub use transfer::remote_lookup::{RemoteLookup, has_hash};
 use super::walk::LocalFile;
 
 /// Whether the file has the same bytes as the value that is there.
-pub async fn has_bytes_of(client: &Client, file: &LocalFile, there: &Item) -> Result<bool, Error> {
-    if file.size != there.meta.size {
+pub async fn has_bytes_of(client: &Client, file: &LocalFile, existing: &Item) -> Result<bool, Error> {
+    if file.size != existing.meta.size {
         return Ok(false);
     }
     // The upload will report the error.
-    let Some(own) = hash_of_file(&file.path).await else { return Ok(false) };
-    has_hash(client, there, own).await
+    let Some(file_hash) = hash_of_file(&file.path).await else { return Ok(false) };
+    has_hash(client, existing, file_hash).await
 }
 
 /// `None` if it cannot be read.

@@ -53,7 +53,7 @@ const LARGE_READY_MAX: usize = 4;
 /// Files that are read at a time to compare them with what is there.
 const COMPARED_MAX: usize = 4;
 /// Files that the walk may be ahead.
-const FOUND_MAX: usize = 1_024;
+const WALK_QUEUE_MAX: usize = 1_024;
 /// A file that changes while it is read, or is still locked, is read again after a pause.
 const READ_TRIES: u32 = 3;
 const READ_PAUSE: Duration = Duration::from_millis(300);
@@ -95,7 +95,7 @@ struct Uploads {
 struct UploadLimits {
     large: Semaphore,
     large_ready: Semaphore,
-    compared: Semaphore,
+    comparisons: Semaphore,
     /// Hashes of values of which the cluster has no intact copy.
     lost: OnceCell<HashSet<Vec<u8>>>,
 }
@@ -140,27 +140,27 @@ impl FileSender<'_> {
         mut files: impl Iterator<Item = WalkEntry> + Send + 'static,
         report: &mut TransferReport,
     ) -> Result<(), Error> {
-        let (found, mut queue) = mpsc::channel(FOUND_MAX);
-        spawn_blocking(move || files.try_for_each(|visited| found.blocking_send(visited)).is_ok());
+        let (sender, mut queue) = mpsc::channel(WALK_QUEUE_MAX);
+        spawn_blocking(move || files.try_for_each(|entry| sender.blocking_send(entry)).is_ok());
         let mut uploads = Uploads {
             limits: Arc::new(UploadLimits {
                 large: Semaphore::new(LARGE_MAX),
                 large_ready: Semaphore::new(LARGE_MAX + LARGE_READY_MAX),
-                compared: Semaphore::new(COMPARED_MAX),
+                comparisons: Semaphore::new(COMPARED_MAX),
                 lost: OnceCell::new(),
             }),
             tasks: JoinSet::new(),
         };
         let skipped_before = report.too_old;
-        let mut stopped = self.start_all(&mut queue, &mut uploads, report).await;
+        let mut result = self.start_all(&mut queue, &mut uploads, report).await;
         while let Some(joined) = uploads.tasks.join_next().await {
-            let settled = self.record_result(joined.expect("an upload does not panic"), report);
-            stopped = stopped.and(settled);
+            let file_result = self.record_result(joined.expect("an upload does not panic"), report);
+            result = result.and(file_result);
         }
         if report.too_old > skipped_before {
             self.bar.print_above(|| report.warn_of_old(self.console));
         }
-        stopped.and_then(|()| self.roots.map_or(Ok(()), UploadRoots::check))
+        result.and_then(|()| self.roots.map_or(Ok(()), UploadRoots::check))
     }
 
     async fn start_all(
@@ -171,8 +171,8 @@ impl FileSender<'_> {
     ) -> Result<(), Error> {
         let mut lookup = RemoteLookup::new(self.client.clone(), self.prefix);
         let mut by_age = None;
-        while let Some(visited) = queue.recv().await {
-            let Some(file) = self.file_of(visited, report)? else { continue };
+        while let Some(entry) = queue.recv().await {
+            let Some(file) = self.accept_entry(entry, report)? else { continue };
             let existing = lookup.find(&self.key_of(&file)).await?;
             report.changes.replaced.listed_at(lookup.now());
             if self.is_only_new && existing.is_some() {
@@ -251,22 +251,26 @@ impl FileSender<'_> {
         [self.prefix, &file.name].concat().into()
     }
 
-    fn file_of(&self, visited: WalkEntry, report: &mut TransferReport) -> Result<Option<LocalFile>, Error> {
-        match visited {
+    fn accept_entry(
+        &self,
+        entry: WalkEntry,
+        report: &mut TransferReport,
+    ) -> Result<Option<LocalFile>, Error> {
+        match entry {
             WalkEntry::File(file) => return Ok(Some(file)),
-            WalkEntry::Vanished { name, path } => self.vanished(&name, None, path, report)?,
+            WalkEntry::Vanished { name, path } => self.record_vanished(&name, None, path, report)?,
             WalkEntry::Skipped(path) => report.skip(path),
             WalkEntry::Failed(path, error) => {
                 if let Some(unstored) = self.unstored {
                     unstored.add_unreadable(&path);
                 }
-                self.failed(&Error::file(format!("cannot read {}", path.display()), error), report);
+                self.report_failure(&Error::file(format!("cannot read {}", path.display()), error), report);
             }
         }
         Ok(None)
     }
 
-    fn vanished(
+    fn record_vanished(
         &self,
         name: &[u8],
         size: Option<u64>,
@@ -287,13 +291,13 @@ impl FileSender<'_> {
         (key, file, result): SendResult,
         report: &mut TransferReport,
     ) -> Result<(), Error> {
-        match (self.unstored, &result) {
-            (None, _) => {}
-            (
-                Some(unstored),
-                Ok(SendOutcome::Stored | SendOutcome::Replaced | SendOutcome::Unchanged | SendOutcome::Gone),
-            ) => unstored.remove(&file),
-            (Some(unstored), Ok(SendOutcome::Kept | SendOutcome::TooOld) | Err(_)) => unstored.add(&file),
+        if let Some(unstored) = self.unstored {
+            match &result {
+                Ok(
+                    SendOutcome::Stored | SendOutcome::Replaced | SendOutcome::Unchanged | SendOutcome::Gone,
+                ) => unstored.remove(&file),
+                Ok(SendOutcome::Kept | SendOutcome::TooOld) | Err(_) => unstored.add(&file),
+            }
         }
         if let Some(inventory) = self.inventory
             && !matches!(result, Ok(SendOutcome::Gone))
@@ -334,14 +338,16 @@ impl FileSender<'_> {
                 report.skip_old(&key);
                 "too_old"
             }
-            Ok(SendOutcome::Gone) => return self.vanished(&file.name, Some(file.size), file.path, report),
+            Ok(SendOutcome::Gone) => {
+                return self.record_vanished(&file.name, Some(file.size), file.path, report);
+            }
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) => {
                 let message = match error.kind {
                     Kind::File => error.message,
                     _ => format!("{} is not stored: {}", file.path.display(), error.message),
                 };
-                self.failed(&Error { message, ..error }, report);
+                self.report_failure(&Error { message, ..error }, report);
                 return Ok(());
             }
         };
@@ -354,7 +360,7 @@ impl FileSender<'_> {
         Ok(())
     }
 
-    fn failed(&self, error: &Error, report: &mut TransferReport) {
+    fn report_failure(&self, error: &Error, report: &mut TransferReport) {
         report.fail(error);
         self.bar.print_above(|| self.console.fail(error));
     }
@@ -363,14 +369,14 @@ impl FileSender<'_> {
 impl SendTask {
     async fn run(self, bar: FilesBar) -> SendResult {
         let mut share = bar.begin(self.file.size);
-        let sent = self.send(&mut share).await;
+        let result = self.send(&mut share).await;
         share.end();
-        (self.key, self.file, sent)
+        (self.key, self.file, result)
     }
 
     async fn send(&self, share: &mut FileShare) -> Result<SendOutcome, Error> {
         let mut condition = self.is_only_new.then_some(Condition::Absent);
-        let mut stored = SendOutcome::Stored;
+        let mut outcome = SendOutcome::Stored;
         if let Some(existing) = &self.existing {
             if existing.meta.size == self.file.size && self.has_bytes_of(existing).await? {
                 if !self.is_lost(existing).await {
@@ -380,36 +386,36 @@ impl SendTask {
             } else if self.is_only_new {
                 return Ok(SendOutcome::Kept);
             } else {
-                stored = SendOutcome::Replaced;
+                outcome = SendOutcome::Replaced;
             }
         }
         if self.is_dry_run {
-            return Ok(stored);
+            return Ok(outcome);
         }
-        let mut reads = 1;
-        let mut turns = 1;
-        let mut offers = 1;
+        let mut read_tries = 1;
+        let mut busy_tries = 1;
+        let mut full_tries = 1;
         loop {
             let error = match self.put(condition, share).await {
-                Ok(Written::Done(_)) => return Ok(stored),
+                Ok(Written::Done(_)) => return Ok(outcome),
                 Ok(Written::ConditionFalse(_)) => return Ok(SendOutcome::Kept),
                 Err(error) => error,
             };
             share.moved(0);
             if error.kind == Kind::File && is_gone(&self.file.path) {
                 return Ok(SendOutcome::Gone);
-            } else if error.kind == Kind::File && reads < READ_TRIES {
-                reads += 1;
+            } else if error.kind == Kind::File && read_tries < READ_TRIES {
+                read_tries += 1;
                 sleep(READ_PAUSE).await;
             } else if (error.kind, error.reason) == (Kind::NotExecuted, Reason::Overloaded)
-                && turns < BUSY_TRIES
+                && busy_tries < BUSY_TRIES
             {
-                turns += 1;
+                busy_tries += 1;
             } else if (error.kind, error.reason) == (Kind::NotExecuted, Reason::NoRoom)
                 && self.when_full == WhenFull::AwaitEviction
-                && offers < FULL_TRIES
+                && full_tries < FULL_TRIES
             {
-                offers += 1;
+                full_tries += 1;
             } else {
                 return Err(error);
             }
@@ -418,9 +424,9 @@ impl SendTask {
 
     async fn put(&self, condition: Option<Condition>, share: &mut FileShare) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
-        let _ready = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
+        let _ready_permit = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
         let value = Ready::with_mtime(&self.file.path).await?;
-        let _sending = if value.is_large() { Some(acquire(&self.limits.large).await) } else { None };
+        let _send_permit = if value.is_large() { Some(acquire(&self.limits.large).await) } else { None };
         self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
     }
 
@@ -435,7 +441,7 @@ impl SendTask {
     }
 
     async fn has_bytes_of(&self, existing: &Item) -> Result<bool, Error> {
-        let _permit = acquire(&self.limits.compared).await;
+        let _permit = acquire(&self.limits.comparisons).await;
         has_bytes_of(&self.client, &self.file, existing).await
     }
 }

@@ -40,8 +40,8 @@ enum MatchRule {
 }
 
 impl Index {
-    fn entries(&mut self, matches: MatchRule) -> (&mut Entries, u64) {
-        match matches {
+    fn entries(&mut self, rule: MatchRule) -> (&mut Entries, u64) {
+        match rule {
             MatchRule::Size(size) => (&mut self.by_size, size),
             MatchRule::Name(hash) => (&mut self.by_name, hash),
             MatchRule::All => (&mut self.unreadable, 0),
@@ -52,7 +52,9 @@ impl Index {
 impl UnstoredFiles {
     pub fn add(&self, file: &LocalFile) {
         let path: Arc<Path> = file.path.as_path().into();
-        matches(&file.name, file.size).into_iter().for_each(|matches| self.insert(matches, path.clone()));
+        for rule in rules_for(&file.name, file.size) {
+            self.insert(rule, path.clone());
+        }
     }
 
     /// Records a path whose contents are unknown.
@@ -65,17 +67,19 @@ impl UnstoredFiles {
 
     /// Forgets a file that is stored now.
     pub fn remove(&self, file: &LocalFile) {
-        matches(&file.name, file.size).into_iter().for_each(|matches| self.forget(matches, &file.path));
+        for rule in rules_for(&file.name, file.size) {
+            self.forget(rule, &file.path);
+        }
     }
 
     /// An unstored path that may be, or contain, the successor of this key. Blocks on the file system.
     pub fn successor_of(&self, key: &[u8], size: u64) -> Option<PathBuf> {
-        for wanted in matches(key, size).into_iter().chain([MatchRule::All]) {
-            while let Some(path) = self.first(wanted) {
-                if still_applies(wanted, &path) {
+        for rule in rules_for(key, size).into_iter().chain([MatchRule::All]) {
+            while let Some(path) = self.first(rule) {
+                if still_applies(rule, &path) {
                     return Some(path);
                 }
-                self.forget(wanted, &path);
+                self.forget(rule, &path);
             }
         }
         self.0.lock().unwrap().overflow.clone()
@@ -83,43 +87,43 @@ impl UnstoredFiles {
 
     /// The same, even if the path has vanished since. Only a watch learns where it went.
     pub fn recorded_successor_of(&self, key: &[u8], size: u64) -> Option<PathBuf> {
-        let recorded = matches(key, size).into_iter().find_map(|wanted| self.first(wanted));
+        let recorded = rules_for(key, size).into_iter().find_map(|rule| self.first(rule));
         recorded.or_else(|| self.successor_of(key, size))
     }
 
-    fn first(&self, wanted: MatchRule) -> Option<PathBuf> {
+    fn first(&self, rule: MatchRule) -> Option<PathBuf> {
         let mut index = self.0.lock().unwrap();
-        let (entries, number) = index.entries(wanted);
-        let (found, path) = entries.range((number, Arc::from(Path::new("")))..).next()?;
-        (*found == number).then(|| path.to_path_buf())
+        let (entries, number) = index.entries(rule);
+        let (next_number, path) = entries.range((number, Arc::from(Path::new("")))..).next()?;
+        (*next_number == number).then(|| path.to_path_buf())
     }
 
-    fn insert(&self, matches: MatchRule, path: Arc<Path>) {
+    fn insert(&self, rule: MatchRule, path: Arc<Path>) {
         let mut index = self.0.lock().unwrap();
         if index.by_size.len() + index.by_name.len() + index.unreadable.len() < ENTRIES_MAX {
-            let (entries, number) = index.entries(matches);
+            let (entries, number) = index.entries(rule);
             entries.insert((number, path));
         } else {
             index.overflow.get_or_insert_with(|| path.to_path_buf());
         }
     }
 
-    fn forget(&self, matches: MatchRule, path: &Path) {
+    fn forget(&self, rule: MatchRule, path: &Path) {
         let mut index = self.0.lock().unwrap();
-        let (entries, number) = index.entries(matches);
+        let (entries, number) = index.entries(rule);
         entries.remove(&(number, path.into()));
     }
 }
 
-fn matches(name: &[u8], size: u64) -> [MatchRule; 2] {
+fn rules_for(name: &[u8], size: u64) -> [MatchRule; 2] {
     let mut hasher = DefaultHasher::new();
     hasher.write(last_part(name));
     [MatchRule::Size(size), MatchRule::Name(hasher.finish())]
 }
 
 /// During a watch, a path can be deleted, rewritten or made readable after it was recorded.
-fn still_applies(matches: MatchRule, path: &Path) -> bool {
-    match (symlink_metadata(path), matches) {
+fn still_applies(rule: MatchRule, path: &Path) -> bool {
+    match (symlink_metadata(path), rule) {
         (Err(error), _) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
         (Ok(meta), MatchRule::Size(size)) => meta.len() == size,
         (Ok(_), MatchRule::Name(_)) => true,

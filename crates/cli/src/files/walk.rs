@@ -56,7 +56,7 @@ struct Folder {
     path: PathBuf,
     /// What the names of its files begin with.
     name: Vec<u8>,
-    left: Steps,
+    remaining: Steps,
 }
 
 type Steps = Box<dyn Iterator<Item = Step> + Send>;
@@ -90,14 +90,14 @@ impl Walk {
         let mut failed = Vec::new();
         let mut steps: BTreeMap<OsString, Step> = BTreeMap::new();
         for path in named {
-            let found = match steps_for_path(path) {
-                Ok(found) => found,
+            let path_steps = match steps_for_path(path) {
+                Ok(path_steps) => path_steps,
                 Err(error) => {
                     failed.push((path.clone(), error));
                     continue;
                 }
             };
-            for step in found.into_iter().filter(|step| !exclude.has(&step.name_below(b""))) {
+            for step in path_steps.into_iter().filter(|step| !exclude.has(&step.name_below(b""))) {
                 match steps.get(&step.name) {
                     Some(other) if other.path != step.path => return Err(same_name_error(other, &step)),
                     _ => drop(steps.insert(step.name.clone(), step)),
@@ -106,10 +106,10 @@ impl Walk {
         }
         let mut steps: Vec<Step> = steps.into_values().collect();
         steps.sort_by_cached_key(|step| step.name_below(b""));
-        let left = Box::new(steps.into_iter());
+        let remaining = Box::new(steps.into_iter());
         Ok(Walk {
             failed,
-            folders: vec![Folder { path: PathBuf::new(), name: Vec::new(), left }],
+            folders: vec![Folder { path: PathBuf::new(), name: Vec::new(), remaining }],
             top: None,
             is_ordered: true,
             exclude: exclude.clone(),
@@ -134,8 +134,9 @@ impl Walk {
 
     fn enter(&mut self, path: &Path, name: Vec<u8>) -> io::Result<()> {
         let steps = read_dir(path)?.map(Step::of);
-        let left = if self.is_ordered { in_order(steps)? } else { Box::new(steps.map_while(Result::ok)) };
-        self.folders.push(Folder { path: path.into(), name, left });
+        let remaining =
+            if self.is_ordered { in_order(steps)? } else { Box::new(steps.map_while(Result::ok)) };
+        self.folders.push(Folder { path: path.into(), name, remaining });
         Ok(())
     }
 }
@@ -172,7 +173,7 @@ impl Iterator for Walk {
         }
         loop {
             let folder = self.folders.last_mut()?;
-            let Some(step) = folder.left.next() else {
+            let Some(step) = folder.remaining.next() else {
                 self.folders.pop();
                 continue;
             };
@@ -181,29 +182,25 @@ impl Iterator for Walk {
                 continue;
             }
             let path = step.path.unwrap_or_else(|| folder.path.join(&step.name));
-            let found = match step.entry_kind {
+            let result = match step.entry_kind {
                 EntryKind::Other => return Some(WalkEntry::Skipped(path)),
                 EntryKind::Folder => self.enter(&path, name.clone()).map(|()| None),
                 EntryKind::File => {
                     let meta = if step.is_named { metadata(&path) } else { symlink_metadata(&path) };
-                    meta.and_then(|meta| match meta.is_file() {
-                        true => {
-                            let size = meta.len();
-                            let modified = meta.modified()?;
-                            Ok(Some(WalkEntry::File(LocalFile {
-                                name: name.clone(),
-                                path: path.clone(),
-                                size,
-                                modified,
-                            })))
+                    meta.and_then(|meta| {
+                        if !meta.is_file() {
+                            return Ok(Some(WalkEntry::Skipped(path.clone())));
                         }
-                        false => Ok(Some(WalkEntry::Skipped(path.clone()))),
+                        let size = meta.len();
+                        let modified = meta.modified()?;
+                        let file = LocalFile { name: name.clone(), path: path.clone(), size, modified };
+                        Ok(Some(WalkEntry::File(file)))
                     })
                 }
             };
-            match found {
+            match result {
                 Ok(None) => {}
-                Ok(visited) => return visited,
+                Ok(entry) => return entry,
                 Err(error) if error.kind() == ErrorKind::NotFound && !step.is_named => {
                     return Some(WalkEntry::Vanished { name, path });
                 }
@@ -234,8 +231,8 @@ fn steps_for_path(path: &Path) -> io::Result<Vec<Step>> {
 /// The name that a file or a folder keeps; `None` if what is in the folder was meant.
 pub fn own_name(path: &Path) -> Option<&OsStr> {
     let text = path.as_os_str().as_bytes();
-    let is_inside = text.ends_with(b"/") || text.ends_with(b"/.");
-    path.file_name().filter(|_| !is_inside)
+    let means_contents = text.ends_with(b"/") || text.ends_with(b"/.");
+    if means_contents { None } else { path.file_name() }
 }
 
 /// Sorts the entries of a folder as their keys will be. There may be a million, so their names share one buffer.

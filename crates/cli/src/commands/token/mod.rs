@@ -40,7 +40,7 @@ pub async fn run(command: TokenCommand, settings: &Settings, console: &Console) 
 async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let ttl_s = args.ttl.map_or(0, |ttl| ttl.as_secs().max(1));
     if args.first_boot.cloud_init {
-        return for_blank_card(args.first_boot, ttl_s, settings, console).await;
+        return new_for_cloud_init(args.first_boot, ttl_s, settings, console).await;
     }
     let role = match (args.client, args.role) {
         (false, _) => v1::ClientRole::Unspecified,
@@ -55,7 +55,7 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
         uses: args.uses.unwrap_or(0),
     };
     let client = connect(settings).await?;
-    let made = match &args.name {
+    let response = match &args.name {
         None => client.new_token(request).await?,
         Some(name) => client.new_named_token(request, name).await.map_err(|error| match error.reason {
             Reason::ProtocolVersion => {
@@ -64,22 +64,23 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
             _ => error,
         })?,
     };
-    let id = id_of(&made.token);
+    let id = id_of(&response.token);
     if console.is_json() {
-        console.object(&json!({"token": made.token, "id": id})).map_err(unprinted(&id))?;
+        console.object(&json!({"token": response.token, "id": id})).map_err(with_revoke_hint(&id))?;
         return Ok(Exit::Done);
     }
-    let line = match args.client {
-        true => format!("rusty-kv login {}\n", made.token),
-        false => join_line(&made.token, console),
+    let line = if args.client {
+        format!("rusty-kv login {}\n", response.token)
+    } else {
+        join_line(&response.token, console)
     };
-    console.data(line.as_bytes()).map_err(unprinted(&id))?;
+    console.data(line.as_bytes()).map_err(with_revoke_hint(&id))?;
     console.message(&format!("`rusty-kv token revoke {id}` revokes it"));
     Ok(Exit::Done)
 }
 
 /// Prints the `user-data` file. The token is made last, so that a mistake leaves none behind.
-async fn for_blank_card(
+async fn new_for_cloud_init(
     args: CloudInit,
     ttl_s: u64,
     settings: &Settings,
@@ -98,10 +99,12 @@ async fn for_blank_card(
     let user_data =
         first_boot.user_data(&Admission { cluster_name: &cluster_name, token: &token, token_id: &id, ttl_s });
     if console.is_json() {
-        console.object(&json!({"token": token, "id": id, "user_data": user_data})).map_err(unprinted(&id))?;
+        console
+            .object(&json!({"token": token, "id": id, "user_data": user_data}))
+            .map_err(with_revoke_hint(&id))?;
         return Ok(Exit::Done);
     }
-    console.data(user_data.as_bytes()).map_err(unprinted(&id))?;
+    console.data(user_data.as_bytes()).map_err(with_revoke_hint(&id))?;
     console.message(
         "append this to the file user-data on the card's boot partition, before its first boot; replacing \
          that file would drop the user and the SSH keys that Raspberry Pi Imager has put there",
@@ -118,7 +121,7 @@ async fn for_blank_card(
 }
 
 /// A part of the output may have reached a card or a file, so the user must learn how to revoke the token.
-fn unprinted(id: &str) -> impl Fn(Error) -> Error {
+fn with_revoke_hint(id: &str) -> impl Fn(Error) -> Error {
     move |error| Error {
         next: format!("the token was created; `rusty-kv token revoke {id}` revokes it"),
         ..error
@@ -138,20 +141,20 @@ pub fn id_of(token: &str) -> String {
 }
 
 async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let found = connect(settings).await?.list_tokens().await?;
-    if found.tokens.is_empty() && console.is_for_humans() {
+    let response = connect(settings).await?.list_tokens().await?;
+    if response.tokens.is_empty() && console.is_for_humans() {
         console.message("there are no tokens; `rusty-kv token new` creates one");
     }
-    for token in found.tokens {
+    for token in response.tokens {
         let role = json_output::client_role(token.role());
         let id = hex::encode(&token.id);
         if console.is_json() {
             let fields = json!({"id": id, "for": role, "left_s": token.left_s, "uses_left": token.uses_left});
-            let mut shown = json_output::with("prefix", &token.prefix, fields);
+            let mut object = json_output::with("prefix", &token.prefix, fields);
             if !token.name.is_empty() {
-                shown.insert("name".to_owned(), json!(token.name));
+                object.insert("name".to_owned(), json!(token.name));
             }
-            console.object(&shown)?;
+            console.object(&object)?;
             continue;
         }
         let left = token
@@ -173,43 +176,46 @@ async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
 }
 
 async fn revoke(args: RevokeToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let bad = || {
+    let invalid_id = || {
         Error::new(
             Kind::Usage,
             format!("{:?} is not a token's id, which must be 16 hex digits", args.id),
             "`rusty-kv token show` lists them",
         )
     };
-    let id = u64::from_str_radix(&args.id, 16).ok().filter(|_| args.id.len() == 16).ok_or_else(bad)?;
+    if args.id.len() != 16 {
+        return Err(invalid_id());
+    }
+    let id = u64::from_str_radix(&args.id, 16).map_err(|_| invalid_id())?;
     let client = connect(settings).await?;
     let tokens = client.list_tokens().await?.tokens;
-    let is_for_boards = |token: &v1::TokenInfo| token.role() == v1::ClientRole::Unspecified;
-    let is_for_boards = tokens.iter().any(|token| token.id[..] == id.to_be_bytes() && is_for_boards(token));
+    let admits_boards = |token: &v1::TokenInfo| token.role() == v1::ClientRole::Unspecified;
+    let is_for_boards = tokens.iter().any(|token| token.id[..] == id.to_be_bytes() && admits_boards(token));
     let existed = client.revoke_token(id).await?;
     console.message(if existed { "revoked" } else { "there is no such token" });
     if is_for_boards {
         console.message("boards that have joined with it stay members");
-    } else if let Some(text) = logins_that_stay(&client, id, existed).await {
+    } else if let Some(text) = remaining_logins_message(&client, id, existed).await {
         console.message(&text);
     }
     Ok(if existed { Exit::Done } else { Exit::No })
 }
 
-async fn logins_that_stay(client: &Client, token: u64, existed: bool) -> Option<String> {
+async fn remaining_logins_message(client: &Client, token_id: u64, existed: bool) -> Option<String> {
     let Ok(logins) = client.list_logins().await else {
         return existed
             .then(|| "logins that were made with it stay valid; `rusty-kv login revoke` ends one".into());
     };
     let valid = || logins.iter().filter(|login| login.revoked.is_none());
-    let made: Vec<_> = valid().filter(|login| login.token_id[..] == token.to_be_bytes()).collect();
-    let unknown: Vec<_> = valid().filter(|login| login.token_id.is_empty()).collect();
-    let text = match (&made[..], &unknown[..]) {
+    let from_token: Vec<_> = valid().filter(|login| login.token_id[..] == token_id.to_be_bytes()).collect();
+    let untraced: Vec<_> = valid().filter(|login| login.token_id.is_empty()).collect();
+    let text = match (&from_token[..], &untraced[..]) {
         ([], _) if !existed => return None,
         ([], []) => return Some("no listed login was made with it".into()),
         ([], _) => {
-            format!("these logins may have been made with it, and stay valid: {}", describe_logins(&unknown))
+            format!("these logins may have been made with it, and stay valid: {}", describe_logins(&untraced))
         }
-        _ => format!("these logins were made with it, and stay valid: {}", describe_logins(&made)),
+        _ => format!("these logins were made with it, and stay valid: {}", describe_logins(&from_token)),
     };
     Some(format!("{text}; `rusty-kv login revoke NAME` ends one"))
 }

@@ -33,15 +33,15 @@ impl VersionChoice {
     }
 
     /// Entries come oldest first.
-    pub fn consider(&mut self, entry: TrashEntry, wanted: VersionSelector) {
-        if let VersionSelector::FirstSince(ms) | VersionSelector::AsAt(ms) = wanted
-            && !self.is_final
-        {
+    pub fn consider(&mut self, entry: TrashEntry, selector: VersionSelector) {
+        if self.is_final {
+            return;
+        }
+        if let VersionSelector::FirstSince(ms) | VersionSelector::AsAt(ms) = selector {
             self.gap_until = entry.gap_until.filter(|until| until.ms >= ms).or(self.gap_until);
         }
         let state = EntryState { is_hidden: entry.hidden, is_restored: entry.restored };
-        match wanted {
-            _ if self.is_final => {}
+        match selector {
             VersionSelector::Last => match last_lost(state) {
                 EntryChoice::ThisEntry => self.entry = Some(entry),
                 EntryChoice::Nothing => self.entry = None,
@@ -53,7 +53,8 @@ impl VersionChoice {
             VersionSelector::AsAt(ms)
                 if entry.hidden && entry.moved && written_ms(&entry) >= ms + SECOND_MS => {}
             VersionSelector::FirstSince(_) | VersionSelector::AsAt(_) => {
-                (self.entry, self.is_final) = (Some(entry), true)
+                self.entry = Some(entry);
+                self.is_final = true;
             }
         }
     }

@@ -34,34 +34,35 @@ impl<'a> TrashListing<'a> {
             last: None,
             now_ms: 0,
         };
-        entries.fetch().await?;
+        entries.fetch_page().await?;
         if entries.prefix.is_empty() || entries.prefix.ends_with(b"/") {
             return Ok(entries);
         }
         entries.is_key = entries.page.front().is_some_and(|first| first.key == entries.prefix);
-        let mut folder = TrashListing { prefix: as_folder(entries.prefix.clone()), ..entries.again() };
+        let mut folder = TrashListing { prefix: as_folder(entries.prefix.clone()), ..entries.restarted() };
         if !entries.is_key && !entries.page.is_empty() {
-            folder.fetch().await?;
+            folder.fetch_page().await?;
         }
         Ok(if folder.page.is_empty() { entries } else { folder })
     }
 
     /// From the beginning, as they are now.
-    pub fn again(&self) -> TrashListing<'a> {
+    pub fn restarted(&self) -> TrashListing<'a> {
         TrashListing { prefix: self.prefix.clone(), page: VecDeque::new(), last: None, ..*self }
     }
 
     pub async fn next(&mut self) -> Result<Option<TrashEntry>, Error> {
         if self.page.is_empty() {
-            self.fetch().await?;
+            self.fetch_page().await?;
         }
         Ok(self.page.pop_front().filter(|entry| !self.is_key || entry.key == self.prefix))
     }
 
-    async fn fetch(&mut self) -> Result<(), Error> {
+    async fn fetch_page(&mut self) -> Result<(), Error> {
         let page = self.client.list_trash_entries(&self.prefix, self.last.as_ref()).await?;
         self.last = page.entries.last().cloned().or(self.last.take());
-        (self.page, self.now_ms) = (page.entries.into(), page.now.unwrap_or_default().ms);
+        self.page = page.entries.into();
+        self.now_ms = page.now.unwrap_or_default().ms;
         Ok(())
     }
 
@@ -81,7 +82,7 @@ impl<'a> TrashListing<'a> {
     }
 
     /// Says that there are none, and why if the bucket has no trash.
-    pub async fn nothing(&self, has_since: bool) -> String {
+    pub async fn empty_message(&self, has_since: bool) -> String {
         let buckets = buckets_for_hint(self.client).await.unwrap_or_default();
         match bucket_of(&buckets, &as_folder(self.prefix.clone())).filter(|bucket| bucket.trash_s == 0) {
             Some(bucket) => format!(

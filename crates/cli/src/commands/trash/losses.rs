@@ -55,7 +55,9 @@ impl VersionGaps {
         }
         let mut lines = self.lines.clone();
         let others = self.keys - lines.len() as u64;
-        lines.extend((others > 0).then(|| format!("and {others} more")));
+        if others > 0 {
+            lines.push(format!("and {others} more"));
+        }
         Some(format!(
             "rusty-kv: warning: versions from that time were purged for space, so a later version is \
              chosen for {}\n  {}",

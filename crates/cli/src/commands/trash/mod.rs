@@ -74,7 +74,7 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
         }
     }
     if is_empty {
-        console.message(&entries.nothing(args.since.is_some()).await);
+        console.message(&entries.empty_message(args.since.is_some()).await);
     } else if is_table {
         console.data(more_columns(&lines, &mut widths).as_bytes())?;
     }
@@ -93,13 +93,13 @@ pub struct TrashTotals {
 impl TrashTotals {
     async fn of(
         mut entries: TrashListing<'_>,
-        counts: impl Fn(&TrashEntry) -> bool,
+        is_counted: impl Fn(&TrashEntry) -> bool,
     ) -> Result<TrashTotals, Error> {
         let mut totals = TrashTotals::default();
         while let Some(entry) = entries.next().await? {
             totals.last_id = totals.last_id.max(Some(entry.id));
             totals.hidden += u64::from(entry.hidden);
-            if !entry.hidden && counts(&entry) {
+            if !entry.hidden && is_counted(&entry) {
                 totals.total.keys += 1;
                 totals.total.bytes = totals.total.bytes.saturating_add(entry.size);
             }
@@ -124,17 +124,18 @@ pub async fn purged_by(client: &Client, bucket: &str, keep_s: u64) -> Result<Tra
 
 /// Only what was counted is purged, not what enters the trash meanwhile.
 async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<Exit, Error> {
-    let counted = TrashListing::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
-    let mut entries = counted.again();
-    let scope = counted.scope();
-    let totals = TrashTotals::of(counted, |_| true).await?;
-    let mut what = format!("{} in {scope} will be deleted for good", totals.files());
+    let listing = TrashListing::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
+    let mut entries = listing.restarted();
+    let scope = listing.scope();
+    let totals = TrashTotals::of(listing, |_| true).await?;
+    let mut warning = format!("{} in {scope} will be deleted for good", totals.files());
     if totals.hidden > 0 {
-        what.push_str(", along with the hidden entries of files that still exist, such as moved ones");
+        warning.push_str(", along with the hidden entries of files that still exist, such as moved ones");
     }
     if totals.last_id.is_some()
         && !args.yes
-        && !confirm(&format!("{what}; continue?"), &format!("{what}, and"), "add --yes to confirm").await?
+        && !confirm(&format!("{warning}; continue?"), &format!("{warning}, and"), "add --yes to confirm")
+            .await?
     {
         console.message("nothing was deleted");
         return Ok(Exit::Done);
@@ -149,7 +150,9 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
         }
         let Some(entry) = entry else { break };
         bucket = bucket_name(&entry);
-        ids.extend(Some(entry.id).filter(|id| Some(*id) <= totals.last_id));
+        if totals.last_id.is_some_and(|last_id| entry.id <= last_id) {
+            ids.push(entry.id);
+        }
     }
     console.json(&json!({"result": "done", "files": totals.total.keys, "bytes": totals.total.bytes}))?;
     console.message(&format!("deleted {} from {scope}", totals.files()));
@@ -159,10 +162,9 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
 /// For remarks, so none if the cluster is too old or does not respond.
 pub async fn trashes(client: &Client) -> Vec<BucketTrash> {
     // An older node would be asked again until the timeout.
-    match buckets_for_hint(client).await.unwrap_or_default().iter().any(|bucket| bucket.trash_s > 0) {
-        true => client.list_trashes().await.unwrap_or_default(),
-        false => Vec::new(),
-    }
+    let has_trash =
+        buckets_for_hint(client).await.unwrap_or_default().iter().any(|bucket| bucket.trash_s > 0);
+    if has_trash { client.list_trashes().await.unwrap_or_default() } else { Vec::new() }
 }
 
 /// A line for `du` and `df`, unless the trash is empty.

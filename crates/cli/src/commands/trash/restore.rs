@@ -31,7 +31,7 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 
-const RAISE_MAX: &str = "raise its limit with `rusty-kv bucket set BUCKET --max SIZE`";
+const RAISE_MAX_HINT: &str = "raise its limit with `rusty-kv bucket set BUCKET --max SIZE`";
 
 struct TrashRestorer<'a> {
     client: &'a Client,
@@ -59,7 +59,7 @@ struct TrashRestoreTally {
 
 pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> Result<Exit, Error> {
     let entries = TrashListing::named(client, args.prefix.0.clone()).await?;
-    let scope = entries.again();
+    let scope = entries.restarted();
     let since_ms = args.since.map(|since| since.ms(entries.now_ms));
     let selector = match since_ms {
         None => VersionSelector::Last,
@@ -87,7 +87,7 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
         console.message("nothing is left to restore; --since TIME chooses earlier versions");
         return Ok(Exit::Done);
     }
-    Ok(console.no("absent", &scope.nothing(args.since.is_some()).await))
+    Ok(console.no("absent", &scope.empty_message(args.since.is_some()).await))
 }
 
 impl TrashRestoreTally {
@@ -109,11 +109,14 @@ impl TrashRestoreTally {
         }
         let files = counted(self.failed, "file");
         if is_dry_run {
-            console.warn(&format!("rusty-kv: warning: {files} would not fit into the bucket\n  {RAISE_MAX}"));
+            console.warn(&format!(
+                "rusty-kv: warning: {files} would not fit into the bucket\n  {RAISE_MAX_HINT}"
+            ));
             return Ok(Exit::Done);
         }
-        let next =
-            format!("each one's reason is above; if the bucket is full, {RAISE_MAX}, and run this again");
+        let next = format!(
+            "each one's reason is above; if the bucket is full, {RAISE_MAX_HINT}, and run this again"
+        );
         Err(Error::new(Kind::Rejected, format!("{files} could not be restored"), next))
     }
 }
@@ -157,10 +160,10 @@ impl<'a> TrashRestorer<'a> {
         entries: TrashListing<'_>,
         selector: VersionSelector,
     ) -> Result<PassSummary, Error> {
-        let again = entries.again();
+        let second_listing = entries.restarted();
         let pass_summary = self.pass(entries, selector, false).await?;
         if pass_summary.has_moved {
-            self.pass(again, selector, true).await?;
+            self.pass(second_listing, selector, true).await?;
         }
         Ok(pass_summary)
     }
@@ -249,16 +252,17 @@ impl<'a> TrashRestorer<'a> {
         }
     }
 
-    fn report(&mut self, entry: &TrashEntry, done: RestoredEntry) -> Result<(), Error> {
+    fn report(&mut self, entry: &TrashEntry, outcome: RestoredEntry) -> Result<(), Error> {
         let console = self.console;
         let key = escape(&entry.key);
-        let is_renamed = done.failure.is_empty() && done.key != entry.key;
-        let result = if !done.failure.is_empty() {
+        let is_renamed = outcome.failure.is_empty() && outcome.key != entry.key;
+        let result = if !outcome.failure.is_empty() {
             self.tally.failed += 1;
-            self.spinner
-                .print_above(|| console.warn(&format!("rusty-kv: cannot restore {key}: {}", done.failure)));
+            self.spinner.print_above(|| {
+                console.warn(&format!("rusty-kv: cannot restore {key}: {}", outcome.failure))
+            });
             "failed"
-        } else if !done.changed {
+        } else if !outcome.changed {
             self.tally.unchanged += 1;
             "unchanged"
         } else if self.args.dry_run {
@@ -270,7 +274,7 @@ impl<'a> TrashRestorer<'a> {
             if is_renamed {
                 self.tally.renamed += 1;
                 self.spinner
-                    .print_above(|| console.message(&format!("{key} is back as {}", escape(&done.key))));
+                    .print_above(|| console.message(&format!("{key} is back as {}", escape(&outcome.key))));
             }
             "restored"
         };
@@ -279,8 +283,8 @@ impl<'a> TrashRestorer<'a> {
             self.tally.gaps.add(&entry.key, until_ms);
         }
         let gap_until = gap_until_ms.map(timestamp);
-        let name = if is_renamed { json_output::bytes("as", &done.key) } else { Default::default() };
+        let name = if is_renamed { json_output::bytes("as", &outcome.key) } else { Default::default() };
         let key = json_output::bytes("key", &entry.key);
-        console.json(&RestoredFile { result, key, size: entry.size, name, error: done.failure, gap_until })
+        console.json(&RestoredFile { result, key, size: entry.size, name, error: outcome.failure, gap_until })
     }
 }

@@ -43,7 +43,7 @@ impl fmt::Display for LexError {
 
 impl LexError {
     /// What to do about it.
-    pub fn next(self) -> &'static str {
+    pub fn advice(self) -> &'static str {
         match self {
             LexError::OpenQuote(_) => {
                 "close it with the same character; an apostrophe in a word is written \\'"
@@ -83,39 +83,40 @@ fn with_unix_line_ends(text: &[u8]) -> Vec<u8> {
 }
 
 fn split(text: &[u8], lines: &mut Vec<Line>) -> Result<(), LexError> {
-    let mut text = Lexer { rest: text, number: 1 };
+    let mut lexer = Lexer { rest: text, number: 1 };
     let mut line = Line { number: 1, words: Vec::new() };
     let mut word: Option<Vec<u8>> = None;
-    while let Some(byte) = text.next() {
+    while let Some(byte) = lexer.next() {
         match byte {
             b' ' | b'\t' | b'\n' => {
                 line.words.extend(word.take());
                 if byte == b'\n' {
-                    let next = Line { number: text.number, words: Vec::new() };
+                    let next = Line { number: lexer.number, words: Vec::new() };
                     lines.push(std::mem::replace(&mut line, next));
                 }
             }
-            b'\r' => return Err(LexError::CarriageReturn(text.number)),
+            b'\r' => return Err(LexError::CarriageReturn(lexer.number)),
             b'#' if word.is_none() => {
-                let end = text.rest.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(text.rest.len());
-                text.rest = &text.rest[end..];
+                let end =
+                    lexer.rest.iter().position(|byte| b"\r\n".contains(byte)).unwrap_or(lexer.rest.len());
+                lexer.rest = &lexer.rest[end..];
             }
-            b'\\' => match text.next() {
+            b'\\' => match lexer.next() {
                 // The line goes on in the next one.
                 Some(b'\n') => {}
-                Some(b'\r') => return Err(LexError::CarriageReturn(text.number)),
-                Some(byte) => text.character(byte, word.get_or_insert_default()).map(drop)?,
+                Some(b'\r') => return Err(LexError::CarriageReturn(lexer.number)),
+                Some(byte) => lexer.read_char(byte, word.get_or_insert_default()).map(drop)?,
                 None => word.get_or_insert_default().push(b'\\'),
             },
-            b'\'' | b'"' => text.quoted(byte, word.get_or_insert_default())?,
+            b'\'' | b'"' => lexer.read_quoted(byte, word.get_or_insert_default())?,
             byte => {
-                let is_inside = word.is_some();
-                match text.character(byte, word.get_or_insert_default())? {
+                let is_inside_word = word.is_some();
+                match lexer.read_char(byte, word.get_or_insert_default())? {
                     // An apostrophe, as in O’Brien.
-                    Some('’') if is_inside => {}
+                    Some('’') if is_inside_word => {}
                     // A file that is no text at all is better described by its first word.
                     Some(c) if c.is_control() && line.words.is_empty() => {}
-                    Some(c) if lookalike(c).is_some() => return Err(LexError::Lookalike(text.number, c)),
+                    Some(c) if lookalike(c).is_some() => return Err(LexError::Lookalike(lexer.number, c)),
                     _ => {}
                 }
             }
@@ -141,13 +142,13 @@ impl Lexer<'_> {
     }
 
     /// Appends the character that begins with `first`, and returns it unless it is a byte of binary data.
-    fn character(&mut self, first: u8, word: &mut Vec<u8>) -> Result<Option<char>, LexError> {
+    fn read_char(&mut self, first: u8, word: &mut Vec<u8>) -> Result<Option<char>, LexError> {
         let start = word.len();
         word.push(first);
-        let more = (first.leading_ones() as usize).saturating_sub(1).min(self.rest.len());
-        word.extend(&self.rest[..more]);
+        let tail_len = (first.leading_ones() as usize).saturating_sub(1).min(self.rest.len());
+        word.extend(&self.rest[..tail_len]);
         if let Ok(text) = str::from_utf8(&word[start..]) {
-            self.rest = &self.rest[more..];
+            self.rest = &self.rest[tail_len..];
             return Ok(text.chars().next());
         }
         word.truncate(start + 1);
@@ -156,21 +157,21 @@ impl Lexer<'_> {
     }
 
     /// Appends everything up to the closing quote.
-    fn quoted(&mut self, quote: u8, word: &mut Vec<u8>) -> Result<(), LexError> {
-        let open = LexError::OpenQuote(self.number);
+    fn read_quoted(&mut self, quote: u8, word: &mut Vec<u8>) -> Result<(), LexError> {
+        let unclosed_error = LexError::OpenQuote(self.number);
         loop {
-            match self.next().ok_or(open)? {
+            match self.next().ok_or(unclosed_error)? {
                 byte if byte == quote => return Ok(()),
                 // Between double quotes, a backslash only escapes what would be special there.
-                b'\\' if quote == b'"' => match self.next().ok_or(open)? {
+                b'\\' if quote == b'"' => match self.next().ok_or(unclosed_error)? {
                     b'\n' => {}
                     special @ (b'$' | b'`' | b'"' | b'\\') => word.push(special),
                     other => {
                         word.push(b'\\');
-                        self.character(other, word)?;
+                        self.read_char(other, word)?;
                     }
                 },
-                byte if quote == b'"' => self.character(byte, word).map(drop)?,
+                byte if quote == b'"' => self.read_char(byte, word).map(drop)?,
                 byte => word.push(byte),
             }
         }

@@ -45,10 +45,11 @@ impl ParsedTransaction {
             deletes: 0,
             not_utf8,
         };
-        let mut written = BTreeMap::new();
+        let mut write_lines = BTreeMap::new();
         let mut bytes = 0;
         for Line { number, words } in lines {
-            let wrong = |message: &str| Error::new(Kind::Usage, format!("line {number}: {message}"), GRAMMAR);
+            let line_error =
+                |message: &str| Error::new(Kind::Usage, format!("line {number}: {message}"), GRAMMAR);
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
             let key = words.get(1).copied().unwrap_or_default();
             let value = match words[..] {
@@ -57,28 +58,30 @@ impl ParsedTransaction {
             };
             let transaction = std::mem::take(&mut steps.transaction);
             steps.transaction = match words[..] {
-                [b"if", ..] if !written.is_empty() => {
-                    return Err(wrong("this condition follows a write, but conditions must come first"));
+                [b"if", ..] if !write_lines.is_empty() => {
+                    return Err(line_error("this condition follows a write, but conditions must come first"));
                 }
                 [b"if", _, b"absent"] => transaction.require(key, Check::Absent),
                 [b"if", _, b"revision", revision] => {
                     let revision = str::from_utf8(revision).ok().and_then(|revision| revision.parse().ok());
-                    let revision = revision.ok_or_else(|| wrong("the revision is not a number"))?;
+                    let revision = revision.ok_or_else(|| line_error("the revision is not a number"))?;
                     transaction.require(key, Check::Revision(revision))
                 }
                 [b"if", _, b"value", value] => transaction.require(key, Check::Value(value.to_vec().into())),
                 [b"set", _, value] => transaction.set(key, value.to_vec()),
                 [b"delete", _] => transaction.delete(key),
-                [b"if" | b"set" | b"delete", ..] => return Err(wrong("it has too few or too many words")),
-                [word, ..] => return Err(wrong(&format!("\"{}\" is not a valid step", beginning(word)))),
+                [b"if" | b"set" | b"delete", ..] => {
+                    return Err(line_error("it has too few or too many words"));
+                }
+                [word, ..] => return Err(line_error(&format!("\"{}\" is not a valid step", excerpt(word)))),
                 [] => unreachable!("a line has words"),
             };
-            check(number, key, value)?;
+            check_sizes(number, key, value)?;
             bytes += key.len() + value.len();
             if words[0] == b"if" {
                 steps.conditions.push((number, key.to_vec()));
-            } else if let Some(before) = written.insert(key.to_vec(), number) {
-                return Err(wrong(&format!("{} is already written in line {before}", escape(key))));
+            } else if let Some(earlier) = write_lines.insert(key.to_vec(), number) {
+                return Err(line_error(&format!("{} is already written in line {earlier}", escape(key))));
             } else if words[0] == b"set" {
                 steps.sets += 1;
             } else {
@@ -86,9 +89,9 @@ impl ParsedTransaction {
             }
         }
         if let Some(lex_error) = lex_error {
-            return Err(Error::new(Kind::Usage, lex_error.to_string(), lex_error.next()));
+            return Err(Error::new(Kind::Usage, lex_error.to_string(), lex_error.advice()));
         }
-        if written.is_empty() {
+        if write_lines.is_empty() {
             return Err(Error::new(Kind::Usage, "the transaction writes nothing", GRAMMAR));
         }
         if bytes > BYTES_MAX {
@@ -105,7 +108,7 @@ fn is_legacy_text(word: &[u8]) -> bool {
 }
 
 /// What an error shows of a word: a file that is no transaction may be one word of some megabytes.
-fn beginning(word: &[u8]) -> String {
+fn excerpt(word: &[u8]) -> String {
     let text = escape(word);
     match text.char_indices().nth(SHOWN_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),
@@ -113,7 +116,7 @@ fn beginning(word: &[u8]) -> String {
     }
 }
 
-fn check(number: usize, key: &[u8], value: &[u8]) -> Result<(), Error> {
+fn check_sizes(number: usize, key: &[u8], value: &[u8]) -> Result<(), Error> {
     if !(1..=KEY_BYTES).contains(&key.len()) {
         return Err(rejected(format!("line {number}: the key has {} bytes", key.len()), Reason::KeySize));
     }

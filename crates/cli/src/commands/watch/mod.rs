@@ -39,12 +39,12 @@ use client::{
     watch::{KeyChanged, Watched, What},
 };
 
-const AWAY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Pause between two questions whether the cluster has a majority. A watch itself shows that only after 10 to
 /// 20 s, because a node keeps its streams while it looks for a leader.
-const QUESTION_PERIOD: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for the answer: enough for the election of another leader.
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(6);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
 /// How often to look whether anybody still reads stdout.
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Changes whose command has not run yet. When there are more, the watch waits.
@@ -72,26 +72,26 @@ pub struct Watch {
 /// A command that runs once for each change, one after the other.
 struct CommandRunner {
     changes: mpsc::Sender<KeyChanged>,
-    runs: JoinHandle<()>,
+    worker: JoinHandle<()>,
 }
 
 pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let commands = args.exec.clone().map(|line| CommandRunner::start(line, console.is_json()));
     let work = async {
         tokio::select! {
-            ended = follow(&args, commands.as_ref(), settings, console) => ended,
+            result = follow(&args, commands.as_ref(), settings, console) => result,
             () = reader_gone() => Ok(Exit::Done),
         }
     };
     // Ctrl+C is the normal end of it.
-    let ended = unless_interrupted(work).await?;
+    let result = unless_interrupted(work).await?;
     if let Some(commands) = commands {
-        match ended {
+        match result {
             Some(_) => commands.finish().await,
             None => commands.abandon(console),
         }
     }
-    ended.unwrap_or(Ok(Exit::Done))
+    result.unwrap_or(Ok(Exit::Done))
 }
 
 async fn follow(
@@ -101,11 +101,11 @@ async fn follow(
     console: &Console,
 ) -> Result<Exit, Error> {
     let prefix = args.prefix.as_ref().map(|prefix| prefix.0.clone()).unwrap_or_default();
-    let outages = OutageReporter { console, is_away: AtomicBool::new(false) };
+    let outages = OutageReporter { console, is_unavailable: AtomicBool::new(false) };
     let client = connect_when_available(settings, &outages).await?;
     let watch = client.watch(&prefix, args.from);
     tokio::select! {
-        ended = print_changes(watch, args.values, commands, &outages, console) => ended,
+        result = print_changes(watch, args.values, commands, &outages, console) => result,
         never = probe_quorum(&client, &prefix, &outages) => match never {},
     }
 }
@@ -113,9 +113,9 @@ async fn follow(
 /// Periodically lists one key, which only succeeds with a majority.
 async fn probe_quorum(client: &Client, prefix: &[u8], outages: &OutageReporter<'_>) -> Infallible {
     let mut client = client.clone();
-    client.options.timeout = QUESTION_TIMEOUT;
+    client.options.timeout = PROBE_TIMEOUT;
     loop {
-        sleep(QUESTION_PERIOD).await;
+        sleep(PROBE_INTERVAL).await;
         match client.list(prefix, b"", Some(1)).next_page().await {
             Ok(_) => outages.report_available(),
             // A busy node is there.
@@ -147,17 +147,17 @@ async fn print_changes(
         match event {
             Watched::Changes(changes) => {
                 let mut lines = Vec::new();
-                changes.iter().for_each(|change| write(change, has_values, console, &mut lines));
+                changes.iter().for_each(|change| append_change(change, has_values, console, &mut lines));
                 console.data(&lines)?;
                 if let Some(commands) = commands {
                     for change in changes {
-                        let _ended = commands.changes.send(without_value(change)).await;
+                        let _worker_gone = commands.changes.send(without_value(change)).await;
                     }
                 }
             }
             Watched::Current if console.is_json() => console.object(&json::current(watch.revision()))?,
             Watched::Current => console.data(b"current\n")?,
-            Watched::TooOld { begin_after } => return Ok(too_old(begin_after, console)),
+            Watched::TooOld { begin_after } => return Ok(report_too_old(begin_after, console)),
         }
     }
     Ok(Exit::Done)
@@ -179,7 +179,7 @@ async fn connect_when_available(settings: &Settings, outages: &OutageReporter<'_
 /// Reports when the cluster becomes unavailable, and when it is back.
 struct OutageReporter<'a> {
     console: &'a Console,
-    is_away: AtomicBool,
+    is_unavailable: AtomicBool,
 }
 
 impl OutageReporter<'_> {
@@ -190,18 +190,18 @@ impl OutageReporter<'_> {
             return Err(error);
         }
         self.report_unavailable(&error);
-        sleep(AWAY_PAUSE).await;
+        sleep(RETRY_PAUSE).await;
         Ok(())
     }
 
     fn report_unavailable(&self, error: &Error) {
-        if !self.is_away.swap(true, Ordering::Relaxed) {
+        if !self.is_unavailable.swap(true, Ordering::Relaxed) {
             self.console.warn(&format!("{}; waiting for the cluster", error.message));
         }
     }
 
     fn report_available(&self) {
-        if self.is_away.swap(false, Ordering::Relaxed) {
+        if self.is_unavailable.swap(false, Ordering::Relaxed) {
             self.console.warn("the cluster is back");
         }
     }
@@ -211,7 +211,7 @@ fn kind(change: &KeyChanged) -> &'static str {
     if let What::Put { .. } = change.what { "put" } else { "delete" }
 }
 
-fn write(change: &KeyChanged, has_values: bool, console: &Console, lines: &mut Vec<u8>) {
+fn append_change(change: &KeyChanged, has_values: bool, console: &Console, lines: &mut Vec<u8>) {
     if console.is_json() {
         let change = json::key_change(kind(change), change, has_values);
         serde_json::to_writer(&mut *lines, &change).expect("memory takes every byte");
@@ -227,7 +227,7 @@ fn write(change: &KeyChanged, has_values: bool, console: &Console, lines: &mut V
     lines.push(b'\n');
 }
 
-fn too_old(begin_after: u64, console: &Console) -> Exit {
+fn report_too_old(begin_after: u64, console: &Console) -> Exit {
     let message = match begin_after {
         0 => "too much has changed while the keys were listed; begin again: --from 0".into(),
         _ => format!(
@@ -248,8 +248,8 @@ async fn reader_gone() {
     let is_gone = || {
         let stdout = stdio::stdout();
         let mut streams = [PollFd::new(&stdout, PollFlags::empty())];
-        let now = Timespec { tv_sec: 0, tv_nsec: 0 };
-        poll(&mut streams, Some(&now)).is_ok()
+        let no_wait = Timespec { tv_sec: 0, tv_nsec: 0 };
+        poll(&mut streams, Some(&no_wait)).is_ok()
             && streams[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
     };
     while !is_gone() {
@@ -269,7 +269,7 @@ impl CommandRunner {
     /// `is_json`: stdout is for JSON only, so what the commands print goes to stderr.
     fn start(line: OsString, is_json: bool) -> CommandRunner {
         let (changes, mut waiting) = mpsc::channel(COMMANDS_WAITING_MAX);
-        let runs = spawn_blocking(move || {
+        let worker = spawn_blocking(move || {
             while let Some(change) = waiting.blocking_recv() {
                 if let Err(why) = run(&line, &change, is_json) {
                     let message = format!("the command for {} {}: {why}", kind(&change), escape(&change.key));
@@ -277,12 +277,12 @@ impl CommandRunner {
                 }
             }
         });
-        CommandRunner { changes, runs }
+        CommandRunner { changes, worker }
     }
 
     async fn finish(self) {
         drop(self.changes);
-        let _ended = self.runs.await;
+        let _join_result = self.worker.await;
     }
 
     fn abandon(self, console: &Console) {
@@ -332,7 +332,7 @@ mod tests {
     #[test]
     fn a_change_is_one_line() {
         let mut lines = Vec::new();
-        write(
+        append_change(
             &deleted(b"a\nput b"),
             false,
             &Console::new(crate::terminal::console::Format::Text, false),
@@ -340,7 +340,7 @@ mod tests {
         );
         assert_eq!(lines, b"delete a\\x0aput b\n");
         lines.clear();
-        write(
+        append_change(
             &deleted(b"a b"),
             false,
             &Console::new(crate::terminal::console::Format::Json, false),

@@ -94,7 +94,7 @@ fn looks_unplugged(source: &mut impl FolderFacts, folder: &Path) -> bool {
 /// The first part of the key's path that is missing, or is a file instead of a folder or the reverse. The
 /// empty path if no file can have this name.
 fn first_missing(source: &mut impl FolderFacts, name: &[u8]) -> Result<PathBuf, PruneAction> {
-    let (target, last) = match target_of(name) {
+    let (target, target_kind) = match target_of(name) {
         Ok(LocalTarget::File(path)) => (path, PathKind::File),
         Ok(LocalTarget::Folder(path)) => (path, PathKind::Folder),
         Err(_) => return Ok(PathBuf::new()),
@@ -102,9 +102,9 @@ fn first_missing(source: &mut impl FolderFacts, name: &[u8]) -> Result<PathBuf, 
     let mut path = PathBuf::new();
     for part in &target {
         path.push(part);
-        let expected = if path == target { last } else { PathKind::Folder };
+        let expected = if path == target { target_kind } else { PathKind::Folder };
         match source.entry(&path) {
-            found if found == expected => {}
+            kind if kind == expected => {}
             PathKind::File | PathKind::Folder | PathKind::Missing => return Ok(path),
             PathKind::DanglingLink => return Err(PruneAction::Hold(path, HoldReason::DanglingLink)),
             PathKind::Unreadable => {

@@ -39,27 +39,32 @@ pub fn update(dir: &Path, top: &Path) -> io::Result<BTreeSet<PathBuf>> {
     let path = dir.join(hex::encode(hash(&[bytes(&top)])));
     home::make(dir)?;
     // The record may lie below `top`, and must not become the only file of an unplugged disk.
-    let (file, old) = open(&path, has_files(&top))?;
+    let (file, old) = lock_and_read(&path, has_files(&top))?;
     let mounts: BTreeSet<PathBuf> = MountTable::read().points().cloned().collect();
     let point = top.ancestors().find(|path| mounts.contains(*path)).unwrap_or(&top);
     let points = mounts.iter().filter(|mount| mount.starts_with(&top) || *mount == point);
     let excluded = exclude(&dir.join(MOUNT_POINTS), points.flat_map(|point| point.ancestors()))?;
-    let mut survey =
-        FolderScan { mounts, excluded, before: hashes(&old), capacity: FOLDERS_MAX, ..FolderScan::default() };
-    survey.visit(&top, point, top.metadata()?.dev());
+    let mut scan = FolderScan {
+        mounts,
+        excluded,
+        previously_ordinary: hashes(&old),
+        capacity: FOLDERS_MAX,
+        ..FolderScan::default()
+    };
+    scan.visit(&top, point, top.metadata()?.dev());
 
-    let new: Vec<u8> = survey.ordinary.into_iter().flatten().collect();
+    let new: Vec<u8> = scan.ordinary.into_iter().flatten().collect();
     if new != old {
         // In place, because a full disk must not preserve a stale record.
         file.set_len(0)?;
         file.write_all_at(&new, 0).and(file.sync_data())?;
     }
     forget_oldest(dir, &path)?;
-    Ok(survey.emptied.iter().filter_map(|folder| Some(folder.strip_prefix(&top).ok()?.into())).collect())
+    Ok(scan.emptied.iter().filter_map(|folder| Some(folder.strip_prefix(&top).ok()?.into())).collect())
 }
 
 /// Locks and reads a list of hashes.
-fn open(path: &Path, creates: bool) -> io::Result<(File, Vec<u8>)> {
+fn lock_and_read(path: &Path, creates: bool) -> io::Result<(File, Vec<u8>)> {
     let file = File::options().read(true).write(true).create(creates).truncate(false).open(path)?;
     home::hand_over(path, path.parent().expect("it is in the state directory"))?;
     file.lock()?;
@@ -74,7 +79,7 @@ fn hashes(list: &[u8]) -> BTreeSet<Hash> {
 
 /// Adds folders to the list at `path`, and returns all that it has.
 fn exclude<'a>(path: &Path, folders: impl Iterator<Item = &'a Path>) -> io::Result<BTreeSet<Hash>> {
-    let (file, old) = open(path, true)?;
+    let (file, old) = lock_and_read(path, true)?;
     let mut all = hashes(&old);
     let new: Vec<u8> =
         folders.map(|folder| hash(&[bytes(folder)])).filter(|hash| all.insert(*hash)).flatten().collect();
@@ -91,7 +96,7 @@ fn exclude<'a>(path: &Path, folders: impl Iterator<Item = &'a Path>) -> io::Resu
 struct FolderScan {
     mounts: BTreeSet<PathBuf>,
     excluded: BTreeSet<Hash>,
-    before: BTreeSet<Hash>,
+    previously_ordinary: BTreeSet<Hash>,
     capacity: usize,
     ordinary: BTreeSet<Hash>,
     emptied: Vec<PathBuf>,
@@ -120,13 +125,17 @@ impl FolderScan {
             has_files |= is_filled;
             // Inode numbers would not do instead: they repeat on other cards.
             let created = meta.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-            let Some(created) = created.filter(|_| !self.excluded.contains(&hash(&[bytes(&path)]))) else {
+            let Some(created) = created else { continue };
+            if self.excluded.contains(&hash(&[bytes(&path)])) {
                 continue;
-            };
+            }
             let hash = hash(&[bytes(&path), bytes(point), &created.as_nanos().to_le_bytes()]);
-            if (is_filled || self.before.contains(&hash)) && self.ordinary.len() < self.capacity {
+            if (is_filled || self.previously_ordinary.contains(&hash)) && self.ordinary.len() < self.capacity
+            {
                 self.ordinary.insert(hash);
-                self.emptied.extend((!is_filled).then_some(path));
+                if !is_filled {
+                    self.emptied.push(path);
+                }
             }
         }
         has_files
@@ -191,9 +200,9 @@ mod tests {
     #[test]
     fn folders_and_records_are_bounded() {
         let (dir, top) = fixture();
-        let mut survey = FolderScan { capacity: 1, ..FolderScan::default() };
-        survey.visit(top.path(), top.path(), top.path().metadata().unwrap().dev());
-        assert_eq!(survey.ordinary.len(), 1);
+        let mut scan = FolderScan { capacity: 1, ..FolderScan::default() };
+        scan.visit(top.path(), top.path(), top.path().metadata().unwrap().dev());
+        assert_eq!(scan.ordinary.len(), 1);
 
         for number in 0..RECORDS_MAX {
             File::create(dir.path().join(number.to_string())).unwrap();

@@ -67,11 +67,11 @@ impl FolderFacts for LocalFolder<'_> {
     }
 
     fn has_files(&mut self, folder: &Path) -> bool {
-        let found = !self.empty.contains(folder) && has_files(&self.top.join(folder));
-        if !found {
+        let is_filled = !self.empty.contains(folder) && has_files(&self.top.join(folder));
+        if !is_filled {
             self.empty.insert(folder.into());
         }
-        found
+        is_filled
     }
 
     fn was_ordinary(&mut self, folder: &Path) -> bool {

@@ -78,7 +78,7 @@ pub struct SyncHistory {
 #[derive(Default)]
 pub struct WithheldKeys {
     /// How many, for each path and reason.
-    doubts: BTreeMap<(PathBuf, HoldReason), u64>,
+    counts: BTreeMap<(PathBuf, HoldReason), u64>,
     /// How many more may have been renamed to a file that is not stored, and one such file.
     pub renamed: u64,
     successor: Option<PathBuf>,
@@ -109,7 +109,7 @@ impl KeyPruner<'_> {
         let mut spared = 0;
         let start = [self.prefix, within].concat();
         let mut listing = self.client.list(&start, b"", None);
-        let mut deleting = JoinSet::new();
+        let mut deletes = JoinSet::new();
         while let Some(mut page) = listing.next_page().await? {
             // The name of `within` may be the beginning of other names, too.
             page.retain(|item| match item.key.get(start.len()) {
@@ -119,10 +119,10 @@ impl KeyPruner<'_> {
             page.retain(|item| !self.exclude.has(&item.key[self.prefix.len()..]));
             report.changes.deleted.listed_at(listing.now());
             let folder = self.folder.to_path_buf();
-            let prefix = self.prefix.len();
+            let prefix_len = self.prefix.len();
             let history = self.history.clone();
             let decisions =
-                spawn_blocking(move || history.decide_page(&folder, prefix, page, evidence, is_watching))
+                spawn_blocking(move || history.decide_page(&folder, prefix_len, page, evidence, is_watching))
                     .await;
             for (item, verdict) in decisions.expect("looking at files does not panic") {
                 let name = &item.key[self.prefix.len()..];
@@ -140,14 +140,16 @@ impl KeyPruner<'_> {
                         withheld.renamed += 1;
                         withheld.successor.get_or_insert(path);
                     }
-                    PruneAction::Hold(path, doubt) => *withheld.doubts.entry((path, doubt)).or_default() += 1,
-                    PruneAction::Delete if self.is_dry_run => self.count(&item.key, report),
+                    PruneAction::Hold(path, reason) => {
+                        *withheld.counts.entry((path, reason)).or_default() += 1
+                    }
+                    PruneAction::Delete if self.is_dry_run => self.report_deleted(&item.key, report),
                     PruneAction::Delete => {
-                        while deleting.len() >= DELETES_MAX {
-                            self.record_result(deleting.join_next().await, report)?;
+                        while deletes.len() >= DELETES_MAX {
+                            self.record_result(deletes.join_next().await, report)?;
                         }
                         let client = self.client.clone();
-                        deleting.spawn(async move {
+                        deletes.spawn(async move {
                             let condition = Condition::Revision(item.meta.modify_revision);
                             (client.delete(&item.key, Some(condition)).await, item)
                         });
@@ -155,8 +157,8 @@ impl KeyPruner<'_> {
                 }
             }
         }
-        while !deleting.is_empty() {
-            self.record_result(deleting.join_next().await, report)?;
+        while !deletes.is_empty() {
+            self.record_result(deletes.join_next().await, report)?;
         }
         Ok(spared)
     }
@@ -181,7 +183,7 @@ impl KeyPruner<'_> {
         withheld.refusal(self.folder, self.prefix, self.exclude).map_or(Ok(()), Err)
     }
 
-    fn count(&self, key: &[u8], report: &mut TransferReport) {
+    fn report_deleted(&self, key: &[u8], report: &mut TransferReport) {
         report.deleted += 1;
         if self.is_dry_run {
             report.record_print_result(self.bar.print_above(|| self.console.would("delete", key)));
@@ -204,7 +206,7 @@ impl KeyPruner<'_> {
         let Some(joined) = joined else { return Ok(()) };
         let (result, item) = joined.expect("a delete does not panic");
         match result {
-            Ok(Deleted::Done) => self.count(&item.key, report),
+            Ok(Deleted::Done) => self.report_deleted(&item.key, report),
             Ok(Deleted::Absent | Deleted::ConditionFalse(_)) => {}
             Err(error) if is_fatal(&error) => return Err(error),
             Err(error) => {
@@ -244,7 +246,7 @@ impl SyncHistory {
     fn decide_page(
         &self,
         folder: &Path,
-        prefix: usize,
+        prefix_len: usize,
         page: Vec<Item>,
         evidence: DeletionEvidence,
         is_watching: bool,
@@ -252,7 +254,7 @@ impl SyncHistory {
         let ordinary = self.ordinary.lock().unwrap();
         let mut source = LocalFolder::new(folder, &self.mounts, &ordinary);
         let decide_key = |item: Item| {
-            let name = &item.key[prefix..];
+            let name = &item.key[prefix_len..];
             let mut verdict = decide(&mut source, name, evidence);
             if evidence == DeletionEvidence::None {
                 verdict = self.apply_emptied_folders(
@@ -297,12 +299,12 @@ impl SyncHistory {
 
 impl WithheldKeys {
     pub fn keys(&self) -> u64 {
-        self.doubts.values().sum()
+        self.counts.values().sum()
     }
 
     /// Says how many keys were held back, why, and how to go on. `None` if there are none.
     pub fn refusal(&self, folder: &Path, prefix: &[u8], exclude: &Exclude) -> Option<Error> {
-        match (self.unplugged(folder, prefix, exclude), self.unstored()) {
+        match (self.unplugged_error(folder, prefix, exclude), self.unstored_error()) {
             (Some(one), Some(other)) => Some(Error::new(
                 Kind::File,
                 format!("{}; {}", one.message, other.message),
@@ -312,7 +314,7 @@ impl WithheldKeys {
         }
     }
 
-    fn unstored(&self) -> Option<Error> {
+    fn unstored_error(&self) -> Option<Error> {
         let path = escape(self.successor.as_ref()?.as_os_str().as_bytes());
         let keys = counted(self.renamed, "key");
         let message = format!(
@@ -322,9 +324,9 @@ impl WithheldKeys {
         Some(Error::new(Kind::File, message, next))
     }
 
-    fn unplugged(&self, folder: &Path, prefix: &[u8], exclude: &Exclude) -> Option<Error> {
-        let reason = |((path, doubt), keys): (&(PathBuf, HoldReason), &u64)| {
-            let why = match doubt {
+    fn unplugged_error(&self, folder: &Path, prefix: &[u8], exclude: &Exclude) -> Option<Error> {
+        let describe = |((path, reason), keys): (&(PathBuf, HoldReason), &u64)| {
+            let why = match reason {
                 HoldReason::Empty => "is empty",
                 HoldReason::Unmounted => "is not mounted, or was mounted or unmounted meanwhile",
                 HoldReason::DanglingLink => "is a dangling link",
@@ -333,11 +335,11 @@ impl WithheldKeys {
             let path: PathBuf = folder.join(path).components().collect();
             format!("{} {why} ({})", escape(path.as_os_str().as_bytes()), counted(*keys, "key"))
         };
-        let mut reasons: Vec<String> = self.doubts.iter().take(NAMED_MAX).map(reason).collect();
-        if self.doubts.len() > NAMED_MAX {
-            reasons.push(format!("and {} more", self.doubts.len() - NAMED_MAX));
+        let mut reasons: Vec<String> = self.counts.iter().take(NAMED_MAX).map(describe).collect();
+        if self.counts.len() > NAMED_MAX {
+            reasons.push(format!("and {} more", self.counts.len() - NAMED_MAX));
         }
-        let readable = self.doubts.iter().filter(|((_, doubt), _)| *doubt != HoldReason::Unreadable);
+        let readable = self.counts.iter().filter(|((_, reason), _)| *reason != HoldReason::Unreadable);
         let next = match readable.map(|(_, keys)| keys).sum() {
             0 => "check the disk and the permissions; keys stay while their files cannot be looked up".into(),
             keys => format!(
@@ -352,6 +354,6 @@ impl WithheldKeys {
         let keys = counted(self.keys(), "key");
         let reasons = reasons.join(", ");
         let message = format!("{keys} not deleted, because an unplugged disk looks like this: {reasons}");
-        (!self.doubts.is_empty()).then(|| Error::new(Kind::File, message, next))
+        (!self.counts.is_empty()).then(|| Error::new(Kind::File, message, next))
     }
 }

@@ -101,7 +101,8 @@ impl World {
         let outage = OUTAGES[random.usize(..if disk.parent().is_none() { 3 } else { OUTAGES.len() })];
         let is_away = random.bool();
         let changes_in = random.bool().then(|| random.usize(..60));
-        let (had_files, was_missing) = Default::default();
+        let had_files = BTreeSet::new();
+        let was_missing = BTreeSet::new();
         let is_recorded = random.bool();
         World {
             files,
@@ -129,8 +130,10 @@ impl World {
             (_, true) => PathKind::Folder,
             _ => PathKind::Missing,
         };
+        if !self.is_away || !path.starts_with(&self.disk) {
+            return real;
+        }
         match self.outage {
-            _ if !self.is_away || !path.starts_with(&self.disk) => real,
             Outage::DanglingLink if path == self.disk => PathKind::DanglingLink,
             Outage::NoMountPoint => PathKind::Missing,
             _ if path == self.disk => PathKind::Folder,
@@ -179,8 +182,8 @@ impl FolderFacts for World {
     fn has_files(&mut self, folder: &Path) -> bool {
         self.tick();
         let folder = if self.bug == Some(Bug::ChecksOnlyTheTop) { Path::new("") } else { folder };
-        let has = |all: &BTreeSet<PathBuf>, sort| {
-            all.iter().any(|path| path != folder && path.starts_with(folder) && self.visible(path) == sort)
+        let has = |all: &BTreeSet<PathBuf>, kind| {
+            all.iter().any(|path| path != folder && path.starts_with(folder) && self.visible(path) == kind)
         };
         let has_files = has(&self.files, PathKind::File)
             || self.is_away && self.outage == Outage::StrayFile && self.disk.starts_with(folder)
@@ -231,7 +234,7 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
         let is_known_ordinary = world.is_recorded
             && !key.starts_with(&world.disk)
             && world.files.iter().any(|file| !file.starts_with(&world.disk));
-        let broken = match evidence {
+        let property = match evidence {
             _ if exists && !is_affected && verdict != PruneAction::Keep => {
                 "a file that is there keeps its key"
             }
@@ -253,7 +256,7 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
             }
             _ => continue,
         };
-        return Some(format!("seed {seed}: {broken}: {key:?} got {verdict:?} in {world:?}"));
+        return Some(format!("seed {seed}: {property}: {key:?} got {verdict:?} in {world:?}"));
     }
     None
 }
