@@ -17,9 +17,9 @@ use crate::{
 };
 use client::{Error, Kind, view::ClusterView};
 
-/// Time between two requests. The leader gives up a transfer that takes longer than an election, for example
-/// to a node whose card pauses. It accepts no writes during a transfer, so this leaves time for writes in
-/// between.
+/// The time before a transfer is requested again. The leader gives up a transfer that takes longer than an
+/// election, for example to a node whose SD card stalls. It accepts no writes during a transfer, so this
+/// interval leaves time for writes in between.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Subcommand)]
@@ -45,6 +45,7 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
     let deadline = Instant::now() + client.options.timeout;
     let view = wait_for_leader(&client, deadline).await?;
     let old_leader = view.leader_id;
+
     let members = node_name::members(&view);
     let target = match &args.node {
         None => None,
@@ -53,6 +54,7 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
             Some(node) => Some(node.node_id),
         },
     };
+
     if let Some(target) = target {
         if old_leader == Some(target) {
             return report_leader(&view, "unchanged", "leads already", console);
@@ -73,12 +75,15 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
             "add one first: rusty-kv member add NODE",
         ));
     }
+
     let unknown_outcome = match client.transfer_leader(target).await {
         Ok(_) => None,
         // The new leader will show whether the transfer took place.
         Err(error) if error.kind == Kind::Unknown => Some(error),
         Err(error) => return Err(error),
     };
+
+    // Poll until the new leader answers. One last poll starts after the deadline.
     let mut requested_at = Instant::now();
     loop {
         let is_past_deadline = Instant::now() >= deadline;
@@ -94,6 +99,7 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
                 Err(error) => error,
             }));
         }
+
         if requested_at.elapsed() >= RETRY_INTERVAL
             && latest_view.is_ok_and(|view| view.leader_id == old_leader)
         {
@@ -105,6 +111,7 @@ async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Res
     }
 }
 
+/// Prints who leads: `result` is for JSON, and `text` follows the leader's name. `view` must have a leader.
 fn report_leader(view: &ClusterView, result: &str, text: &str, console: &Console) -> Result<Exit, Error> {
     let leader = view.leader().expect("it was looked for until it answered");
     console.json(

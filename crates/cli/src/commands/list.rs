@@ -60,11 +60,13 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
         let prefix = folder_named(&client, &prefix).await?.unwrap_or(prefix);
         return list_levels(&client, &prefix, depth.get(), &after, &args, console).await;
     }
+
     let mut age_filter = AgeFilter::of(&args.ages);
     let mut remaining = args.limit.unwrap_or(u64::MAX);
-    // A limit counts the keys that are shown, so the node cannot know where to stop if some are left out.
+    // `--limit` counts the keys that are shown, so the node cannot apply it if we filter by age.
     let limit = args.limit.filter(|limit| *limit == 0 || !age_filter.is_needed());
     let mut listing = client.list(&prefix, &after, limit);
+
     let mut is_empty = true;
     while remaining > 0
         && console.is_read()
@@ -77,6 +79,7 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
         if page.is_empty() {
             continue;
         }
+
         let mut lines = Vec::new();
         if std::mem::take(&mut is_empty) && args.long && console.is_for_humans() {
             lines.extend_from_slice(HEADING.as_bytes());
@@ -86,6 +89,7 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
         }
         console.data(&lines)?;
     }
+
     if let Some(remark) = age_filter.remark() {
         console.warn(&remark);
     } else if is_empty && age_filter.is_needed() && args.limit != Some(0) {
@@ -96,6 +100,7 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
     Ok(Exit::Done)
 }
 
+/// Implements `--depth`: lists the keys down to `depth` levels, and each deeper folder as one line.
 async fn list_levels(
     client: &Client,
     prefix: &[u8],
@@ -107,6 +112,7 @@ async fn list_levels(
     let mut levels = DepthListing::new(client, prefix, depth, after);
     let mut shown = 0;
     let limit = args.limit.unwrap_or(u64::MAX);
+
     while shown < limit
         && console.is_read()
         && let Some(page) = levels.next_page().await?
@@ -124,6 +130,7 @@ async fn list_levels(
         }
         console.data(&lines)?;
     }
+
     if shown == 0 && limit > 0 {
         console.message(&no_keys_message(prefix, !after.is_empty()));
     }
@@ -137,6 +144,7 @@ fn folder_line(folder: &[u8], args: &List, console: &Console) -> Vec<u8> {
     if args.null {
         return [folder, b"\0"].concat();
     }
+
     let time = if console.is_for_humans() { format!("{:<21} ", "-") } else { String::new() };
     let name = console.key(folder);
     if args.long { row("-", "-", "-", &(time + &name)) } else { name + "\n" }.into()
@@ -150,6 +158,7 @@ fn key_line(item: &Item, args: &List, console: &Console) -> Vec<u8> {
     if args.null {
         return [&item.key[..], b"\0"].concat();
     }
+
     let key = console.key(&item.key);
     let meta = &item.meta;
     let line = match (args.long, console.is_for_humans()) {
@@ -167,17 +176,19 @@ fn row(size: impl Display, modified: impl Display, created: impl Display, key: &
     format!("{size:>12} {modified:>10} {created:>10} {key}\n")
 }
 
-/// With a question mark if the clock was not synchronized.
+/// Formats the time of a write, followed by a question mark if its clock was not synchronized.
 pub fn time(written: Option<WallTime>) -> String {
     let mark = |written: WallTime| if written.is_certain { "" } else { "?" };
     written.map_or("-".into(), |written| format!("{}{}", timestamp(written.ms), mark(written)))
 }
 
-/// The message for a user who expected keys.
+/// Explains an empty listing, with a hint if the prefix contains a wildcard. `is_after` says that `--after`
+/// was given.
 fn no_keys_message(prefix: &[u8], is_after: bool) -> String {
     if prefix.is_empty() {
         return if is_after { "no key comes after that one" } else { "there are no keys yet" }.into();
     }
+
     let after = if is_after { " and comes after that one" } else { "" };
     let message = format!("no key begins with \"{}\"{after}", escape(prefix));
     match prefix.iter().position(|byte| matches!(byte, b'*' | b'?' | b'[')) {

@@ -58,7 +58,7 @@ pub struct Download {
 }
 
 impl Download {
-    /// Whether everything below a prefix is meant.
+    /// Returns whether the key is a prefix, below which all values are downloaded into a folder.
     pub fn is_for_many(&self) -> bool {
         self.key.0.ends_with(b"/") && self.file.as_deref() != Some(Path::new("-"))
     }
@@ -74,9 +74,12 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
         let source = ReadSource::open(args.stale, settings, console).await?.with_transfer_timeout();
         return download_prefix(&source, &args.key.0, folder, args.no_clobber, console).await;
     }
+
+    // Reject a key that gives no file name before connecting.
     if args.file.is_none() {
         file_name_of(&args.key.0)?;
     }
+
     let source = ReadSource::open(args.stale, settings, console).await?;
     let key = match source.cluster() {
         Some(client) => resolve_key(client, args.key.0).await?,
@@ -85,6 +88,8 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
     download_key(&source, &key, args.file, args.no_clobber, console).await
 }
 
+/// Downloads one value to a file, into an existing folder, or to stdout for `-`. Without `file`, the value is
+/// written to the current folder under the last part of its key.
 async fn download_key(
     source: &ReadSource,
     key: &[u8],
@@ -106,6 +111,7 @@ async fn download_key(
             }
         };
     }
+
     let file = match &file {
         Some(folder) if folder.is_dir() => folder.join(file_name_of(key)?),
         Some(file) => file.clone(),
@@ -114,10 +120,13 @@ async fn download_key(
     if keeps_existing && file.is_file() {
         return Ok(console.no("condition_false", &format!("{} exists, and is kept", file.display())));
     }
-    // A folder is refused here, because it could fill the system's disk.
+
+    // An unmounted disk is only a warning for one file. `download_prefix` refuses it, because a whole folder
+    // could fill the system's disk.
     if let Err(unmounted) = mounts::check_listed(&file) {
         console.message(&format!("rusty-kv: warning: {}\n  {}", unmounted.message, unmounted.next));
     }
+
     let old = if console.shows_messages() { OldFile::read(&file).await } else { None };
     // The file is opened before the value is asked for, so that an error with it is reported at once.
     let mut sink = match Sink::file(&file).await {
@@ -127,6 +136,7 @@ async fn download_key(
     let Some(meta) = source.fetch(key, &mut sink, console).await? else {
         return Ok(console.no("absent", &download_args.absent().await));
     };
+
     let file_name = file.to_string_lossy();
     console.json(&json_output::with("file", file_name.as_bytes(), json!(json_output::entry(key, &meta))))?;
     console.message(&format!(
@@ -145,12 +155,13 @@ async fn download_key(
 
 /// The file that a download is about to overwrite.
 struct OldFile {
-    /// `None` if it cannot be read.
+    /// The hash of the old content; `None` if the file cannot be read.
     hash: Option<[u8; 32]>,
 }
 
 impl OldFile {
-    /// `/dev/stdout` may lead to a file too, but that one is appended to.
+    /// Hashes the file at `path`. Returns `None` if no file would be overwritten. That includes
+    /// `/dev/stdout`: it may lead to a file, but that file is appended to.
     async fn read(path: &Path) -> Option<OldFile> {
         if !path.is_file() || standard::descriptor(path).is_some() {
             return None;
@@ -158,6 +169,7 @@ impl OldFile {
         Some(OldFile { hash: hash_of_file(path).await })
     }
 
+    /// Returns whether the download has changed the content. An unreadable old file counts as changed.
     async fn differs_from(&self, downloaded: &Path, meta: &Meta) -> bool {
         // Only values above 64 KiB come with their hash.
         let new = if meta.hash.is_some() { meta.hash } else { hash_of_file(downloaded).await };
@@ -165,7 +177,7 @@ impl OldFile {
     }
 }
 
-/// The last part of a key, as the name of its file.
+/// Returns the last part of a key as a file name. Fails if that part is empty, `.` or `..`.
 fn file_name_of(key: &[u8]) -> Result<&Path, Error> {
     match last_part(key) {
         b"" | b"." | b".." => {
@@ -176,6 +188,7 @@ fn file_name_of(key: &[u8]) -> Result<&Path, Error> {
     }
 }
 
+/// Downloads all values below `prefix` into `folder`, and prints a summary.
 async fn download_prefix(
     source: &ReadSource,
     prefix: &[u8],
@@ -187,6 +200,7 @@ async fn download_prefix(
     let Some(first_page) = listing.next_page().await? else {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
     };
+
     // A key may end in a slash and be a value like any other.
     if first_page.len() == 1 && first_page[0].key == prefix && first_page[0].meta.size > 0 && !folder.is_dir()
     {
@@ -197,22 +211,28 @@ async fn download_prefix(
             DownloadArgs { client: source.cluster(), key: prefix, file: Some(folder), console };
         return Err(download_args.no_folder(folder).await);
     }
+
     mounts::check_listed(folder)?;
     let is_new_folder = !folder.exists();
+
     let bar = FilesBar::new(console);
     if bar.is_shown()
         && let Some(client) = source.cluster()
     {
         tokio::spawn(count_for_bar(client.clone(), prefix.to_vec(), bar.clone()));
     }
+
     let mut tasks = FetchTasks::new();
     let mut report = TransferReport::default();
     let fetcher = FolderFetcher { source, prefix, path: folder, keeps_existing, console, bar: &bar };
     let outcome = unless_interrupted(fetcher.fetch(first_page, listing, &mut tasks, &mut report)).await?;
-    // What is half written is removed.
+    // Cancelling the remaining tasks removes their half-written files.
     let _best_effort = timeout(CLEANUP_TIMEOUT, tasks.shutdown()).await;
     bar.clear();
+
     let exit = conclude(outcome, report, &TransferAction::Fetched(folder), console)?;
+
+    // If the result is `photo.jpg/photo.jpg`, the user probably meant to name a file.
     let file = folder.join(folder.file_name().unwrap_or_default());
     if is_new_folder && file.is_file() {
         console.message(&format!(
@@ -224,7 +244,8 @@ async fn download_prefix(
     Ok(exit)
 }
 
-/// Counts the keys for the bar. Without their number it shows less.
+/// Counts the keys and bytes below `prefix`, and gives the totals to the progress bar. If the listing fails,
+/// the bar does without them.
 async fn count_for_bar(client: Client, prefix: Vec<u8>, bar: FilesBar) {
     let mut files = 0;
     let mut bytes = 0;

@@ -43,6 +43,7 @@ pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Ex
     if args.prefix {
         return prefix::print(&client, &args, console).await;
     }
+
     let key = &resolve_key(&client, args.key.0).await?;
     if !console.is_json() {
         return show(&client, key, args.force, console).await;
@@ -51,7 +52,8 @@ pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Ex
     write_json(&client, key, value, console).await
 }
 
-/// The key on a line, and its value on the next, as `etcdctl get --prefix` prints them.
+/// Writes the key on one line and its value on the next, as `etcdctl get --prefix` does, or both as JSON. A
+/// terminal gets only the size of a binary or large value, unless `force` is set.
 async fn write_pair(
     client: &Client,
     key: &[u8],
@@ -62,6 +64,7 @@ async fn write_pair(
     if console.is_json() {
         return write_json(client, key, value, console).await.map(drop);
     }
+
     let mut lines = format!("{}\n", console.key(key)).into_bytes();
     let is_raw = force || !console.is_for_humans();
     match value {
@@ -78,7 +81,8 @@ async fn write_pair(
     console.data(&lines)
 }
 
-/// Writes only text to a terminal, unless forced; anything to a file or a pipe.
+/// Writes a value to stdout. A file or a pipe gets any value, but a terminal only small text values, unless
+/// `force` is set.
 pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -> Result<Exit, Error> {
     let is_terminal = std::io::stdout().is_terminal();
     match client.get(key).await? {
@@ -93,14 +97,14 @@ pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -
             }
             Ok(Exit::Done)
         }
-        // Nobody reads this much on a terminal, and whether it is text would show only when half of it is
-        // there.
+        // A large value counts as binary. Nobody reads this much on a terminal, and a binary byte might turn
+        // up only after half of the value has been printed.
         Some(Value::Large(meta)) if is_terminal && !force => Err(binary_value_error(key, meta.size)),
         Some(Value::Large(_)) => stream(client, key, console).await,
     }
 }
 
-/// Writes a value to stdout, whatever it is.
+/// Streams a value to stdout, even if the value is binary and stdout is a terminal.
 pub async fn stream(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
     let mut sink = Sink::stream("stdout", File::from_std(stdout()?));
     let meta = ReadSource::Cluster(client.clone()).fetch(key, &mut sink, console).await?;
@@ -111,6 +115,7 @@ fn stdout() -> Result<std::fs::File, Error> {
     standard::stdout().map_err(|error| Error::file("cannot write to stdout", error))
 }
 
+/// Writes a key, its metadata and its value as one JSON object. A large value is streamed in base64.
 async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console) -> Result<Exit, Error> {
     match value {
         Value::Inline(meta, value) => {
@@ -126,6 +131,8 @@ async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console
                 .fetch(key, &mut Sink::stream("stdout", &mut base64), console)
                 .await?;
             let Some(meta) = meta else { return Ok(report_absent(key, console)) };
+
+            // Finish the base64, and continue the open object with the entry's fields, without their `{`.
             console.data(STANDARD.encode(&base64.rest).as_bytes())?;
             let entry =
                 serde_json::to_string(&json_output::entry(key, &meta)).expect("our own types are JSON");
@@ -134,9 +141,10 @@ async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console
     }
 }
 
-/// Writes base64 to stdout as bytes arrive, and keeps those that do not fill a group of three.
+/// Encodes bytes as base64 while they arrive, and writes them to stdout.
 struct Base64Writer {
     stdout: std::fs::File,
+    /// The last bytes, which do not fill a group of three. At the end, the caller must encode them.
     rest: Vec<u8>,
 }
 
@@ -177,7 +185,8 @@ fn binary_value_error(key: &[u8], size: u64) -> Error {
     )
 }
 
-/// Whether a terminal shows the value as it is.
+/// Returns whether a terminal can show the value: UTF-8 without control characters, except for tabs and line
+/// ends.
 fn is_text(value: &[u8]) -> bool {
     let harmless = |c: char| !c.is_control() || matches!(c, '\n' | '\t' | '\r');
     str::from_utf8(value).is_ok_and(|text| text.chars().all(harmless))

@@ -1,8 +1,9 @@
 //! `get --prefix`: prints the keys as they were at one revision, or warns that it could not.
 //!
-//! A watch delivers the keys, and then what has changed while they were listed. They wait in memory for those changes.
-//! The command warns and prints current values if a large value was replaced meanwhile, if a key changes after it has
-//! left the full buffer, or if the login may read only a part of the prefix.
+//! A watch delivers the keys, and then the changes made while they were listed. The keys wait for those
+//! changes in a buffer. The command warns that the values may be from different moments if a large value was
+//! replaced meanwhile, if a key changes after it has left the full buffer, or if it must fall back to a plain
+//! listing, for example because the login may read only a part of the prefix.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,8 @@ use crate::{
     terminal::{console::Console, escape::escape},
 };
 
-/// Beyond this, keys are printed early. If one of those changes before the end, the command warns.
+/// The capacity of the buffer. Beyond it, keys are printed early. If one of those changes before the end, the
+/// command warns.
 const BUFFER_MAX_BYTES: usize = 32 << 20;
 
 pub async fn print(client: &Client, args: &Get, console: &Console) -> Result<Exit, Error> {
@@ -34,6 +36,7 @@ pub async fn print(client: &Client, args: &Get, console: &Console) -> Result<Exi
         printer.inconsistency = Some(obstacle);
         printer.print_one_by_one().await?;
     }
+
     if !printer.has_printed {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(&args.key.0))));
     }
@@ -47,13 +50,15 @@ pub async fn print(client: &Client, args: &Get, console: &Console) -> Result<Exi
 #[derive(Default)]
 struct ChangeBuffer {
     changes: BTreeMap<Bytes, KeyChanged>,
+    /// The estimated memory that `changes` uses.
     bytes: usize,
-    /// The last key that has left the buffer.
+    /// The last key that has left the buffer; empty if none has. Keys leave in ascending order.
     last_popped: Bytes,
 }
 
 impl ChangeBuffer {
-    /// Returns false if the change comes too late.
+    /// Buffers a change, unless a newer one of that key is known. Returns false if the change comes too late,
+    /// because the output has already passed its key.
     fn add(&mut self, change: KeyChanged) -> bool {
         if change.key <= self.last_popped {
             return false;
@@ -65,7 +70,7 @@ impl ChangeBuffer {
         true
     }
 
-    /// The first key, while the buffer holds more than `max_bytes`.
+    /// Removes and returns the change of the smallest key, if the buffer holds more than `max_bytes`.
     fn pop_beyond(&mut self, max_bytes: usize) -> Option<KeyChanged> {
         if self.bytes <= max_bytes {
             return None;
@@ -77,6 +82,7 @@ impl ChangeBuffer {
     }
 }
 
+/// Estimates the bytes that a change occupies in the buffer.
 fn memory_of(change: &KeyChanged) -> usize {
     let value = if let What::Put { value: Some(value), .. } = &change.what { value.len() } else { 0 };
     size_of::<(Bytes, KeyChanged)>() + change.key.len() + value
@@ -88,12 +94,13 @@ struct Printer<'a> {
     console: &'a Console,
     buffer: ChangeBuffer,
     has_printed: bool,
-    /// Why the output may not be of one revision.
+    /// Why the output may mix several revisions; `None` while it is consistent.
     inconsistency: Option<String>,
 }
 
 impl Printer<'_> {
-    /// Returns the reason if the watch cannot deliver all keys.
+    /// Prints the keys that a watch delivers. Returns `None` when it is done, or the reason why the watch
+    /// cannot deliver the remaining keys.
     async fn print_from_watch(&mut self) -> Result<Option<String>, Error> {
         let mut watch = self.client.watch(&self.args.key.0, Some(0));
         let mut is_current = false;
@@ -113,6 +120,7 @@ impl Printer<'_> {
                 Err(error) => return Err(error),
             }
         }
+
         drop(watch);
         self.print_beyond(0).await.map(|()| None)
     }
@@ -126,6 +134,7 @@ impl Printer<'_> {
         }
     }
 
+    /// Prints buffered keys in order, until the buffer holds at most `max_bytes`.
     async fn print_beyond(&mut self, max_bytes: usize) -> Result<(), Error> {
         while self.console.is_read()
             && let Some(KeyChanged { key, what, .. }) = self.buffer.pop_beyond(max_bytes)
@@ -147,6 +156,7 @@ impl Printer<'_> {
         Ok(())
     }
 
+    /// The fallback without a watch: lists the keys that are not printed yet, and reads each separately.
     async fn print_one_by_one(&mut self) -> Result<(), Error> {
         let mut listing = self.client.list(&self.args.key.0, &self.buffer.last_popped, None);
         while let Some(page) = listing.next_page().await? {
@@ -160,7 +170,7 @@ impl Printer<'_> {
         Ok(())
     }
 
-    /// Leaves out a key that has been deleted.
+    /// Reads and prints the current value of a key. Prints nothing if the key has been deleted.
     async fn print_current(&mut self, key: &[u8]) -> Result<(), Error> {
         let Some(value) = self.client.get(key).await? else { return Ok(()) };
         self.print(key, value).await
@@ -176,7 +186,9 @@ impl Printer<'_> {
     }
 }
 
-/// Listings also work with old members, with a login for a part of the prefix, beside many watches, and around damage.
+/// Returns whether a listing may succeed after a watch has failed with this error. Unlike watches, listings
+/// work with old members, with a login for a part of the prefix, when there are too many watches, and despite
+/// damaged data.
 fn can_fall_back_to_listing(error: &Error) -> bool {
     error.kind != Kind::NotExecuted
         || matches!(
@@ -202,6 +214,7 @@ mod tests {
         for (key, revision) in [("b", 2), ("c", 1), ("b", 5), ("b", 3)] {
             assert!(buffer.add(change(key, revision)));
         }
+
         let one = memory_of(&change("c", 1));
         assert_eq!([buffer.pop_beyond(one), buffer.pop_beyond(one)], [Some(change("b", 5)), None]);
         assert_eq!(["a", "b", "c"].map(|key| buffer.add(change(key, 6))), [false, false, true]);

@@ -1,4 +1,4 @@
-//! `df`: the disk of each member. It needs no quorum.
+//! `df`: shows the size and free space of each member's disk. It needs no quorum.
 
 use serde::Serialize;
 
@@ -26,12 +26,12 @@ pub struct Df {
     pub units: Units,
 }
 
-/// The disk of a member. The numbers are absent if it does not answer.
+/// The disk of a member, as `-o json` prints it. The numbers are absent if the member does not answer.
 #[derive(Serialize)]
 pub struct Disk {
     pub name: String,
     pub node_id: String,
-    /// Absent for a node of version 0.2 or older.
+    /// The size of the disk; absent for a node of version 0.2 or older.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -39,10 +39,12 @@ pub struct Disk {
     /// The free space above the low mark, which the store may still fill.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub available_bytes: Option<u64>,
-    /// Time until that is used up, at the rate of the last hours; absent if that is unknown or years away.
+    /// The time until the available space is used up, at the rate of the last hours; absent if that is
+    /// unknown or years away.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub full_in_s: Option<u64>,
-    /// What the trashes hold. It is not free, but makes way for new data. Absent without a trash or a quorum.
+    /// The total size of all trashes. This space is not free, but is reclaimed for new data. Absent without a
+    /// trash or a quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trash_bytes: Option<u64>,
 }
@@ -59,6 +61,8 @@ pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), 
         return Err(client::explain::no_leader(&survey, std::time::Duration::ZERO));
     }
     view.members.sort_by_key(|member| natural_order(&member.name));
+
+    // The trashes need a quorum, so do not wait for them if no node knows a leader.
     let has_leader = survey.answers.iter().any(|(_, status)| status.leader_id != 0);
     let trashes = if let Some(client) = client
         && has_leader
@@ -67,6 +71,7 @@ pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), 
     } else {
         Vec::new()
     };
+
     if console.is_json() {
         let trash_bytes = trashes.iter().map(|trash| trash.bytes).reduce(u64::saturating_add);
         return view
@@ -74,11 +79,13 @@ pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), 
             .iter()
             .try_for_each(|member| console.object(&Disk { trash_bytes, ..disk(member) }));
     }
+
     let has_units = args.units.human_readable || console.is_for_humans();
     let rows = view.members.iter().map(|member| row(member, has_units));
     if !console.is_for_humans() {
         return console.data(rows.map(|row| row.join("\t") + "\n").collect::<String>().as_bytes());
     }
+
     let text = table(["NAME", "SIZE", "USED", "FREE", "USE%", "AVAILABLE", "FULL IN"], rows.collect());
     console.data(text.as_bytes())?;
     console.message("every board holds all data, so the disks do not add up");
@@ -102,6 +109,7 @@ fn disk(member: &MemberView) -> Disk {
     }
 }
 
+/// Formats a member's row of the table. Without `has_units`, sizes and times are plain bytes and seconds.
 fn row(member: &MemberView, has_units: bool) -> [String; 7] {
     let disk = disk(member);
     let size = |bytes: u64| if has_units { precise_size(bytes) } else { bytes.to_string() };
@@ -114,6 +122,7 @@ fn row(member: &MemberView, has_units: bool) -> [String; 7] {
             days => format!("{days} days"),
         }
     };
+
     let used = disk.size_bytes.zip(disk.free_bytes).map(|(size, free)| size.saturating_sub(free));
     let percent =
         used.zip(disk.size_bytes).and_then(|(used, size)| used.saturating_mul(100).checked_div(size));

@@ -44,6 +44,7 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
     if prefixes.is_empty() {
         prefixes.push(Vec::new());
     }
+
     let mut rows = RowWriter { console, has_units: args.units.human_readable, wrote_heading: false };
     let mut exit = Exit::Done;
     let trashes = trash::trashes(&client).await;
@@ -55,6 +56,8 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
         } else {
             rows.write(&prefix, total)?;
         }
+
+        // The totals leave out deleted files, so mention the trashes of the buckets concerned.
         let overlaps_prefix = |folder: &[u8]| folder.starts_with(&prefix) || prefix.starts_with(folder);
         let overlapping =
             trashes.iter().filter(|trash| overlaps_prefix(format!("{}/", trash.bucket).as_bytes()));
@@ -63,7 +66,7 @@ pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit
     Ok(exit)
 }
 
-/// Writes the folders below the prefix, and returns the total.
+/// Writes a row for each folder down to `depth` levels below the prefix, and returns the prefix's total.
 async fn measure(
     client: &Client,
     prefix: &[u8],
@@ -74,29 +77,34 @@ async fn measure(
     let mut total = KeyTotals::default();
     // The folders of the last key, the outermost first.
     let mut open_folders: Vec<(Vec<u8>, KeyTotals)> = Vec::new();
+
     while rows.console.is_read()
         && let Some(page) = listing.next_page().await?
     {
         for item in &page {
+            // A folder is complete at the first key outside of it.
             while let Some((folder, total)) = open_folders.pop_if(|(folder, _)| !item.key.starts_with(folder))
             {
                 rows.write(&folder, total)?;
             }
+
             let new_folders = folders_of(&item.key, prefix).take(depth).skip(open_folders.len());
             open_folders.extend(new_folders.map(|folder| (folder.to_vec(), KeyTotals::default())));
             open_folders.iter_mut().for_each(|(_, total)| total.count(item));
             total.count(item);
         }
     }
+
     for (folder, total) in open_folders.into_iter().rev() {
         rows.write(&folder, total)?;
     }
     Ok(total)
 }
 
+/// Writes rows as JSON, as tab-separated lines for a pipe, or as a table for a terminal.
 struct RowWriter<'a> {
     console: &'a Console,
-    /// Even in a pipe.
+    /// Whether sizes have units even in a pipe.
     has_units: bool,
     wrote_heading: bool,
 }
@@ -112,6 +120,7 @@ impl RowWriter<'_> {
             let size = if self.has_units { precise_size(bytes) } else { bytes.to_string() };
             return self.console.data(format!("{size}\t{keys}\t{}\n", escape_line(prefix)).as_bytes());
         }
+
         let heading = if self.wrote_heading { "" } else { "      SIZE      KEYS  PREFIX\n" };
         self.wrote_heading = true;
         let name = if prefix.is_empty() { "(all keys)".into() } else { escape(prefix) };

@@ -1,4 +1,4 @@
-//! `stat`: the metadata of keys.
+//! `stat`: shows the metadata of keys.
 
 use std::time::Duration;
 
@@ -30,11 +30,14 @@ pub struct Stat {
 
 pub async fn stat(args: Stat, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
+
     let mut exit = Exit::Done;
     let mut separator = "";
     for key in args.keys {
         let key = resolve_key(&client, key.0).await?;
-        // Only a listing has the time. A key comes before all others that begin with it.
+
+        // Only a listing reports the time of the last write. One item is enough, because a key sorts before
+        // all others that begin with it.
         let first = client.list(&key, b"", Some(1)).with_hashes().next_page().await?;
         match first.into_iter().flatten().find(|item| item.key == key) {
             Some(item) if console.is_json() => {
@@ -68,12 +71,14 @@ pub async fn stat(args: Stat, settings: &Settings, console: &Console) -> Result<
     Ok(exit)
 }
 
-/// A failure is only a warning, because this reads the value, which may be lost.
+/// Returns the seconds until the key expires; `None` if it never does, or if that cannot be determined. A
+/// failure is only a warning, because this call reads the value, which may be lost.
 async fn time_to_live_s(client: &Client, item: &Item, console: &Console) -> Option<u64> {
-    // Only small values expire.
+    // Only small values expire, and those have no hash in `meta`.
     if item.meta.hash.is_some() {
         return None;
     }
+
     match client.time_to_live(&item.key).await {
         Ok(left) => left.as_ref().map(Duration::as_secs),
         Err(error) => {
@@ -83,6 +88,7 @@ async fn time_to_live_s(client: &Client, item: &Item, console: &Console) -> Opti
     }
 }
 
+/// Formats a key's metadata, one field per line.
 fn report(item: &Item, has_units: bool) -> String {
     let bytes = item.meta.size;
     let size = if !has_units {
@@ -92,6 +98,7 @@ fn report(item: &Item, has_units: bool) -> String {
     } else {
         counted(bytes, "byte")
     };
+
     let fields = [
         ("key:", escape(&item.key)),
         ("size:", size),

@@ -11,14 +11,14 @@ use crate::{
 };
 use client::NewAccessKey;
 
-/// An access key that was just made.
+/// A new access key, with its secret.
 #[derive(Serialize)]
 pub struct NewKey {
     pub id: String,
     pub secret: String,
     /// `read`, `add` or `write`.
     pub role: &'static str,
-    /// `prefix` or `prefix_b64`; empty if it opens all buckets.
+    /// `prefix` or `prefix_b64`; empty if the key grants access to all buckets.
     #[serde(flatten)]
     pub prefix: Map<String, Value>,
 }
@@ -26,11 +26,12 @@ pub struct NewKey {
 /// An access key with its new secret.
 #[derive(Serialize)]
 pub struct RotatedKey {
-    /// `done`.
+    /// Always `done`.
     pub result: &'static str,
     #[serde(flatten)]
     pub key: NewKey,
-    /// The name of the camera that has the key. Only then there are the following fields, as in `camera add`.
+    /// The name of the camera that uses the key. This field and the following ones, which are as in
+    /// `camera add`, are absent for other keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub camera: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,18 +47,19 @@ pub struct AccessKey {
     pub name: String,
     /// `read`, `add` or `write`.
     pub role: &'static str,
-    /// `prefix` or `prefix_b64`; empty if it opens all buckets.
+    /// `prefix` or `prefix_b64`; empty if the key grants access to all buckets.
     #[serde(flatten)]
     pub prefix: Map<String, Value>,
     /// Whether the secret may cross the network unencrypted.
     pub allow_http: bool,
-    /// Absent if the clock of the node that made it was wrong.
+    /// When the key was created; absent if the clock of the node that created it was wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created: Option<String>,
-    /// The first use of that day, by the leader's clock, even a wrong one. Absent if no use is recorded.
+    /// The first use on the last day with any, by the leader's clock, even if that was wrong. Absent if no
+    /// use is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_used: Option<String>,
-    /// When this cluster last gave it a new secret, also by any clock.
+    /// When this cluster last gave the key a new secret. This clock may have been wrong too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rotated: Option<String>,
 }

@@ -1,4 +1,5 @@
-//! `key list`. Only a terminal gets the dates, because scripts rely on the columns.
+//! `key list`: lists the access keys. The table has dates only on a terminal, because scripts rely on its
+//! columns.
 
 use proto::v1;
 
@@ -42,7 +43,7 @@ fn row(key: &v1::AccessKey) -> [String; 5] {
     [clean(&key.id), json_output::access_role(key).into(), http.into(), prefix, clean(&key.name)]
 }
 
-/// By name, because the ids are random.
+/// Formats the table for a terminal. It is sorted by name, because the ids are random.
 fn table_with_dates(response: &v1::ListAccessKeysResponse) -> String {
     let dated_row = |(index, key): (usize, &v1::AccessKey)| {
         let [id, role, http, prefix, name] = row(key);
@@ -54,7 +55,7 @@ fn table_with_dates(response: &v1::ListAccessKeysResponse) -> String {
     table(["NAME", "ID", "ROLE", "HTTP", "PREFIX", "CREATED", "LAST USE"], rows)
 }
 
-/// A question mark follows the date of a clock that was not synchronized.
+/// Formats a time as a date, followed by a question mark if its clock was not synchronized.
 fn day(time: Option<v1::WallTime>) -> String {
     let Some(time) = time else { return "-".into() };
     format!("{:.10}{}", timestamp(time.ms), if time.certain { "" } else { "?" })
@@ -78,6 +79,7 @@ mod tests {
             keys: vec![key("RK1", "yard"), key("RK2", "page"), key("RK3", "front")],
             activity: vec![used(at(2, true)), used(None), used(at(3, false))],
         };
+
         let expected = "\
 NAME   ID   ROLE   HTTP  PREFIX  CREATED     LAST USE
 front  RK3  write  -     -       1970-01-01  1970-01-04?

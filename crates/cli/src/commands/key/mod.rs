@@ -21,9 +21,9 @@ use crate::{
 use client::{Client, Error, Kind, NewAccessKey};
 use recipes::{KeyScope, RESTIC_BUCKET, caveat, is_for_backups, keeps_all, recipes};
 
-/// The bucket in the examples, if there is none.
+/// The bucket that the examples use if the cluster has no suitable one.
 const EXAMPLE_BUCKET: &str = "photos";
-/// Keys among which a camera's folder is looked for.
+/// How many keys are searched for a camera's folder.
 const SCANNED_KEYS_MAX: u64 = 500;
 /// Placeholder for an unknown address; no client accepts it as one.
 const ADDRESS_PLACEHOLDER: &str = "HOST:PORT";
@@ -50,11 +50,13 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
         prefix: prefix.unwrap_or_default().into(),
         allow_http: args.allow_http,
     };
+
     let client = connect(settings).await?;
-    // This comes first, because after the secret is made nothing may fail that could keep it from the user.
+    // Prepare the examples first: once the key exists, no failure may keep its secret from the user.
     let examples =
         if console.is_json() { None } else { Some(Examples::find(&client, &request.prefix, role).await?) };
     let new_key = client.new_access_key(request).await?;
+
     let printed = match &examples {
         None => console.object(&json::NewKey::from(&new_key)),
         Some(examples) => show(&new_key, examples, console),
@@ -68,8 +70,10 @@ async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exi
     printed.map(|()| Exit::Done).map_err(not_printed)
 }
 
-/// `cams` means the bucket, and not all buckets whose names begin like this. `/cams` is the same, as in an
-/// address. `$BUCKET` without a value must not open everything, so an empty prefix is an error. A slash alone
+/// Turns `--prefix` into a key prefix. `cams` becomes `cams/`, so that it covers no other bucket whose name
+/// begins like this. A leading slash, as in a URL, is removed.
+///
+/// An unset `$BUCKET` must not grant access to everything, so an empty prefix is an error. A slash alone
 /// stays, and the node refuses it.
 fn normalize_prefix(mut prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
     if prefix.is_empty() {
@@ -84,15 +88,16 @@ fn normalize_prefix(mut prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
     Ok(prefix)
 }
 
-/// What the examples are about.
+/// The facts about the cluster that the example commands need.
 struct Examples {
-    /// `None` if the prefix is not text.
+    /// The bucket and folder to use; `None` if the prefix is not text, in which case no examples are shown.
     scope: Option<KeyScope>,
-    /// Whether there is such a bucket.
+    /// Whether the bucket of `scope` exists.
     has_bucket: bool,
 }
 
 impl Examples {
+    /// Chooses the bucket and folders for the examples of an access key with this prefix and role.
     async fn find(client: &Client, prefix: &[u8], role: v1::AccessRole) -> Result<Examples, Error> {
         let buckets = client.list_buckets().await?;
         let is_album = |bucket: &&v1::Bucket| keeps_all(bucket) && !is_for_backups(&bucket.name);
@@ -100,6 +105,7 @@ impl Examples {
         let readable = if role == v1::AccessRole::Read { buckets.first() } else { None };
         let default_bucket =
             buckets.iter().find(is_album).or(readable).map_or(EXAMPLE_BUCKET, |bucket| &bucket.name);
+
         let Some(scope) = KeyScope::of(prefix, default_bucket) else {
             return Ok(Examples { scope: None, has_bucket: false });
         };
@@ -108,7 +114,8 @@ impl Examples {
         if !has_bucket || role != v1::AccessRole::Read {
             return Ok(Examples { scope: Some(scope), has_bucket });
         }
-        // Without an answer, the example is a little less exact.
+
+        // A reader's example fetches a camera's newest picture. If the listing fails, it guesses the folder.
         let first_page =
             client.list(scope.prefix().as_bytes(), b"", Some(SCANNED_KEYS_MAX)).next_page().await;
         let keys = first_page.iter().flatten().flatten().map(|item| &item.key[..]);
@@ -116,12 +123,14 @@ impl Examples {
     }
 }
 
+/// Prints the id and the secret of an access key, followed by example commands that use it.
 fn show(new_key: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(), Error> {
     let id = clean(&new_key.key.id);
     console.data(format!("id      {id}\nsecret  {}\n", clean(&new_key.secret)).as_bytes())?;
     console.message(&format!(
         "the secret is not shown again; `rusty-kv key revoke {id}` revokes the access key"
     ));
+
     let address = new_key.addresses.first().map_or(ADDRESS_PLACEHOLDER, String::as_str);
     if new_key.addresses.is_empty() {
         console.message(&format!(
@@ -129,6 +138,7 @@ fn show(new_key: &NewAccessKey, examples: &Examples, console: &Console) -> Resul
              `network.http` in its configuration; {ADDRESS_PLACEHOLDER} stands for this address"
         ));
     }
+
     let Some(scope) = &examples.scope else { return Ok(()) };
     if !examples.has_bucket {
         console.message(&format!(
@@ -139,6 +149,7 @@ fn show(new_key: &NewAccessKey, examples: &Examples, console: &Console) -> Resul
     if let Some(caveat) = caveat(address, &new_key.addresses) {
         console.message(caveat);
     }
+
     for recipe in recipes(new_key, address, scope) {
         console.message(&format!("\n{}:", recipe.purpose));
         console.data(recipe.lines.as_bytes())?;
@@ -154,12 +165,14 @@ fn show(new_key: &NewAccessKey, examples: &Examples, console: &Console) -> Resul
 
 async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
+    // The inner error says that several access keys have this name.
     let resolved_id = access_key::find_id(&client, &args.id).await?;
     let (id, was_there) = match &resolved_id {
         Ok(id) => (id, client.revoke_access_key(id).await?),
         Err(_) => (&args.id, false),
     };
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "id": id}))?;
+
     if !was_there && resolved_id.is_ok() && did_you_mean::is_login(&client, &args.id, console).await {
         let name = clean(id);
         let word = quote(id);
@@ -172,6 +185,7 @@ async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> Resu
         let unknown = || format!("there is no access key {}; `rusty-kv key list` shows all", clean(id));
         return Ok(console.no("absent", &resolved_id.clone().err().unwrap_or_else(unknown)));
     }
+
     let name = if *id == args.id { String::new() } else { format!(" ({})", clean(&args.id)) };
     console.message(&format!("revoked {}{name}", clean(id)));
     Ok(Exit::Done)

@@ -1,10 +1,11 @@
-//! Example commands that use a new access key with common HTTP and S3 clients. Pure.
+//! Builds example commands that use a new access key with common HTTP and S3 clients. Does no I/O.
 //!
-//! An S3 client signs its requests, so the secret stays with it, and http is enough. curl sends the secret
-//! itself, so its line uses https, unless the access key is allowed to do without. curl fails if a request is
-//! refused, so that a script notices it and no error text replaces a picture.
+//! An S3 client signs its requests and never sends the secret, so http is enough. curl does send the secret,
+//! so its line uses https, unless the access key allows http. curl is told to fail if a request is refused,
+//! so that a script notices it and no error text replaces a picture.
 //!
-//! In an open cluster anybody could have given the answer, so every part of it is quoted.
+//! In an open cluster anybody could have forged the node's response, so every part of it is quoted for the
+//! shell.
 
 use std::net::SocketAddr;
 
@@ -21,19 +22,20 @@ const CAMERA_PLACEHOLDER: &str = "CAMERA/";
 /// The bucket that is proposed for repositories. restic creates it if it is missing.
 pub const RESTIC_BUCKET: &str = "restic";
 
-/// What the access key opens, and what the examples use.
+/// The bucket and folders that the examples use. The access key grants access to all of them.
 #[derive(Debug, PartialEq, Eq)]
 pub struct KeyScope {
     pub bucket: String,
-    /// Empty, or ends with a slash.
+    /// The folder within the bucket. It is empty, or ends with a slash.
     pub folder: String,
-    /// The same for a folder with pictures directly in it; `None` if none is known. The nodes serve the
-    /// newest picture only of such a folder.
+    /// A folder with pictures directly in it, in the same form as `folder`; `None` if none is known. The
+    /// nodes serve the newest picture only of such a folder.
     pub camera: Option<String>,
     /// The bucket for a restic repository; `None` if the access key opens no suitable one.
     pub backup_bucket: Option<String>,
 }
 
+/// One example: shell commands that are ready to paste.
 pub struct Recipe {
     /// What the lines are for, as the beginning of a sentence.
     pub purpose: String,
@@ -41,8 +43,8 @@ pub struct Recipe {
 }
 
 impl KeyScope {
-    /// The scope of an access key with this prefix; `any`: a bucket for one that opens all. `None` if the
-    /// prefix is not a line of text, because most programs could not name such objects.
+    /// Returns the scope of an access key with this prefix. A key for all buckets gets `default_bucket`.
+    /// Returns `None` if the prefix is not a line of text, because most programs could not name such objects.
     pub fn of(prefix: &[u8], default_bucket: &str) -> Option<KeyScope> {
         let prefix = str::from_utf8(prefix).ok().filter(|prefix| !prefix.contains(char::is_control))?;
         let (bucket, folder) = prefix.split_once('/').unwrap_or((default_bucket, ""));
@@ -55,12 +57,12 @@ impl KeyScope {
         })
     }
 
-    /// What all keys in it begin with.
+    /// Returns the prefix of all keys in this scope.
     pub fn prefix(&self) -> String {
         format!("{}/{}", self.bucket, self.folder)
     }
 
-    /// The scope, with the folder of the first picture among these keys.
+    /// Sets `camera` to the folder of the first picture among `keys`.
     pub fn with_camera<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> KeyScope {
         let folder = |key: &'a [u8]| {
             let path = str::from_utf8(key).ok()?.strip_prefix(&self.bucket)?.strip_prefix('/')?;
@@ -72,8 +74,8 @@ impl KeyScope {
         KeyScope { camera, ..self }
     }
 
-    /// The scope, with a bucket for a repository: no album, and none whose rules would delete parts of it.
-    /// `is_limited`: whether the access key opens only this scope.
+    /// Chooses `backup_bucket`: never an album, nor a bucket whose rules would delete parts of a repository.
+    /// `is_limited` says that the access key is restricted to this scope.
     pub fn with_backup(self, is_limited: bool, buckets: &[Bucket]) -> KeyScope {
         let is_safe = |name: &String| buckets.iter().filter(|bucket| bucket.name == *name).all(keeps_all);
         let backup_bucket = if is_limited {
@@ -91,12 +93,13 @@ pub fn keeps_all(bucket: &Bucket) -> bool {
     bucket.rules.is_none_or(|rules| rules.keep_s == 0 && rules.when_full() == WhenFull::Refuse)
 }
 
-/// Only its name distinguishes a bucket for backups from an album that is still empty.
+/// Guesses from its name whether a bucket is for backups. Nothing else distinguishes such a bucket from an
+/// album that is still empty.
 pub fn is_for_backups(bucket: &str) -> bool {
     bucket.contains(RESTIC_BUCKET) || bucket.contains("backup")
 }
 
-/// `address`: where a node serves HTTP.
+/// Returns the examples that the key's role allows. `address` is where a node serves HTTP.
 pub fn recipes(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Vec<Recipe> {
     let mut recipes = vec![curl(new_key, address, scope)];
     let role = new_key.key.role();
@@ -108,18 +111,19 @@ pub fn recipes(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Vec<R
     recipes
 }
 
-/// The official builds of rclone and restic do not resolve `.local`. They get a board's address in place of the
-/// shared name. A board that has no address in a network reports its own name, and loopback is what remains.
+/// Replaces a `.local` address with that of one board, because the official builds of rclone and restic do
+/// not resolve mDNS. A board without a network address reports only its name; then this returns loopback.
 fn without_mdns(address: &str, addresses: &[String]) -> String {
     let Some((_, port)) = address.rsplit_once(".local:") else { return address.into() };
     board_address(addresses).map_or_else(|| format!("127.0.0.1:{port}"), Into::into)
 }
 
+/// Returns the first address that needs no mDNS.
 fn board_address(addresses: &[String]) -> Option<&str> {
     addresses.iter().map(String::as_str).find(|address| !address.contains(".local:"))
 }
 
-/// What limits the examples at this address, if anything does.
+/// Returns a warning if the examples with this address will not always work.
 pub fn caveat(address: &str, addresses: &[String]) -> Option<&'static str> {
     let needs_mdns = address.contains(".local:");
     if needs_mdns && board_address(addresses).is_some() {
@@ -134,6 +138,7 @@ pub fn caveat(address: &str, addresses: &[String]) -> Option<&'static str> {
              clients work only on the board itself, until you put its IP address in them",
         );
     }
+
     let is_public = address.parse::<SocketAddr>().is_ok_and(|at| !trust::is_private_address(at.ip()));
     is_public.then_some(
         "the board's address is not a private one, so its certificate does not cover it: for https, use the \
@@ -148,9 +153,10 @@ fn curl(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Recipe {
         ("https", format!(" --cacert {AUTHORITY_FILE}"))
     };
     let url = |folder: &str| format!("{scheme}://{address}/{}/{}", scope.bucket, encode_url_path(folder));
+
     let (what, fail_flag, action) = match new_key.key.role() {
         AccessRole::Read => {
-            // A bucket has a folder for each camera. Whoever opens one folder alone has named it for a camera.
+            // A bucket has a folder for each camera, so a key for a single folder is probably for one camera.
             let (what, folder) = match &scope.camera {
                 None if scope.folder.is_empty() => {
                     ("fetch the newest picture of the folder CAMERA", CAMERA_PLACEHOLDER)
@@ -171,6 +177,7 @@ fn curl(new_key: &NewAccessKey, address: &str, scope: &KeyScope) -> Recipe {
             ("store a picture", "--fail-with-body", format!("-T picture.jpg {}", quote(&url(&scope.folder))))
         }
     };
+
     let prerequisite = if new_key.key.allow_http {
         String::new()
     } else {
@@ -192,6 +199,7 @@ fn rclone(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessR
         AccessRole::Read => ("list the objects", format!("ls {location}")),
         _ => ("copy a folder", format!("copy photos {location}")),
     };
+
     // Without `no_check_bucket`, rclone creates a missing bucket, which then has no trash.
     let lines = format!(
         "rclone config create {} s3 provider=Minio access_key_id={} secret_access_key={} endpoint={} \
@@ -205,8 +213,8 @@ fn rclone(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessR
     Recipe { purpose: format!("to {what} with rclone"), lines }
 }
 
-/// What rclone calls the cluster: the name of the access key, so that a second one does not replace the first.
-/// rclone allows few characters, and takes a hyphen at the beginning for a flag.
+/// Returns the name of the rclone remote. It is that of the access key, so that a second key does not replace
+/// the first one's remote. rclone allows few characters, and takes a leading hyphen for a flag.
 fn remote_name(key: &AccessKey) -> String {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-".contains(c);
     let name: String = key.name.chars().map(|c| if is_allowed(c) { c } else { '_' }).collect();
@@ -216,6 +224,8 @@ fn remote_name(key: &AccessKey) -> String {
     }
 }
 
+/// Returns the example for the AWS CLI. For a writer with a backup bucket, it includes restic, which reads
+/// the same variables.
 fn aws(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole) -> Recipe {
     let KeyScope { bucket, folder, .. } = scope;
     let location = quote(&format!("s3://{bucket}/{folder}"));
@@ -226,6 +236,7 @@ fn aws(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole
     );
     let endpoint = quote(&format!("http://{address}"));
     let store = format!("aws --endpoint-url {endpoint} s3 cp picture.jpg {location}\n");
+
     let (purpose, lines) = match (role, &scope.backup_bucket) {
         (AccessRole::Read, _) => {
             ("to list the objects with aws", format!("aws --endpoint-url {endpoint} s3 ls {location}\n"))
@@ -243,7 +254,7 @@ fn aws(new_key: &NewAccessKey, address: &str, scope: &KeyScope, role: AccessRole
     Recipe { purpose: purpose.into(), lines: login + &lines }
 }
 
-/// A path as it stands in a URL.
+/// Percent-encodes a path for a URL, keeping its slashes.
 fn encode_url_path(path: &str) -> String {
     const RESERVED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
@@ -256,6 +267,7 @@ mod tests {
 
     const ADDRESS: &str = "192.168.1.5:50080";
 
+    /// Returns the commands of all examples for such an access key.
     fn lines(role: AccessRole, prefix: &str, allow_http: bool) -> String {
         let key = AccessKey {
             id: "RKID".into(),
@@ -290,6 +302,7 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
             let text = lines(AccessRole::Write, prefix, false);
             assert!(text.contains(&format!("\nrestic -r s3:http://{ADDRESS}/{path} init\n")), "{text}");
         }
+
         let rules = Some(proto::v1::BucketRules { keep_s: 60, ..Default::default() });
         let buckets = [Bucket { name: "restic".into(), rules, ..Bucket::default() }];
         let chosen = |prefix: &[u8]| {
@@ -310,9 +323,11 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
         for Recipe { lines, .. } in &all[1..] {
             assert!(lines.contains("//127.0.0.1:50080") && !lines.contains(".local"), "{lines}");
         }
+
         assert!(caveat("pi1.local:50080", &[]).unwrap().contains("only on the board"));
         assert!(caveat("203.0.113.7:50080", &[]).unwrap().contains("certificate"));
         assert_eq!((caveat(ADDRESS, &[]), caveat("[fd00::5]:50080", &[])), (None, None));
+
         let shared = ["cams.local:50080", "10.0.0.1:50080"].map(String::from);
         assert_eq!(without_mdns(&shared[0], &shared), shared[1]);
         assert!(caveat(&shared[0], &shared).unwrap().contains("--shared-address"));

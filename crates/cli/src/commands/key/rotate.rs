@@ -29,7 +29,8 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
         }
     };
     let key = &keys[index];
-    // This comes first, because after the rotation nothing may fail that could keep the secret from the user.
+
+    // Prepare the examples first: after the rotation, no failure may keep the secret from the user.
     let examples = Examples::find(&client, &key.prefix, key.role()).await?;
     let rotations = activity.get(index).map_or(0, |activity| activity.rotations);
     let rotated = client.rotate_access_key(&key.id, rotations).await?;
@@ -50,7 +51,8 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
         }
         show(&new_key, &examples, console)
     };
-    // Other commands end silently at a closed pipe.
+
+    // Other commands end silently at a closed pipe. Here it is an error, because the secret may be lost.
     let unread = || Error::new(Kind::File, "the reader of stdout has gone", "");
     printed.and_then(|()| console.is_read().then_some(Exit::Done).ok_or_else(unread)).map_err(|error| Error {
         message: format!("the access key {id} was rotated, but {}", error.message),
@@ -59,8 +61,10 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
     })
 }
 
+/// Returns the camera's settings with the new secret; `None` if the key belongs to no camera.
 fn camera_setup(key: &v1::AccessKey, rotated: &v1::RotateAccessKeyResponse) -> Option<CameraSetup> {
     let name = Some(rotated.camera.clone()).filter(|name| !name.is_empty())?;
+
     let v1::RotateAccessKeyResponse { secret, node_name, host, http_address, ftp_address, .. } =
         rotated.clone();
     let prefix = String::from_utf8_lossy(&key.prefix).into_owned();

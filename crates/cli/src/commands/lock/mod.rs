@@ -1,8 +1,10 @@
-//! `lock` and `elect`: a command that runs on one machine at a time.
+//! `lock` and `elect`: run a command on one machine at a time.
 //!
-//! The command runs while this program holds the lock. If the lock cannot be renewed, the command is ended
-//! before the lease is, so that it has ended when another machine begins. The lock is given back
-//! only when what the command has started has ended, too.
+//! The command runs while this program holds the lock. If the lock cannot be renewed, the command is
+//! terminated before the lease expires, so that it has exited when another machine begins.
+//!
+//! *Leftovers* are the processes that the command has started and that outlive it. The lock is released only
+//! when they have exited too; see `LeftoverPolicy`.
 
 mod args;
 pub(super) mod program;
@@ -37,48 +39,52 @@ use crate::{
 };
 use client::{Answer, Error, Kind, LockHolder};
 
+/// The environment variable that gives the command its fencing number.
 const FENCE_VARIABLE: &str = "RUSTY_KV_FENCE";
 const LOST: Exit = Exit::Passed(124);
 const NEVER_RAN: Exit = Exit::Passed(125);
 
 const LEASE_DEFAULT: Duration = Duration::from_secs(30);
-/// The first question is answered soon, so that a user sees who holds the lock.
+/// How long the first request waits for the lock. It is short, so that the user soon sees the holder.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
-/// The client library asks again where this is longer than a node allows.
+/// How long later requests wait. The client library repeats a request if a node allows less.
 const WAIT: Duration = Duration::from_secs(50);
-/// Pause after a question that no node could answer.
+/// The pause after a request that no node could execute.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Pause before a command that has ended runs here again. It doubles each time, unless the command ran for
-/// longer than the longest pause.
+/// The first pause of `elect` after its command has exited. The pause doubles each time, and is reset if the
+/// command ran for longer than `RESTART_PAUSE_MAX`.
 const RESTART_PAUSE_MIN: Duration = Duration::from_secs(1);
 const RESTART_PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// How often the processes that a command has left are looked up. One that becomes a daemon sends no signal.
+/// How often the leftovers are looked up. Polling is needed, because no signal announces that one has become
+/// a daemon.
 const LEFTOVER_POLL: Duration = Duration::from_millis(500);
 
 /// What happens to the processes that a command leaves behind when it ends by itself.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LeftoverPolicy {
-    /// They are part of the job, except for daemons.
+    /// Wait for them, except for daemons: they are part of the job.
     Await,
-    /// They are the remains of a service, and must not keep it from starting elsewhere.
+    /// Terminate them: they are the remains of a service, and must not keep it from starting elsewhere.
     End,
 }
 
 /// How the command ended.
 enum CommandEnd {
-    /// By itself, or after a termination signal.
+    /// The command exited. `stop_signal` is the first termination signal that this program received, if any.
     Ended {
         code: u8,
         stop_signal: Option<Signal>,
     },
-    /// `interrupted`: a termination signal arrived before the lock was lost.
+    /// The lock was lost, and the command was terminated. `interrupted` says that a termination signal had
+    /// arrived before.
     Lost {
         interrupted: bool,
     },
     NeverRan,
 }
 
+/// Waits for the lock, runs the command once, and returns its exit code.
 pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let mut signals = Signals::new()?;
     let deadline = settings.timeout.map(|time| Instant::now() + time);
@@ -87,6 +93,7 @@ pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<
         _ = signals.interrupted() => Err(Error::new(Kind::NotExecuted, "interrupted before the command ran", "")),
     };
     let Some(lock) = or_report(result, settings, console) else { return Ok(NEVER_RAN) };
+
     Ok(match run_locked(&args, lock, LeftoverPolicy::Await, &mut signals, console).await {
         CommandEnd::Ended { code, .. } => Exit::Passed(code),
         CommandEnd::Lost { .. } => LOST,
@@ -94,6 +101,7 @@ pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<
     })
 }
 
+/// Runs the command whenever this machine gets the lock, until a termination signal or a permanent error.
 pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let mut signals = Signals::new()?;
     let mut pause = RESTART_PAUSE_MIN;
@@ -103,6 +111,7 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
             _ = signals.interrupted() => return Ok(Exit::Done),
         };
         let Some(lock) = or_report(result, settings, console) else { return Ok(NEVER_RAN) };
+
         let started_at = Instant::now();
         match run_locked(&args, lock, LeftoverPolicy::End, &mut signals, console).await {
             // Dying from the forwarded signal is a clean shutdown.
@@ -121,6 +130,7 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
                     program_name(&args.command),
                     pause.as_secs()
                 ));
+
                 tokio::select! {
                     () = sleep(pause) => {}
                     _ = signals.interrupted() => return Ok(Exit::Done),
@@ -134,12 +144,14 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
     }
 }
 
-/// The error is printed here, because its own exit code could be taken for the command's.
+/// Returns the value, or prints the error and returns `None`. The error is not propagated, because its exit
+/// code could be mistaken for the command's.
 fn or_report<T>(result: Result<T, Error>, settings: &Settings, console: &Console) -> Option<T> {
     result.map_err(|error| console.fail(&explain_stopped_node(error, settings))).ok()
 }
 
-/// Waits for the lock, however long the cluster is away: a service may be started before it.
+/// Waits for the lock, however long the cluster is unavailable: a service may start before the cluster does.
+/// Prints only the first error of the outage.
 async fn campaign(args: &Lock, settings: &Settings, console: &Console) -> Result<client::Lock, Error> {
     let mut is_reported = false;
     loop {
@@ -155,7 +167,8 @@ async fn campaign(args: &Lock, settings: &Settings, console: &Console) -> Result
     }
 }
 
-/// Waits for the lock. Once a node has said who holds it, the cluster may be away for a while.
+/// Connects and waits for the lock, until the deadline if there is one. An unavailable cluster is an error at
+/// first, but is retried once a node has answered that the lock is held.
 async fn wait_for_lock(
     settings: &Settings,
     args: &Lock,
@@ -166,8 +179,10 @@ async fn wait_for_lock(
     let spinner = Spinner::new(console);
     // Without a terminal, one line in the log of a service or a cron job says why nothing happens.
     let mut is_reported = console.shows_progress();
+
     let who = format!("{} (process {})", uname().nodename().to_string_lossy(), getpid());
     let mut queue = client.queue_for_lock(&args.name, &who, args.ttl.unwrap_or(LEASE_DEFAULT))?;
+
     let is_late = || deadline.is_some_and(|deadline| Instant::now() >= deadline);
     let mut wait_time = FIRST_WAIT;
     loop {
@@ -183,6 +198,7 @@ async fn wait_for_lock(
                         "wait for longer with --timeout, or without it",
                     ));
                 }
+
                 spinner.set_message(&text);
                 if !std::mem::replace(&mut is_reported, true) {
                     console.message(&format!("rusty-kv: {text}; waiting for it"));
@@ -205,7 +221,8 @@ fn describe_holder(name: &str, holder: Option<LockHolder>) -> String {
     format!("{} is held by {}{since}", clean(name), clean(&holder.who))
 }
 
-/// Runs the command while the lock is held, and gives the lock back.
+/// Runs the command and waits for its leftovers, then releases the lock. If the lease is about to expire,
+/// terminates them all instead.
 async fn run_locked(
     args: &Lock,
     lock: client::Lock,
@@ -217,6 +234,7 @@ async fn run_locked(
     let mut stop_signal = None;
     let mut command = Command::new(&args.command[0]);
     command.args(&args.command[1..]).env(FENCE_VARIABLE, lock.fence().to_string());
+
     let end = match Program::start(command) {
         Err(error) => {
             console.fail(&Error::file(format!("cannot run {}", program_name(&args.command)), error));
@@ -233,6 +251,7 @@ async fn run_locked(
                 code = job => Some(code),
                 () = lock.expiring() => None,
             };
+
             let Some(code) = code else {
                 console.warn(&format!(
                     "rusty-kv: the cluster no longer confirms that this machine holds {name}, so {} is \
@@ -247,10 +266,12 @@ async fn run_locked(
                 }
                 return CommandEnd::Lost { interrupted: stop_signal.is_some() };
             };
+
             program.release();
             CommandEnd::Ended { code, stop_signal }
         }
     };
+
     if let Err(error) = lock.release().await {
         let lease = args.ttl.unwrap_or(LEASE_DEFAULT).as_secs();
         console.warn(&format!("rusty-kv: {name} stays locked for up to {lease} s: {}", error.message));
@@ -258,8 +279,9 @@ async fn run_locked(
     end
 }
 
-/// Waits for the command itself, and returns its exit code. Signals go to it alone, because it may want to stop
-/// its children in an order of its own.
+/// Waits for the command itself, and returns its exit code. Records the first termination signal in
+/// `stop_signal`. Signals are forwarded only to the command, which may want to stop its children in its own
+/// order.
 async fn wait_for_command(
     program: &mut Program,
     signals: &mut Signals,
@@ -282,8 +304,8 @@ async fn wait_for_command(
     }
 }
 
-/// Waits for what the command has left. Returns another exit code if a signal cuts short a job that the command
-/// left running.
+/// Waits until the leftovers have exited, and terminates them if the policy or a signal says so. If the first
+/// termination signal arrives during this wait, returns an exit code that replaces the command's.
 async fn wait_for_leftovers(
     args: &Lock,
     program: &mut Program,
@@ -295,10 +317,12 @@ async fn wait_for_leftovers(
     let started_at = Instant::now();
     let mut code = None;
     let mut is_reported = false;
+
     // Always SIGTERM: a shell's background jobs ignore SIGINT and SIGQUIT.
     if stop_signal.is_some() || leftovers == LeftoverPolicy::End {
         program.terminate();
     }
+
     while let Some(pid) = program.leftover(stop_signal.is_some() || leftovers == LeftoverPolicy::End) {
         if started_at.elapsed() >= LEFTOVER_POLL && !std::mem::replace(&mut is_reported, true) {
             console.message(&format!(
@@ -310,6 +334,7 @@ async fn wait_for_leftovers(
         if leftovers == LeftoverPolicy::End && started_at.elapsed() >= args.ttl.unwrap_or(LEASE_DEFAULT) {
             program.kill();
         }
+
         if let Ok(SignalEvent::Received(signal)) = timeout(LEFTOVER_POLL, signals.next()).await
             && signals::means_end(signal)
         {

@@ -1,8 +1,8 @@
-//! The command that runs while the lock is held, or that `capture` runs. There is one at a time.
+//! Supervises the command that runs under a lock, or that `capture` runs. There is one at a time.
 //!
-//! Under a lock it stays in the process group of this program, so a terminal treats both as one: Ctrl+C, Ctrl+Z and reading
-//! from the terminal work as without this program. To end also what the command has started, this program
-//! adopts the processes that lose their parent below it, and looks for all that descend from it.
+//! Under a lock, the command stays in the process group of this program, so a terminal treats both as one:
+//! Ctrl+C, Ctrl+Z and reading from the terminal work as usual. To be able to terminate all that the command
+//! has started, this program adopts orphaned descendants as a subreaper, and finds them in `/proc`.
 
 use std::{
     fs::File,
@@ -28,23 +28,27 @@ use super::{
 };
 
 const POLL_PERIOD: Duration = Duration::from_millis(20);
-/// A process that survives SIGKILL for so long hangs in the kernel, or belongs to another user.
+/// How long to wait after SIGKILL. A process that survives hangs in the kernel, or belongs to another user.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A started command with its descendants. Dropping it without `release` makes the watchdog kill them.
 pub struct Program {
     child: Child,
-    /// The exit code, once it has ended.
+    /// The command's exit code, once the command has been reaped.
     code: Option<u8>,
     /// Descendants that are not the command's: the watchdog, and those of a shell that became this program by
     /// `exec`.
     unrelated: Vec<Pid>,
-    /// `None` on a system without `/proc`.
+    /// `None` if the watchdog could not be started, as on a system without `/proc`.
     watchdog: Option<Watchdog>,
 }
 
 impl Program {
-    /// Must be called on the main thread: when the thread that started the command ends, the kernel kills the
-    /// command. So it does not outlive this program, not even if this program is killed.
+    /// Starts the command and its watchdog. The command does not outlive this program, even if that is
+    /// killed.
+    ///
+    /// Must be called on the main thread, because the kernel kills the command when the thread that started
+    /// it ends.
     pub fn start(mut program: Command) -> io::Result<Program> {
         let parent = getpid();
         set_child_subreaper(Some(parent))?;
@@ -55,14 +59,14 @@ impl Program {
         Ok(Program { child: program.spawn()?, code: None, unrelated, watchdog })
     }
 
-    /// The exit code if the command has ended; for one that a signal has ended 128 and its number, as shells
-    /// say. Collects all children that have ended.
+    /// Reaps all children that have exited, and returns the command's exit code; `None` while it runs. As in
+    /// a shell, death by a signal gives 128 plus the signal's number.
     pub fn ended(&mut self) -> Option<u8> {
         self.reap();
         self.code
     }
 
-    /// Returns whether any child had ended.
+    /// Reaps all children that have exited, and returns whether there were any.
     fn reap(&mut self) -> bool {
         let mut has_reaped = false;
         while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
@@ -79,14 +83,15 @@ impl Program {
     fn running(&mut self) -> Vec<Process> {
         loop {
             let running = descendants(&self.unrelated);
-            // One that ended during the search may have started another one, which the search missed.
+            // A process that exited during the search may have started another one, which the search missed.
             if !self.reap() {
                 return running;
             }
         }
     }
 
-    /// One of the processes that still run. A daemon is one that has started a session of its own.
+    /// Returns one of the command's processes that still run, if any. A daemon, which is a process in another
+    /// session, is ignored unless `counts_daemons` is set.
     pub fn leftover(&mut self, counts_daemons: bool) -> Option<Pid> {
         let own = own_session();
         let mut running = self.running().into_iter();
@@ -95,15 +100,16 @@ impl Program {
 
     /// Asks all processes of the command to end.
     pub fn terminate(&self) {
-        // A stopped process must continue to receive the signal.
+        // A stopped process handles SIGTERM only after SIGCONT.
         self.signal_all(&[Signal::TERM, Signal::CONT]);
     }
 
+    /// Sends SIGKILL to all processes of the command.
     pub fn kill(&self) {
         self.signal_all(&[Signal::KILL]);
     }
 
-    /// Leaves alone whatever still runs.
+    /// Dismisses the watchdog, so that any remaining processes keep running.
     pub fn release(self) {
         if let Some(watchdog) = self.watchdog {
             watchdog.dismiss();
@@ -117,17 +123,19 @@ impl Program {
         }
     }
 
-    /// Ends the command and all that it has started: by SIGTERM, and once `over` returns by SIGKILL. Returns
-    /// false if something is left.
+    /// Terminates the command and its descendants: with SIGTERM at once, and with SIGKILL when `grace_period`
+    /// completes. Returns false if a process survives.
     pub async fn end(mut self, grace_period: impl Future<Output = ()>) -> bool {
         let mut grace_period = std::pin::pin!(grace_period);
         let mut killing_since: Option<Instant> = None;
         self.terminate();
+
         loop {
             tokio::select! {
                 () = &mut grace_period, if killing_since.is_none() => killing_since = Some(Instant::now()),
                 () = sleep(POLL_PERIOD) => {}
             }
+
             if self.ended().is_some() && self.running().is_empty() {
                 self.release();
                 return true;
@@ -144,6 +152,7 @@ impl Program {
 
     fn signal_all(&self, signals: &[Signal]) {
         let mut all: Vec<Pid> = descendants(&self.unrelated).iter().map(|process| process.pid).collect();
+        // Without `/proc`, the search does not find even the command itself.
         if self.code.is_none() && !all.contains(&self.pid()) {
             all.push(self.pid());
         }
@@ -167,13 +176,14 @@ fn exit_code(status: WaitStatus) -> u8 {
     }
 }
 
-/// Whether the terminal sent this signal. Then the command has received it, too, and a second one may mean
-/// something else to it.
+/// Guesses whether the terminal sent this signal. If so, the command has received it too, and may treat a
+/// second one differently.
 fn is_from_terminal(signal: Signal) -> bool {
     let is_foreground = |tty: File| tcgetpgrp(tty).is_ok_and(|group| group == getpgrp());
     matches!(signal, Signal::INT | Signal::QUIT) && File::open("/dev/tty").is_ok_and(is_foreground)
 }
 
+/// Makes the kernel kill `program` when the thread of `parent` that spawns it ends.
 #[allow(unsafe_code)]
 fn die_with(parent: Pid, program: &mut Command) {
     let prepare = move || {

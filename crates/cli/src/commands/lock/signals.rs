@@ -8,10 +8,11 @@ use tokio::signal::unix::{self, SignalKind, signal};
 use crate::interrupt::{cannot_wait, is_ignored};
 use client::Error;
 
-/// Signals for the command that reach this program.
+/// The signals that this program catches, so that it can forward them to the command.
 const PASSED_ON: [Signal; 6] =
     [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2];
 
+/// Listens for `SIGCHLD` and for the signals in `PASSED_ON`.
 pub struct Signals {
     child: unix::Signal,
     streams: Vec<(Signal, unix::Signal)>,
@@ -20,10 +21,11 @@ pub struct Signals {
 pub enum SignalEvent {
     /// At least one child has ended.
     ChildEnded,
+    /// One of the signals in `PASSED_ON` has arrived.
     Received(Signal),
 }
 
-/// Whether this is a termination signal.
+/// Returns whether a signal from `PASSED_ON` asks for termination.
 pub fn means_end(signal: Signal) -> bool {
     !matches!(signal, Signal::USR1 | Signal::USR2)
 }
@@ -32,13 +34,15 @@ impl Signals {
     pub fn new() -> Result<Signals, Error> {
         let child = signal(SignalKind::child()).map_err(cannot_wait)?;
         let mut streams = Vec::new();
-        // What `nohup` or a shell had this program ignore, the command ignores, too.
+        // A signal that `nohup` or a shell has set to be ignored gets no handler, so the command ignores it
+        // too.
         for each in PASSED_ON.into_iter().filter(|each| !is_ignored(*each)) {
             streams.push((each, signal(SignalKind::from_raw(each.as_raw())).map_err(cannot_wait)?));
         }
         Ok(Signals { child, streams })
     }
 
+    /// Waits for the next event. A received signal takes precedence over a child's exit.
     pub async fn next(&mut self) -> SignalEvent {
         poll_fn(|cx| {
             for (signal, arrivals) in &mut self.streams {
@@ -51,7 +55,7 @@ impl Signals {
         .await
     }
 
-    /// Waits for a termination signal.
+    /// Waits for a termination signal, and discards all other events.
     pub async fn interrupted(&mut self) -> Signal {
         loop {
             if let SignalEvent::Received(signal) = self.next().await

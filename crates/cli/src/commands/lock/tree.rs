@@ -1,4 +1,4 @@
-//! The processes of a command, as `/proc` has them. Those that have ended and were not collected yet do not
+//! Finds the processes of a command in `/proc`. Zombies, which have exited but are not reaped yet, do not
 //! count.
 
 use std::fs;
@@ -12,14 +12,15 @@ pub struct Process {
     pub session: i32,
 }
 
-/// All that descend from this process, except for `others` and what descends from them.
+/// Returns the descendants of this process, except for `excluded` and their descendants.
 pub fn descendants(excluded: &[Pid]) -> Vec<Process> {
     let mut all = all_processes();
     all.retain(|process| !excluded.contains(&process.pid));
     descendants_of(&[getpid()], &all)
 }
 
-/// All that were started with this entry in their environment, and what descends from them.
+/// Returns the processes that were started with this `NAME=VALUE` in their environment, and their
+/// descendants.
 pub fn with_environment_entry(entry: &[u8]) -> Vec<Pid> {
     let all = all_processes();
     let is_marked = |pid: &Pid| {
@@ -31,7 +32,8 @@ pub fn with_environment_entry(entry: &[u8]) -> Vec<Pid> {
     pids
 }
 
-/// Zero in a container whose session began outside of it.
+/// Returns the session id of this process; `None` if `/proc` cannot be read. The id is 0 in a container whose
+/// session began outside of it.
 pub fn own_session() -> Option<i32> {
     parse(&String::from_utf8_lossy(&fs::read("/proc/self/stat").ok()?)).map(|process| process.session)
 }
@@ -43,7 +45,8 @@ fn all_processes() -> Vec<Process> {
     stats.filter_map(|stat| parse(&String::from_utf8_lossy(&stat))).collect()
 }
 
-/// Reads `PID (NAME) STATE PARENT GROUP SESSION ...`. The name may contain anything.
+/// Parses `PID (NAME) STATE PARENT GROUP SESSION ...`, where the name may contain anything. Returns `None`
+/// for a malformed line, or a process that has exited.
 fn parse(stat: &str) -> Option<Process> {
     let (pid, rest) = stat.split_once(" (")?;
     let mut fields = rest.rsplit_once(") ")?.1.split(' ');
@@ -54,7 +57,7 @@ fn parse(stat: &str) -> Option<Process> {
     (!has_exited).then_some(Process { pid: Pid::from_raw(pid.parse().ok()?)?, parent, session })
 }
 
-/// What descends from the roots, without them.
+/// Returns the descendants of `roots`, without the roots themselves.
 fn descendants_of(roots: &[Pid], all: &[Process]) -> Vec<Process> {
     let mut parents = roots.to_vec();
     let mut descendants = Vec::new();

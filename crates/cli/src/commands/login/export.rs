@@ -1,4 +1,4 @@
-//! `login export`: this user's login as PEM files. It exports only a login that the cluster has just accepted.
+//! `login export`: writes this user's login as PEM files, if the cluster still accepts it.
 
 use std::{path::Path, time::UNIX_EPOCH};
 
@@ -16,6 +16,7 @@ use client::{Error, ExportLoginRequest, Kind, Login, Logins};
 pub async fn run(dir: &Path, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let login = accepted_login(settings).await?;
     let exported = login.export(ExportLoginRequest::new(dir))?;
+
     let server_name = exported.server_name;
     let expires_ms = exported.expires.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() * 1_000;
     if console.is_json() {
@@ -33,6 +34,7 @@ pub async fn run(dir: &Path, settings: &Settings, console: &Console) -> Result<E
     Ok(Exit::Done)
 }
 
+/// Checks that the cluster accepts the login in use, and returns the stored copy of that login.
 async fn accepted_login(settings: &Settings) -> Result<Login, Error> {
     let client = connect(settings).await?;
     // Nodes of earlier versions lack this call, but they have accepted the login.
@@ -41,10 +43,12 @@ async fn accepted_login(settings: &Settings) -> Result<Login, Error> {
     {
         return Err(error);
     }
+
     let Some(active) = &client.options.login else {
         let message = "there is no login to export, because this cluster is open";
         return Err(Error::new(Kind::Usage, message, "connect without TLS"));
     };
+
     // Read again, because connecting renews a login that is due.
     let stored = Logins::of_user().map(|logins| logins.load()).unwrap_or_default();
     let is_active = |login: &Login| login.cluster_id == active.cluster_id && login.id() == active.id();

@@ -23,7 +23,7 @@ pub struct Login {
     pub last_use_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revoked_ms: Option<u64>,
-    /// The token that it was made with.
+    /// The id of the token with which the login was created; absent if it is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_id: Option<String>,
 }

@@ -19,16 +19,18 @@ use crate::{
 };
 use client::{Error, Kind};
 
-/// Most logins that one message names.
+/// The most logins that one message names.
 const NAMED_MAX: usize = 10;
 
 const UNLISTED: &str = "a login from an earlier version is listed once it has been used";
 
+/// Lists the valid logins, and with `all` also the revoked ones.
 pub async fn list(all: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let response = connect(settings).await?.list_logins().await;
     let mut logins =
         response.map_err(|error| advise_if_too_old(error, "logins are listed from feature level 7 on"))?;
     logins.retain(|login| all || login.revoked.is_none());
+
     if console.is_json() {
         logins.iter().try_for_each(|login| console.object(&Login::from(login)))?;
     } else if !logins.is_empty() {
@@ -52,6 +54,8 @@ fn row(login: &v1::Login) -> [String; 6] {
     [login_id(login.id), client_role(login.role()).into(), prefix, created, last_use, clean(&login.name)]
 }
 
+/// Revokes the login whose id or name is `given`, and warns of other ways in that its owner may have. If
+/// several valid logins have that name, `all` must be set.
 pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let logins = client.list_logins().await.map_err(|error| {
@@ -61,6 +65,7 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
              --finish lock a login out, along with all others, and only if it is not used in between",
         )
     })?;
+
     let targets = matching_logins(given, &logins);
     if targets.is_empty() && did_you_mean::is_access_key(&client, given, console).await {
         let name = clean(given);
@@ -81,13 +86,16 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
         );
         return Err(Error::new(Kind::Usage, message, "give the id of one, or add --all"));
     }
+
+    // Revoking a login also revokes its token, so the tokens are listed first.
     let tokens = client.list_tokens().await?.tokens;
     let is_usable = |token: &&v1::TokenInfo| token.left_s != Some(0) && token.uses_left != Some(0);
     let (revoked_tokens, other_tokens): (Vec<_>, Vec<_>) = tokens
         .iter()
         .filter(is_usable)
         .partition(|token| targets.iter().any(|login| login.token_id == token.id));
-    // This user's own login goes last, because nothing can be asked after it.
+
+    // This user's own login is revoked last, because the cluster refuses all requests after that.
     let own_id = client.options.login.as_ref().and_then(client::Login::id);
     let mut in_order = targets.clone();
     in_order.sort_by_key(|login| Some(login.id) == own_id);
@@ -108,7 +116,9 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
             hex::encode(&token.id)
         ));
     }
-    // Listed again: the token may have been used until a moment ago.
+
+    // Look for other logins from the same token. List them anew, because the token was usable until a moment
+    // ago.
     let current_logins = client.list_logins().await.unwrap_or_else(|_| logins.clone());
     let is_sibling = |other: &&v1::Login| {
         other.revoked.is_none()
@@ -120,6 +130,7 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
     if !siblings.is_empty() {
         console.warn(&format!("made with the same token, and still valid: {}", describe_logins(&siblings)));
     }
+
     let login_tokens =
         other_tokens.iter().filter(|token| token.role() != ClientRole::Unspecified).count() as u64;
     if login_tokens > 0 && targets.iter().any(|login| login.token_id.is_empty()) {
@@ -128,6 +139,7 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
             counted(login_tokens, "token")
         ));
     }
+
     if targets.iter().any(|login| login.role() == ClientRole::Admin) {
         console.warn(
             "it was an administrator's. If it was stolen, remove what you do not know from `token show`, `login \
@@ -138,7 +150,8 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
     Ok(Exit::Done)
 }
 
-/// An id comes before a name, which users can choose. Revoked logins count only if no valid one has the name.
+/// Returns the login with this id, else the valid logins with this name, else the last revoked one with it.
+/// The id takes precedence, because users can choose their names.
 fn matching_logins<'a>(given: &str, logins: &'a [v1::Login]) -> Vec<&'a v1::Login> {
     if let Some(login) = logins.iter().find(|login| login_id(login.id).eq_ignore_ascii_case(given)) {
         return vec![login];
@@ -148,7 +161,7 @@ fn matching_logins<'a>(given: &str, logins: &'a [v1::Login]) -> Vec<&'a v1::Logi
     if valid.is_empty() { revoked.pop().into_iter().collect() } else { valid }
 }
 
-/// `laptop (ID), me@desk (ID)`.
+/// Formats logins as `laptop (ID), me@desk (ID)`. Those beyond `NAMED_MAX` are only counted.
 pub fn describe_logins(logins: &[&v1::Login]) -> String {
     let each =
         logins.iter().take(NAMED_MAX).map(|login| format!("{} ({})", clean(&login.name), login_id(login.id)));
@@ -159,7 +172,7 @@ pub fn describe_logins(logins: &[&v1::Login]) -> String {
     }
 }
 
-/// `next`: what to say if the cluster is too old.
+/// Replaces the error's advice with `next` if the cluster is too old for the request.
 fn advise_if_too_old(error: Error, next: &str) -> Error {
     if error.reason == Reason::ProtocolVersion { Error { next: next.into(), ..error } } else { error }
 }
@@ -184,10 +197,12 @@ mod tests {
             login(5, "old", true),
             login(6, "a\n\x1b[2J", false),
         ];
+
         let ids =
             |given: &str| matching_logins(given, &logins).iter().map(|login| login.id).collect::<Vec<_>>();
         assert_eq!((ids("000000000000000A"), ids("laptop"), ids("old")), (vec![10], vec![3, 4], vec![5]));
         assert!(ids("nobody").is_empty());
+
         let [.., shown] = row(&logins[5]);
         assert!(!shown.contains(char::is_control), "{shown:?}");
         assert_eq!(ids(&shown), [6]);

@@ -34,11 +34,13 @@ pub async fn run(args: Login, settings: &Settings, console: &Console) -> Result<
     }
 }
 
+/// Exchanges a token for a login, and stores that in place of any earlier login to the same cluster.
 async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let token = given_token::read(token, console).await?;
     let logins = Logins::of_user().ok_or_else(|| {
         Error::new(Kind::Usage, "there is no home directory to keep a login in", "set HOME")
     })?;
+
     let peers = match &settings.peers {
         Some(peers) => peers.clone(),
         None => find::all_addresses(settings.cluster.as_deref(), settings.options().timeout).await?,
@@ -48,12 +50,14 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
         Reason::OtherCluster if settings.peers.is_none() => cluster_not_found(),
         _ => error,
     })?;
+
     let earlier = logins.matching(None).unwrap_or_default();
     let replaced = earlier.iter().find(|earlier| earlier.cluster_id == login.cluster_id);
     let path = logins.store(&login).map_err(|error| {
         let next = "correct that, and log in again; this attempt has counted as one use of the token";
         Error { next: next.into(), ..error }
     })?;
+
     if console.is_json() {
         console.object(&json!({"result": "done", "cluster_name": login.cluster_name, "cluster_id": login.cluster_id.to_string(), "role": login.grant(), "path": path}))?;
     }
@@ -71,7 +75,8 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
     Ok(Exit::Done)
 }
 
-/// The file is deleted even if the login cannot be revoked: that is how to leave a cluster that no longer exists.
+/// Revokes this user's login and deletes its file. The file is deleted even if the revocation fails, so that
+/// a user can leave a cluster that no longer exists.
 pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let absent = || Ok(console.no("absent", "this user is not logged in"));
     let Some(logins) = Logins::of_user() else { return absent() };
@@ -86,7 +91,8 @@ pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Erro
             return Err(Error::new(Kind::Usage, "this user has logins to several clusters", next));
         }
     };
-    // After a recovery, the nodes report another id than the one that may have selected the login.
+
+    // Ignore `--cluster` from here on: after a recovery, the nodes report another id than the login has.
     let own_settings = Settings { login: Some(login.clone()), cluster: None, ..settings.clone() };
     let revocation = match connect(&own_settings).await {
         Ok(client) => client.log_out().await,
@@ -94,6 +100,7 @@ pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Erro
         Err(error) => Err(error),
     };
     let path = logins.remove(&login)?;
+
     let id = login.id().map(login_id).unwrap_or_default();
     if console.is_json() {
         console.object(&json!({"result": "done", "id": id, "revoked": revocation.is_ok(), "path": path}))?;
@@ -111,6 +118,7 @@ pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Erro
     Ok(Exit::Done)
 }
 
+/// Prints the identity and the role with which the cluster accepts this user.
 pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let identity = match client.who_am_i().await {
@@ -118,6 +126,7 @@ pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Erro
         Err(error) if error.reason == Reason::ProtocolVersion => Default::default(),
         identity => identity?,
     };
+
     let Some(login) = &client.options.login else {
         if console.is_json() {
             console.object(&json!({"kind": "open", "role": "admin"}))?;
@@ -126,6 +135,7 @@ pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Erro
         }
         return Ok(Exit::Done);
     };
+
     let name = identity.login.map(|identity| identity.name);
     let id = login.id().map(login_id).unwrap_or_default();
     if console.is_json() {
@@ -140,6 +150,7 @@ pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Erro
         console.object(&object)?;
         return Ok(Exit::Done);
     }
+
     let who = match (identity.local, name) {
         (true, _) => "root on this board".into(),
         (false, Some(name)) => format!("{} (login {id})", clean(&name)),
@@ -159,6 +170,7 @@ fn cluster_not_found() -> Error {
         .because(Reason::OtherCluster)
 }
 
+/// Returns `USER@HOST`, which describes this user to the cluster when logging in.
 fn user_at_host() -> String {
     let mut names = ["USER", "LOGNAME"].into_iter().filter_map(|name| std::env::var(name).ok());
     let name = names

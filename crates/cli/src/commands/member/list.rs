@@ -29,6 +29,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
     if console.is_for_humans() {
         view.members.sort_by_key(|member| natural_order(&member.name));
     }
+
     let alert_list = alerts::fetch_best_effort(Some(&client), &survey, settings).await;
     if console.is_json() {
         console.object(&Members { alerts: alert_list.as_ref().map(Into::into), ..(&view).into() })?;
@@ -38,22 +39,26 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
         // On stderr, because scripts search the table for the names of boards.
         alerts::report(&alert_list.unwrap_or_default()).lines().for_each(|line| console.message(line));
     }
+
     if view.leader().is_none() {
         console.message("no leader answers; the list may be stale");
     }
     Ok(Exit::Done)
 }
 
+/// Formats the table of members, followed by the changes in progress and the nodes that are no members.
 fn report(view: &ClusterView) -> String {
     let members = view.members.iter().map(|member| member.node_id);
     let ids: Vec<u64> = members.chain(view.pending.iter().map(|node| node.node_id)).collect();
     let id = |node_id| distinct_id(node_id, ids.iter().copied());
+
     let mut text = String::new();
     if !view.members.is_empty() {
         let head = ["NAME", "ID", "ADDRESS", "KIND", "LAG", "WHOLE", "CONTACT"];
         text +=
             &table(head, view.members.iter().map(|member| row(member, id(member.node_id), view)).collect());
     }
+
     if let Some(change) = &view.change {
         text += &format!("change in progress: {}\n", clean(change));
     }
@@ -61,6 +66,7 @@ fn report(view: &ClusterView) -> String {
         text += &future_role(member, view)
             .map_or(String::new(), |becomes| format!("{} {becomes}\n", clean(&member.label)));
     }
+
     for node in &view.pending {
         let name = name_or_id(&node.name, node.node_id);
         let address = clean(&node.address);
@@ -71,7 +77,7 @@ fn report(view: &ClusterView) -> String {
     text
 }
 
-/// The commands that add a pending node.
+/// Suggests the commands that add a pending node; empty if it cannot be added. `id` formats a node id.
 fn add_commands(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> String) -> String {
     if view.members.is_empty() || node.removed {
         return String::new();
@@ -80,11 +86,13 @@ fn add_commands(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> Stri
         return "  to add it, run there what `sudo rusty-kv token new` prints: sudo rusty-kv cluster join TOKEN\n"
             .into();
     }
+
     let program = program();
     let new = id(node.node_id);
     if let Some(old) = node.earlier {
         return format!("  {program} member replace {} {new}\n", id(old));
     }
+
     let add = format!("{program} member add {new}\n");
     let dead: Vec<&MemberView> = view.voters().filter(|voter| voter.is_silent()).collect();
     // A small cluster refuses a further voter while one is off, so replacing comes first.
@@ -98,12 +106,14 @@ fn add_commands(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> Stri
     )
 }
 
-/// What a node that is not a member is called. One that was removed does not wait for anything.
+/// Returns the label for a node that is not a member. A removed node is not "pending", because it cannot
+/// join.
 pub fn state_of(node: &PendingView) -> &'static str {
     if node.removed { "outside" } else { "pending" }
 }
 
-/// The column `CONTACT`. A node forgets its contacts when it restarts, but not when a member went down.
+/// Formats the column `CONTACT`. It prefers the time since which the member is down, because a node remembers
+/// that across a restart, but forgets its last contacts.
 pub fn contact(member: &MemberView, view: &ClusterView) -> String {
     match view.down_since_ms(member.node_id) {
         Some(ms) => format!("down since {}", timestamp(ms)),
@@ -119,6 +129,7 @@ fn row(member: &MemberView, id: String, view: &ClusterView) -> [String; 7] {
         Standing::Outgoing => "outgoing voter",
         Standing::Learner(_) => "learner",
     };
+
     [
         name_or_id(&member.name, member.node_id),
         id,
@@ -179,6 +190,7 @@ mod tests {
         };
         let view =
             ClusterView::of(&Survey { answers: vec![("10.0.0.1".parse().unwrap(), status)], silent: vec![] });
+
         assert_eq!(
             report(&view),
             "\
@@ -194,6 +206,7 @@ pending: pi4 (0000000400000002) at 10.0.0.4:50051: waits
   rusty-kv member add 0000000400000002
 "
         );
+
         // In a closed cluster, no node accepts a board without a certificate, even if the board is added.
         let closed = report(&ClusterView { closed: true, ..view });
         assert!(closed.contains("rusty-kv cluster join TOKEN") && !closed.contains("member add"), "{closed}");

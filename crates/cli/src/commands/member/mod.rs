@@ -31,13 +31,14 @@ use client::{
 };
 use proto::v1::Reason;
 
-/// Catching up takes as long as a board's disk and network need.
+/// How long a command waits without `--timeout`. It is long, because a new member must catch up first.
 const DEFAULT_TIMEOUT: Duration = Duration::from_mins(5);
-/// How long an accepted change may not be visible yet, because the list of members may be slightly stale.
+/// The time within which an accepted change must show in the list of members, which may be slightly stale.
 const VISIBLE_WITHIN: Duration = Duration::from_secs(5);
-/// How long a disk may seem too small before the command stops waiting. The space on both boards varies a little.
+/// How long a learner's disk may seem too small before the command gives up. One report is not enough,
+/// because the space on both boards varies a little.
 const UNFIT_TIME: Duration = Duration::from_secs(15);
-/// With fewer voters, the cluster cannot lose one.
+/// The fewest voters with which a cluster survives the loss of one.
 const SAFE_VOTERS: usize = 3;
 
 pub async fn run(command: Member, settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -57,6 +58,7 @@ async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<
         return Ok(report_unknown_node(console, &args.node, &candidates));
     };
     refuse_removed(&node)?;
+
     let node_id = node.node_id;
     let standing = operation.view.member(node_id).map(|member| member.standing);
     let change = match standing {
@@ -64,6 +66,7 @@ async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<
         Some(Standing::Learner(Intent::Stay)) if !args.learner => Some(Change::Promote { node_id }),
         Some(_) => None,
     };
+
     let is_voter = standing.is_some_and(|standing| !matches!(standing, Standing::Learner(_)));
     let what = if args.learner && !is_voter { "a learner" } else { "a voter" };
     let goal = if args.learner { MembershipGoal::Member(node_id) } else { MembershipGoal::Voter(node_id) };
@@ -81,6 +84,7 @@ async fn promote(args: PromoteMember, settings: &Settings, console: &Console) ->
         }
         return Ok(report_unknown_node(console, &args.node, &members));
     };
+
     let node_id = node.node_id;
     let stays_learner = operation
         .view
@@ -102,7 +106,8 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
         .into_iter()
         .partition(|member| operation.view.member(member.node_id).is_some_and(|member| member.voter));
     let non_voters = [node_name::pending(&operation.view), learners.clone()].concat();
-    // A wiped board has the name of the voter that it replaces, so the voters come last.
+
+    // A wiped board has the name of the voter that it replaces, so the voters are searched last.
     let new = match find_node(&args.new, &non_voters)? {
         Some(new) => Some(new),
         None => find_node(&args.new, &voters)?,
@@ -110,6 +115,7 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
     let Some(new) = new else { return Ok(report_unknown_node(console, &args.new, &operation.all_nodes())) };
     refuse_removed(&new)?;
     let is_voter = voters.contains(&new);
+
     let Some(old) = find_node(&args.old, &voters)? else {
         if let Some(learner) = find_node(&args.old, &learners)? {
             let message = format!(
@@ -122,9 +128,11 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
         if !is_voter || !node_name::is_full_id(&args.old) {
             return Ok(report_unknown_node(console, &args.old, &operation.all_nodes()));
         }
+        // The command is probably being repeated: the new node votes, and the old id is gone.
         let state = format!("is a voter, and {} is not", args.old);
         return operation.apply(new.node_id, None, MembershipGoal::Voter(new.node_id), state).await;
     };
+
     if is_voter && !operation.view.is_joint() {
         let message = format!(
             "{} is a voter itself and cannot replace {}",
@@ -137,6 +145,7 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
             "to reduce the number of voters: rusty-kv member remove OLD",
         ));
     }
+
     let old_id = old.node_id;
     let new_id = new.node_id;
     let in_progress = operation
@@ -145,6 +154,7 @@ async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) ->
         .is_some_and(|member| member.standing == Standing::Learner(Intent::Replace(old_id)));
     let change =
         (!in_progress && !is_voter).then_some(Change::Replace { old_id, new_id, address: new.address });
+
     let state = format!("is the replacement for {}", operation.label(old_id));
     let warning = operation.card_warning(old_id);
     let exit =
@@ -175,6 +185,7 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
         ));
         return Ok(Exit::Done);
     };
+
     let node_id = node.node_id;
     let voters = operation.view.members.iter().filter(|member| member.standing == Standing::Voter);
     let voters: Vec<u64> = voters.map(|member| member.node_id).collect();
@@ -183,6 +194,7 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
             format!("{} is the only voter; without it there is no cluster", operation.label(node_id));
         return Err(rejected(message, Reason::LastVoter));
     }
+
     let left = voters.len() - 1;
     if !args.yes && voters.contains(&node_id) && (left < SAFE_VOTERS || left.is_multiple_of(2)) {
         let spare = left - client::view::quorum(left);
@@ -196,6 +208,7 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
             return Ok(Exit::Done);
         }
     }
+
     let warning = operation.card_warning(node_id);
     let exit = operation
         .apply(
@@ -209,7 +222,8 @@ async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> R
     Ok(exit)
 }
 
-/// A removed id can never be a member again. This is known without asking the node.
+/// Fails if the node was removed from this cluster, because its id can never be a member again. This is known
+/// without asking the node.
 fn refuse_removed(node: &NodeCandidate) -> Result<(), Error> {
     if node.what != node_name::REMOVED {
         return Ok(());
@@ -227,13 +241,17 @@ struct MembershipChange<'a> {
     verb: &'static str,
     client: Client,
     console: &'a Console,
+    /// The latest view of the cluster.
     view: ClusterView,
+    /// Whether to wait until the change is complete; false with `--no-wait`.
     waits: bool,
     deadline: Instant,
+    /// The time from the start to `deadline`, for the error message.
     timeout: Duration,
 }
 
 impl<'a> MembershipChange<'a> {
+    /// Connects, and waits for a view of the cluster that has a leader.
     async fn begin(
         verb: &'static str,
         settings: &Settings,
@@ -256,8 +274,8 @@ impl<'a> MembershipChange<'a> {
         self.view.label(node_id)
     }
 
-    /// A warning about the card of a member that leaves a closed cluster: the data on it is enough to admit
-    /// others.
+    /// Returns a warning that the SD card of a leaving member holds the authority's key, which is enough to
+    /// admit others. `None` in an open cluster.
     fn card_warning(&self, node_id: u64) -> Option<String> {
         let card =
             format!("the card of {} still holds the key of the cluster's authority", self.label(node_id));
@@ -271,7 +289,8 @@ impl<'a> MembershipChange<'a> {
         })
     }
 
-    /// Requests the change, if one is needed, and waits for it. `state` describes the node afterwards.
+    /// Requests the change, waits for `goal` unless `--no-wait` is given, and prints the result. `change` is
+    /// `None` if no request is needed. `state` describes the node afterwards, as in "is a voter".
     async fn apply(
         mut self,
         node_id: u64,
@@ -290,6 +309,7 @@ impl<'a> MembershipChange<'a> {
             }
             return self.wait_for(node_id, goal, &state, "done", None).await;
         };
+
         // A request that was lost on its way to a leader that failed is repeated. This is safe, because a
         // repeated request does not make the change twice.
         let mut first_error: Option<Error> = None;
@@ -300,6 +320,7 @@ impl<'a> MembershipChange<'a> {
                 Err(error) if error.kind == Kind::Unknown && self.waits => first_error.unwrap_or(error),
                 Err(error) => return Err(first_error.unwrap_or(error)),
             };
+
             // The membership itself may show whether the change was made.
             match self.wait_for(node_id, goal, &state, "done", Some(error)).await {
                 Err(error) if error.kind == Kind::Unknown && Instant::now() < self.deadline => {
@@ -308,6 +329,7 @@ impl<'a> MembershipChange<'a> {
                 outcome => return outcome,
             }
         };
+
         let is_done = matches!(changed.stage, Stage::Done | Stage::Unchanged);
         if changed.stage == Stage::Done || !self.waits {
             let next =
@@ -316,9 +338,10 @@ impl<'a> MembershipChange<'a> {
             let result = if is_done { "done" } else { "under_way" };
             return self.report(node_id, &label, result, &changed.next, &text);
         }
+
         if !changed.next.is_empty() {
             let next = match goal {
-                // The node names the old member by its id.
+                // The leader's text names the old member by its id.
                 MembershipGoal::Replaced { old, .. } => {
                     changed.next.replace(&format!("{old:016x}"), &self.label(old))
                 }
@@ -329,7 +352,10 @@ impl<'a> MembershipChange<'a> {
         self.wait_for(node_id, goal, &state, if is_done { "unchanged" } else { "done" }, None).await
     }
 
-    /// Waits until the goal is reached. `unknown` is set if it is not known whether the change was accepted.
+    /// Polls the cluster until the goal is reached, and then reports `result`.
+    ///
+    /// `unknown_outcome` is the error of a request that may or may not have been accepted. It is returned if
+    /// the change does not appear or finish in time.
     async fn wait_for(
         &mut self,
         node_id: u64,
@@ -341,6 +367,7 @@ impl<'a> MembershipChange<'a> {
         let spinner = Spinner::new(self.console);
         let mut unseen_since = None;
         let mut last_fit = Instant::now();
+
         let label = loop {
             let label = self.label(node_id);
             let is_past_deadline = Instant::now() >= self.deadline;
@@ -348,6 +375,7 @@ impl<'a> MembershipChange<'a> {
                 Ok(view) => self.view = view,
                 Err(error) => return Err(unknown_outcome.unwrap_or(error)),
             }
+
             let progress = match goal.progress(&self.view) {
                 ChangeProgress::Done => break label,
                 ChangeProgress::Running(progress) => {
@@ -362,6 +390,7 @@ impl<'a> MembershipChange<'a> {
                     "the leader does not show the change yet".into()
                 }
             };
+
             match small_disk_advice(&self.view, node_id) {
                 Some(message) if is_past_deadline || last_fit.elapsed() >= UNFIT_TIME => {
                     return Err(disk_too_small_error(message));
@@ -373,14 +402,16 @@ impl<'a> MembershipChange<'a> {
                 return Err(unknown_outcome
                     .unwrap_or_else(|| not_finished_error(&label, state, &progress, self.timeout)));
             }
+
             spinner.set_message(&progress);
             sleep(POLL_INTERVAL.min(time_until(self.deadline))).await;
         };
+
         drop(spinner);
         self.report(node_id, &label, result, "", &format!("{label} {state}"))
     }
 
-    /// Prints the result: as JSON, or as `text`.
+    /// Prints the result as JSON, or as `text`. `next` says what will still happen, and may be empty.
     fn report(
         &self,
         node_id: u64,

@@ -1,7 +1,8 @@
-//! `mirror adopt`: makes what this machine sees the mirror's copy, without filling it.
+//! `mirror adopt`: accepts the remote that this machine sees as the mirror's copy, without filling it.
 //!
-//! Only the owner decides that, because a mistyped password looks like an emptied remote. While another board finds
-//! the copy, the remote is not emptied, so the command refuses.
+//! A mirror recognizes its copy by a *marker* file, and a board that does not find the marker is *stray*; see
+//! `proof`. Only the owner may adopt a remote without one, because a mistyped password looks like an emptied
+//! remote. While another board still finds the marker, the remote was not emptied, so the command refuses.
 
 use std::io::{IsTerminal as _, stdin};
 
@@ -54,6 +55,7 @@ async fn confirm_and_adopt(
             check_other_boards(audit, identity).await?;
         }
     }
+
     adopt(audit, stored, is_new_copy).await?;
     console.json(&json!({"result": "done", "name": args.name}))?;
     console.message(&format!(
@@ -64,11 +66,14 @@ async fn confirm_and_adopt(
     Ok(Exit::Done)
 }
 
+/// Returns whether the remote needs a new marker to become the mirror's copy. That is never so if the cluster
+/// is too old to record a marker, or if the credential could not find one.
 pub fn needs_marker(audit: Audit<'_>, stored: &Mirror, identity: CopyIdentity) -> bool {
     identity != CopyIdentity::Same && stored.proof.is_some() && audit.remote.access() != RemoteAccess::Blind
 }
 
-/// Fails if what this machine sees must not become the copy, and otherwise warns of a mistyped password.
+/// Fails if this machine's remote must not become the copy, because another board still finds the old copy,
+/// or a local disk seems unmounted. Otherwise warns that the password may be mistyped.
 pub async fn check_new_copy(
     audit: Audit<'_>,
     identity: CopyIdentity,
@@ -80,10 +85,12 @@ pub async fn check_new_copy(
     Ok(())
 }
 
+/// Fails if this board is stray, but another one found the copy at its last check.
 async fn check_other_boards(audit: Audit<'_>, identity: CopyIdentity) -> Result<(), Error> {
     if identity != CopyIdentity::Other {
         return Ok(());
     }
+
     let stored = audit.stored().await?;
     let Some(board) = other_board_with_copy(&stored, &board_name()).map(clean) else { return Ok(()) };
     let name = &audit.settings.name;
@@ -100,17 +107,21 @@ async fn check_other_boards(audit: Audit<'_>, identity: CopyIdentity) -> Result<
     ))
 }
 
-/// A stray worker hands over to any board that finds the marker, so it is enough to look at the worker.
+/// Returns the name of another board that finds the marker, if any. It is enough to look at the worker,
+/// because a stray worker hands over to any such board.
 fn other_board_with_copy<'a>(stored: &'a Mirror, this_board: &str) -> Option<&'a str> {
     let worker = &stored.worker;
     let is_stray = stored.proof.as_ref()?.stray_boards.contains(worker);
     (!worker.is_empty() && worker != this_board && !is_stray).then_some(worker)
 }
 
+/// Sends the files that the regular checks sample, and records the adoption in the cluster. A new copy also
+/// gets a marker, and the backlog of unsent older files is dropped.
 async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new_copy: bool) -> Result<(), Error> {
     if is_new_copy {
         stored.position.get_or_insert_default().gaps.clear();
     }
+
     // Without these one or two files, the next check would raise the alert again.
     let sampled = audit.sampled_files(&stored).await?;
     let sender = BatchSender::new(audit.client, audit.remote, &audit.settings.prefix);
@@ -118,6 +129,7 @@ async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new_copy: bool) -> Resul
         return Err(remote_error(why));
     }
     sync_disks().await;
+
     let holds_albums = !has_deletion_rule(audit.client, &audit.settings.prefix).await?;
     let marker = if is_new_copy { Some(audit.write_marker(0).await?) } else { None };
     let position = if is_new_copy { stored.position.clone() } else { None };
@@ -126,9 +138,9 @@ async fn adopt(audit: Audit<'_>, mut stored: Mirror, is_new_copy: bool) -> Resul
             (proof.copy_id, proof.marked_ms) = marker;
         }
         proof.is_uncertain |= is_new_copy || proof.is_incomplete;
-        // Nothing expires among the albums, so their alert lasts until the copy is filled.
+        // Albums never expire, so their alert lasts until the copy is filled.
         proof.is_incomplete = (is_new_copy || proof.is_incomplete) && holds_albums;
-        // This forgets boards that are gone. The others report again.
+        // This forgets stray boards that no longer exist. The others will report themselves again.
         proof.stray_boards.clear();
     })
     .await

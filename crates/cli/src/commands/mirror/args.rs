@@ -6,7 +6,8 @@ use clap::Subcommand;
 
 use crate::args::{Bytes, bytes, parse_duration};
 
-/// A mirror records its position once a minute, so a shorter time would raise false alarms.
+/// The lowest `--alert-after`. A mirror records its position only once a minute, so a shorter time would
+/// raise false alarms.
 const ALERT_AFTER_MIN: Duration = Duration::from_secs(90);
 
 #[derive(clap::Args)]

@@ -1,5 +1,10 @@
-//! The checks with which a mirror proves itself. A board that sees another copy than the position describes is recorded
-//! for the alert `mirror-broken`, and changes neither the marker nor the position.
+//! Checks that the remote still holds the mirror's copy, and records the findings in the cluster.
+//!
+//! The cluster stores a mirror's *position*, which says which revisions have been sent, and its *proof*,
+//! which holds these findings. The *marker* is a file at the remote that identifies the copy.
+//!
+//! A board that sees another copy than the position describes is *stray*. It is recorded for the alert
+//! `mirror-broken`, and changes neither the marker nor the position.
 
 use std::{io, time::Duration};
 
@@ -25,6 +30,7 @@ use client::{Client, Error, Kind};
 /// Each board looks for the marker at least this often.
 pub const CHECK_PERIOD: Duration = Duration::from_hours(1);
 
+/// The checks of one mirror, against the remote as this board sees it.
 #[derive(Clone, Copy)]
 pub struct Audit<'a> {
     pub client: &'a Client,
@@ -32,27 +38,32 @@ pub struct Audit<'a> {
     pub settings: &'a MirrorSettings,
 }
 
+/// Returns the host name, which identifies this board in a mirror's record and lock.
 pub fn board_name() -> String {
     uname().nodename().to_string_lossy().into_owned()
 }
 
 impl Audit<'_> {
-    /// Fails if the mirror has another prefix or destination by now.
+    /// Fetches the mirror's record from the cluster. Fails if the mirror was removed, or has another prefix
+    /// or destination by now.
     pub async fn stored(&self) -> Result<Mirror, Error> {
         let stored = record::fetch(self.client, &self.settings.name).await?;
         stored.filter(|stored| self.is_ours(stored)).ok_or_else(record::changed_error)
     }
 
+    /// Returns whether the record has the same prefix and destination as this board's settings.
     fn is_ours(&self, stored: &Mirror) -> bool {
         record::fingerprint(stored) == self.settings.fingerprint
     }
 
-    /// The check of a board that waits for the lock.
+    /// Determines and records which copy this board sees, without renewing the marker. This is the check of a
+    /// board that waits for the lock, and of a stray worker.
     pub async fn check_as_spare(&self) -> Result<CopyIdentity, Error> {
         self.remote.probe().await?;
         match record::fetch(self.client, &self.settings.name).await? {
             Some(stored) if self.is_ours(&stored) => self.identify_and_record(&stored).await,
-            // The boards disagree. This one may still take over, which starts its own copy from the beginning.
+            // The boards have different settings. This one may still take over, which starts its own copy
+            // from the beginning.
             Some(stored) => {
                 self.record_identity(&stored, CopyIdentity::Other).await.map(|()| CopyIdentity::Unknown)
             }
@@ -60,13 +71,15 @@ impl Audit<'_> {
         }
     }
 
-    /// The check of the board that holds the lock. It also renews the marker, and deletes stale parts.
+    /// Runs the check of the board that holds the lock, and fails if the remote is another copy. Also renews
+    /// the marker when due, and deletes stale parts of interrupted uploads.
     pub async fn check_as_worker(&self) -> Result<(), Error> {
         self.remote.probe().await?;
         let stored = self.stored().await?;
         let Some(proof) = &stored.proof else { return Ok(()) };
         let identity = self.require_copy(&stored).await?;
-        // First, because they may have filled the disk.
+
+        // Delete the parts before writing the marker, because they may have filled the disk.
         self.remote.rclone.delete_stale_parts().await?;
         let mut marker = (proof.copy_id, proof.marked_ms);
         if self.remote.access() != RemoteAccess::Blind
@@ -74,6 +87,7 @@ impl Audit<'_> {
         {
             marker = self.write_marker(proof.copy_id).await?;
         }
+
         let has_matched = proof.has_matched || has_files(self.client, &self.settings.prefix).await?;
         let is_outdated = self.lacks_newest_file(&stored).await?;
         record::update(self.client, &stored, None, |proof| {
@@ -86,20 +100,24 @@ impl Audit<'_> {
         .await
     }
 
-    /// Returns the id of the copy, which is a new one instead of 0, and the time of the marker.
+    /// Writes a marker to the remote, and returns its `(copy_id, marked_ms)` for the caller to record. If
+    /// `copy_id` is 0, the copy gets a new random id.
     pub async fn write_marker(&self, mut copy_id: u64) -> Result<(u64, u64), Error> {
         while copy_id == 0 {
             copy_id = getrandom::u64()
                 .map_err(|error| Error::file("cannot name a marker", io::Error::other(error.to_string())))?;
         }
+
         let marked_ms = now_ms();
         let name = marker_name(&proto::v1::MirrorProof { copy_id, marked_ms, ..Default::default() });
         self.remote.write_marker(&name.expect("the copy has an id")).await?;
         Ok((copy_id, marked_ms))
     }
 
-    /// `receipts` has a name from each transfer since the last save. Finding them beside the marker shows that the
-    /// remote was not exchanged in between, as by a disk that was unmounted for a moment.
+    /// Saves the position in the cluster, after checking that the files went to the copy `copy_id`.
+    ///
+    /// `receipts` has one file name from each transfer since the last save. Finding them beside the marker
+    /// shows that the remote was not exchanged in between, as by a disk that was unmounted for a moment.
     pub async fn save(
         &self,
         copy_id: u64,
@@ -115,6 +133,7 @@ impl Audit<'_> {
                 "",
             ));
         }
+
         let has_sent = !receipts.is_empty();
         let can_read = self.remote.access() == RemoteAccess::Read;
         if has_sent && can_read {
@@ -126,7 +145,9 @@ impl Audit<'_> {
         } else if has_sent {
             self.require_copy(&stored).await?;
         }
-        // The files of this save would hide that loss from all later checks.
+
+        // Look for a rollback by the old position. Once the new files count as sent, they would hide the loss
+        // from all later checks.
         let is_outdated = has_sent && self.lacks_newest_file(&stored).await?;
         record::update(self.client, &stored, Some(position), |proof| {
             proof.is_incomplete |= is_outdated;
@@ -136,20 +157,24 @@ impl Audit<'_> {
         .await
     }
 
-    /// Reads a recent file back if that is due. Returns false if no file has been sent yet.
+    /// Reads a recent file back if that is due, and records the result. Fails if the file is lost or damaged.
+    /// Returns false only if a read is due, but there is no sent file to read.
     pub async fn read_back(&self) -> Result<bool, Error> {
         let stored = self.stored().await?;
         let is_due = stored.proof.as_ref().is_some_and(|proof| is_read_back_due(proof, now_ms()));
         if !is_due || self.remote.access() != RemoteAccess::Read {
             return Ok(true);
         }
+
         let Some((file, comparison)) = self.compare_recent_file(&stored).await? else { return Ok(false) };
         if self.require_copy(&stored).await? != CopyIdentity::Same {
             return Ok(true);
         }
+
         let is_intact = match comparison {
             Comparison::Same => true,
-            // It may have expired, and then the marker is the only recent file. That one has just been read.
+            // An old file may have expired at the remote. Then the marker is the only recent file, and it has
+            // just been read.
             Comparison::Nothing => !is_recent_file(&file, now_ms()),
             Comparison::Other => false,
             Comparison::SameSize => return Ok(true),
@@ -159,11 +184,13 @@ impl Audit<'_> {
             record::update(self.client, &stored, None, |proof| proof.read_back_ms = now_ms()).await?;
             return Ok(true);
         }
+
         record::update(self.client, &stored, None, |proof| proof.is_incomplete = true).await?;
         let message = format!("{} is missing or damaged at the remote", escape(&file.key));
         Err(Error::new(Kind::NotExecuted, message, self.repair_command()))
     }
 
+    /// Determines whether this board's remote is the copy that `stored` describes. Records nothing.
     pub async fn identify(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
         let Some(proof) = &stored.proof else { return Ok(CopyIdentity::Unknown) };
         if let Some(marker) = marker_name(proof) {
@@ -173,10 +200,11 @@ impl Audit<'_> {
                 None => CopyIdentity::Unknown,
             });
         }
+
         if self.remote.access() != RemoteAccess::Read {
             return Ok(CopyIdentity::Unknown);
         }
-        // A position of 0.4.0 has no marker, so a file takes its place.
+        // Without a marker, as with a position saved by version 0.4.0, a sent file identifies the copy.
         Ok(match self.compare_recent_file(stored).await? {
             None | Some((_, Comparison::Same | Comparison::SameSize)) => CopyIdentity::Same,
             Some((file, Comparison::Nothing)) => {
@@ -186,7 +214,7 @@ impl Audit<'_> {
         })
     }
 
-    /// Records what this board sees, and fails if that is another copy.
+    /// Records which copy this board sees, and fails if it is known to be another one than the mirror's.
     async fn require_copy(&self, stored: &Mirror) -> Result<CopyIdentity, Error> {
         let identity = self.identify_and_record(stored).await?;
         if identity == CopyIdentity::Other { Err(self.other_copy()) } else { Ok(identity) }
@@ -202,6 +230,7 @@ impl Audit<'_> {
         record::update(self.client, stored, None, |proof| record_board(proof, &board_name(), identity)).await
     }
 
+    /// Returns the error for a board that does not find the mirror's copy.
     pub fn other_copy(&self) -> Error {
         Error::new(
             Kind::NotExecuted,
@@ -217,33 +246,37 @@ impl Audit<'_> {
         )
     }
 
+    /// Returns the command that sends the missing files, for use in messages.
     pub fn repair_command(&self) -> String {
         format!("sudo rusty-kv mirror check {} --send", self.settings.name)
     }
 
-    /// Whether the remote has the marker, but not the newest file that counts as sent. That shows an earlier state of the
-    /// right copy, such as a snapshot or a cloned disk.
+    /// Returns whether the remote has the marker, but lacks the newest file that counts as sent and is too
+    /// recent to have expired. That reveals an earlier state of the right copy, such as a snapshot or a
+    /// cloned disk.
     async fn lacks_newest_file(&self, stored: &Mirror) -> Result<bool, Error> {
         let Some(proof) = &stored.proof else { return Ok(false) };
         let Some(marker) = marker_name(proof) else { return Ok(false) };
         if proof.is_incomplete || !proof.has_matched || self.remote.access() != RemoteAccess::Read {
             return Ok(false);
         }
+
         let files = self.newest_sent_files(stored).await?;
         let Some(file) = files.iter().find(|file| is_recent_file(file, now_ms())) else { return Ok(false) };
-        // A file gets a later name only if name 1 is taken.
+        // Names 0 and 1 are enough: a file gets a later name only if name 1 is taken.
         let mut names: Vec<_> =
             (0..=1).filter_map(|number| name_of_file(&self.settings.prefix, file, number)).collect();
         if !self.remote.look_up(&names[..1]).await?.is_empty() {
             return Ok(false);
         }
-        // In one lookup, so that a disk that is away for a moment does not count.
+
+        // Look up the file and the marker together, so that a briefly absent disk does not count as a loss.
         names.push(marker.clone());
         let lookups = self.remote.look_up(&names).await?;
         Ok(lookups.len() == 1 && lookups.get(&marker).is_some_and(Result::is_ok))
     }
 
-    /// The files for which the regular checks look.
+    /// Returns the files, at most two, that `lacks_newest_file` and `read_back` look for.
     pub async fn sampled_files(&self, stored: &Mirror) -> Result<Vec<WrittenFile>, Error> {
         let files = self.newest_sent_files(stored).await?;
         let newest = files.iter().find(|file| is_recent_file(file, now_ms())).cloned();
@@ -252,6 +285,7 @@ impl Audit<'_> {
         Ok(sampled)
     }
 
+    /// Picks a recently sent file and compares it with the remote. Returns `None` if no file counts as sent.
     async fn compare_recent_file(&self, stored: &Mirror) -> Result<Option<(WrittenFile, Comparison)>, Error> {
         let Some(file) = file_to_read_back(self.newest_sent_files(stored).await?) else { return Ok(None) };
         let comparison =
@@ -259,7 +293,7 @@ impl Audit<'_> {
         Ok(Some((file, comparison)))
     }
 
-    /// At most one page, the newest first.
+    /// Returns the newest files that count as sent, newest first, from at most one page of the listing.
     async fn newest_sent_files(&self, stored: &Mirror) -> Result<Vec<WrittenFile>, Error> {
         let position = stored.position.clone().unwrap_or_default();
         let mut files = Vec::new();
@@ -277,13 +311,15 @@ impl Audit<'_> {
     }
 }
 
-/// The newest file, but a picture rather than a video that is little newer.
+/// Picks the newest file, but prefers a small recent one to a large one: a picture is cheaper to read than a
+/// video.
 fn file_to_read_back(newest_first: Vec<WrittenFile>) -> Option<WrittenFile> {
     newest_first
         .into_iter()
         .min_by_key(|file| (!is_recent_file(file, now_ms()), file.size > STAGED_MAX_BYTES))
 }
 
+/// Returns whether any key in the cluster begins with `prefix`.
 pub async fn has_files(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
     Ok(client.list(prefix, b"", Some(1)).next_page().await?.is_some_and(|page| !page.is_empty()))
 }

@@ -1,8 +1,10 @@
-//! Sends some files, which wait in memory meanwhile.
+//! Sends a batch of files to the remote without replacing any. Small files are first *staged*: downloaded
+//! from the cluster into a folder in memory.
 //!
-//! A file gets its plain name only where that cannot replace another one: the key was never overwritten, and the remote
-//! can compare files. Otherwise, or if the name is taken, it gets one with its hash. It counts as sent only if rclone
-//! says so, or if the remote is found to have it.
+//! A file gets its *plain name*, which is its key below the prefix, only where that cannot replace another
+//! file: the key was never overwritten, and the remote can compare files. Otherwise, or if the name is taken,
+//! it gets a name with its hash; see `names`. A file counts as sent only if rclone says so, or if the remote
+//! is found to have it.
 
 use std::{
     cell::RefCell,
@@ -27,15 +29,18 @@ use super::{
 use crate::{files::report::is_fatal, lost_blobs};
 use client::{Client, Error, Folder, WallTime};
 
-/// Of a batch. A larger file is streamed.
+/// The size limit for a staged batch. A single file above it is streamed instead.
 pub const STAGED_MAX_BYTES: u64 = 12 << 20;
 
+/// Sends files from the cluster to a remote. Several calls of `send` may be in progress at once.
 pub struct BatchSender<'a> {
     client: &'a Client,
     remote: &'a Remote<'a>,
     prefix: &'a [u8],
-    /// The skeletons of the names on their way. Two similar names would both be found free.
+    /// The skeletons of the names being sent. Names that a remote may treat as equal share a skeleton, and
+    /// must not be sent at the same time, because both would be found free.
     in_flight: RefCell<HashSet<String>>,
+    /// One file name from each transfer that has succeeded, by which the caller can check the remote later.
     receipts: RefCell<Vec<String>>,
 }
 
@@ -44,8 +49,9 @@ type SendFailure<'f> = (&'f WrittenFile, String);
 
 struct PendingFile<'f> {
     file: &'f WrittenFile,
-    /// `None` if it is streamed.
+    /// The path of the staged file; `None` if the file is streamed.
     staged: Option<PathBuf>,
+    /// Which of the file's names to try next; 0 is the plain name.
     name_number: u32,
 }
 
@@ -54,20 +60,25 @@ impl<'a> BatchSender<'a> {
         BatchSender { client, remote, prefix, in_flight: RefCell::default(), receipts: RefCell::default() }
     }
 
-    /// The name of one file from each transfer since the last call.
+    /// Returns the name of one file from each successful transfer since the last call.
     pub fn take_receipts(&self) -> Vec<String> {
         self.receipts.take()
     }
 
+    /// Sends the files, and returns those that have not arrived. Skips keys that only mark a folder, and
+    /// small files that have been replaced or deleted since they were listed.
     pub async fn send<'f>(&self, files: &'f [WrittenFile]) -> Result<Vec<SendFailure<'f>>, Error> {
         let mut waiting = Vec::new();
         let mut failures = Vec::new();
         if files.is_empty() {
             return Ok(failures);
         }
+
         let staging_dir = temp_dir_in_memory()?;
         let folder = Arc::new(Folder::open(staging_dir.path()).map_err(cannot_stage)?);
         let access = self.remote.access();
+
+        // Choose each file's first name, and stage the small files.
         for (number, file) in files.iter().enumerate().filter(|(_, file)| !is_folder(file)) {
             let is_plain = access != RemoteAccess::Blind
                 && !file.overwritten
@@ -87,6 +98,8 @@ impl<'a> BatchSender<'a> {
             }
             waiting.push(pending);
         }
+
+        // Send in rounds. A file whose name is taken tries its next name in a later round.
         while !waiting.is_empty() {
             let round: Vec<_> = waiting
                 .extract_if(.., |pending| {
@@ -98,16 +111,20 @@ impl<'a> BatchSender<'a> {
                     waiting.drain(..).map(|pending| (pending.file, "a similar name is being sent".into())),
                 );
             }
+
+            // An error is propagated only after the names have been released.
             let verdicts = self.attempt(access, &round, staging_dir.path()).await;
             for pending in &round {
                 self.in_flight.borrow_mut().remove(&skeleton(&self.current_name(pending)));
             }
+
             let mut receipt = None;
             for (pending, verdict) in round.into_iter().zip(verdicts?) {
                 match verdict {
                     Some(FileVerdict::Done | FileVerdict::Refused { is_same: true }) => {
                         receipt = Some(self.current_name(&pending))
                     }
+                    // This name contains the hash, so the existing file is taken to be ours.
                     Some(FileVerdict::Exists) if pending.name_number > 0 => {
                         receipt = Some(self.current_name(&pending))
                     }
@@ -121,7 +138,8 @@ impl<'a> BatchSender<'a> {
                         }
                     }
                     Some(FileVerdict::Failed(why)) => failures.push((pending.file, why)),
-                    // rclone skips one of two folders with similar names.
+                    // Not tried yet: a large file is sent alone, and rclone skips one of two folders with
+                    // similar names.
                     None => waiting.push(pending),
                 }
             }
@@ -130,7 +148,9 @@ impl<'a> BatchSender<'a> {
         Ok(failures)
     }
 
-    /// Tries each file under its current name. At least one gets a verdict.
+    /// Tries to send each file under its current name, and returns the verdicts in the same order. `None`
+    /// means that a file must be tried again. At least one file gets a verdict, so that `send` makes
+    /// progress.
     async fn attempt(
         &self,
         access: RemoteAccess,
@@ -139,7 +159,8 @@ impl<'a> BatchSender<'a> {
     ) -> Result<Vec<Option<FileVerdict>>, Error> {
         let mut verdicts = vec![None; round.len()];
         if access == RemoteAccess::Read {
-            // A single new picture is the usual batch, and each further run of rclone costs requests.
+            // The usual batch is a single new picture. Check and write it in one run of rclone, because each
+            // further run costs requests.
             if let [pending @ PendingFile { staged: Some(staged), .. }] = round
                 && self.remote.rclone.prefers_batches()
             {
@@ -151,6 +172,7 @@ impl<'a> BatchSender<'a> {
             }
             verdicts = self.compare_taken_names(round).await?;
         }
+
         let (free, open_verdicts): (Vec<_>, Vec<_>) =
             round.iter().zip(&mut verdicts).filter(|(_, verdict)| verdict.is_none()).unzip();
         if !free.is_empty() {
@@ -167,13 +189,15 @@ impl<'a> BatchSender<'a> {
         Ok(verdicts)
     }
 
-    /// `None` for a file whose name is free.
+    /// Compares each file with the one that has its name at the remote. The verdict is `None` if the name is
+    /// free.
     async fn compare_taken_names(
         &self,
         round: &[PendingFile<'_>],
     ) -> Result<Vec<Option<FileVerdict>>, Error> {
         let named: Vec<_> = round.iter().map(|pending| (self.current_name(pending), pending.file)).collect();
         let results = compare(self.remote, &named).await?;
+
         let verdicts = results.into_iter().map(|comparison| match comparison {
             Comparison::Nothing => None,
             Comparison::Same => Some(FileVerdict::Done),
@@ -184,7 +208,8 @@ impl<'a> BatchSender<'a> {
         Ok(verdicts.collect())
     }
 
-    /// Returns false if the key no longer has this revision.
+    /// Downloads a file to `path` in the staging folder. Returns false if its key no longer has this
+    /// revision.
     async fn stage(&self, folder: &Arc<Folder>, path: &Path, file: &WrittenFile) -> Result<bool, Error> {
         let written = file.written.map(|time| WallTime { ms: time.ms, is_certain: time.certain });
         let mut sink = folder.sink(path, written).await?.with_mtime();
@@ -192,7 +217,8 @@ impl<'a> BatchSender<'a> {
         Ok(meta.is_some_and(|meta| meta.modify_revision == file.revision))
     }
 
-    /// Sends only the first large file if there is one.
+    /// Hard-links the staged files into a tree under their remote names, and uploads that tree. If `waiting`
+    /// has large files, streams only the first of those instead.
     async fn copy(
         &self,
         access: RemoteAccess,
@@ -209,6 +235,7 @@ impl<'a> BatchSender<'a> {
                 })
                 .await;
             };
+
             let path = tree.path().join(&name);
             // This fails if one key is a folder of another.
             if let Err(error) =
@@ -217,6 +244,7 @@ impl<'a> BatchSender<'a> {
                 unlinked.push((name, FileVerdict::Failed(error.to_string())));
             }
         }
+
         Ok(self.remote.write(access, UploadSource::Folder(tree.path())).await?.with(unlinked))
     }
 

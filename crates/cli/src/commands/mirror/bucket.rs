@@ -1,5 +1,5 @@
-//! What a mirror's bucket means for it. A bucket without a deletion rule holds albums: its first file may be months
-//! away, and its copy must be complete.
+//! Derives from a mirror's bucket what the mirror should expect. A bucket with a deletion rule is taken to be
+//! for cameras. One without holds albums: its first file may be months away, and its copy must be complete.
 
 use proto::v1::{Bucket, WhenFull};
 
@@ -9,12 +9,14 @@ use client::{Client, Error, Kind};
 
 const OUTSIDE_BUCKET: &str = "has keys, but is no bucket, so the mirror cannot copy them";
 
+/// Returns whether the prefix is in a bucket that deletes files, by age or when the disks are full.
 pub async fn has_deletion_rule(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
     let rules = find_bucket(client, prefix).await?.and_then(|bucket| bucket.rules).unwrap_or_default();
     Ok(rules.keep_s > 0 || rules.when_full() == WhenFull::DeleteOldest)
 }
 
-/// Whether the prefix has no files although it should: it is that of cameras, or of a folder that may be mistyped.
+/// Returns whether the prefix is suspiciously empty: it has no files, and is either a bucket for cameras or a
+/// folder, which may be mistyped.
 pub async fn lacks_expected_files(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
     if has_files(client, prefix).await? {
         return Ok(false);
@@ -22,11 +24,13 @@ pub async fn lacks_expected_files(client: &Client, prefix: &[u8]) -> Result<bool
     Ok(whole_bucket(prefix).is_none() || has_deletion_rule(client, prefix).await?)
 }
 
-/// Whether the prefix names a bucket that is still to come, as `kept` is until a picture is kept. Fails if keys are
-/// there already, because they would have no copy while the mirror waits.
+/// Returns whether the prefix names a bucket that does not exist yet, like `kept` until a picture is kept.
+/// Fails if that prefix has keys already, because they would have no copy while the mirror waits.
 pub async fn is_awaited(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
     let Some(name) = whole_bucket(prefix) else { return Ok(false) };
-    // In this order, because a bucket and its first file may appear in between.
+
+    // Look for keys first. In the other order, a bucket and its first file that appear in between would look
+    // like keys without a bucket.
     let has_keys = has_files(client, prefix).await?;
     if find_bucket(client, prefix).await?.is_some() {
         return Ok(false);
@@ -46,7 +50,7 @@ pub fn is_outside_bucket(error: &Error) -> bool {
     error.message.ends_with(OUTSIDE_BUCKET)
 }
 
-/// The bucket's name, unless the prefix is a folder in it.
+/// Returns the bucket's name if the prefix covers a whole bucket, and `None` for a folder in one.
 fn whole_bucket(prefix: &[u8]) -> Option<&[u8]> {
     prefix.strip_suffix(b"/").filter(|name| !name.is_empty() && !name.contains(&b'/'))
 }

@@ -1,6 +1,8 @@
-//! `mirror check`: reads back all files that count as sent, one batch at a time, and sends the missing ones on request.
+//! `mirror check`: reads back all files that count as sent, one batch at a time. With `--send`, it also sends
+//! the missing ones. See `audit` for the terms *position*, *proof* and *marker*.
 //!
-//! It never changes the position, and leaves the files that still wait to the worker, so both can run at once.
+//! The check never changes the position, and leaves unsent files to the mirror's worker, so both can run at
+//! once.
 
 use proto::v1::{Mirror, Revisions, WrittenFile};
 use serde::Serialize;
@@ -27,23 +29,27 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 
-/// Numbers of files.
+/// The number of files with each result, as `-o json` prints it.
 #[derive(Default, Serialize)]
 struct CheckTally {
     intact: u64,
+    /// Sent by this check.
     sent: u64,
+    /// Absent or damaged at the remote, and not repaired.
     missing: u64,
     unreadable: u64,
+    /// Not checked, because the worker has yet to send them.
     waiting: u64,
 }
 
+/// The state of one run of `mirror check`.
 struct CopyCheck<'a> {
     audit: Audit<'a>,
     console: &'a Console,
-    /// `None` without `--send`.
+    /// Sends the missing files; `None` without `--send`.
     sender: Option<BatchSender<'a>>,
     tally: CheckTally,
-    /// A file was damaged, or was missing although it is too recent to have expired.
+    /// Whether a file was damaged, or was missing although it is too recent to have expired.
     has_loss: bool,
 }
 
@@ -67,6 +73,7 @@ async fn check_copy(
             "set RCLONE_CONFIG to a file with one that may, or offer all files again with --send",
         ));
     }
+
     let identity = audit.identify(&stored).await?;
     if identity == CopyIdentity::Other && !args.send {
         let error = audit.other_copy();
@@ -77,6 +84,7 @@ async fn check_copy(
         adopt(audit, &stored).await?;
         console.warn("the mirror's marker is not at this remote, which becomes the mirror's copy now");
     }
+
     let sender = args.send.then(|| BatchSender::new(audit.client, audit.remote, &audit.settings.prefix));
     let mut check = CopyCheck { audit, console, sender, tally: CheckTally::default(), has_loss: false };
     let stored = audit.stored().await?;
@@ -84,7 +92,8 @@ async fn check_copy(
     check.conclude(&stored).await
 }
 
-/// Makes what this machine sees the mirror's copy. The alert lasts until a check has filled it.
+/// Makes this machine's remote the mirror's copy, by writing a new marker. The copy is recorded as
+/// incomplete, so the alert lasts until a check has filled it.
 async fn adopt(audit: Audit<'_>, stored: &Mirror) -> Result<(), Error> {
     let marker = audit.write_marker(0).await?;
     record::update(audit.client, stored, None, |proof| {
@@ -96,6 +105,7 @@ async fn adopt(audit: Audit<'_>, stored: &Mirror) -> Result<(), Error> {
 }
 
 impl CopyCheck<'_> {
+    /// Compares all sent files with the remote, newest first, and repairs or reports the missing ones.
     async fn compare_all(&mut self, stored: &Mirror) -> Result<(), Error> {
         let Audit { client, settings, .. } = self.audit;
         let position = stored.position.clone().unwrap_or_default();
@@ -110,6 +120,7 @@ impl CopyCheck<'_> {
                 )
             })?;
             through = range.after;
+
             let (sent, waiting): (Vec<_>, Vec<_>) = files
                 .into_iter()
                 .filter(|file| !is_folder(file))
@@ -121,11 +132,13 @@ impl CopyCheck<'_> {
         Ok(())
     }
 
-    /// Returns the files that the remote lacks, which are all if it cannot be read.
+    /// Returns the files of which the remote has no intact copy, and tallies the others. If the credential
+    /// may not read, returns all files.
     async fn compare(&mut self, files: Vec<WrittenFile>) -> Result<Vec<WrittenFile>, Error> {
         if self.audit.remote.access() != RemoteAccess::Read {
             return Ok(files);
         }
+
         let spinner = Spinner::new(self.console);
         spinner.set_message(&format!(
             "reading the copy back: {} so far",
@@ -133,6 +146,7 @@ impl CopyCheck<'_> {
         ));
         let results = find(self.audit.remote, &self.audit.settings.prefix, &files).await?;
         drop(spinner);
+
         let mut missing = Vec::new();
         for (file, comparison) in files.into_iter().zip(results) {
             match comparison {
@@ -148,6 +162,7 @@ impl CopyCheck<'_> {
         Ok(missing)
     }
 
+    /// Sends the missing files if `--send` is given, and prints those that remain missing.
     async fn repair(&mut self, missing: &[WrittenFile]) -> Result<(), Error> {
         let mut failures = Vec::new();
         if let Some(sender) = &self.sender {
@@ -161,6 +176,7 @@ impl CopyCheck<'_> {
         } else {
             failures.extend(missing.iter().map(|file| (file, "the remote has no intact copy".into())));
         }
+
         self.tally.sent += (missing.len() - failures.len()) as u64;
         self.tally.missing += failures.len() as u64;
         failures.iter().try_for_each(|(file, why)| self.print("missing", file, why))
@@ -182,10 +198,12 @@ impl CopyCheck<'_> {
         self.console.data(format!("{result} {}: {why}\n", self.console.key(&file.key)).as_bytes())
     }
 
-    /// `before`: the record at the start of the comparison.
+    /// Records the result and prints the summary. `before` is the mirror's record from the start of the
+    /// comparison.
     async fn conclude(&self, before: &Mirror) -> Result<Exit, Error> {
         let CheckTally { intact, sent, missing, unreadable, waiting } = self.tally;
         self.record(before).await?;
+
         self.console.json(&self.tally)?;
         let summary = format!(
             "{} read back, {sent} sent, {missing} missing, {unreadable} unreadable, {waiting} waiting for the mirror",
@@ -200,6 +218,7 @@ impl CopyCheck<'_> {
             .no("absent", &format!("{summary}\n  to send what is missing: {}", self.audit.repair_command())))
     }
 
+    /// Stores the findings in the mirror's proof. Fails if the copy is no longer the one that was compared.
     async fn record(&self, before: &Mirror) -> Result<(), Error> {
         sync_disks().await;
         let stored = self.audit.stored().await?;
@@ -213,15 +232,17 @@ impl CopyCheck<'_> {
         if self.audit.identify(&stored).await? == CopyIdentity::Other {
             return Err(self.audit.other_copy());
         }
+
         let CheckTally { intact, missing, unreadable, .. } = self.tally;
         record::update(self.audit.client, &stored, None, |proof| {
             if missing > 0 {
                 proof.is_incomplete |= self.has_loss;
                 return;
             }
+
             proof.is_incomplete = false;
             proof.is_uncertain = unreadable > 0 || self.audit.remote.access() != RemoteAccess::Read;
-            // This forgets boards that are gone. The others report again.
+            // This forgets stray boards that no longer exist. The others will report themselves again.
             proof.stray_boards.clear();
             if intact > 0 {
                 proof.read_back_ms = now_ms();

@@ -1,4 +1,5 @@
-//! Compares files with what the remote has under their names. Two files are the same only if their hashes are.
+//! Compares the cluster's files with those of the same names at the remote. Two files are the same only if
+//! their hashes are. See `names` for the names that a file can have.
 
 use std::{fs::File, path::Path};
 
@@ -12,21 +13,25 @@ use super::{
 };
 use client::Error;
 
-/// Of the files that one run of rclone reads into memory. A larger file is streamed.
+/// The most bytes that one run of rclone fetches into memory. A larger file is streamed.
 const FETCHED_MAX_BYTES: u64 = 4 << 20;
 
+/// The result of comparing one file with the remote.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Comparison {
+    /// The remote's file has the same hash.
     Same,
-    /// The remote does not hand the file out, as in an archive tier.
+    /// The size matches, but the remote withholds the content, as an archive tier does.
     SameSize,
+    /// The remote has no file of this name.
     Nothing,
-    /// Another file, a part of this one, or a damaged one.
+    /// The name belongs to another file, to a partial or damaged copy, or to a folder.
     Other,
+    /// The lookup or the read has failed, for this reason.
     Failed(String),
 }
 
-/// Looks for each file under all its names.
+/// Looks for each file under its possible names in turn, and returns one result per file, in order.
 pub async fn find(
     remote: &Remote<'_>,
     prefix: &[u8],
@@ -39,8 +44,9 @@ pub async fn find(
             .iter()
             .filter_map(|&at| Some((at, (name_of_file(prefix, &files[at], number)?, &files[at]))))
             .unzip();
+
         for (at, comparison) in indexes.into_iter().zip(compare(remote, &named).await?) {
-            // A file may have skipped its plain name, but no later one.
+            // A file may have skipped its plain name, but it skips a later name only if that is taken.
             let may_be_later =
                 comparison == Comparison::Other || number == 0 && comparison != Comparison::Same;
             if !may_be_later {
@@ -54,7 +60,7 @@ pub async fn find(
     Ok(results)
 }
 
-/// What the remote has under each of these names.
+/// Compares each file with the remote's file of the given name, and returns the results in order.
 pub async fn compare(
     remote: &Remote<'_>,
     named: &[(String, &WrittenFile)],
@@ -71,6 +77,8 @@ pub async fn compare(
             Some(Err(why)) => Comparison::Failed(why.clone()),
         })
         .collect();
+
+    // Only files of the right size need to be read.
     let mut unread: Vec<_> = (0..named.len()).filter(|at| results[*at] == Comparison::SameSize).collect();
     while !unread.is_empty() {
         let count = batch_len(unread.iter().map(|at| named[*at].1.size));
@@ -80,6 +88,8 @@ pub async fn compare(
             let names: Vec<_> = group.iter().map(|at| names[*at].clone()).collect();
             remote.rclone.fetch(&names, temp_dir.path()).await?;
         }
+
+        // A file that was not fetched, or whose hash differs, is read on its own.
         for at in group {
             let (name, file) = &named[at];
             let is_verified = hash_of(&temp_dir.path().join(name)).is_some_and(|hash| hash == file.hash[..]);
@@ -89,6 +99,7 @@ pub async fn compare(
     Ok(results)
 }
 
+/// Streams one file from the remote, and compares its hash.
 async fn read(remote: &Remote<'_>, name: &str, file: &WrittenFile) -> Result<Comparison, Error> {
     Ok(match with_retries(async || remote.rclone.read(name, file.size).await).await? {
         ReadOutcome::Hash(hash) if hash == file.hash[..] => Comparison::Same,
@@ -98,7 +109,7 @@ async fn read(remote: &Remote<'_>, name: &str, file: &WrittenFile) -> Result<Com
     })
 }
 
-/// How many of the first files are read together; at least one.
+/// Returns how many of the first files are fetched together; at least one.
 fn batch_len(sizes: impl Iterator<Item = u64>) -> usize {
     let mut bytes = 0;
     let fits = |size: &u64| {

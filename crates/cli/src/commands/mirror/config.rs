@@ -1,26 +1,30 @@
-//! What rclone's configuration says about a destination, through all the remotes that wrap one another. Pure.
+//! Resolves a mirror's destination in rclone's configuration, through remotes that wrap others, such as
+//! `crypt` and `alias`. Does no I/O.
 
 use std::{collections::HashMap, path::PathBuf};
 
-/// Remotes can refer to each other in a circle.
+/// The most remotes that are followed, because they can refer to each other in a circle.
 const WRAPPERS_MAX: usize = 16;
 /// rclone stores a password in base64, after a nonce of this size.
 const NONCE_BYTES: usize = 16;
 const PASSWORD_MIN_BYTES: usize = 8;
 
-/// The output of `rclone config dump`.
+/// The output of `rclone config dump`: the settings of each remote, by its name.
 pub type Remotes = HashMap<String, HashMap<String, String>>;
 
+/// The facts about a destination that affect how a mirror treats it.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Destination {
     /// Where the files end up, if that is on this machine.
     pub local_folder: Option<PathBuf>,
     /// The name of a `crypt` remote whose key can be guessed.
     pub weak_remote: Option<String>,
+    /// Whether the innermost remote is an SFTP server.
     pub is_sftp: bool,
 }
 
 impl Destination {
+    /// Follows `to`, a `REMOTE:PATH` or a local path, to the place where the files are stored.
     pub fn of(to: &str, remotes: &Remotes) -> Destination {
         let mut destination = Destination::default();
         let mut to = to.to_owned();
@@ -29,6 +33,8 @@ impl Destination {
                 destination.local_folder = Some(to.into());
                 break;
             };
+
+            // The parameters of a connection string override the configuration.
             let (name, parameters) = remote.split_once(',').unwrap_or((remote, ""));
             let setting = |key: &str| {
                 parameter(parameters, key).or_else(|| Some(remotes.get(name)?.get(key)?.as_str()))
@@ -37,6 +43,7 @@ impl Destination {
             if setting("type") == Some("crypt") && setting("password").is_some_and(is_weak) {
                 destination.weak_remote = Some(name.into());
             }
+
             to = if setting("type") == Some("local") || name == ":local" {
                 path.into()
             } else if let Some(wrapped) = setting("remote") {
@@ -49,14 +56,16 @@ impl Destination {
     }
 }
 
-/// The name of the remote with its parameters, and the path in it; `None` for a local path.
+/// Splits `REMOTE:PATH` into the remote's name with its parameters, and the path. Returns `None` for a local
+/// path.
 pub fn split_remote(to: &str) -> Option<(&str, &str)> {
     let colon = unquoted(to, ':').find(|at| *at > 0)?;
     let name = to[..colon].split(',').next()?;
     (!name.contains('/')).then(|| (&to[..colon], &to[colon + 1..]))
 }
 
-/// A value from a connection string, such as `remote='away:photos',suffix=none`.
+/// Returns the value of `key` in the parameters of a connection string, such as
+/// `remote='away:photos',suffix=none`.
 fn parameter<'a>(parameters: &'a str, key: &str) -> Option<&'a str> {
     let mut start = 0;
     for end in unquoted(parameters, ',').chain([parameters.len()]) {
@@ -68,7 +77,7 @@ fn parameter<'a>(parameters: &'a str, key: &str) -> Option<&'a str> {
     None
 }
 
-/// The positions of a character outside of quotes.
+/// Returns the byte offsets at which `wanted` occurs outside of quotes.
 fn unquoted(text: &str, wanted: char) -> impl Iterator<Item = usize> {
     let mut quote = None;
     text.char_indices().filter_map(move |(at, letter)| {
@@ -81,12 +90,15 @@ fn unquoted(text: &str, wanted: char) -> impl Iterator<Item = usize> {
     })
 }
 
+/// Appends `path` to a destination, with a slash unless that ends in one or is a bare `REMOTE:`.
 pub fn join(to: &str, path: &str) -> String {
     let is_root = split_remote(to).is_some() && to.ends_with(':');
     if is_root || to.ends_with('/') { format!("{to}{path}") } else { format!("{to}/{path}") }
 }
 
-/// Without `--obscure`, rclone takes a password of 22 or more letters for a stored one, and most of it for the nonce.
+/// Returns whether a stored password decodes to fewer than `PASSWORD_MIN_BYTES`. That can happen to a long
+/// one: without `--obscure`, rclone takes 22 or more letters for the stored form, and most of them for the
+/// nonce.
 fn is_weak(stored_password: &str) -> bool {
     stored_password.len() * 6 / 8 < NONCE_BYTES + PASSWORD_MIN_BYTES
 }

@@ -1,6 +1,7 @@
-//! One `rclone rcd`, which keeps its connection to the remote between requests.
+//! Starts and calls `rclone rcd`, a daemon that keeps its connection to the remote between requests.
 //!
-//! It listens on loopback, accepts only a random password, and ends with this process, however that ends.
+//! The daemon listens on loopback, requires a random password, and exits with this process, even if that is
+//! killed.
 
 use std::{fmt::Display, net::SocketAddr, process::Stdio, time::Duration};
 
@@ -24,14 +25,15 @@ use client::{Error, Kind};
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const USER: &str = "mirror";
-/// Runs its arguments until its stdin is closed, and then ends its own process group.
+/// A shell script that runs its arguments until its stdin is closed, and then terminates its process group.
 const SUPERVISOR: &str = r#""$@" & exec 2>&-; read -r _; kill 0"#;
-/// rclone's own retries would be further logins. A large file may take days. Preallocation would make a part look
-/// complete.
+/// The daemon's arguments. Retries are off, because they would be further logins. Timeouts are long, because
+/// a large file may take days. Preallocation is off, because it would make a partial file look complete.
 const OPTIONS: &str = "rcd --rc-addr=127.0.0.1:0 --rc-serve --rc-server-read-timeout=1000h --rc-server-write-timeout=1000h \
                        --rc-job-expire-duration=1s --low-level-retries=1 --no-check-dest --local-no-preallocate \
                        --stats=0 --log-level=NOTICE";
 
+/// A running `rclone rcd`. Dropping it closes the supervisor's stdin, which stops the daemon.
 pub struct Daemon {
     address: SocketAddr,
     authorization: String,
@@ -39,7 +41,7 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// `rclone` has the common options and the environment.
+    /// Starts a daemon with the program, arguments and environment of `rclone`, and waits until it listens.
     pub async fn start(rclone: &std::process::Command) -> Result<Daemon, Error> {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(daemon_error)?;
@@ -54,11 +56,13 @@ impl Daemon {
         // would reject the option, but ignore the variable.
         command.env("RCLONE_INPLACE", "true");
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
+
         let mut supervisor = command.spawn().map_err(daemon_error)?;
         let log = supervisor.stderr.take().expect("it is piped");
         let address = timeout(START_TIMEOUT, announced_address(log)).await.map_err(daemon_error)??;
 
-        // Without the password, every user of this machine could read the copy.
+        // Check that a request without the password is refused. Otherwise every user of this machine could
+        // read the copy.
         let mut daemon = Daemon { address, authorization: String::new(), _supervisor: supervisor };
         if daemon.request(Method::POST, "/rc/noop", "{}".into()).await?.status() != StatusCode::UNAUTHORIZED {
             return Err(daemon_error("it ignores RCLONE_RC_PASS; install another version"));
@@ -67,9 +71,10 @@ impl Daemon {
         Ok(daemon)
     }
 
-    /// The inner error is rclone's message.
+    /// Calls an operation of rclone's remote control API. The outer error means that the daemon is unusable,
+    /// and the inner one is rclone's message about this operation.
     pub async fn call(&self, operation: &str, mut parameters: Value) -> Result<Result<Value, String>, Error> {
-        // Otherwise rclone keeps separate statistics for each call.
+        // Without a common group, rclone keeps separate statistics for each call.
         parameters["_group"] = USER.into();
         let response = self.request(Method::POST, &format!("/{operation}"), parameters.to_string()).await?;
         match body_of(response).await? {
@@ -78,7 +83,7 @@ impl Daemon {
         }
     }
 
-    /// Starts to download a file.
+    /// Starts to download the file `name` below the remote path `root`. The errors are as for `call`.
     pub async fn open(&self, root: &str, name: &str) -> Result<Result<Incoming, String>, Error> {
         let path = format!("/{}", utf8_percent_encode(&format!("[{root}]/{name}"), NON_ALPHANUMERIC));
         body_of(self.request(Method::GET, &path.replace("%2F", "/"), String::new()).await?).await
@@ -88,6 +93,7 @@ impl Daemon {
         let stream = TcpStream::connect(self.address).await.map_err(daemon_error)?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(daemon_error)?;
         tokio::spawn(connection);
+
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -116,6 +122,7 @@ async fn announced_address(log: ChildStderr) -> Result<SocketAddr, Error> {
     Err(daemon_error(clean(&last_line)))
 }
 
+/// Returns the body of a successful response, or else rclone's message as the inner error.
 async fn body_of(response: Response<Incoming>) -> Result<Result<Incoming, String>, Error> {
     let status = response.status();
     if status.is_success() {

@@ -1,4 +1,5 @@
-//! A destination on this machine. rclone would create it on the card while its disk is not mounted.
+//! Checks that the disk of a destination on this machine is mounted. Otherwise rclone would create the folder
+//! on the board's SD card.
 
 use std::{
     fs,
@@ -10,9 +11,11 @@ use std::{
 use crate::files::mounts;
 use client::{Error, Kind};
 
+/// A destination folder on this machine.
 pub struct LocalDisk {
     folder: PathBuf,
-    /// The [depth](mounts::depth) of the deepest mount point on which the folder has been.
+    /// The [depth](mounts::depth) of the deepest mount point on which `check` has seen the folder. A smaller
+    /// depth later means that this disk was unmounted.
     deepest_mount: AtomicUsize,
 }
 
@@ -21,9 +24,11 @@ impl LocalDisk {
         LocalDisk { folder, deepest_mount: AtomicUsize::new(0) }
     }
 
-    /// Fails if the disk is certainly missing: /etc/fstab lists it, or it was mounted earlier.
+    /// Fails if the disk is certainly missing: it is not mounted, although `/etc/fstab` lists it or an
+    /// earlier check saw it.
     pub fn check(&self) -> Result<(), Error> {
         mounts::check_listed(&self.folder)?;
+
         let folder = mounts::resolve(&self.folder);
         let depth =
             folder.ancestors().find_map(|path| mounts::depth(path, fs::metadata(path).ok()?.dev()).ok());
@@ -34,7 +39,8 @@ impl LocalDisk {
         Ok(())
     }
 
-    /// Where no marker vouches for the disk, this also fails if it is probably missing.
+    /// Fails if the disk is probably missing, or if the folder does not exist. This check is for a
+    /// destination without the mirror's marker file, which would show that the right disk is there.
     pub fn check_without_marker(&self) -> Result<(), Error> {
         if mounts::MountTable::read().lacks_unlisted_disk(&mounts::resolve(&self.folder)) {
             return Err(self.unmounted_error("mount it"));
@@ -47,7 +53,8 @@ impl LocalDisk {
         Ok(())
     }
 
-    /// Without the owner's word, it also fails for what looks like a bare mount point.
+    /// Like `check_without_marker`, but also fails for an empty folder that looks like a bare mount point.
+    /// This check is for a destination that the owner has not confirmed.
     pub fn check_unattended(&self) -> Result<(), Error> {
         self.check_without_marker()?;
         let is_empty = fs::read_dir(&self.folder).is_ok_and(|mut entries| entries.next().is_none());
@@ -59,12 +66,13 @@ impl LocalDisk {
         Ok(())
     }
 
-    /// Syncs only this disk, to spare the card.
+    /// Syncs only the file system of this folder, to spare the SD card.
     pub fn sync(&self) -> Result<(), Error> {
-        // `crypt` may have given the last folders other names.
+        // The folder may not exist under this path, because `crypt` can encrypt its last names.
         let nearest_folder =
             mounts::resolve(&self.folder).ancestors().find_map(|path| fs::File::open(path).ok());
         let Some(folder) = nearest_folder else { return Ok(()) };
+
         rustix::fs::syncfs(&folder).map_err(|error| {
             Error::file(format!("cannot sync the disk of {}", self.folder.display()), error.into())
         })?;

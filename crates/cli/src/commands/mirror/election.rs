@@ -1,8 +1,12 @@
-//! Every board runs `mirror`, and the one that holds its lock works.
+//! Elects a mirror's worker: every board runs `mirror`, and the one that holds the lock sends the files.
 //!
-//! Processes that find the copy queue for the lock. A stray one takes it only if nobody is queuing, and offers it to the
-//! queue again and again. No outage of the remote or the cluster ends a mirror that has started. It exits if another
-//! cluster has taken the place of its own, or if its keys are in no bucket.
+//! Processes that find the mirror's copy, which a *marker* file identifies, queue for the lock. One that sees
+//! another copy is *stray*. It takes the lock only if nobody is queuing, and regularly offers it to the
+//! queue.
+//!
+//! No outage of the remote or the cluster ends a mirror that has started. It exits with an error if the
+//! cluster denies it permission, if another cluster has taken the place of its own, or if its keys are in no
+//! bucket.
 
 use std::{cell::RefCell, pin::Pin, time::Duration};
 
@@ -32,33 +36,38 @@ use crate::{
 };
 use client::{Answer, Error, Kind, Lock, LockQueue};
 
-/// Another board takes over after this time, and after an election if the leader was lost too.
+/// The lease of the lock. Another board takes over after this time, plus a Raft election if the leader was
+/// lost too.
 const LEASE: Duration = Duration::from_secs(20);
 const LOCK_WAIT: Duration = Duration::from_secs(50);
 /// How often a stray process looks for the marker, and for a board that finds it.
 const STRAY_PERIOD: Duration = Duration::from_secs(30);
 const BUCKET_POLL_PERIOD: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// After failing for so long, the pause grows by the longer one.
+/// Once attempts have failed for this long, `LONG_RETRY_PAUSE` is added to each pause.
 const LONG_FAILURE: Duration = Duration::from_secs(600);
 const LONG_RETRY_PAUSE: Duration = Duration::from_secs(60);
-/// The time that rclone gets to finish at a stop, because it may leave half a file.
+/// The time that rclone gets to finish at a stop, because killing it may leave half a file.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-/// With `STOP_TIMEOUT`, this stays below the unit's `TimeoutStopSec` when the cluster is down.
+/// How long releasing the lock may take. Together with `STOP_TIMEOUT`, this stays below the systemd unit's
+/// `TimeoutStopSec`, even when the cluster is down.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Registers the mirror, and runs it until the process is told to stop.
 pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let (prefix, to) = args.prefix.zip(args.to).expect("clap requires them");
     // A shell leaves the carriage returns of a file from Windows in its variables.
     let prefix = prefix.0.strip_suffix(b"\r").unwrap_or(&prefix.0).to_vec();
     let to = to.strip_suffix('\r').unwrap_or(&to).to_owned();
     let mirror = settings_of(as_folder(prefix), &to, args.name, args.alert_after);
+
     let rclone = Rclone::find(to, args.bwlimit, None, console).await?;
     let client = with_transfer_timeout(connect(settings).await?);
     let remote = Remote::new(&rclone);
     let audit = Audit { client: &client, remote: &remote, settings: &mirror };
     let candidate = Candidate { audit, console, last_error: RefCell::default() };
-    // Before the remote is tried, so that a mirror that never works has an alert too.
+
+    // Register before the remote is tried, so that a mirror that never works has an alert too.
     let is_registered = candidate.register().await?;
     console.message(&format!(
         "the mirror {} copies {} to {}",
@@ -72,6 +81,7 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
     } else if lacks_expected_files(&client, &mirror.prefix).await? {
         console.warn(&format!("rusty-kv: warning: no file is in {} yet", escape(&mirror.prefix)));
     }
+
     candidate.run().await.map(|()| Exit::Done)
 }
 
@@ -80,11 +90,13 @@ type StopSignal = Pin<Box<dyn Future<Output = Result<(), Error>>>>;
 
 /// Why a process has given the lock back without an error.
 enum ReleaseReason {
+    /// The process was told to stop.
     Stopped,
-    /// It was stray, and it or another one finds the marker now.
+    /// The process was stray, and now either it or another process finds the marker.
     MarkerFound,
 }
 
+/// This process as a contender for the mirror's lock.
 struct Candidate<'a> {
     audit: Audit<'a>,
     console: &'a Console,
@@ -93,6 +105,7 @@ struct Candidate<'a> {
 }
 
 impl<'a> Candidate<'a> {
+    /// Takes the lock and works, again and again, until a stop signal or a permanent error.
     async fn run(&self) -> Result<(), Error> {
         let mut stop: StopSignal = Box::pin(interrupted());
         let mut failing_since = None;
@@ -107,7 +120,9 @@ impl<'a> Candidate<'a> {
                 Ok((lock, is_stray)) => Box::pin(self.work_and_release(lock, is_stray, &mut stop)).await,
                 Err(error) => Err(error),
             };
-            // A remote that passes the checks may still fail each transfer.
+
+            // Only working for a while ends a series of failures, because a remote that passes the checks may
+            // still fail each transfer.
             if elected_at.elapsed() > LONG_RETRY_PAUSE {
                 failing_since = None;
             }
@@ -127,6 +142,7 @@ impl<'a> Candidate<'a> {
         }
     }
 
+    /// Prints an error, unless it repeats the previous one.
     fn report(&self, error: &Error) {
         if self.last_error.replace(error.message.clone()) != error.message {
             self.console.fail(error);
@@ -134,7 +150,8 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Returns false while the mirror waits for its bucket.
+    /// Registers this board's settings for the mirror in the cluster. Returns false, without registering, if
+    /// the bucket does not exist yet.
     async fn register(&self) -> Result<bool, Error> {
         let Audit { client, settings, .. } = self.audit;
         if is_awaited(client, &settings.prefix).await? {
@@ -144,12 +161,14 @@ impl<'a> Candidate<'a> {
         Ok(true)
     }
 
-    /// Returns the lock, and whether this process is stray.
+    /// Waits for the lock, and checks the remote regularly meanwhile. Returns the lock, and whether this
+    /// process is stray.
     async fn elect(&self) -> Result<(Box<Lock>, bool), Error> {
         let Audit { client, settings, .. } = self.audit;
         if record::fetch(client, &settings.name).await?.is_none() {
             self.register().await?;
         }
+
         let mut queue = self.queue()?;
         loop {
             if self.check_stray().await? {
@@ -160,6 +179,7 @@ impl<'a> Candidate<'a> {
                 sleep(STRAY_PERIOD).await;
                 continue;
             }
+
             let checked_at = Instant::now();
             while checked_at.elapsed() < CHECK_PERIOD {
                 if let Answer::Taken(lock) = queue.acquire(LOCK_WAIT).await? {
@@ -177,6 +197,7 @@ impl<'a> Candidate<'a> {
         )
     }
 
+    /// Checks the remote, records the finding in the cluster, and returns whether this process is stray.
     /// Fails if a stray process would write below a bare mount point.
     async fn check_stray(&self) -> Result<bool, Error> {
         if Box::pin(self.audit.check_as_spare()).await? != CopyIdentity::Other {
@@ -203,6 +224,8 @@ impl<'a> Candidate<'a> {
         outcome
     }
 
+    /// Sends files until a stop signal, an error, or the end of `hold`. `lock` is left as `None` if `hold`
+    /// has released it and not got it back.
     async fn work(
         &self,
         lock: &mut Option<Box<Lock>>,
@@ -215,24 +238,29 @@ impl<'a> Candidate<'a> {
             // Boards are stopped one after the other, so the next one is often just taking over.
             stopped = &mut *stop => return stopped.map(|()| ReleaseReason::Stopped),
         };
+
         if is_stray {
             self.console.message("this process sends new files anyway, until a board finds the copy");
         } else {
             self.console.message("this process sends the files now");
             self.last_error.take();
         }
+
         let mut work = Box::pin(worker.run());
         let reason = tokio::select! {
             outcome = &mut work => return outcome.map(|()| ReleaseReason::Stopped),
             held = self.hold(lock, is_stray) => held.map(|()| ReleaseReason::MarkerFound)?,
             _ = stop => ReleaseReason::Stopped,
         };
+
+        // Let the current transfers finish, and save the position.
         worker.stop();
         let _sent_again_otherwise =
             timeout(STOP_TIMEOUT, async { work.await.and(worker.save().await) }).await;
         Ok(reason)
     }
 
+    /// Waits for the bucket, checks the copy unless this process is stray, and creates the worker.
     async fn take_over(&self, is_stray: bool) -> Result<MirrorWorker<'a>, Error> {
         while !self.register().await? {
             sleep(BUCKET_POLL_PERIOD).await;
@@ -243,7 +271,8 @@ impl<'a> Candidate<'a> {
         Ok(MirrorWorker::new(self.audit, self.audit.stored().await?, is_stray, self.console))
     }
 
-    /// Keeps the lock. For a stray process, this returns once it or another one finds the marker.
+    /// Holds the lock, and fails when its lease is about to expire. Returns `Ok` only for a stray process,
+    /// once it or another process finds the marker.
     async fn hold(&self, lock: &mut Option<Box<Lock>>, is_stray: bool) -> Result<(), Error> {
         loop {
             let is_still_stray = tokio::select! {
@@ -254,6 +283,7 @@ impl<'a> Candidate<'a> {
                 return Ok(());
             }
             let Some(offered) = lock.take() else { return Ok(()) };
+            // Offer the lock to the queue. Stray processes do not wait there.
             offered.release().await?;
             let Answer::Taken(new_lock) = self.queue()?.acquire(Duration::ZERO).await? else { return Ok(()) };
             *lock = Some(new_lock);
@@ -261,6 +291,7 @@ impl<'a> Candidate<'a> {
     }
 }
 
+/// Waits until the lease is about to expire, and returns the error for that. Without a lock, returns at once.
 async fn expiry(lock: Option<&Lock>) -> Error {
     if let Some(lock) = lock {
         lock.expiring().await;
@@ -268,25 +299,33 @@ async fn expiry(lock: Option<&Lock>) -> Error {
     Error::new(Kind::NotExecuted, "the cluster has not renewed the lock", "")
 }
 
+/// Returns the pause before the next attempt. It is longer after a refused connection, to outlast a
+/// firewall's rate limit.
 fn retry_pause(error: &Error, failing_for: Duration) -> Duration {
     let pause = if failing_for > LONG_FAILURE { LONG_RETRY_PAUSE } else { Duration::ZERO };
     pause + if is_refused(error) { refused_pause() } else { RETRY_PAUSE }
 }
 
+/// Hashes a mirror's prefix and destination. Boards compare their settings by this hash, because the
+/// destination may contain secrets.
 pub fn fingerprint_of(prefix: &[u8], to: &str) -> u64 {
     let hash = blake3::Hasher::new().update(prefix).update(b"\0").update(to.as_bytes()).finalize();
     u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash is longer"))
 }
 
+/// Builds the settings that the cluster stores, without the secrets in `to`. The default name is made from
+/// the bucket and the fingerprint.
 fn settings_of(prefix: Vec<u8>, to: &str, name: Option<String>, alert_after: Duration) -> MirrorSettings {
     let fingerprint = fingerprint_of(&prefix, to);
     let bucket =
         prefix.iter().take_while(|byte| byte.is_ascii_alphanumeric()).take(32).map(|byte| char::from(*byte));
+
     // A connection string has its parameters, and so its secrets, after a comma.
     let remote = match to.split_once(',') {
         Some((backend, rest)) if rest.contains(':') && !backend.contains('/') => format!("{backend},..."),
         _ => to.into(),
     };
+
     MirrorSettings {
         name: name.unwrap_or_else(|| {
             format!("{}-{}", bucket.collect::<String>(), hex::encode(&fingerprint.to_be_bytes()[..3]))

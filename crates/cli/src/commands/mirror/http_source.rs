@@ -1,7 +1,7 @@
-//! Lets rclone read one large file over HTTP, on loopback and under a secret path. From a pipe, rclone would neither keep
-//! the file's time nor look whether its name is taken.
+//! Lets rclone read one large file over HTTP, on loopback and under a secret path. From a pipe, rclone would
+//! neither keep the file's time nor check whether its name is taken.
 //!
-//! The last byte is held back until the file is verified, so a wrong one is never complete.
+//! The last byte is held back until the file is verified, so rclone never receives a wrong file completely.
 
 use std::{io, time::Duration};
 
@@ -20,7 +20,8 @@ const REQUEST_MAX_BYTES: u64 = 16 << 10;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// `read` gets the URL of a folder in which every name is this file.
+/// Serves `file` while `read` runs, and returns the result of `read`. That gets the URL of a folder in which
+/// every name leads to this file.
 pub async fn serve(
     client: &Client,
     file: &WrittenFile,
@@ -32,6 +33,7 @@ pub async fn serve(
     let path = format!("/{}/", hex::encode(secret));
     let listener = TcpListener::bind("127.0.0.1:0").await.map_err(serve_error)?;
     let url = format!("http://{}{path}", listener.local_addr().map_err(serve_error)?);
+
     let modified = client.modified(&file.key).await?.unwrap_or_else(|| {
         std::time::UNIX_EPOCH + Duration::from_millis(file.written.unwrap_or_default().ms)
     });
@@ -40,6 +42,7 @@ pub async fn serve(
         "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nlast-modified: {date}\r\nconnection: close\r\n\r\n",
         file.size
     );
+
     let respond_to_all = async {
         loop {
             let (connection, _) = listener.accept().await?;
@@ -52,6 +55,8 @@ pub async fn serve(
     }
 }
 
+/// Answers one request with `head`, followed for a GET by the file, which must not be empty. Closes the
+/// connection without a response if the request is outside the secret `path`, or asks for a range.
 async fn respond(
     client: &Client,
     file: &WrittenFile,
@@ -65,14 +70,16 @@ async fn respond(
         && timeout(REQUEST_TIMEOUT, reader.read_line(&mut request)).await?? > 0
     {}
     let (method, target) = request.split_once(' ').unwrap_or_default();
-    // After an error, rclone asks for the rest of the file, and would take its beginning for that.
+    // After an error, rclone asks for the remaining range, and would mistake the file's beginning for it.
     if !target.starts_with(path) || request.to_ascii_lowercase().contains("\nrange:") {
         return Ok(());
     }
+
     connection.write_all(head.as_bytes()).await?;
     if method != "GET" {
         return Ok(());
     }
+
     let (writer, mut reader) = duplex(BUFFER_BYTES);
     let download = async {
         let result = client.download(&file.key, &mut Sink::stream("rclone", writer), &mut |_, _| {}).await;
@@ -82,7 +89,7 @@ async fn respond(
     let all_but_last = async {
         copy(&mut (&mut reader).take(file.size - 1), &mut connection).await?;
         let last = reader.read_u8().await?;
-        // The key may have a larger value by now.
+        // Drain the pipe so that the download can finish: the key may have a larger value by now.
         copy(&mut reader, &mut tokio::io::sink()).await.map(|_| last)
     };
     let ((), last) = tokio::try_join!(download, all_but_last)?;

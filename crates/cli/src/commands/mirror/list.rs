@@ -1,4 +1,4 @@
-//! `mirror list`.
+//! `mirror list`: shows which board runs each mirror, how far behind it is, and when it was verified.
 
 use proto::v1::{Mirror, MirrorSettings};
 use serde_json::json;
@@ -27,6 +27,7 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
         let MirrorSettings { name, prefix, remote, .. } = settings.unwrap_or_default();
         let worker = Some(worker).filter(|worker| !worker.is_empty());
         let verified = proof.as_ref().and_then(verified_ms);
+
         let mut object = json!({"name": name, "to": remote, "behind_s": behind_s, "missed": missed});
         if let Some(worker) = &worker {
             object["worker"] = json!(worker);
@@ -45,6 +46,7 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
                  `sudo rusty-kv mirror check {name} --send`"
             ));
         }
+
         console.json(&json_output::with("prefix", &prefix, object))?;
         rows.push([
             clean(&name),
@@ -56,6 +58,7 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
             verified.map_or("unverified".into(), |ms| format!("{} ago", age(now_ms().saturating_sub(ms)))),
         ]);
     }
+
     if rows.is_empty() {
         console.message("there is no mirror; `rusty-kv mirror --help` shows how to start one");
     } else if !console.is_json() {
@@ -67,7 +70,7 @@ pub async fn run(client: &Client, console: &Console) -> Result<Exit, Error> {
     Ok(Exit::Done)
 }
 
-/// A sentence that names the mirror's prefix, if that has never matched a file.
+/// Returns a warning if the mirror's prefix has never matched a file, although files are expected there.
 pub async fn unmatched_prefix(client: &Client, mirror: &Mirror) -> Result<Option<String>, Error> {
     let (Some(settings), Some(proof)) = (&mirror.settings, &mirror.proof) else { return Ok(None) };
     if proof.has_matched || mirror.missed > 0 || !lacks_expected_files(client, &settings.prefix).await? {
