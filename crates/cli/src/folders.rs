@@ -7,12 +7,12 @@ use proto::v1::{Bucket, BucketTrash};
 use tokio::time::timeout;
 pub use transfer::bucket_rules::buckets;
 
-/// Keys per request of a listing by levels. No more than this are read of a folder that is shown as one line.
+/// The number of keys per request of a `DepthListing`. It limits the keys read from a folder that is skipped.
 const BATCH_KEYS: u64 = 200;
-/// Longest wait for the buckets when the work is done, and they only improve a message.
+/// The longest wait for a list of buckets or trashes that only improves a message.
 const HINT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// With a slash at its end, so that the names of files can follow.
+/// Appends a slash to the prefix, unless it has one or is empty, so that file names can follow.
 pub fn as_folder(mut prefix: Vec<u8>) -> Vec<u8> {
     if !prefix.is_empty() && !prefix.ends_with(b"/") {
         prefix.push(b'/');
@@ -20,12 +20,12 @@ pub fn as_folder(mut prefix: Vec<u8>) -> Vec<u8> {
     prefix
 }
 
-/// `None` if the cluster does not answer soon.
+/// Fetches the buckets for use in a message; `None` if that fails or takes too long.
 pub async fn buckets_for_hint(client: &Client) -> Option<Vec<Bucket>> {
     timeout(HINT_TIMEOUT, buckets(client)).await.ok()?.ok()
 }
 
-/// Empty if the cluster does not answer soon.
+/// Fetches the buckets' trashes for use in a message; empty if that fails or takes too long.
 pub async fn trashes_for_hint(client: &Client) -> Vec<BucketTrash> {
     timeout(HINT_TIMEOUT, client.list_trashes()).await.ok().and_then(Result::ok).unwrap_or_default()
 }
@@ -36,7 +36,7 @@ pub fn bucket_of<'a>(buckets: &'a [Bucket], key: &[u8]) -> Option<&'a Bucket> {
         .find(|bucket| key.strip_prefix(bucket.name.as_bytes()).is_some_and(|rest| rest.starts_with(b"/")))
 }
 
-/// `name/` if there are keys below it. Never the empty prefix, which would mean every key.
+/// Returns `name/` if there are keys below it. Never returns the empty prefix, which would mean every key.
 pub async fn folder_named(client: &Client, name: &[u8]) -> Result<Option<Vec<u8>>, Error> {
     if name.is_empty() {
         return Ok(None);
@@ -69,7 +69,8 @@ pub enum TreeEntry {
     Folder(Vec<u8>),
 }
 
-/// A listing in byte order, in which each folder at a given depth is one entry. It skips over such folders.
+/// A listing in byte order, in which each folder at a given depth is one entry. The keys in these folders are
+/// skipped.
 pub struct DepthListing<'a> {
     client: &'a Client,
     prefix: &'a [u8],
@@ -81,15 +82,17 @@ pub struct DepthListing<'a> {
 }
 
 impl<'a> DepthListing<'a> {
-    /// `depth` is at least 1. `after` is a key or a folder, or empty.
+    /// Lists `depth` levels below `prefix`, at least 1. Starts behind the key or folder `after`, or at the
+    /// beginning if that is empty.
     pub fn new(client: &'a Client, prefix: &'a [u8], depth: usize, after: &[u8]) -> DepthListing<'a> {
         DepthListing { client, prefix, depth, last_folder: after.to_vec(), after: after.to_vec() }
     }
 
-    /// The next entries, which may be none; `None` at the end.
+    /// Returns the next entries, or `None` at the end. An empty page is not the end.
     pub async fn next_page(&mut self) -> Result<Option<Vec<TreeEntry>>, Error> {
         let mut listing = self.client.list(self.prefix, &self.after, Some(BATCH_KEYS));
         let Some(page) = listing.next_page().await? else { return Ok(None) };
+
         let mut entries = Vec::new();
         for item in page {
             self.after = item.key.to_vec();
@@ -98,7 +101,9 @@ impl<'a> DepthListing<'a> {
                 entries.push(TreeEntry::Key(item));
                 continue;
             };
-            // Only keys that go on with this byte, which is not UTF-8, can come later in the folder.
+
+            // Skip to the end of the folder. Only keys that continue with 0xff, which is not UTF-8, come
+            // later in it.
             self.after = [&folder[..], b"\xff"].concat().max(item.key.to_vec());
             if folder > self.last_folder {
                 self.last_folder.clone_from(&folder);

@@ -1,4 +1,4 @@
-//! Termination signals.
+//! Waits for termination signals, and cancels work when one arrives.
 
 use std::{fs, future::pending};
 
@@ -17,7 +17,8 @@ pub async fn interrupted() -> Result<(), Error> {
     Ok(())
 }
 
-/// Also waits for SIGHUP, which a closed terminal or SSH session sends, unless `nohup` has it ignored.
+/// Waits for SIGINT, SIGTERM or SIGHUP, which a closed terminal or SSH session sends. Under `nohup`, SIGHUP
+/// stays ignored.
 pub async fn interrupted_or_hung_up() -> Result<(), Error> {
     let hung_up = async {
         if is_ignored(Signal::HUP) {
@@ -29,7 +30,7 @@ pub async fn interrupted_or_hung_up() -> Result<(), Error> {
     unless_interrupted(hung_up).await?.unwrap_or(Ok(()))
 }
 
-/// The result of some work; `None` if it was interrupted.
+/// Runs `work` to its end, or drops it and returns `None` if SIGINT or SIGTERM arrives first.
 pub async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Result<Option<T>, Error> {
     tokio::select! {
         output = work => Ok(Some(output)),
@@ -37,11 +38,13 @@ pub async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Result<Opti
     }
 }
 
-/// Whether this program was started with the signal ignored. Listening for it would end that.
+/// Returns whether this process ignores the signal, as under `nohup`. Ask before listening for the signal,
+/// because a handler replaces that setting.
 pub fn is_ignored(signal: Signal) -> bool {
     is_ignored_in(&fs::read_to_string("/proc/self/status").unwrap_or_default(), signal)
 }
 
+/// Looks up the signal in `status`, the text of `/proc/self/status`.
 fn is_ignored_in(status: &str, signal: Signal) -> bool {
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);

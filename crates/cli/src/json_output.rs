@@ -78,7 +78,7 @@
 //! | `cluster recover` | one `Recovery`, before anything is done; followed by what `rusty-kvd` prints |
 //!
 //! `result` of a [`Write`] is `done`, `condition_false` (the revisions are those of the unchanged key, and
-//! absent if there is no such key) or `absent` (the key to delete did not exist).
+//! absent if there is no such key), `absent` (the key to delete did not exist) or, from `sync`, `deleted`.
 //!
 //! An error is one line on stderr: `{"error": {"kind", "reason", "message", "next"}}`. `kind` is `absent` (no
 //! such key, exit code 1), `condition_false` (1), `too_old` (1; `begin_after` is the revision to begin at),
@@ -105,7 +105,7 @@ pub use self::{
 };
 use crate::terminal::text::timestamp;
 
-/// `{name: text}` or `{name_b64: base64}`.
+/// Encodes bytes as `{name: text}` if they are valid UTF-8, and otherwise as `{name_b64: base64}`.
 pub fn bytes(name: &str, bytes: &[u8]) -> Map<String, Value> {
     let (name, text) = match str::from_utf8(bytes) {
         Ok(text) => (name.to_string(), text.to_string()),
@@ -114,13 +114,13 @@ pub fn bytes(name: &str, bytes: &[u8]) -> Map<String, Value> {
     Map::from_iter([(name, Value::String(text))])
 }
 
-/// [`bytes()`], and the fields of an object.
+/// Encodes `value` as [`bytes()`] does, and adds `fields`. Panics unless `fields` is an object.
 pub fn with(name: &str, value: &[u8], fields: Value) -> Map<String, Value> {
     let Value::Object(fields) = fields else { unreachable!("only objects have fields") };
     bytes(name, value).into_iter().chain(fields).collect()
 }
 
-/// `None` unless the time is certain.
+/// Formats a time as a date in UTC; `None` unless the time comes from a synchronized clock.
 pub fn date(time: Option<&v1::WallTime>) -> Option<String> {
     time.filter(|time| time.certain).map(|time| timestamp(time.ms))
 }

@@ -3,18 +3,40 @@
 //! stdout carries data only; messages, progress and warnings go to stderr. Retries and outcomes are decided
 //! by the client library, not here.
 //!
-//! - `commands`: each command's arguments, JSON and code; `args`: the arguments that several commands share;
-//! - `settings`: the global options, and what the environment and the user's file add to them;
-//! - `connect`: finds the cluster; `survey`: asks all its nodes; `local_node`: the node on this machine;
-//! - `operands`: which key, node or token an argument refers to;
-//! - `files`: bulk transfers between folders and the cluster;
-//! - `membership`: the progress of a membership change;
-//! - `folders`: keys seen as a tree of folders; `first_boot`: the `user-data` file for a blank card;
-//! - `undo`: what a command has replaced or deleted, and how to get it back;
-//! - `bucket_hint`: what a command says after it has stored pictures outside a bucket, or under a deletion rule;
-//! - `alerts`: the list that `alerts`, `status` and `doctor` show; `shown_address`: which address a table shows;
-//! - `lost_blobs`: blobs without an intact copy; `encoding`: text files as editors save them;
-//! - `terminal`: all output and prompts; `json_output`: the rules of `-o json`, and the objects that commands share.
+//! From the command line to the exit code:
+//!
+//! - `commands`: each command's arguments, JSON and code.
+//! - `args`: the arguments that several commands share.
+//! - `settings`: the global options, merged with the environment and the user's file.
+//! - `operands`: resolves arguments to keys, nodes and tokens.
+//! - `encoding`: decodes text files as editors save them.
+//! - `interrupt`, `shutdown`, `exit`: termination signals, stopping the runtime, and exit codes.
+//!
+//! The cluster:
+//!
+//! - `connect`: finds the cluster.
+//! - `survey`: asks all nodes for their status.
+//! - `local_node`: the node on this machine.
+//! - `membership`: the progress of a membership change.
+//! - `first_boot`: the cloud-init file for a blank board.
+//!
+//! Keys and files:
+//!
+//! - `files`: bulk transfers between folders and the cluster.
+//! - `exclude`: the patterns of `--exclude`.
+//! - `folders`: keys seen as a tree of folders.
+//! - `eviction_guard`: keeps a bulk move or restore from evicting pictures in an older cluster.
+//! - `lost_blobs`: downloads of blobs that may have no intact copy.
+//!
+//! Output:
+//!
+//! - `terminal`: messages, progress bars and prompts.
+//! - `json_output`: the rules of `-o json`, and the objects that commands share.
+//! - `undo`: tells the user how to get back replaced or deleted keys.
+//! - `bucket_hint`: warns of pictures stored outside a bucket, or under a deletion rule.
+//! - `alerts`, `disk_space`, `failover`: the texts about alerts, nearly full disks, and the shared address.
+//! - `shown_address`: chooses the address that a table shows for a member.
+//! - `manual`: writes the manual pages and shell completions.
 
 mod alerts;
 mod args;
@@ -60,6 +82,8 @@ use terminal::console::Console;
 /// Runs the command line `argv` (with the program's name first) and returns the exit code.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     let argv: Vec<OsString> = argv.into_iter().collect();
+
+    // Two internal modes bypass the argument parser and the settings.
     if let [_, flag, name] = &argv[..]
         && flag == lock::watchdog::FLAG
     {
@@ -73,11 +97,14 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
         let error = Error::file("cannot write the manual", error);
         return Console::new(Default::default(), false).fail(&error).code();
     }
+
     env_logger::Builder::new().filter_level(log::LevelFilter::Off).parse_default_env().init();
     let args = match parsing::parse(argv) {
         Ok(args) => args,
         Err(exit) => return exit.code(),
     };
+
+    // This comes before the settings, which depend on whether a socket is named.
     if let Verb::Doctor(Doctor { socket: Some(path) }) = &args.verb {
         socket::name(path.clone());
     }
@@ -88,11 +115,14 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
         }
     };
     let console = Console::new(settings.output, settings.quiet);
+
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => return console.fail(&Error::file("cannot start threads", error)).code(),
     };
+
+    // A signal cancels the command, unless the command handles signals itself.
     let ends_itself = ends_itself(&args.verb);
     let is_read = matches!(args.verb, Verb::Get(_) | Verb::Download(_) | Verb::List(_) | Verb::Backup(_));
     let explain = |error| suggest_stale_read(explain_stopped_node(error, &settings), is_read);
@@ -107,12 +137,13 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
             },
         }
     });
+
     shutdown::shut_down(runtime);
     exit.code()
 }
 
-/// On a board, root gets access through the board's node. While that node is stopped, the other nodes ask for
-/// a login, which is not the real problem.
+/// Rewords a permission error whose real cause is that this board's node is stopped. Root gets access through
+/// that node, so without it the other nodes ask for a login.
 fn explain_stopped_node(error: Error, settings: &Settings) -> Error {
     let has_logged_in = || Logins::of_user().is_some_and(|logins| !logins.load().is_empty());
     let is_unauthenticated =
@@ -120,11 +151,13 @@ fn explain_stopped_node(error: Error, settings: &Settings) -> Error {
     if !is_unauthenticated || !socket::is_missing_service() {
         return error;
     }
+
     let message =
         format!("the node of this board is stopped, and root logs in through it ({})", error.message);
     Error { message, next: socket::START.into(), ..error }
 }
 
+/// Adds the advice to use `--stale` to the error of a read that found no leader.
 fn suggest_stale_read(error: Error, is_read: bool) -> Error {
     if !is_read || error.reason != Reason::NoLeader {
         return error;

@@ -14,13 +14,13 @@ use crate::{
 };
 use client::{Client, Error, Kind, Meta, Progress, Sink, view::ClusterView};
 
-/// What to do about a lost blob if no board is off.
+/// The advice about a lost blob if all boards answer.
 pub const NEXT: &str = "upload it again, restore it from a backup (`rusty-kv restore DIR`), or delete it, also from the \
                         trash (`rusty-kv trash empty KEY`)";
 /// How long to wait for the first byte before the boards are asked whether they have lost the blob.
 const FIRST_BYTE_WAIT: Duration = Duration::from_secs(2);
 
-/// `2 files have no intact copy`.
+/// Describes a number of lost blobs, as in `2 files have no intact copy`.
 pub fn counted(blobs: usize) -> String {
     match blobs {
         1 => "1 file has no intact copy".into(),
@@ -28,9 +28,10 @@ pub fn counted(blobs: usize) -> String {
     }
 }
 
-/// Writes a key's value to `sink`, as [`Client::download`] does, which goes on trying for as long as a board
-/// may come back with the blob. Fails early if all boards are up and have lost it. `notify` reports which
-/// boards it waits for.
+/// Writes a key's value to `sink`, but fails early if all boards are up and have lost the blob.
+///
+/// Otherwise it behaves as [`Client::download`], which keeps trying because a board may come back with the
+/// blob. `notify` tells the user which boards the download waits for.
 pub async fn download(
     client: &Client,
     key: &[u8],
@@ -47,6 +48,7 @@ pub async fn download(
         result = client.download(key, sink, &mut on_progress) => result,
         () = wait_until_lost(client, key, &has_begun, notify) => return Err(no_copy_error(&[])),
     };
+
     match result {
         Err(error) if error.reason == Reason::BlobMissing => match fetch_view(client).await {
             Some(view) => Err(no_copy_error(&silent_members(&view))),
@@ -56,7 +58,8 @@ pub async fn download(
     }
 }
 
-/// Returns when it is certain that the value will not come.
+/// Returns once all boards answer and the key's blob is reported lost. Asks them only while no byte has
+/// arrived, and calls `notify` at most once.
 async fn wait_until_lost(
     client: &Client,
     key: &[u8],
@@ -69,6 +72,7 @@ async fn wait_until_lost(
         if has_begun.load(Ordering::Relaxed) {
             continue;
         }
+
         let Some(view) = fetch_view(client).await else {
             if !std::mem::replace(&mut is_reported, true) {
                 notify("no node answers yet; waiting for one");
@@ -79,6 +83,7 @@ async fn wait_until_lost(
         if silent.is_empty() && view.lost.iter().any(|lost| lost.keys.iter().any(|lost| lost == key)) {
             return;
         }
+
         // The first byte may have come while the boards were asked.
         if !silent.is_empty() && !is_reported && !has_begun.load(Ordering::Relaxed) {
             is_reported = true;
@@ -92,12 +97,13 @@ async fn wait_until_lost(
     }
 }
 
+/// Surveys the cluster; `None` if no answer lists any members.
 async fn fetch_view(client: &Client) -> Option<ClusterView> {
     let survey = survey_all(client, SURVEY_TIMEOUT).await.ok()?;
     Some(ClusterView::of(&survey)).filter(|view| !view.members.is_empty())
 }
 
-/// `silent`: the boards that do not answer.
+/// Builds the error for a blob without a reachable copy. `silent` names the boards that do not answer.
 fn no_copy_error(silent: &[&str]) -> Error {
     let (message, next) = match silent {
         [] => ("no board has an intact copy of this file", NEXT.into()),

@@ -1,4 +1,4 @@
-//! Whether a membership change has reached its goal. Pure.
+//! Decides whether a membership change has reached its goal, and describes its progress. Pure.
 //!
 //! Only a leader that answers is believed: its list is the current configuration, while the lists of other
 //! nodes may be old.
@@ -7,17 +7,16 @@ use crate::terminal::{program::program, text::clean};
 use client::view::{ClusterView, Intent, MemberView, Standing, predecessor, short_id};
 use rules::cli_values::{unfit_disk_finding, unfit_disk_message};
 
-/// The intended membership.
+/// The intended result of a membership change. The numbers are node ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MembershipGoal {
     /// The node is a member, which receives all data.
     Member(u64),
+    /// The node is a voter, and the joint phase is over.
     Voter(u64),
     /// `new` is a voter, and `old` is not a member.
-    Replaced {
-        old: u64,
-        new: u64,
-    },
+    Replaced { old: u64, new: u64 },
+    /// The node is not a member.
     Gone(u64),
 }
 
@@ -25,7 +24,7 @@ pub enum MembershipGoal {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeProgress {
     Done,
-    /// The change is in progress; the text is for the user.
+    /// The change is in progress, or no leader answers. The text is for the user.
     Running(String),
     /// No change in progress leads to the goal.
     NotStarted,
@@ -36,6 +35,7 @@ impl MembershipGoal {
         if view.leader().is_none() {
             return ChangeProgress::Running("no leader answers".into());
         }
+
         let is_reached = match self {
             MembershipGoal::Member(id) => view.member(id).is_some(),
             MembershipGoal::Voter(id) => is_voter(view, id) && !view.is_joint(),
@@ -45,6 +45,7 @@ impl MembershipGoal {
         if is_reached {
             return ChangeProgress::Done;
         }
+
         let learner = match self {
             MembershipGoal::Voter(id) => view.member(id).filter(|member| member.standing.will_vote()),
             MembershipGoal::Replaced { old, new } => {
@@ -62,10 +63,11 @@ impl MembershipGoal {
     }
 }
 
-/// `pi4 catches up (120 entries to go)`.
+/// Describes how far a learner has caught up, as in `pi4 catches up (120 entries to go)`.
 pub fn describe_catch_up(learner: &MemberView) -> String {
     let label = &learner.label;
-    // While cameras upload, it always lacks a few entries too, but the files take the time.
+    // Missing files come first: while cameras upload, a learner always lacks a few entries too, but the files
+    // take the time.
     let is_refilling = learner.status.as_ref().is_some_and(|status| status.refill.is_some());
     if let Some(files) = learner.files_to_fetch()
         && is_refilling
@@ -73,6 +75,7 @@ pub fn describe_catch_up(learner: &MemberView) -> String {
     {
         return format!("{label} has yet to fetch {files}");
     }
+
     match (learner.is_silent(), learner.snapshot_under_way, learner.lag) {
         (true, ..) => format!("{label} does not answer; it catches up once it does"),
         (_, true, _) => format!("{label} fetches a snapshot"),
@@ -83,7 +86,7 @@ pub fn describe_catch_up(learner: &MemberView) -> String {
     }
 }
 
-/// What the user can do, if the leader has found that a learner's disk cannot hold all files.
+/// Returns advice for the user if the leader has found that this learner's disk cannot hold all files.
 pub fn small_disk_advice(view: &ClusterView, node_id: u64) -> Option<String> {
     let learner = view.member(node_id).filter(|member| matches!(member.standing, Standing::Learner(_)))?;
     let findings = view.leader()?.status.as_ref()?.space.as_ref()?;
@@ -91,7 +94,8 @@ pub fn small_disk_advice(view: &ClusterView, node_id: u64) -> Option<String> {
     Some(unfit_disk_message(&unfit_disk_finding(&learner.label, disk.needed_bytes), &disk.remedy))
 }
 
-/// What a member is going to become, for the terminal; `None` if it stays what it is.
+/// Describes for the user how a member's role will change, or how to remove a silent learner. Returns `None`
+/// for other members that keep their role.
 pub fn future_role(member: &MemberView, view: &ClusterView) -> Option<String> {
     match member.standing {
         Standing::Learner(Intent::Promote) => Some("becomes a voter once it has caught up".into()),
@@ -171,6 +175,7 @@ mod tests {
             goal.progress(&view(vec![voter(1), learner(4, LearnerIntent::Stay, 0)])),
             ChangeProgress::NotStarted
         );
+
         let going = goal.progress(&view(vec![voter(1), learner(4, LearnerIntent::Promote, 0)]));
         assert_eq!(going, ChangeProgress::Running("pi4 catches up (120 entries to go)".into()));
         assert!(matches!(
@@ -191,6 +196,7 @@ mod tests {
             goal.progress(&view(vec![voter(1), voter(2), learner(4, LearnerIntent::Replace, 1)])),
             ChangeProgress::NotStarted
         );
+
         let leaving = Member { kind: MemberKind::Outgoing.into(), ..old_half(voter(2)) };
         assert!(matches!(
             goal.progress(&view(vec![old_half(voter(1)), leaving, voter(4)])),

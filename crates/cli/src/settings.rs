@@ -18,20 +18,20 @@ use client::{Error, Kind, Login, Options, home};
 
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// `None` if the nodes have to be found.
+    /// The addresses that the user has given; `None` if the nodes have to be found.
     pub peers: Option<Vec<Peer>>,
     pub cluster: Option<String>,
     /// The login to use in a closed cluster; `None` for the logins that the user has stored.
     pub login: Option<Login>,
     /// Whether addresses are stored for the next time.
     pub remember: bool,
-    /// As given; the commands have different defaults.
+    /// The timeout that the user has given; `None` leaves each command its own default.
     pub timeout: Option<Duration>,
     pub output: Format,
     pub quiet: bool,
 }
 
-/// `client.toml`; every key is optional.
+/// The contents of the user's `client.toml`. Every key is optional.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Defaults {
@@ -43,11 +43,11 @@ struct Defaults {
 }
 
 impl Settings {
-    /// `global` holds the flags and the environment; the file is read here.
+    /// Reads the user's file, and merges it with `global`, which holds the flags and the environment.
     pub fn resolve(global: &Global) -> Result<Settings, Error> {
         let path = home::config().map(|config| config.join("client.toml"));
         let file = path.map(|path| read(&path)).transpose()?.unwrap_or_default();
-        // The environment names a node, so the file's choice of node and cluster does not apply.
+        // A named socket selects the node, so the file's choice of node and cluster does not apply.
         let file = if socket::is_named() { Defaults { addr: None, cluster: None, ..file } } else { file };
         Settings::merge(global, file)
     }
@@ -56,6 +56,7 @@ impl Settings {
         // An empty variable in the environment means that it is not set.
         let non_empty = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
         let peers = non_empty(&global.addr).or(file.addr).map(|list| peers_of(&list)).transpose();
+
         let file_error = |key: &str, why: String| usage(format!("client.toml: {key}: {why}"));
         let timeout = file
             .timeout
@@ -65,6 +66,7 @@ impl Settings {
         let output = file.output.map(|text| Format::from_str(&text, false)).transpose();
         let output =
             output.map_err(|_| file_error("output", "unknown format: it must be text or json".into()))?;
+
         Ok(Settings {
             peers: peers.map_err(|bad| usage(bad.to_string()))?,
             cluster: non_empty(&global.cluster).or(file.cluster),
@@ -76,6 +78,7 @@ impl Settings {
         })
     }
 
+    /// Returns the options for the client library.
     pub fn options(&self) -> Options {
         let default = Options::default();
         Options {
@@ -88,7 +91,7 @@ impl Settings {
     }
 }
 
-/// An address that is given twice counts once.
+/// Parses a comma-separated list of addresses, and drops duplicates.
 fn peers_of(list: &str) -> Result<Vec<Peer>, BadPeer> {
     let mut known = Vec::new();
     let mut is_new = |piece: &&str| match piece.parse::<Peer>() {
@@ -100,10 +103,12 @@ fn peers_of(list: &str) -> Result<Vec<Peer>, BadPeer> {
         // `parse_peers` below reports what is wrong with it.
         Err(_) => true,
     };
+
     let unique: Vec<&str> = list.split(',').filter(|piece| is_new(piece)).collect();
     parse_peers(&unique.join(","))
 }
 
+/// Reads `client.toml`. A missing file sets nothing.
 fn read(path: &Path) -> Result<Defaults, Error> {
     // A home directory that this user may not read, or that is not a directory, contains no settings of
     // theirs.
@@ -115,12 +120,15 @@ fn read(path: &Path) -> Result<Defaults, Error> {
     parse(bytes).map_err(|why| usage(format!("{name}: {why}")))
 }
 
+/// Parses `client.toml` as editors save it. A syntax error points out a lookalike character in its line, such
+/// as a curly quote.
 fn parse(bytes: Vec<u8>) -> Result<Defaults, String> {
     let text = decode(bytes).and_then(|text| String::from_utf8(text).map_err(|_| "is in another encoding"));
     let mut text = text.map_err(|why| format!("it {why}; save it as UTF-8"))?;
     if !text.contains('\n') {
         text = text.replace('\r', "\n");
     }
+
     toml::from_str(&text).map_err(|error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let line = text.lines().nth(before.matches('\n').count()).unwrap_or_default();
@@ -184,6 +192,7 @@ mod tests {
         for saved in [utf16, "\u{feff}addr = 'pi1'\r\n".into(), "# home\raddr = 'pi1'\r".into()] {
             assert_eq!(parse(saved).unwrap().addr.as_deref(), Some("pi1"));
         }
+
         for (saved, cause) in [
             ("quiet = true\naddr = “pi1”".as_bytes(), "curly quote"),
             ("addr\u{a0}= 'pi1'".as_bytes(), "no-break space"),

@@ -1,4 +1,4 @@
-//! Which of a member's addresses a table shows: one that also works from other machines, if there is one.
+//! Chooses the address that a table shows for a member: if possible, one that also works from other machines.
 //!
 //! A view lists first the address at which a member answered. For root on a board that is loopback, and it may be
 //! link-local for the others. JSON output keeps that order.
@@ -32,7 +32,10 @@ pub async fn choose(view: &mut ClusterView, settings: &Settings) {
             .then_some(peer.port)
     };
     let own_ports: Vec<Option<u16>> = view.members.iter().map(own_port).collect();
+
     sort_reported(view);
+
+    // If this machine's node still has no network address, try the machine's interfaces.
     for (member, port) in view.members.iter_mut().zip(own_ports) {
         if let Some(port) = port
             && member.addresses.iter().all(|address| scope_of(address) != AddressScope::Network)
@@ -43,14 +46,16 @@ pub async fn choose(view: &mut ClusterView, settings: &Settings) {
     }
 }
 
-/// A node does not list its own addresses, so those that the others report are added.
+/// Adds the addresses that the other members report for each member, and sorts the most useful first. A node
+/// does not list its own addresses.
 fn sort_reported(view: &mut ClusterView) {
     let statuses = view.members.iter().filter_map(|member| member.status.as_ref());
     let listed: Vec<_> = statuses.flat_map(|status| status.members.clone()).collect();
     for member in &mut view.members {
         let reported = listed.iter().filter(|listed| listed.node_id == member.node_id);
         member.addresses.extend(reported.flat_map(|listed| listed.addresses.clone()));
-        // The sort is stable, so the address that answered stays first unless another one is more useful.
+
+        // Within a scope, the address that answered stays first, and IPv6 addresses come last.
         let first = member.addresses.first().cloned();
         member.addresses.sort_by_key(|address| {
             (scope_of(address), Some(address) != first.as_ref(), address.starts_with('['))
@@ -58,7 +63,8 @@ fn sort_reported(view: &mut ClusterView) {
     }
 }
 
-/// An address of this machine on which its node listens, for a board that no other one reports.
+/// Picks a network address of this machine, preferably IPv4, and never the one that the boards share. Returns
+/// it only if it accepts a connection on `port`.
 async fn own_address(member: &MemberView, port: u16) -> Option<SocketAddr> {
     let shared_ip = member.status.as_ref()?.shared.as_ref().and_then(|shared| shared.address.parse().ok());
     let interfaces = if_addrs::get_if_addrs().ok()?.into_iter();
@@ -69,10 +75,11 @@ async fn own_address(member: &MemberView, port: u16) -> Option<SocketAddr> {
             Some(address.ip()) != shared_ip && scope_of(&address.to_string()) == AddressScope::Network
         })
         .min_by_key(SocketAddr::is_ipv6)?;
+
     timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.ok()?.ok().map(|_| address)
 }
 
-/// `address`: `host:port`, where an IPv6 host is in brackets and may have a zone.
+/// Classifies an address of the form `host:port`, where an IPv6 host is in brackets and may have a zone.
 fn scope_of(address: &str) -> AddressScope {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     match host.split('%').next().unwrap_or(host).parse::<IpAddr>().map(|ip| ip.to_canonical()) {
@@ -109,6 +116,7 @@ mod tests {
             (asked.parse().unwrap(), status(1, Role::Leader, &[])),
             ("10.0.0.2:1".parse().unwrap(), status(2, Role::Follower, reported)),
         ];
+
         let mut view = ClusterView::of(&Survey { answers, silent: Vec::new() });
         sort_reported(&mut view);
         view.member(1).unwrap().addresses[0].clone()

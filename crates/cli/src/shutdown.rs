@@ -17,6 +17,7 @@ pub fn shut_down(runtime: Runtime) {
             previous_hook(panic);
         }
     }));
+
     // Not `shutdown_background`: it detaches threads while they exit, which can crash in glibc 2.36.
     runtime.shutdown_timeout(EXIT_GRACE);
 }
@@ -51,6 +52,7 @@ mod tests {
                 assert!(!has_bug, "a bug");
                 spawn_blocking(|| ()).await.expect("it does not panic");
             });
+
             task_state.recv().unwrap();
             shut_down(runtime);
             resume.send(()).unwrap();

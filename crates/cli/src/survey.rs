@@ -1,4 +1,4 @@
-//! Asks all nodes for their status.
+//! Surveys the cluster: asks all its nodes for their status.
 
 use std::time::Duration;
 
@@ -14,15 +14,16 @@ use client::{
 /// Time limit for asking all nodes once: at most half of it for the given addresses, the rest for those that
 /// they name.
 pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(4);
+/// The pause between surveys while a command waits for a change.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The answers of all nodes; an error if none answers.
+/// Asks all nodes once, for at most `time` or `SURVEY_TIMEOUT`, whichever is shorter. Fails if none answers.
 pub async fn survey_all(client: &Client, time: Duration) -> Result<Survey, Error> {
     let survey = client.survey(time.min(SURVEY_TIMEOUT)).await;
     if survey.answers.is_empty() { Err(explain::no_answer(&survey)) } else { Ok(survey) }
 }
 
-/// The cluster as all its nodes report it; an error if none is formed.
+/// Returns the cluster as its nodes report it. Fails if no node answers, or no cluster has formed yet.
 pub async fn formed_cluster(client: &Client) -> Result<ClusterView, Error> {
     let started = Instant::now();
     let survey = survey_all(client, client.options.timeout).await?;
@@ -30,7 +31,7 @@ pub async fn formed_cluster(client: &Client) -> Result<ClusterView, Error> {
     if view.members.is_empty() { Err(explain::no_leader(&survey, started.elapsed())) } else { Ok(view) }
 }
 
-/// What the user should know about a view of the cluster besides its content.
+/// A limitation of a survey that the user should be told about.
 pub enum SurveyCaveat {
     /// Other clusters answered as well.
     Several(Error),
@@ -60,12 +61,12 @@ impl SurveyCaveat {
 pub struct SurveyResult {
     pub survey: Survey,
     pub caveat: Option<SurveyCaveat>,
-    /// For further questions; `None` if only the node of this board was asked.
+    /// The client for further requests; `None` if only the node of this board was asked.
     pub client: Option<Client>,
 }
 
-/// The answers of all nodes. If no other node can be asked, root on a board gets what the board's own node
-/// knows.
+/// Connects, and asks all nodes. If the cluster is unavailable and no addresses were given, it falls back to
+/// asking this board's node through its socket.
 pub async fn survey_all_or_local(settings: &Settings) -> Result<SurveyResult, Error> {
     let client = match connect_unchecked(settings).await {
         Err(error) if error.kind == Kind::NotExecuted && settings.peers.is_none() => {
@@ -74,6 +75,7 @@ pub async fn survey_all_or_local(settings: &Settings) -> Result<SurveyResult, Er
         }
         result => result?,
     };
+
     let survey = survey_all(&client, settings.timeout.unwrap_or(SURVEY_TIMEOUT)).await?;
     let caveat = match client.ambiguity() {
         Some(error) if settings.peers.is_some() => Some(SurveyCaveat::Several(error)),
@@ -82,6 +84,8 @@ pub async fn survey_all_or_local(settings: &Settings) -> Result<SurveyResult, Er
     Ok(SurveyResult { survey, caveat, client: Some(client) })
 }
 
+/// Asks only this board's node, through its socket. Returns `None` if that fails, or if the settings select
+/// another cluster.
 async fn local_status(settings: &Settings) -> Option<Survey> {
     let status = admission::local_status(&socket::present()?, settings.options().timeout).await.ok()?;
     let id = ClusterId::from_wire(&status.cluster_id);
@@ -90,8 +94,8 @@ async fn local_status(settings: &Settings) -> Option<Survey> {
     matches.then(|| Survey { answers: vec![(own, status)], silent: Vec::new() })
 }
 
-/// The cluster as its leader reports it. Waits for a leader until the deadline, because other nodes may know
-/// an old membership.
+/// Returns the cluster as its leader reports it. Waits for a leader until the deadline, because other nodes
+/// may know an old membership.
 pub async fn wait_for_leader(client: &Client, deadline: Instant) -> Result<ClusterView, Error> {
     let started = Instant::now();
     loop {
@@ -100,6 +104,7 @@ pub async fn wait_for_leader(client: &Client, deadline: Instant) -> Result<Clust
         if view.leader().is_some() {
             return Ok(view);
         }
+
         let error = explain::no_leader(&survey, started.elapsed());
         if Instant::now() >= deadline || error.kind == Kind::Rejected {
             return Err(error);
@@ -108,15 +113,15 @@ pub async fn wait_for_leader(client: &Client, deadline: Instant) -> Result<Clust
     }
 }
 
-/// Selects the cluster of this board's node, `own`, if several are in sight. The socket admits root to a
-/// closed cluster; an open one is asked through the node.
+/// Returns settings that select the cluster of this board's node, whose status is `own`, even if several are
+/// in sight. The socket admits root to a closed cluster; an open one is asked through the node's port.
 pub fn to_own_cluster(settings: &Settings, own: &StatusResponse) -> Settings {
     let local_peer = Peer { host: "127.0.0.1".into(), port: u16::try_from(own.port).unwrap_or_default() };
     let peers = settings.peers.clone().or_else(|| (!own.closed).then(|| vec![local_peer]));
     Settings { peers, cluster: Some(own.cluster_name.clone()), ..settings.clone() }
 }
 
-/// Never zero, so that each step is tried at least once.
+/// Returns the time left until `deadline`, but at least `POLL_INTERVAL`, so that each step is tried once.
 pub fn time_until(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now()).max(POLL_INTERVAL)
 }

@@ -1,7 +1,8 @@
-//! What a command has replaced or deleted, and the line that undoes it.
+//! Tracks the keys that a command has replaced or deleted, and prints the `trash restore` command that undoes
+//! it.
 //!
-//! The line covers every key that was counted, and its time is a node's, from before the first of these writes. So it
-//! does not depend on this machine's clock.
+//! That command covers every key that was counted. Its `--since` is a node's time from before the first of
+//! these writes, so it does not depend on this machine's clock.
 
 use std::{
     collections::BTreeSet,
@@ -25,32 +26,34 @@ use crate::{
 };
 
 const ONLY_BUCKETS: &str = "this cannot be undone, because only buckets have a trash";
-/// Keys that a message names.
+/// The maximum number of keys that a message names.
 const NAMED_MAX: usize = 3;
-/// Top-level folders that are remembered. Further ones get no line.
+/// The maximum number of top-level folders that are remembered. Further ones get no advice of their own.
 const FOLDERS_MAX: usize = 1_000;
 
-/// Keys whose contents are gone. Its size does not grow with their number.
+/// A summary of the keys that were replaced or deleted. Its size is bounded, however many there are.
 #[derive(Default)]
 pub struct ChangedKeys {
     count: u64,
-    /// The first keys in byte order.
+    /// The first `NAMED_MAX` keys in byte order.
     first_keys: Vec<Vec<u8>>,
-    /// What all keys begin with.
     common_prefix: Vec<u8>,
     /// The top-level folders of the keys; an empty name for keys outside of folders.
     folders: BTreeSet<Vec<u8>>,
+    /// A node's time before the first write; `None` if no listing has reported one.
     since: Option<WallTime>,
-    /// The key or the prefix that the new contents have left.
+    /// The source key or prefix, if a move has replaced the keys.
     moved_from: Option<Vec<u8>>,
 }
 
 impl ChangedKeys {
-    /// Takes the time of the listing in which a key was found, before that key is written. The first one counts.
+    /// Records the time of the listing in which a key was found, before that key is written. Only the first
+    /// time is kept.
     pub fn listed_at(&mut self, now: Option<WallTime>) {
         self.since = self.since.or(now);
     }
 
+    /// Marks the keys as replaced by a move from `source`. `None` means that it was no move.
     pub fn moved_from(self, source: Option<&[u8]>) -> ChangedKeys {
         ChangedKeys { moved_from: source.map(<[u8]>::to_vec), ..self }
     }
@@ -61,19 +64,23 @@ impl ChangedKeys {
         }
         self.common_prefix.truncate(self.common_prefix.iter().zip(key).take_while(|(a, b)| a == b).count());
         self.count += 1;
+
         if self.folders.len() < FOLDERS_MAX {
             let folder_end = key.iter().position(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
             self.folders.insert(key[..folder_end].to_vec());
         }
+
         self.first_keys.insert(self.first_keys.partition_point(|other| other[..] < *key), key.to_vec());
         self.first_keys.truncate(NAMED_MAX);
     }
 
-    /// Asks whether these keys may be replaced for good. Yes, if there are none.
+    /// Asks the user whether these keys may be replaced for good. Returns true without asking if there are
+    /// none.
     pub async fn confirm(&self, console: &Console) -> Result<bool, Error> {
         if self.count == 0 {
             return Ok(true);
         }
+
         let question = format!(
             "this replaces {}\n  there is no trash, so it cannot be undone; --no-clobber keeps existing files\ncontinue?",
             self.summary()
@@ -85,12 +92,14 @@ impl ChangedKeys {
         Ok(is_confirmed)
     }
 
+    /// Prints which keys were replaced, if any, and how to get their old contents back.
     pub async fn report_replaced(&self, client: &Client, console: &Console) {
         if self.count > 0 && console.shows_messages() {
             console.message(&self.replacement_message(buckets_for_hint(client).await.as_deref()));
         }
     }
 
+    /// Prints how to get the deleted keys back, if there are any.
     pub async fn report_deleted(&self, client: &Client, console: &Console) {
         if self.count > 0 && console.shows_messages() {
             let buckets = buckets_for_hint(client).await.unwrap_or_default();
@@ -111,20 +120,23 @@ impl ChangedKeys {
         if trashed.is_empty() {
             return;
         }
+
         let Some(free_bytes) = disk_space::free_bytes_if_nearly_full(client).await else { return };
         for (bucket, prefix) in trashed {
             console.message(&disk_space::trash_remark(bucket, buckets, &prefix, free_bytes));
         }
     }
 
-    /// `buckets` is `None` if the cluster did not answer.
+    /// Names the replaced keys, and says how to undo that. `buckets` is `None` if the cluster did not answer.
     fn replacement_message(&self, buckets: Option<&[Bucket]>) -> String {
         let restore = self.restore_command(&self.prefix());
         let advice = match (buckets.map(|buckets| bucket_of(buckets, &self.common_prefix)), restore) {
+            // The buckets are unknown.
             (None, Some(restore)) if self.moved_from.is_some() => {
                 format!("to get them back, if there is a trash: {restore}")
             }
             (None, Some(restore)) => format!("to undo, if there is a trash: {restore} --overwrite"),
+            // All keys are in one bucket.
             (Some(Some(bucket)), Some(restore)) if bucket.trash_s > 0 => {
                 match self.move_back(buckets.unwrap_or_default()) {
                     Some(back) => format!(
@@ -134,13 +146,16 @@ impl ChangedKeys {
                 }
             }
             (Some(Some(bucket)), _) => no_trash_advice(bucket),
+            // The keys are in several buckets, or outside of them.
             (Some(None), Some(_)) => self.undo_in_each(buckets.unwrap_or_default()),
             _ => ONLY_BUCKETS.into(),
         };
+
         format!("replaced {}\n  {advice}", self.summary())
     }
 
-    /// For keys that are not all in one bucket.
+    /// Returns the advice for keys that are not all in one bucket: a command for each bucket that has a
+    /// trash.
     fn undo_in_each(&self, buckets: &[Bucket]) -> String {
         let with_trash = self
             .folders
@@ -150,6 +165,7 @@ impl ChangedKeys {
         let mut lines: Vec<String> = with_trash
             .filter_map(|folder| Some(format!("to undo: {}{overwrite}", self.restore_command(folder)?)))
             .collect();
+
         if lines.is_empty() {
             lines.push(ONLY_BUCKETS.into());
         } else if lines.len() < self.folders.len() {
@@ -158,7 +174,9 @@ impl ChangedKeys {
         lines.join("\n  ")
     }
 
-    /// Undoing a move has to restore its source too, or the moved files would be left in the trash. `None` if it cannot.
+    /// Returns the end of the undo command that restores the source of a move, without which the moved files
+    /// would be left in the trash. It is empty if there was no move, and `None` if no such command can be
+    /// given.
     fn move_back(&self, buckets: &[Bucket]) -> Option<String> {
         let Some(source) = &self.moved_from else { return Some(String::new()) };
         let bucket = bucket_of(buckets, source)?;
@@ -168,7 +186,7 @@ impl ChangedKeys {
         Some(format!(" && {} --overwrite", self.restore_command(source)?))
     }
 
-    /// One line for each bucket that the keys may be in.
+    /// Returns one line of advice for each bucket that the deleted keys may be in.
     fn deletion_advice(&self, buckets: &[Bucket]) -> Vec<String> {
         let line = |bucket: &Bucket| {
             let prefix = self.prefix_in(bucket)?;
@@ -189,6 +207,7 @@ impl ChangedKeys {
         (self.count > 1 && folder.starts_with(&self.common_prefix)).then_some(folder)
     }
 
+    /// Counts the keys and names the first ones, as in `2 files with different contents: a, b`.
     fn summary(&self) -> String {
         let mut names: Vec<String> = self.first_keys.iter().map(|key| escape(key)).collect();
         let others = self.count - names.len() as u64;
@@ -198,7 +217,8 @@ impl ChangedKeys {
         format!("{} with different contents: {}", counted(self.count, "file"), names.join(", "))
     }
 
-    /// The only key, or else the deepest folder around all keys, whose name can be typed as it is shown.
+    /// Returns the narrowest prefix that covers all keys and needs no escaping: the only key, a folder, or
+    /// else the empty prefix.
     fn prefix(&self) -> Vec<u8> {
         let is_whole =
             |prefix: &&[u8]| prefix.ends_with(b"/") || self.count == 1 && **prefix == self.common_prefix;
@@ -207,16 +227,18 @@ impl ChangedKeys {
         prefixes.find(|prefix| escape(prefix).as_bytes() == *prefix).unwrap_or_default().to_vec()
     }
 
-    /// `None` if the nodes are too old to report their time. Such nodes have no trash either.
+    /// Returns the `trash restore` command for `prefix`; `None` if the nodes are too old to report their
+    /// time. Such nodes have no trash either.
     fn restore_command(&self, prefix: &[u8]) -> Option<String> {
-        // A script may have written the same key earlier in that second.
+        // Include the milliseconds, because a script may have written the same key earlier in that second.
         let ms = self.since?.ms;
         let since = timestamp(ms).replace('Z', &format!(".{:03}Z", ms % 1_000));
         Some(format!("{} trash restore {} --since {since}", program(), quote(&escape(prefix))))
     }
 }
 
-/// Whether to ask before keys at `target` are replaced: someone can see a question and answer it, and there is no trash.
+/// Returns whether to ask before replacing keys at `target`: a user is at the terminal, and there is no
+/// trash.
 pub async fn must_ask(client: &Client, target: &[u8]) -> Result<bool, Error> {
     if !stdin().is_terminal() || !stderr().is_terminal() {
         return Ok(false);
@@ -295,6 +317,7 @@ mod tests {
             "{text}"
         );
         assert!(!text.contains("untouched") && !text.contains(ONLY_BUCKETS), "{text}");
+
         let mut many = ChangedKeys::default();
         (0..=FOLDERS_MAX).for_each(|number| many.add(format!("{number}/a").as_bytes()));
         assert_eq!(many.folders.len(), FOLDERS_MAX);

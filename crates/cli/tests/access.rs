@@ -1,4 +1,5 @@
-//! Buckets, access keys and the authority for https, at a node that the test simulates.
+//! Tests the commands for buckets, access keys, the web page and the HTTPS certificate authority, on a fake
+//! node.
 
 use serde_json::{Value, json};
 
@@ -6,12 +7,13 @@ use crate::common::fake::{Fake, Order, not_executed};
 use crate::common::{User, expect};
 use proto::v1::{AccessRole, Reason};
 
-/// Runs a command at the node.
+/// Runs a command against `node`, and asserts its exit code. Returns stdout and stderr.
 fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (String, String) {
     let (stdout, stderr) = expect(user.run(&[words, &["--addr", &node.addr]].concat()), code);
     (String::from_utf8(stdout).unwrap(), stderr)
 }
 
+/// Runs a command with `-o json`, and parses the one object that it prints.
 fn json_of(user: &User, node: &Fake, words: &[&str], code: i32) -> Value {
     let (stdout, _) = run(user, node, &[words, &["-o", "json"]].concat(), code);
     serde_json::from_str(&stdout).unwrap()
@@ -22,6 +24,7 @@ fn buckets_are_created_once_listed_by_name_and_deleted_only_when_they_are_empty(
     let (user, node) = (User::new("buckets"), Fake::start());
     let (stdout, stderr) = run(&user, &node, &["bucket", "list"], 0);
     assert!(stdout.is_empty() && stderr.contains("rusty-kv bucket create"), "{stderr}");
+
     for (name, result) in [("cams", "done"), ("cams", "unchanged"), ("backup", "done")] {
         let created = json_of(&user, &node, &["bucket", "create", name], 0);
         assert_eq!(created, json!({"result": result, "name": name}));
@@ -55,6 +58,7 @@ fn a_new_access_key_is_data_and_what_it_is_for_is_said_beside_it() {
 
     let (listed, _) = run(&user, &node, &["key", "list"], 0);
     assert!(listed.contains("viewer") && !listed.contains("S3cret"), "{listed}");
+
     run(&user, &node, &["key", "revoke", "RK0"], 0);
     run(&user, &node, &["key", "revoke", "RK0"], 1);
     let left = json_of(&user, &node, &["key", "list"], 0);
@@ -156,6 +160,7 @@ fn the_link_to_the_page_is_the_only_data() {
     let (stdout, stderr) = run(&user, &node, &["page"], 0);
     assert_eq!(stdout, "https://pi1:50080/-/in#RKPAGE\n");
     assert!(stderr.contains("within 10 min") && stderr.contains("https://pi2:50080/"), "{stderr}");
+
     let made = json_of(&user, &node, &["page", "--key", "RK7"], 0);
     assert_eq!(made["id"], "RK7");
     assert_eq!(made["links"].as_array().unwrap().len(), 2);
@@ -167,6 +172,7 @@ fn page_says_how_to_trust_the_certificate() {
     node.state.objects.lock().unwrap().addresses = vec!["pi1:50080".into()];
     let made = json_of(&user, &node, &["page"], 0);
     assert_eq!(made["certificate_page"], "http://pi1:50080/");
+
     let (_, stderr) = run(&user, &node, &["page"], 0);
     for part in
         ["browser warns", "open http://pi1:50080/ ", made["fingerprint"].as_str().unwrap(), "compare it"]
@@ -187,12 +193,14 @@ fn a_device_needs_a_free_name_and_keeps_none_without_a_link() {
     let (stdout, stderr) = run(&user, &node, &["page", "--device", "anna"], 0);
     assert_eq!(stdout, "https://pi1:50080/-/in#RK0\n");
     assert!(stderr.contains("`rusty-kv key revoke anna`"), "{stderr}");
+
     let (_, stderr) = run(&user, &node, &["page", "--device", "Anna", "--read-only"], 5);
     assert!(stderr.ends_with("rusty-kv page --key anna\n"), "{stderr}");
     run(&user, &node, &["page", "--device", "page"], 5);
     for name in ["--device=anna ", "--device=-x", "--device=a\nb"] {
         run(&user, &node, &["page", name], 2);
     }
+
     run(&user, &node, &["page", "--read-only"], 2);
     run(&user, &node, &["page", "--read-only", "--key", "anna"], 2);
     run(&user, &node, &["page", "--device", "ben", "--key", "anna"], 2);

@@ -1,4 +1,4 @@
-//! Keys by the time of their last write, and buckets that delete what is old.
+//! Tests the selection of keys by age, and the retention rules of buckets.
 
 use serde_json::{Value, json};
 
@@ -8,12 +8,14 @@ use proto::v1::{BucketRules, BucketUsage, WallTime, WhenFull};
 
 const DAY_MS: u64 = 86_400_000;
 
+/// Runs a command against `node`, and asserts its exit code. Returns stdout and stderr.
 fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (String, String) {
     let (stdout, stderr) = expect(user.run(&[words, &["--addr", &node.addr]].concat()), code);
     (String::from_utf8(stdout).unwrap(), stderr)
 }
 
-/// Ten keys, one for each of the last ten days, and one without a certain time.
+/// Inserts `cams/0` to `cams/9`, each just over that many days old, and `cams/odd`, written by an unset
+/// clock.
 fn insert_ten_days(node: &Fake) {
     let now = node.state.clock.lock().unwrap().unwrap();
     for day in 0..10 {
@@ -30,6 +32,7 @@ fn insert_ten_days(node: &Fake) {
 fn keys_are_listed_and_deleted_by_their_age() {
     let (user, node) = (User::new("ages"), Fake::start());
     insert_ten_days(&node);
+
     let (stdout, stderr) = run(&user, &node, &["list", "--older-than", "7d"], 0);
     assert_eq!(stdout, "cams/7\ncams/8\ncams/9\n");
     assert!(stderr.starts_with("1 key was left out"), "{stderr}");
@@ -53,6 +56,7 @@ fn unsynchronized_clock_lists_but_deletes_only_if_trusted() {
     insert_ten_days(&node);
     node.state.clock.lock().unwrap().as_mut().unwrap().certain = false;
     node.state.written.lock().unwrap().values_mut().for_each(|written| written.certain = false);
+
     assert_eq!(run(&user, &node, &["list", "--newer-than", "2d"], 0).0, "cams/0\ncams/1\n");
     let (stdout, _) = run(&user, &node, &["list", "--newer-than", "1d", "-o", "json"], 0);
     assert_eq!(serde_json::from_str::<Value>(&stdout).unwrap().get("time"), None);
@@ -62,6 +66,7 @@ fn unsynchronized_clock_lists_but_deletes_only_if_trusted() {
     assert!(stderr.contains("3 keys were left out") && stderr.contains("--trust-clock"), "{stderr}");
     run(&user, &node, &[&delete[..4], &delete[6..]].concat(), 2);
     assert_eq!(node.state.data.lock().unwrap().len(), 11);
+
     run(&user, &node, &delete, 0);
     assert_eq!(node.state.data.lock().unwrap().len(), 8, "the key of 1970 has no age, and stays");
 }
@@ -83,6 +88,7 @@ fn without_a_certain_clock_all_objects_count_as_too_old() {
     insert_ten_days(&node);
     *node.state.clock.lock().unwrap() = Some(WallTime { ms: 7, certain: false });
     let keep = |time: &str, code| run(&user, &node, &["bucket", "set", "cams", "--keep", time], code).1;
+
     let stderr = keep("30d", 2);
     assert!(stderr.contains("11 objects (55 B) of cams may be deleted soon"), "{stderr}");
     assert!(
@@ -90,6 +96,7 @@ fn without_a_certain_clock_all_objects_count_as_too_old() {
         "{stderr}"
     );
     assert_eq!(node.state.objects.lock().unwrap().buckets["cams"], BucketRules::default());
+
     run(&user, &node, &["bucket", "set", "cams", "--keep", "30d", "--yes"], 0);
     for time in ["30d", "60d", "none"] {
         keep(time, 0);
@@ -102,14 +109,17 @@ fn rules_are_set_one_by_one_and_nobody_loses_objects_unasked() {
     run(&user, &node, &["bucket", "create", "cams", "--max", "20GiB"], 0);
     insert_ten_days(&node);
     let rules = || node.state.objects.lock().unwrap().buckets["cams"];
+
     let set = ["bucket", "set", "cams", "--keep", "7d"];
     let (_, stderr) = run(&user, &node, &set, 2);
     assert!(stderr.contains("3 objects (15 B) of cams will be deleted now"), "{stderr}");
     assert_eq!(rules(), BucketRules { max_bytes: 20 << 30, ..Default::default() });
+
     run(&user, &node, &[&set[..], &["--yes", "--when-full", "delete-oldest"]].concat(), 0);
     let expected =
         BucketRules { keep_s: 7 * 86_400, max_bytes: 20 << 30, when_full: WhenFull::DeleteOldest.into() };
     assert_eq!(rules(), expected);
+
     run(&user, &node, &["bucket", "set", "cams", "--keep", "forever"], 0);
     assert_eq!(rules(), BucketRules { keep_s: 0, ..expected });
 

@@ -10,6 +10,8 @@ use crate::common::{User, expect, object};
 const SINCE_MS: u64 = 1_797_759_492_000;
 const SINCE: &str = "2026-12-20T09:38:12Z";
 
+/// Replaces the node's alerts with a critical one about pi3 for each name. The message contains an escape
+/// sequence, which must not reach the terminal.
 fn raise(node: &Fake, names: &[&str]) {
     let alert = |name: &&str| Alert {
         alert: name.to_string(),
@@ -29,13 +31,16 @@ fn exit_code_says_whether_the_cluster_serves() {
     let (user, node) = (User::new("alerts"), leader());
     let run = |code| expect(user.run(&["--addr", &node.addr, "alerts"]), code);
     assert!(run(5).1.contains("a version without alerts"));
+
     raise(&node, &[]);
     assert_eq!(run(0), (Vec::new(), "no alerts\n".into()));
+
     raise(&node, &["board-down"]);
     assert_eq!(
         String::from_utf8(run(10).0).unwrap(),
         format!("critical [board-down]: pi3\\x1b[2J is down (since {SINCE})\n  Check its power.\n")
     );
+
     raise(&node, &["no-quorum", "board-down"]);
     run(11);
 }
@@ -55,6 +60,7 @@ fn status_and_member_list_show_alerts_and_down_since() {
     let (user, node) = (User::new("alerts-status"), leader());
     let run = |args: &[&str], code| expect(user.run(&[&["--addr", &node.addr], args].concat()), code);
     assert!(object(run(&["status", "-o", "json"], 0).0).get("alerts").is_none());
+
     raise(&node, &["board-down"]);
     node.state.identity.lock().unwrap().members[2].down_since_ms = Some(SINCE_MS);
     let listed = object(run(&["alerts", "-o", "json"], 10).0);
@@ -63,6 +69,7 @@ fn status_and_member_list_show_alerts_and_down_since() {
         "advice": "Check its power.", "since": SINCE, "node_id": "3333000000000000",
     });
     assert_eq!(listed, json!({"alerts": [alert], "unchecked": []}));
+
     for command in [&["status"][..], &["member", "list"]] {
         let shown = object(run(&[command, &["-o", "json"]].concat(), 0).0);
         assert_eq!(shown["alerts"], listed["alerts"]);

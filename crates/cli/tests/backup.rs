@@ -1,4 +1,4 @@
-//! Which backups stay, and what `backup` and `restore` report, at a node that the test simulates.
+//! Tests which backups are kept, and what `backup` and `restore` report, on a fake node.
 
 use std::fs;
 
@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use crate::common::fake::{Fake, not_executed};
 use crate::common::{User, expect, object};
 
-/// Runs a command on the directory `b`. Returns stdout and stderr.
+/// Runs a command on the backup directory `b`, and asserts its exit code. Returns stdout and stderr.
 #[track_caller]
 fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (Vec<u8>, String) {
     expect(user.run(&[words, &["b", "--addr", &node.addr]].concat()), code)
 }
 
-/// One field of each backup.
+/// Returns an array with this field of each backup that `backup --list` shows.
 fn listed(user: &User, field: &str) -> Value {
     let (stdout, _) = expect(user.run(&["backup", "--list", "b", "-o", "json"]), 0);
     let lines = String::from_utf8(stdout).unwrap();
@@ -40,6 +40,7 @@ fn keep_is_remembered() {
     let (user, node) = (User::new("keep"), Fake::start());
     (0..8).for_each(|_| drop(run(&user, &node, &["backup"], 0)));
     assert_eq!(listed(&user, "number"), json!([2, 3, 4, 5, 6, 7, 8]));
+
     run(&user, &node, &["backup", "--keep", "9"], 0);
     run(&user, &node, &["backup"], 0);
     let (_, said) = run(&user, &node, &["backup"], 0);
@@ -62,6 +63,7 @@ fn backup_before_a_loss_is_protected() {
     let (user, node) = (User::new("protected"), Fake::start());
     node.insert(b"cams/a", b"picture");
     run(&user, &node, &["backup", "--keep", "1"], 0);
+
     delete(&node, "cams/a");
     for night in 0..4 {
         let (_, said) = run(&user, &node, &["-q", "backup"], 0);
@@ -69,6 +71,7 @@ fn backup_before_a_loss_is_protected() {
         node.insert(&[night], b"new");
     }
     assert_eq!((listed(&user, "number"), listed(&user, "protected")), (json!([1, 5]), json!([true, false])));
+
     run(&user, &node, &["restore", "--number", "1"], 0);
     assert_eq!(node.value(b"cams/a").unwrap(), b"picture");
 
@@ -85,6 +88,7 @@ fn few_backups_are_protected_for_each_folder() {
     node.insert(b"photos/a", b"picture");
     write_notes(1);
     run(&user, &node, &["backup", "--keep", "1"], 0);
+
     for night in 2..=6 {
         write_notes(night);
         if night == 4 {
@@ -95,6 +99,7 @@ fn few_backups_are_protected_for_each_folder() {
         assert_eq!(said.contains("photos/ shrank from 1 file"), night >= 4, "{said}");
     }
     assert_eq!(listed(&user, "number"), json!([1, 3, 5, 6]));
+
     run(&user, &node, &["backup", "--release", "1", "--release", "3", "--release", "5"], 0);
     assert_eq!(listed(&user, "number"), json!([7]));
 }
@@ -109,6 +114,7 @@ fn backup_before_encryption_under_new_names_is_protected() {
         }
         run(&user, &node, &["-q", "backup", "--keep", "1"], 0).1
     };
+
     night("JPG", 0);
     assert_eq!(night("jpg", 0), "", "a rename is no loss");
     let said = night("jpg.locked", 1);
@@ -126,6 +132,7 @@ fn list_shows_the_versions_of_a_key() {
         run(&user, &node, &["backup"], 0);
     }
     run(&user, &node, &["backup", "--prefix", "b/"], 0);
+
     let versions = |field: &str| -> Value {
         let (stdout, _) = expect(user.run(&["backup", "--list", "b", "a/file", "-o", "json"]), 0);
         String::from_utf8(stdout).unwrap().lines().map(|line| object(line.into())[field].clone()).collect()
@@ -134,6 +141,7 @@ fn list_shows_the_versions_of_a_key() {
     assert_eq!(versions("hash"), json!([null, hash(b"small"), hash(&large)]));
     let (table, _) = expect(user.run(&["backup", "--list", "b", "a/file"]), 0);
     assert!(String::from_utf8(table).unwrap().contains(&hash(&large)[..8]));
+
     fs::remove_dir_all(user.home.join("b/images")).unwrap();
     assert_eq!(versions("state"), json!(["absent", "saved", "damaged"]));
     expect(user.run(&["backup", "--list", "b", "a/fil"]), 1);
@@ -144,12 +152,14 @@ fn a_verb_is_no_new_directory() {
     let (user, node) = (User::new("verb"), Fake::start());
     let backup =
         |words: &[&str], code| expect(user.run(&[&["--addr", &node.addr, "backup"], words].concat()), code).1;
+
     for verb in ["list", "ls", "verify", "restore", "status", "create", "help"] {
         assert!(backup(&[verb], 2).contains(&format!("./{verb}")));
         assert!(!user.home.join(verb).exists());
     }
     assert!(backup(&["list", "usb"], 2).contains("`rusty-kv backup --list usb`"));
     backup(&["usb", "photos/"], 2);
+
     for dir in ["./list", "list", "backup", "camera"] {
         backup(&[dir], 0);
     }
@@ -165,9 +175,11 @@ fn dry_run_of_a_restore_writes_nothing() {
     run(&user, &node, &["backup"], 0);
     node.insert(b"changed", b"new");
     delete(&node, "deleted");
+
     let (listed, said) = run(&user, &node, &["restore", "--dry-run"], 1);
     assert_eq!(listed, b"would restore deleted\n");
     assert!(said.contains("would be restored; 1 unchanged; 1 kept"), "{said}");
+
     let (listed, _) = run(&user, &node, &["restore", "--dry-run", "--overwrite"], 0);
     assert_eq!(listed, b"would replace changed\nwould restore deleted\n");
     assert_eq!((node.value(b"changed").unwrap(), node.value(b"deleted")), (b"new".to_vec(), None));
@@ -190,8 +202,9 @@ fn too_large_value_is_named_and_the_rest_is_saved() {
     for key in ["video", "video copy"] {
         node.insert(key.as_bytes(), &vec![7; 600_000]);
     }
+
     for _ in 0..2 {
-        // The same error as FAT32 gives at 4 GiB.
+        // The limit on the file size causes the same error as FAT32 gives at 4 GiB.
         let output = user.shell(&node.addr, "trap '' XFSZ; ulimit -f 300; rusty-kv -o json backup b");
         let (stdout, said) = expect(output, 7);
         assert!(said.contains("video is not saved"), "{said}");
@@ -201,11 +214,13 @@ fn too_large_value_is_named_and_the_rest_is_saved() {
             (&json!("incomplete"), &json!(["video", "video copy"]))
         );
     }
+
     assert_eq!(
         (listed(&user, "number"), listed(&user, "state")),
         (json!([1, 3]), json!(["complete", "incomplete"]))
     );
     assert_eq!(node.calls().iter().filter(|call| **call == "complete_backup").count(), 1);
+
     let format = |file: std::io::Result<fs::DirEntry>| {
         object(fs::read(file.unwrap().path()).unwrap())["format"].as_u64()
     };
@@ -234,6 +249,7 @@ fn restore_points_to_older_backups() {
     }
     run(&user, &node, &["backup"], 0);
     run(&user, &node, &["backup"], 0);
+
     let (_, said) = run(&user, &node, &["-q", "restore", "--prefix", "cams/"], 1);
     for hint in ["1 key that backup 5 lacks: `rusty-kv restore b --number 3 --prefix cams/`", "3 keys that"] {
         assert!(said.contains(hint), "{said}");
@@ -251,6 +267,7 @@ fn revoked_keys_stay_revoked_at_level_4() {
     let ids = |node: &Fake| -> Vec<String> {
         node.state.objects.lock().unwrap().keys.iter().map(|key| key.id.clone()).collect()
     };
+
     old.state.objects.lock().unwrap().keys = vec![key("RKGOOD"), key("RKSTOLEN")];
     run(&user, &old, &["backup"], 0);
     old.state.objects.lock().unwrap().keys.pop();
@@ -258,7 +275,7 @@ fn revoked_keys_stay_revoked_at_level_4() {
     assert!(!said.contains("valid again"), "RKGOOD was never missing: {said}");
     assert!(said.contains("RKSTOLEN was revoked") && !ids(&old).contains(&"RKSTOLEN".into()), "{said}");
 
-    // On new boards, only the newer backup knows of it.
+    // On new boards, only the newer backup knows of the revocation.
     run(&user, &old, &["backup"], 0);
     let (_, said) = run(&user, &new, &["restore", "--access-keys", "--number", "1"], 0);
     assert_eq!(ids(&new), ["RKGOOD"]);
@@ -280,6 +297,7 @@ fn old_backup_restores_the_newest_secret() {
         old.state.objects.lock().unwrap().secret = secret.into();
         run(&user, &old, &["backup"], 0);
     }
+
     run(&user, &new, &["restore", "--access-keys", "--number", "1"], 0);
     assert_eq!(new.state.objects.lock().unwrap().secret, "current");
 }
@@ -311,6 +329,7 @@ fn restore_to_a_folder_writes_only_intact_files_and_keeps_others() {
     }
     run(&user, &node, &["backup"], 0);
     drop(node);
+
     let hash = blake3::hash(&damaged).to_hex();
     fs::write(user.home.join(format!("b/images/{}/{hash}", &hash[..2])), vec![9; damaged.len()]).unwrap();
     let export =
@@ -345,9 +364,11 @@ fn overwrite_asks_on_a_terminal_and_names_the_folders() {
     };
     let restore =
         |words: &str, typed| user.terminal(&node.addr, &format!("restore b --overwrite {words}"), typed, 0);
+
     write(b"old");
     run(&user, &node, &["backup"], 0);
     assert!(!restore("", "").contains("continue?"), "nothing differs");
+
     write(b"new");
     let said = restore("--prefix photos/rome", "n\n");
     assert!(
@@ -355,8 +376,10 @@ fn overwrite_asks_on_a_terminal_and_names_the_folders() {
         "{said}"
     );
     assert_eq!(node.value(b"photos/rome/1").unwrap(), b"new");
+
     assert!(restore("--prefix photos/rome/", "y\n").contains("and 2 more"));
     assert_eq!(node.value(b"photos/rome/1").unwrap(), b"old");
+
     assert!(!restore("--yes", "").contains("continue?"));
     assert_eq!(node.value(b"photos/rome-edited/1").unwrap(), b"old");
 }
@@ -370,6 +393,7 @@ fn a_damaged_backup_is_not_offered() {
     let entries = fs::read_dir(user.home.join("b/moments")).unwrap();
     let mut manifests: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     manifests.sort();
+
     for advice in ["--number: 1\n", "no readable backup"] {
         fs::write(manifests.pop().unwrap(), "").unwrap();
         let (_, said) = run(&user, &node, &["restore"], 6);

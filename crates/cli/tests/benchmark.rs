@@ -9,9 +9,10 @@ use crate::common::fake::{Fake, Order, refusal};
 use crate::common::{User, cluster, expect, until};
 
 const MIB: u64 = 1 << 20;
+/// A key of the user that looks like one of the benchmark's, and must survive the cleanup.
 const OWN_KEY: &[u8] = b"_benchmark/mine";
 
-/// A cluster of one node, with one key of the user.
+/// Starts a fake cluster of one node, which holds `OWN_KEY` and has `available_bytes` above its low mark.
 fn node(available_bytes: u64) -> Fake {
     let node = cluster::leader();
     let mut identity = node.state.identity.lock().unwrap();
@@ -33,6 +34,7 @@ fn measures_and_deletes_its_keys() {
     let (stdout, _) = expect(user.shell(&node.addr, "rusty-kv benchmark --time 20ms --json"), 0);
     let lines = str::from_utf8(&stdout).unwrap().lines();
     let rows: Vec<Value> = lines.map(|line| serde_json::from_str(line).unwrap()).collect();
+
     let measured: Vec<String> =
         rows.iter().map(|row| format!("{} {}", row["operation"].as_str().unwrap(), row["clients"])).collect();
     assert_eq!(measured, ["write 1", "write 32", "read 1", "read 32", "upload 4", "download 4"]);
@@ -40,6 +42,7 @@ fn measures_and_deletes_its_keys() {
         let number = |name: &str| row[name].as_f64().unwrap();
         assert!(number("median_ms") > 0.0 && number("median_ms") <= number("p99_ms"), "{row}");
     }
+
     let calls = |name| node.calls().into_iter().filter(|call| *call == name).count();
     assert_eq!(rows[4]["requests"], calls("upload"));
     assert_eq!(rows[5]["requests"], calls("download"));
@@ -54,6 +57,7 @@ fn writes_nothing_without_known_free_space() {
     evicting.state.objects.lock().unwrap().buckets.insert("cams".into(), rules);
     let degraded = cluster::leader();
     degraded.state.identity.lock().unwrap().free_bytes = 10_000 * MIB;
+
     for (node, why) in [
         (node(511 * MIB), "pi1 has 511 MiB available"),
         (evicting, "no bucket deletes its oldest files"),
@@ -68,7 +72,7 @@ fn writes_nothing_without_known_free_space() {
 #[test]
 fn deletes_its_keys_after_an_error() {
     let (user, node) = (User::new("benchmark-error"), node(512 * MIB));
-    // The buckets, the prefix and two writes come first.
+    // The first four calls succeed: listing the buckets, checking the prefix, and two writes.
     node.order([Order::Obey, Order::Obey, Order::Obey, Order::Obey]);
     node.order([Order::Answer(refusal(Outcome::Rejected, Reason::Permission, ""))]);
     expect(user.shell(&node.addr, "rusty-kv benchmark --time 1m"), 5);
@@ -96,7 +100,8 @@ fn goes_on_under_nohup() {
     expect(running.wait_with_output().unwrap(), 0);
 }
 
-/// Returns once it has sent a write. `signals` is an option of `env`.
+/// Starts a benchmark, and returns once it has sent a write. `signals` is the option of `env` that sets how
+/// the process handles signals.
 fn start(user: &User, node: &Fake, signals: &str, time: &str) -> Child {
     let mut command = Command::new("env");
     command.args([
@@ -108,6 +113,7 @@ fn start(user: &User, node: &Fake, signals: &str, time: &str) -> Child {
         "--addr",
         &node.addr,
     ]);
+
     let running = user.spawn(command.env("HOME", &user.home).stdin(Stdio::null()));
     until("it writes", || node.calls().len() > 4);
     running

@@ -1,10 +1,11 @@
-//! The `user-data` file with which cloud-init makes a blank board a member. Pure, except for `repository`.
+//! Renders the `user-data` file with which cloud-init makes a blank board a member. Pure, except for
+//! `repository`.
 //!
-//! - It uses `write_files`, and neither `runcmd` nor `packages`, so that it can be appended to the file of
-//!   Raspberry Pi Imager: in YAML, a repeated key replaces the earlier one.
-//! - It leaves apt's sources to its script. cloud-init's own package step comes first, and would fail on a source whose
+//! - The file uses `write_files`, and neither `runcmd` nor `packages`, so that it can be appended to the file
+//!   of Raspberry Pi Imager: in YAML, a repeated key replaces the earlier one.
+//! - A script adds apt's sources. cloud-init's own package step comes first, and would fail on a source whose
 //!   key is yet to be fetched, or that is not ready.
-//! - The scripts are constant. What the user gives is in files of its own, which no shell interprets.
+//! - The scripts are constant. The user's input goes into separate files, which no shell interprets.
 
 pub mod repository;
 
@@ -14,18 +15,20 @@ use serde_json::json;
 use crate::terminal::text::span;
 use repository::{AptRepository, SigningKey};
 
+/// The directory on the new board for the script and its inputs.
 const DIR: &str = "/var/lib/rusty-kv-first-boot";
-/// The same file as the Ansible collection uses.
+/// The path of the repository's key on the new board. The Ansible collection uses the same file.
 const KEYRING: &str = "/etc/apt/keyrings/rusty-kv.asc";
 
 /// Everything that a new board needs to know, except the token.
 pub struct FirstBoot {
     pub repository: AptRepository,
     pub hostname: Option<String>,
-    /// Empty if members are found by mDNS.
+    /// The addresses to join through; empty if members are found by mDNS.
     pub members: Vec<Peer>,
 }
 
+/// The token that admits the new board, and the cluster that it is for.
 pub struct Admission<'a> {
     pub cluster_name: &'a str,
     pub token: &'a str,
@@ -34,6 +37,7 @@ pub struct Admission<'a> {
 }
 
 impl FirstBoot {
+    /// Returns the text of the `user-data` file, which includes the token.
     pub fn user_data(&self, admission: &Admission) -> String {
         let mut text = format!(
             "#cloud-config\n\
@@ -47,6 +51,7 @@ impl FirstBoot {
             // Quoted, because YAML takes names such as `no` and `12` for other types.
             text += &format!("hostname: {}\nmanage_etc_hosts: true\n", json!(hostname));
         }
+
         text += "write_files:\n";
         let mut add_file = |path: &str, mode: &str, content: &str| {
             text += &format!("- path: {path}\n  permissions: \"{mode}\"\n  content: |\n");
@@ -54,6 +59,7 @@ impl FirstBoot {
                 text += &if line.is_empty() { "\n".into() } else { format!("    {line}\n") };
             }
         };
+
         let url = &self.repository.url;
         add_file(&format!("{DIR}/token"), "0600", admission.token);
         if !self.members.is_empty() {
@@ -62,6 +68,7 @@ impl FirstBoot {
         }
         let name = format!("cluster.name = {}", json!(admission.cluster_name));
         add_file("/etc/rusty-kv/conf.d/10-first-boot.toml", "0644", &name);
+
         let sources =
             format!("Types: deb\nURIs: {url}\nSuites: stable\nComponents: main\nSigned-By: {KEYRING}");
         add_file(&format!("{DIR}/sources"), "0644", &sources);
@@ -71,6 +78,7 @@ impl FirstBoot {
                 add_file(&format!("{DIR}/key-url"), "0644", &format!("{url}/rusty-kv.asc"))
             }
         }
+
         add_file(&format!("{DIR}/run"), "0644", include_str!("run.sh"));
         let unit = include_str!("rusty-kv-first-boot.service");
         add_file("/etc/systemd/system/rusty-kv-first-boot.service", "0644", unit);

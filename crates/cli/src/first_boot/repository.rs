@@ -13,8 +13,10 @@ use base64::prelude::BASE64_STANDARD;
 use crate::encoding::decode;
 use client::{Error, Kind};
 
-/// Where a board has the repository, whether it was added by hand, by Ansible or at the first boot.
+/// The file that lists the repository on a board, whether it was added by hand, by Ansible or at the first
+/// boot.
 pub const SOURCES: &str = "/etc/apt/sources.list.d/rusty-kv.sources";
+/// The maximum size of a key file or a `.sources` file.
 const KEY_FILE_BYTES: u64 = 64 * 1024;
 const BEGIN: &str = "-----BEGIN PGP PUBLIC KEY BLOCK-----";
 const END: &str = "-----END PGP PUBLIC KEY BLOCK-----";
@@ -22,27 +24,31 @@ const END: &str = "-----END PGP PUBLIC KEY BLOCK-----";
 const PUBLIC_KEY_TAGS: [u8; 4] = [0x98, 0x99, 0x9a, 0xc6];
 
 pub struct AptRepository {
-    /// Without a slash at the end.
+    /// The repository's URL, without a trailing slash.
     pub url: String,
     pub key: SigningKey,
 }
 
+/// How the new board gets the key that signs the repository.
 #[derive(Debug, PartialEq)]
 pub enum SigningKey {
-    /// In ASCII armor.
+    /// The key itself, in ASCII armor, which is written into `user-data`.
     Pinned(String),
-    /// The board downloads it from the repository.
+    /// The board downloads the key from the repository.
     Fetched,
 }
 
 impl AptRepository {
-    /// Takes the key from `key_file`, or else from `own_sources` if that names the same repository.
+    /// Determines the signing key for `url`. It comes from `key_file`, or else from `own_sources`, this
+    /// machine's `.sources` file, if that names the same repository. Otherwise the board fetches it, which
+    /// needs https.
     pub fn find(url: &str, key_file: Option<&Path>, own_sources: &Path) -> Result<AptRepository, Error> {
         let is_own_repository = || -> Result<bool, Error> {
             let sources = if own_sources.exists() { read(own_sources)? } else { String::new() };
             let mut urls = field(&sources, "URIs").unwrap_or_default().split_whitespace();
             Ok(urls.any(|own| own.trim_end_matches('/') == url))
         };
+
         let key = match key_file {
             Some(path) => SigningKey::Pinned(key_in(path)?),
             None if is_own_repository()? => SigningKey::Pinned(key_in(own_sources)?),
@@ -60,7 +66,7 @@ impl AptRepository {
     }
 }
 
-/// The keys in a file, or in the file that its field `Signed-By` names.
+/// Returns the public keys in a file, or in the file that its field `Signed-By` names.
 fn key_in(path: &Path) -> Result<String, Error> {
     let text = read(path)?;
     let keyring = field(&text, "Signed-By").filter(|value| value.starts_with('/')).map(Path::new);
@@ -90,13 +96,14 @@ fn read(path: &Path) -> Result<String, Error> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// The first line of a field of a `.sources` file.
+/// Returns the first line of a field's value in a `.sources` file.
 fn field<'a>(sources: &'a str, name: &str) -> Option<&'a str> {
     let mut fields = sources.lines().filter_map(|line| line.split_once(':'));
     fields.find(|(field_name, _)| field_name.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 
-/// All blocks of public keys, without their headers. `None` if there is none, or if one is malformed.
+/// Extracts all armored blocks of public keys, without their headers. Returns `None` if there is none, or if
+/// one is malformed.
 fn public_keys(text: &str) -> Option<String> {
     let mut keys = String::new();
     for block in text.split(BEGIN).skip(1) {
@@ -108,14 +115,18 @@ fn public_keys(text: &str) -> Option<String> {
             (last, data) if last.len() == "=AAAA".len() && last.starts_with('=') => (data, Some(&last[1..])),
             _ => (&lines[..], None),
         };
+
         let packets = BASE64_STANDARD.decode(data.concat()).ok()?;
         let crc = BASE64_STANDARD.encode(crc24(&packets));
         if checksum.is_some_and(|given| given != crc) || !PUBLIC_KEY_TAGS.contains(packets.first()?) {
             return None;
         }
+
         // The checksum is optional since RFC 9580, but GnuPG 2.2 fails on some keys without it.
         keys += &format!("{BEGIN}\n\n{}\n={crc}\n{END}\n", data.join("\n"));
     }
+
+    // A block that has lost its `BEGIN` line was skipped above, but its `END` line gives it away.
     let is_complete = keys.matches(END).count() == text.matches(END).count();
     (is_complete && !keys.is_empty()).then_some(keys)
 }
@@ -185,6 +196,7 @@ mod tests {
         fs::write(&keyring, key()).unwrap();
         let find = |url, file| AptRepository::find(url, file, &sources).map(|found| found.key);
         assert_eq!(find(URL, None).unwrap_err().kind, Kind::Usage);
+
         let embedded = format!("\n {}", key().replace("\n\n", "\n.\n").replace('\n', "\n "));
         for signed_by in [embedded, keyring.display().to_string()] {
             fs::write(&sources, format!("Types: deb\nURIs: {URL}/\nSigned-By: {signed_by}")).unwrap();

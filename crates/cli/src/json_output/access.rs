@@ -2,7 +2,7 @@
 
 use proto::v1::{self, AccessRole, ClientRole};
 
-/// What an access key allows.
+/// Returns the name of an access key's role.
 pub fn access_role(key: &v1::AccessKey) -> &'static str {
     match key.role() {
         AccessRole::Read => "read",
@@ -15,7 +15,7 @@ pub fn login_id(id: u64) -> String {
     format!("{id:016x}")
 }
 
-/// What a token or a login is for.
+/// Returns the name of a token's or a login's role. A token without a role admits boards.
 pub fn client_role(role: ClientRole) -> &'static str {
     match role {
         ClientRole::Unspecified => "board",

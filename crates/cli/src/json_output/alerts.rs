@@ -1,4 +1,4 @@
-//! Alerts.
+//! The JSON form of the cluster's alerts.
 
 use proto::v1::{self, Severity};
 use serde::Serialize;
@@ -8,7 +8,7 @@ use crate::terminal::text::timestamp;
 
 #[derive(Serialize)]
 pub struct Alerts {
-    /// The most severe first.
+    /// The active alerts, the most severe first.
     pub alerts: Vec<Alert>,
     /// What could not be checked and why, as text for people.
     pub unchecked: Vec<String>,
@@ -18,7 +18,7 @@ pub struct Alerts {
 pub struct Alert {
     /// The condition, such as `board-down`. Later versions may add others.
     pub alert: String,
-    /// The name of the board, camera, bucket or cluster that it is about.
+    /// The name of the board, camera, bucket or cluster that the alert is about.
     pub subject: String,
     /// `warning` or `critical`.
     pub severity: &'static str,
@@ -26,10 +26,10 @@ pub struct Alert {
     pub message: String,
     /// What to do, as text for people.
     pub advice: String,
-    /// When it began by the boards' clocks, synchronized or not.
+    /// When the condition began by the boards' clocks, synchronized or not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// The board that it is about.
+    /// The id of the node that the alert is about, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_id: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! The cluster and its members.
+//! The JSON form of members, pending nodes and lost blobs.
 
 use proto::v1::Role;
 use serde::Serialize;
@@ -8,18 +8,19 @@ use super::bytes;
 use crate::terminal::text::timestamp;
 use client::view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, UploadView};
 
+/// A blob of which no board has an intact copy.
 #[derive(Serialize)]
 pub struct LostBlob {
     pub hash: String,
-    /// Some of the keys that refer to it, each `{"key"}` or `{"key_b64"}`.
+    /// Some of the keys that refer to the blob, each `{"key"}` or `{"key_b64"}`.
     pub keys: Vec<Map<String, Value>>,
-    /// Some of the uploads that have it as a part and are not complete, each `{"upload", "key"}` or
-    /// `{"upload", "key_b64"}`. The id of an upload in S3 begins with this number.
+    /// Some of the incomplete uploads that have the blob as a part, each `{"upload", "key"}` or
+    /// `{"upload", "key_b64"}`. `upload` is the number with which the upload's id in S3 begins.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub uploads: Vec<Map<String, Value>>,
 }
 
-/// A member. The fields from `role` on are present only while it answers.
+/// A member of the cluster. The fields of its `SelfReport` are included only while it answers.
 #[derive(Serialize)]
 pub struct Member {
     pub node_id: String,
@@ -34,20 +35,21 @@ pub struct Member {
     /// Only for a learner that will replace a voter: the id of that voter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
+    /// Whether the member answered this client.
     pub reachable: bool,
-    /// Why it is not reachable, if known.
+    /// Why the member is not reachable, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why_unreachable: Option<String>,
-    /// Time since the leader heard from it.
+    /// The time since the leader heard from the member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_contact_ms: Option<u64>,
-    /// When it went down by the boards' clocks; absent while it is up.
+    /// When the member went down by the boards' clocks; absent while it is up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub down_since: Option<String>,
-    /// Number of entries by which it lags behind the leader.
+    /// The number of entries by which the member lags behind the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
-    /// The applied index through which it lacks no value.
+    /// The applied index up to which the member has every blob.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub whole_index: Option<u64>,
     pub snapshot_under_way: bool,
@@ -66,13 +68,16 @@ pub struct SelfReport {
     pub term: u64,
     pub version: String,
     pub free_bytes: u64,
+    /// The free space below which new data is refused.
     pub low_mark_bytes: u64,
     /// The free space above the low mark, as in `df`.
     pub available_bytes: u64,
+    /// Whether the node is short of disk space.
     pub room_low: bool,
-    /// What the store and what other files take of its disk; only while it is short of space.
+    /// The disk space that the store uses; present only while the node is short of space.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store_bytes: Option<u64>,
+    /// The disk space that other files use; present together with `store_bytes`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_bytes: Option<u64>,
     /// Values in its database that are damaged and not repaired yet.
@@ -86,31 +91,34 @@ pub struct SelfReport {
     /// The hash of the state at `applied_index`.
     pub state_hash: String,
     pub blobs_missing: u64,
-    /// While it fetches missing blobs: how many it has fetched, and the estimated seconds for the rest.
+    /// The number of missing blobs fetched so far; present only while the node fetches them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blobs_fetched: Option<u64>,
+    /// The estimated seconds until all missing blobs are fetched.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refill_left_s: Option<u64>,
+    /// Whether the node serves the network without encryption or authentication.
     pub insecure: bool,
     /// Whether clients and other nodes have to prove their identity to it.
     pub closed: bool,
     /// Seconds of cluster time until its certificate expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_left_s: Option<u64>,
-    /// Number of clients and nodes since its start that could not prove their identity.
+    /// The number of clients and nodes that have failed to authenticate since the node's start.
     pub refused: u64,
     pub entries_sent: u64,
     pub leader_changes: u64,
     /// The log begins after this index.
     pub mark_index: u64,
     pub log_bytes: u64,
-    /// For how long its disk has not finished a write of the log.
+    /// How long the current write to the Raft log has taken so far; 0 if none is in progress.
     pub disk_waits_ms: u64,
     /// The index of the newest snapshot; 0 if there is none.
     pub snapshot_index: u64,
-    /// Why the node must not be counted.
+    /// Why the node must not count in a quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suspect: Option<String>,
+    /// A message if the nodes' states differ, and it is unknown which is right.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alarm: Option<String>,
 }

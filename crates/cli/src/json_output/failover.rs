@@ -6,7 +6,7 @@ use serde::Serialize;
 
 #[derive(Serialize)]
 pub struct FailoverStatus {
-    /// With `.local`.
+    /// The shared name, including `.local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -21,18 +21,20 @@ pub struct FailoverStatus {
 }
 
 impl FailoverStatus {
-    /// The label and the report of each member that answered. An older version reports nothing.
+    /// Returns the label and the report of each member that answered. The report is `None` for an older
+    /// version.
     pub(crate) fn reports(view: &ClusterView) -> Vec<(&str, Option<&SharedEndpoint>)> {
         let answered = view.members.iter().filter_map(|member| Some((member, member.status.as_ref()?)));
         answered.map(|(member, status)| (member.label.as_str(), status.shared.as_ref())).collect()
     }
 
-    /// `None` if no board has a shared name or address.
+    /// Combines the members' reports; `None` if no board has a shared name or address.
     pub fn of(view: &ClusterView) -> Option<FailoverStatus> {
         let reports: Vec<(&str, &SharedEndpoint)> = FailoverStatus::reports(view)
             .into_iter()
             .filter_map(|(label, report)| Some((label, report?)))
             .collect();
+
         let first_non_empty = |field: fn(&SharedEndpoint) -> &String| {
             reports.iter().map(|(_, report)| field(report)).find(|text| !text.is_empty()).cloned()
         };
@@ -43,6 +45,7 @@ impl FailoverStatus {
                 .map(|(label, _)| (*label).to_owned())
                 .collect()
         };
+
         let shared = FailoverStatus {
             name: first_non_empty(|report| &report.name).map(|name| format!("{name}.local")),
             address: first_non_empty(|report| &report.address),

@@ -1,4 +1,4 @@
-//! Keys, files and writes.
+//! The JSON form of keys, transferred files and writes.
 
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
@@ -30,7 +30,7 @@ pub struct ListedKey {
     pub time: Option<String>,
 }
 
-/// One of many files.
+/// The result of transferring one file.
 #[derive(Serialize)]
 pub struct File {
     #[serde(flatten)]
@@ -41,7 +41,7 @@ pub struct File {
     /// `done`, `unchanged` (key and file had the same bytes), `condition_false` (the destination has other bytes,
     /// and stays), `too_old` or `vanished`. An error is a line on stderr.
     pub result: &'static str,
-    /// Different contents were at the destination. Present only if true.
+    /// Whether different contents at the destination were replaced. Present only if true.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub replaced: bool,
     /// Nothing was changed: `result` is what would happen. Present only if true.
@@ -49,12 +49,13 @@ pub struct File {
     pub dry_run: bool,
 }
 
+/// The revisions of a key, and the size and hash of its value.
 #[derive(Serialize)]
 pub struct MetaFields {
     pub create_revision: u64,
     pub modify_revision: u64,
     pub size: u64,
-    /// BLAKE3; only for values above 64 KiB.
+    /// The value's BLAKE3 hash. Except in `stat`, it is present only for values above 64 KiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
 }
@@ -67,7 +68,7 @@ pub struct Write {
     pub result: &'static str,
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub meta: Option<MetaFields>,
-    /// Different contents were under this key. Present only if true.
+    /// Whether the write replaced different contents. Present only if true.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub replaced: bool,
     /// Nothing was changed: `result` is what would happen. Present only if true.
@@ -133,6 +134,7 @@ mod tests {
             text(entry(b"a\"b", &META)),
             r#"{"key":"a\"b","create_revision":3,"modify_revision":5,"size":2}"#
         );
+
         let hashed = Meta { hash: Some([0xab; 32]), ..META };
         let hash = "ab".repeat(32);
         let expected = format!(

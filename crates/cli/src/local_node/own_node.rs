@@ -1,4 +1,4 @@
-//! The node of this machine while it is stopped: what its data directory says about it.
+//! Reads the identity and the peers of this machine's stopped node from its data directory.
 //!
 //! - Only `rusty-kvd` reads its own data, so it is asked with `--describe-data`. If it does not know this
 //!   option, or does not exist, most of this stays unknown, which is not an error.
@@ -16,27 +16,27 @@ use serde::Deserialize;
 
 use client::{ClusterId, Error, Kind, Login};
 
-/// A larger file was not written by the node.
+/// The size above which a file is ignored, because the node cannot have written it.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 const PEERS_FILE: &str = "peers.toml";
 const CREDENTIALS_FILE: &str = "papers.toml";
 
-/// A value that is not known is `None`.
+/// The facts about a stopped node. Those that are not known are `None` or empty.
 #[derive(Debug, Default)]
 pub struct StoppedNode {
     pub node_id: Option<u64>,
     pub name: String,
     pub cluster_name: Option<String>,
     pub cluster_id: Option<ClusterId>,
-    /// The end of its log.
+    /// The index of the last entry in the node's log.
     pub last_index: Option<u64>,
-    /// The other members, as it remembers them.
+    /// The other members, from `peers.toml`.
     pub others: Vec<OtherMember>,
-    /// The login for asking them, in a closed cluster.
+    /// The login for asking the other members, in a closed cluster.
     pub login: Option<Login>,
-    /// Why nothing can be done here.
+    /// The error if the data directory cannot be used: it is missing, in use, or holds no node.
     pub trouble: Option<Error>,
-    /// Why so little is known, as text for the user; empty if no reason was given.
+    /// Why `rusty-kvd` could not describe the data, as text for the user; empty if it gave no reason.
     pub why_unknown: String,
 }
 
@@ -47,7 +47,7 @@ pub struct OtherMember {
     pub addresses: Vec<Peer>,
 }
 
-/// The answer of `rusty-kvd`. Later versions may add fields.
+/// The output of `rusty-kvd --describe-data`. Later versions may add fields.
 #[derive(Debug, Default, Deserialize)]
 struct Description {
     data_dir: PathBuf,
@@ -61,6 +61,7 @@ struct Description {
     last_index: Option<u64>,
 }
 
+/// An entry of `peers.toml`, whose key is the node id in hex.
 #[derive(Deserialize)]
 struct Remembered {
     #[serde(default)]
@@ -70,8 +71,8 @@ struct Remembered {
 }
 
 impl StoppedNode {
-    /// `program` is `rusty-kvd`. `data_dir` is the directory that it examines; `None` means the configured
-    /// one.
+    /// Examines a data directory with the help of `program`, the path of `rusty-kvd`. If `data_dir` is
+    /// `None`, that program uses the configured directory.
     pub async fn examine(program: Option<PathBuf>, data_dir: Option<PathBuf>) -> StoppedNode {
         if let Some(dir) = data_dir.as_deref().filter(|dir| !dir.is_dir()) {
             let message = format!("there is no directory {}", dir.display());
@@ -82,10 +83,12 @@ impl StoppedNode {
             );
             return StoppedNode { trouble: Some(trouble), ..StoppedNode::default() };
         }
+
         let task = tokio::task::spawn_blocking(move || {
             let description = program.and_then(|program| describe(&program, data_dir.as_deref()));
             let dir = description.as_ref().map(|description| description.data_dir.clone()).or(data_dir);
             let own = description.map(StoppedNode::from).unwrap_or_default();
+
             let Some(dir) = dir else { return own };
             let (others, login) = read_cached_members(&dir, own.cluster_name.as_deref().unwrap_or_default());
             StoppedNode { others, login, ..own }
@@ -93,6 +96,7 @@ impl StoppedNode {
         task.await.expect("looking at files does not panic")
     }
 
+    /// Returns the addresses of all other members.
     pub fn addresses(&self) -> impl Iterator<Item = &Peer> {
         self.others.iter().flat_map(|other| &other.addresses)
     }
@@ -116,6 +120,7 @@ impl From<Description> for StoppedNode {
             Some("uninhabited") => Some(Error::new(Kind::File, message.clone(), "")),
             _ => None,
         };
+
         StoppedNode {
             node_id: description.node_id.and_then(|id| u64::from_str_radix(&id, 16).ok()),
             name: description.node_name,
@@ -130,6 +135,7 @@ impl From<Description> for StoppedNode {
     }
 }
 
+/// Runs `rusty-kvd --describe-data`; `None` if it cannot be run, or prints no description.
 fn describe(program: &Path, data_dir: Option<&Path>) -> Option<Description> {
     let mut command = Command::new(program);
     command.arg("--describe-data").stdin(Stdio::null()).stderr(Stdio::null());
@@ -140,7 +146,7 @@ fn describe(program: &Path, data_dir: Option<&Path>) -> Option<Description> {
     toml::from_str(str::from_utf8(&output.stdout).ok()?).ok()
 }
 
-/// The other members as the node of this directory remembers them, and the login for asking them.
+/// Reads the other members from a node's data directory, and the login for asking them.
 pub fn read_cached_members(data_dir: &Path, cluster_name: &str) -> (Vec<OtherMember>, Option<Login>) {
     let others = parse(&read(&data_dir.join(PEERS_FILE)));
     let peers = others.iter().flat_map(|other| &other.addresses).cloned().collect();
@@ -148,7 +154,7 @@ pub fn read_cached_members(data_dir: &Path, cluster_name: &str) -> (Vec<OtherMem
     (others, login)
 }
 
-/// Returns an empty text if the file cannot be read.
+/// Reads a small text file. Returns an empty string if it is unreadable or too large.
 fn read(path: &Path) -> String {
     if std::fs::metadata(path).map_or(true, |meta| meta.len() > FILE_BYTES_MAX) {
         return String::new();
@@ -156,6 +162,7 @@ fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_default()
 }
 
+/// Parses `peers.toml`. Invalid ids and addresses are skipped, and an invalid file gives no members.
 fn parse(text: &str) -> Vec<OtherMember> {
     let members: BTreeMap<String, Remembered> = toml::from_str(text).unwrap_or_default();
     let other = |(id, member): (String, Remembered)| {
@@ -196,12 +203,14 @@ mod tests {
             (Some(0xff), Some(7), Some(ClusterId([0x0a; 16])))
         );
         assert!(own.trouble.is_none());
+
         let busy = parse("data_dir = '/d'\ntrouble = 'in_use'\nmessage = 'm'").trouble.unwrap();
         assert!(busy.kind == Kind::NotExecuted && busy.message.contains("/d is in use"), "{busy}");
         assert_eq!(
             parse("data_dir = '/d'\ntrouble = 'uninhabited'\nmessage = 'm'").trouble.unwrap().kind,
             Kind::File
         );
+
         let damaged = parse("data_dir = '/d'\ntrouble = 'unreadable'\nmessage = 'it is damaged'");
         assert!(
             damaged.trouble.is_none() && damaged.why_unknown == "it is damaged",

@@ -1,4 +1,7 @@
-//! The socket through which the node of this board serves requests from this board.
+//! Finds the control socket, through which this board's node serves local requests.
+//!
+//! A socket is *named* if the command line or `RUSTY_KV_SOCKET` gives its path. Otherwise it is looked for at
+//! the paths of the systemd service, and then in the user's state directory.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -8,6 +11,7 @@ use client::{Error, Kind, home};
 
 const SERVICE_SOCKETS: [&str; 2] = ["/run/rusty-kv/control.sock", "/var/lib/rusty-kv/control.sock"];
 const SERVICE_DATA_DIR: &str = "/var/lib/rusty-kv";
+/// The socket of a node that the user runs on the default port, relative to the user's state directory.
 const USER_SOCKET: &str = "50051/control.sock";
 
 /// The socket that the command line names. It takes precedence over the environment.
@@ -16,11 +20,12 @@ static COMMAND_LINE_SOCKET: OnceLock<PathBuf> = OnceLock::new();
 /// How to start the node of this board again.
 pub const START: &str = "start it: `sudo systemctl start rusty-kv`";
 
-/// The named socket, or else the first that exists.
+/// Returns `named`, or else the socket that `present` finds. Fails with advice if there is none.
 pub fn path(named: Option<&Path>) -> Result<PathBuf, Error> {
     if let Some(named) = named {
         return Ok(named.to_owned());
     }
+
     present().ok_or_else(|| {
         if is_missing_service() {
             return Error::new(Kind::NotExecuted, "the node of this board is stopped", START);
@@ -35,22 +40,22 @@ pub fn path(named: Option<&Path>) -> Result<PathBuf, Error> {
     })
 }
 
-/// Names the node for the rest of this process, as `RUSTY_KV_SOCKET` does.
+/// Names the socket for the rest of this process, as `RUSTY_KV_SOCKET` does. Only the first call counts.
 pub fn name(socket: PathBuf) {
     COMMAND_LINE_SOCKET.get_or_init(|| socket);
 }
 
-/// The named socket, unless it is that of the service.
+/// Returns the named socket, unless it is that of the service.
 pub fn of_another_node() -> Option<PathBuf> {
     named().filter(|named| !SERVICE_SOCKETS.iter().any(|own| is_same_path(named, Path::new(own))))
 }
 
-/// Also if one leads there through links, or is relative.
+/// Returns whether two paths are equal, as given or after resolving links and relative paths.
 pub fn is_same_path(a: &Path, b: &Path) -> bool {
     a == b || matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
 }
 
-/// Whether the user has named the node.
+/// Whether the user has named a socket.
 pub fn is_named() -> bool {
     named().is_some()
 }

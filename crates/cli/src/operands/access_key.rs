@@ -1,5 +1,5 @@
-//! The access key that an argument refers to: its id, or its name if no other one has it. People know the
-//! name, which they have chosen.
+//! Resolves an argument to an access key, by its id or by a unique name. People know the name better, because
+//! they chose it.
 
 use proto::v1::AccessKey;
 
@@ -9,17 +9,18 @@ use crate::{
 };
 use client::{Client, Error};
 
-/// The id of the access key that is meant; an error text if several have this name. What nobody is called is
-/// returned as it is, for an id that does not exist.
+/// Returns the id of the access key that `given` refers to. The inner error is a message that several keys
+/// have this name. If no key matches, `given` is returned unchanged, to be treated as an unknown id.
 pub async fn find_id(client: &Client, given: &str) -> Result<Result<String, String>, Error> {
     Ok(resolve(given, &client.list_access_keys().await?))
 }
 
-/// As [`find_id`], among these keys.
+/// Does the work of [`find_id`] on a list of keys. An id takes precedence over a name.
 pub fn resolve(given: &str, keys: &[AccessKey]) -> Result<String, String> {
     if keys.iter().any(|key| key.id == given) {
         return Ok(given.into());
     }
+
     let named: Vec<&AccessKey> = keys.iter().filter(|key| key.name == given).collect();
     match named[..] {
         [] => Ok(given.into()),
@@ -57,6 +58,7 @@ mod tests {
             key("RK3", "front", b""),
             key("RK4", "RK1", b""),
         ];
+
         assert_eq!(resolve("phone", &keys).as_deref(), Ok("RK1"));
         assert_eq!(resolve("RK1", &keys).as_deref(), Ok("RK1"));
         assert_eq!(resolve("nobody", &keys).as_deref(), Ok("nobody"));

@@ -1,8 +1,11 @@
 //! Selects keys by the time of their last write.
 //!
-//! Ages are counted by the clock of the node that lists the keys, so a wrong clock of this machine selects
-//! none that are not meant. Many home networks have no time server, so uncertain times count, except for deletion.
-//! A key has no age if one of the two clocks was never set and the other was.
+//! Ages are counted by the clock of the node that lists the keys, so a wrong clock on this machine does no
+//! harm. A time is *certain* if its clock was synchronized. Many home networks have no time server, so
+//! uncertain times count too, except for deletion.
+//!
+//! A key has no age if the time of its write or of the listing is missing, or if only one of the two comes
+//! from a clock that was ever set.
 
 use std::time::Duration;
 
@@ -10,6 +13,7 @@ use client::{Item, WallTime};
 
 use crate::{args::Ages, terminal::text::counted};
 
+/// The filter of `--older-than` and `--newer-than`. It counts the keys that it cannot judge.
 #[derive(Clone)]
 pub struct AgeFilter {
     older_than: Option<Duration>,
@@ -17,39 +21,43 @@ pub struct AgeFilter {
     needs_certainty: bool,
     /// The time of the first page, from which all ages are counted.
     now: Option<WallTime>,
-    /// Keys that were left out because they have no age.
+    /// The number of keys that were left out because they have no age.
     unknown: u64,
-    /// Keys that have the age, but were left out because that is not certain.
+    /// The number of keys whose age matches, but that were left out because it is not certain.
     uncertain: u64,
 }
 
 impl AgeFilter {
+    /// Creates a filter that also accepts uncertain times.
     pub fn of(ages: &Ages) -> AgeFilter {
         let Ages { older_than, newer_than } = *ages;
         AgeFilter { older_than, newer_than, needs_certainty: false, now: None, unknown: 0, uncertain: 0 }
     }
 
-    /// Selects only by the times of synchronized clocks.
+    /// Creates a filter that accepts only certain times.
     pub fn certain(ages: &Ages) -> AgeFilter {
         AgeFilter { needs_certainty: true, ..AgeFilter::of(ages) }
     }
 
-    /// Whether anything is left out at all.
+    /// Whether an age limit was given. Without one, every key passes.
     pub fn is_needed(&self) -> bool {
         self.older_than.is_some() || self.newer_than.is_some()
     }
 
-    /// Whether the key is meant. `now`: the time at the node that listed it.
+    /// Returns whether the key passes, and counts it if it fails for an unknown or uncertain age. `now` is
+    /// the time at the node that listed it.
     pub fn has(&mut self, item: &Item, now: Option<WallTime>) -> bool {
         if !self.is_needed() {
             return true;
         }
+
         self.now = self.now.or(now);
         let is_set = |time: &WallTime| time.plausible_ms().is_some();
         let Some((now, written)) = self.now.zip(item.written).filter(|(a, b)| is_set(a) == is_set(b)) else {
             self.unknown += 1;
             return false;
         };
+
         let ago = |age: Duration| now.ms.saturating_sub(age.as_millis() as u64);
         let is_in_range =
             (self.newer_than.map_or(0, ago)..self.older_than.map_or(u64::MAX, ago)).contains(&written.ms);
@@ -58,7 +66,7 @@ impl AgeFilter {
         is_in_range && is_reliable
     }
 
-    /// What to say about the keys that were left out, if there are any.
+    /// Returns a message about the keys that were left out for an unknown or uncertain age, if there are any.
     pub fn remark(&self) -> Option<String> {
         let reasons = [
             (
@@ -71,6 +79,7 @@ impl AgeFilter {
                               --trust-clock deletes by such ages too",
             ),
         ];
+
         let line = |(keys, why): (u64, &str)| {
             let was = if keys == 1 { "was" } else { "were" };
             (keys > 0).then(|| format!("{} {was} left out: {why}\n  ", counted(keys, "key")))
@@ -128,6 +137,7 @@ mod tests {
                 assert!(selection.remark().unwrap().starts_with("1 key was left out"));
             }
         }
+
         let mut all = selection(None, None);
         assert!(all.has(&item(None), None) && all.remark().is_none());
     }
@@ -146,6 +156,7 @@ mod tests {
             let aged = |s: u64| item(Some(WallTime { ms: ms - s * 1_000, is_certain: certain_write }));
             let mut listed = AgeFilter::of(&ages);
             let mut deleted = AgeFilter::certain(&ages);
+
             assert!(listed.has(&aged(61), now) && !listed.has(&aged(59), now));
             assert!(!deleted.has(&aged(61), now) && !deleted.has(&aged(59), now));
             assert_eq!(listed.remark(), None);

@@ -1,7 +1,7 @@
-//! What was probably meant by a key, an access key or a login that does not exist.
+//! Finds out what the user probably meant by a key, an access key or a login that does not exist.
 //!
-//! This is asked only for people, and only once something was not found. What cannot be found out soon is not
-//! said.
+//! The lookups only improve an error message. They return false if the output is quiet or JSON, and if the
+//! request fails or takes too long.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Keys on the command line that were copied from what `list` shows.
+//! Resolves keys that were copied from the output of `list`, which escapes unprintable bytes as `\xNN`.
 
 use crate::terminal::{
     escape::{escape, unescape},
@@ -6,16 +6,14 @@ use crate::terminal::{
 };
 use client::{Client, Error, Kind};
 
-/// The key that `given` refers to: the key with exactly this name, or else the key that `list` shows like
-/// this.
+/// Returns the key that `given` refers to. That is `given` itself, unless only its unescaped form exists.
 pub async fn resolve_key(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Error> {
     let Some(key) = unescape(&given) else { return Ok(given) };
     let means_unescaped = !exists(client, &given).await? && exists(client, &key).await?;
     Ok(if means_unescaped { key } else { given })
 }
 
-/// The same for a key that will be deleted. Fails if there is a key with exactly this name and another one
-/// that `list` shows like this.
+/// Resolves a key that will be deleted. Unlike `resolve_key`, it fails if both forms exist.
 pub async fn resolve_unambiguous_key(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Error> {
     let Some(key) = unescape(&given) else { return Ok(given) };
     match (exists(client, &given).await?, exists(client, &key).await?) {
@@ -37,7 +35,7 @@ pub async fn resolve_unambiguous_key(client: &Client, given: Vec<u8>) -> Result<
     }
 }
 
-/// A key that this user may not read is not the one they mean.
+/// Returns whether the key exists. One that this user may not read counts as absent, as they cannot mean it.
 async fn exists(client: &Client, key: &[u8]) -> Result<bool, Error> {
     match client.get(key).await {
         Err(error) if error.kind == Kind::Rejected => Ok(false),

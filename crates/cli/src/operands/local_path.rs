@@ -1,5 +1,5 @@
-//! Words that stand where a key belongs, but look like a path on this machine or an S3 URL. S3 clients accept
-//! these as arguments; this program does not.
+//! Errors, warnings and hints for arguments that should be keys, but look like local paths or S3 URLs. S3
+//! clients accept these as arguments; this program does not.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -14,11 +14,11 @@ use crate::terminal::{
 };
 use client::{Error, Kind};
 
-/// How the first dot is written to name a key that looks like a path.
+/// The escape for the leading dot of a key that would otherwise be taken for a path.
 const DOT: &str = r"\x2e";
 const S3_SCHEME: &[u8] = b"s3://";
 
-/// `.`, `..`, and what begins with `./` or `../`.
+/// Whether `word` is `.` or `..`, or begins with `./` or `../`.
 fn is_relative(word: &[u8]) -> bool {
     matches!(word.split(|byte| *byte == b'/').next(), Some(b"." | b".."))
 }
@@ -31,11 +31,13 @@ fn shell_word(word: &[u8]) -> String {
     quote(&String::from_utf8_lossy(word))
 }
 
-/// Fails with the line to type if an operand of `copy` or `move`, which is the `verb`, is a relative path.
+/// Fails if an operand is a relative path, and suggests the command to use instead. `verb` is `copy` or
+/// `move`.
 pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
     let source = shell_word(from);
     let target = shell_word(to);
     let moves = verb == "move";
+
     let mut next = match (is_relative(from), is_relative(to)) {
         (false, false) => return Ok(()),
         (true, true) => format!("on this machine: {} {source} {target}", if moves { "mv" } else { "cp -r" }),
@@ -50,23 +52,25 @@ pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
         }
         (true, false) => format!("to store it: {}", upload_command(from, to)),
     };
+
     if is_relative(from) {
         let key = quote(&format!("{DOT}{}", String::from_utf8_lossy(&from[1..]).replace('\\', r"\\")));
         let target = if is_relative(to) { "KEY" } else { &target };
         next.push_str(&format!("\n  if a key has this name: rusty-kv {verb} {key} {target}"));
     }
+
     let local = escape(if is_relative(to) { to } else { from });
     let message = format!("{local} is a path on this machine, and {verb} works on keys; nothing was changed");
     Err(Error::new(Kind::Usage, message, next))
 }
 
-/// The end of the message for a source that is no key, if it is a file or a folder on this machine.
+/// Returns a hint to append to the message about a missing source key, if `from` is a local file or folder.
 pub fn upload_hint(from: &[u8], to: &[u8]) -> Option<String> {
     let kind = if path(from).metadata().ok()?.is_dir() { "folder" } else { "file" };
     Some(format!("\n  to store the {kind} from this machine: {}", upload_command(from, to)))
 }
 
-/// The upload that does what `cp` would do with a local source.
+/// Returns the `upload` command that does what `cp` would do with a local source.
 fn upload_command(from: &[u8], to: &[u8]) -> String {
     if to.ends_with(b"/") || path(from).is_dir() {
         wildcard::upload_files_command(&[path(from)], &String::from_utf8_lossy(to))
@@ -75,7 +79,8 @@ fn upload_command(from: &[u8], to: &[u8]) -> String {
     }
 }
 
-/// The end of the message for a new key that looks like a file in the current directory, such as `out.jpg`.
+/// Returns a hint to append to the message about a new key, if the key looks like a file in the current
+/// directory, such as `out.jpg`.
 pub fn download_hint(key: &[u8]) -> Option<String> {
     if key.contains(&b'/') || path(key).extension().is_none() {
         return None;
@@ -85,7 +90,8 @@ pub fn download_hint(key: &[u8]) -> Option<String> {
     Some(format!("\n  for a file on this machine: {} download{dashes} {name} {name}", program()))
 }
 
-/// The prefix that `word` stands for: one that looks like a path is written with [`DOT`].
+/// Returns the prefix that `word` stands for. It is unescaped only if it is a relative path written with
+/// [`DOT`].
 pub fn prefix(word: Vec<u8>) -> Vec<u8> {
     unescape(&word).filter(|prefix| word.starts_with(DOT.as_bytes()) && is_relative(prefix)).unwrap_or(word)
 }
@@ -106,7 +112,8 @@ pub fn warn_of_destination(key: &[u8], console: &Console) {
     }
 }
 
-/// The warning for `s3://holiday/` and `/holiday/`, neither of which is in the bucket `holiday`.
+/// Returns a warning for a key like `s3://holiday/` or `/holiday/`, neither of which is in the bucket
+/// `holiday`.
 fn literal_warning(key: &[u8]) -> Option<String> {
     let is_url = key.get(..S3_SCHEME.len()).is_some_and(|start| start.eq_ignore_ascii_case(S3_SCHEME));
     let rest = if is_url { &key[S3_SCHEME.len()..] } else { key.strip_prefix(b"/")? };
@@ -114,6 +121,7 @@ fn literal_warning(key: &[u8]) -> Option<String> {
         Some(start) => shell_word(&rest[start..]),
         None => "BUCKET/".into(),
     };
+
     Some(format!(
         "rusty-kv: warning: {} is taken literally, so it is in no bucket\n  for the web page, HTTP and S3, leave \
          out the {}: {suggestion}",
@@ -122,7 +130,7 @@ fn literal_warning(key: &[u8]) -> Option<String> {
     ))
 }
 
-/// The warning for a value that was stored as text although a file has this name.
+/// Returns a warning if a value that was stored as text is the name of a local file.
 pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
     path(value).is_file().then(|| {
         let text = escape(value);

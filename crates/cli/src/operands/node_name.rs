@@ -25,7 +25,7 @@ pub const REMOVED: &str = "removed";
 pub struct NodeCandidate {
     pub node_id: u64,
     pub name: String,
-    /// Its role: `voter`, `learner`, `pending`, [`REMOVED`].
+    /// The node's role: `voter`, `learner`, `pending` or [`REMOVED`].
     pub what: &'static str,
     pub address: Option<String>,
 }
@@ -37,18 +37,20 @@ enum ResolveError {
     Ambiguous(Vec<NodeCandidate>),
 }
 
-/// The node among these that `wanted` refers to.
+/// Finds the one candidate that `wanted` refers to, by the rules at the top of this module.
 fn resolve(wanted: &str, among: &[NodeCandidate]) -> Result<NodeCandidate, ResolveError> {
     let mut by_name: Vec<&NodeCandidate> =
         among.iter().filter(|candidate| !wanted.is_empty() && candidate.name == wanted).collect();
     if by_name.iter().any(|candidate| candidate.what != REMOVED) {
         by_name.retain(|candidate| candidate.what != REMOVED);
     }
+
     let digits = wanted.to_ascii_lowercase();
     let long_enough = digits.len() >= PREFIX_MIN_DIGITS;
     let by_id = among
         .iter()
         .filter(|candidate| long_enough && format!("{:016x}", candidate.node_id).starts_with(&digits));
+
     let matching = if by_name.is_empty() { by_id.collect() } else { by_name };
     match matching[..] {
         [] => Err(ResolveError::Unknown),
@@ -57,7 +59,7 @@ fn resolve(wanted: &str, among: &[NodeCandidate]) -> Result<NodeCandidate, Resol
     }
 }
 
-/// Every member, as a voter or a learner.
+/// Returns a candidate for every member.
 pub fn members(view: &ClusterView) -> Vec<NodeCandidate> {
     let candidate = |member: &client::view::MemberView| NodeCandidate {
         node_id: member.node_id,
@@ -68,7 +70,7 @@ pub fn members(view: &ClusterView) -> Vec<NodeCandidate> {
     view.members.iter().map(candidate).collect()
 }
 
-/// Every node that belongs to no cluster.
+/// Returns a candidate for every node that belongs to no cluster.
 pub fn pending(view: &ClusterView) -> Vec<NodeCandidate> {
     let candidate = |node: &client::view::PendingView| NodeCandidate {
         node_id: node.node_id,
@@ -79,7 +81,8 @@ pub fn pending(view: &ClusterView) -> Vec<NodeCandidate> {
     view.pending.iter().map(candidate).collect()
 }
 
-/// `pi1 (00000001, voter), pi2 (00000002, pending)`; with full ids where their beginnings are equal.
+/// Formats candidates as in `pi1 (00000001, voter), pi2 (00000002, pending)`. Ids that begin alike are shown
+/// in full.
 pub fn list(candidates: &[NodeCandidate]) -> String {
     let labels = candidates.iter().map(|candidate| {
         let id = distinct_id(candidate.node_id, candidates.iter().map(|other| other.node_id));
@@ -92,7 +95,7 @@ pub fn list(candidates: &[NodeCandidate]) -> String {
     if labels.is_empty() { "none".into() } else { labels.join(", ") }
 }
 
-/// Whether this is a full id.
+/// Whether `text` has the form of a complete node id: 16 hex digits.
 pub fn is_full_id(text: &str) -> bool {
     text.len() == FULL_DIGITS && text.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
@@ -104,7 +107,7 @@ pub fn distinct_id(node_id: u64, among: impl IntoIterator<Item = u64>) -> String
     if shares_prefix { format!("{node_id:016x}") } else { short_id(node_id) }
 }
 
-/// The node that `wanted` refers to; `None` if there is none.
+/// Returns the node that `wanted` refers to, or `None` if there is none. Several matches are a usage error.
 pub fn find_node(wanted: &str, among: &[NodeCandidate]) -> Result<Option<NodeCandidate>, Error> {
     match resolve(wanted, among) {
         Ok(candidate) => Ok(Some(candidate)),

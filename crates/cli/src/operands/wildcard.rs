@@ -1,4 +1,5 @@
-//! Detects what a shell makes of `upload *.jpg`: names of files, of which the first would be taken for a key.
+//! Detects `upload *.jpg` without a destination, and suggests the right command. The shell expands the
+//! wildcard to file names, of which the first would be taken for a key.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -20,6 +21,7 @@ pub fn check(key: &[u8], file: &Path) -> Result<(), Error> {
     if first == file || depth(first) != depth(file) || !first.is_file() || !file.is_file() {
         return Ok(());
     }
+
     let dashes = if [first, file].iter().any(|path| starts_with_dash(path)) { " --" } else { "" };
     let each = if first.file_name() == file.file_name() {
         // Below one prefix, both would have the same name.
@@ -27,6 +29,7 @@ pub fn check(key: &[u8], file: &Path) -> Result<(), Error> {
     } else {
         upload_files_command(&[first, file], SOME_PREFIX)
     };
+
     let key = shell_word(first);
     let file = shell_word(file);
     let message = format!("{key} is a file, too; nothing was stored, as {file} would get its name");
@@ -38,7 +41,7 @@ pub fn check(key: &[u8], file: &Path) -> Result<(), Error> {
     Err(Error::new(Kind::Usage, message, next))
 }
 
-/// More or less than a key and a file, and no prefix to store them below.
+/// Builds the usage error for an `upload` without `--to` whose operands are not one key and one file.
 pub fn no_prefix_error(words: &[&Path]) -> Error {
     let message = match words {
         [key] if !key.exists() => {
@@ -55,6 +58,7 @@ pub fn no_prefix_error(words: &[&Path]) -> Error {
         [_] => "upload needs the key to store the file under, or a prefix",
         _ => "upload needs --to and a prefix to store several files",
     };
+
     let line = match words {
         [files @ .., to] | [to, files @ ..] if is_destination(to, files) => {
             upload_files_command(files, &to.to_string_lossy())
@@ -76,13 +80,13 @@ pub fn is_destination(word: &Path, others: &[&Path]) -> bool {
     }
 }
 
-/// The line that stores a file under this key.
+/// Returns the command line that stores a file under this key.
 pub fn upload_file_command(key: &Path, file: &Path) -> String {
     let dashes = if [key, file].iter().any(|path| starts_with_dash(path)) { " --" } else { "" };
     format!("{} upload{dashes} {} {}", program(), shell_word(key), shell_word(file))
 }
 
-/// The line that stores these files below a prefix.
+/// Returns the command line that stores these files below a prefix. It names at most `NAMES_MAX` of them.
 pub fn upload_files_command(words: &[&Path], prefix: &str) -> String {
     let prefix = quote(prefix);
     let names = words.iter().take(NAMES_MAX).map(|path| shell_word(path)).collect::<Vec<_>>().join(" ");
@@ -95,8 +99,8 @@ pub fn upload_files_command(words: &[&Path], prefix: &str) -> String {
     }
 }
 
-/// The line that stores what is in a folder below a prefix. Without the slash at its end, the folder's name
-/// would become a part of the keys.
+/// Returns the command line that stores a folder's contents below a prefix. The folder gets a trailing slash,
+/// or its name would become a part of the keys.
 pub fn upload_contents_command(folder: &Path, prefix: &str) -> String {
     upload_files_command(&[&folder.join("")], prefix)
 }

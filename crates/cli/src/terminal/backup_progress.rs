@@ -14,6 +14,7 @@ struct TerminalProgress {
     bar: FilesBar,
 }
 
+/// Adapts a console and a bar to the `Progress` trait of the crate `backup`.
 pub fn on_terminal(console: &Console, bar: &FilesBar) -> Arc<dyn Progress> {
     // Tasks may outlive a borrowed console.
     Arc::new(TerminalProgress { console: Console::new(console.format, console.quiet), bar: bar.clone() })

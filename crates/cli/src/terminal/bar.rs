@@ -4,6 +4,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 
 use crate::terminal::console::Console;
 
+/// The progress of a single transfer: a spinner until the size is known, and then a bar.
 pub struct TransferBar {
     bar: ProgressBar,
 }
@@ -13,7 +14,7 @@ impl TransferBar {
         TransferBar { bar: shown(console, "{spinner} {bytes} {bytes_per_sec}") }
     }
 
-    /// Called as bytes move.
+    /// Shows that `done` bytes have been transferred. `total` is `None` while the size is unknown.
     pub fn moved(&self, done: u64, total: Option<u64>) {
         if let Some(total) = total.filter(|total| self.bar.length() != Some(*total)) {
             self.bar.set_style(style("{bytes}/{total_bytes} {bytes_per_sec} {eta} {wide_bar}"));
@@ -28,7 +29,7 @@ impl TransferBar {
     }
 }
 
-/// A progress bar on stderr that is only drawn on a terminal. It is cleared when it is dropped.
+/// Creates a progress bar on stderr, hidden unless the console shows progress. It is cleared when dropped.
 pub(super) fn shown(console: &Console, template: &str) -> ProgressBar {
     let target =
         if console.shows_progress() { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };

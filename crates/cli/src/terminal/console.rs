@@ -1,4 +1,4 @@
-//! Where output goes: data to stdout, everything else to stderr.
+//! Prints a command's output: data to stdout, everything else to stderr.
 
 use std::io::{ErrorKind, IsTerminal, Write, stderr, stdout};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,7 @@ use crate::{
 };
 use client::{Error, Kind, standard};
 
-/// For a terminal that does not report its width, such as a serial console.
+/// The width assumed for a terminal that does not report one, such as a serial console.
 const DEFAULT_COLUMNS: usize = 80;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -28,10 +28,11 @@ pub enum Format {
     Json,
 }
 
+/// A command's stdout and stderr, with the user's choice of format and verbosity.
 pub struct Console {
     pub format: Format,
     pub quiet: bool,
-    /// Whether the reader of stdout has gone.
+    /// Whether a write to stdout has failed with a broken pipe.
     reader_gone: AtomicBool,
 }
 
@@ -44,8 +45,8 @@ impl Console {
         self.format == Format::Json
     }
 
-    /// Writes data. If the reader has gone, this is not an error, because the effect of a command must not
-    /// depend on it.
+    /// Writes data to stdout. A broken pipe is not an error, because the effect of a command must not depend
+    /// on whether its output is read.
     pub fn data(&self, bytes: &[u8]) -> Result<(), Error> {
         match standard::stdout().and_then(|mut out| out.write_all(bytes)) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
@@ -56,7 +57,7 @@ impl Console {
         }
     }
 
-    /// Writes sentences as data, wrapped on a terminal.
+    /// Writes prose to stdout, wrapped on a terminal.
     pub fn text(&self, text: &str) -> Result<(), Error> {
         match self.width() {
             Some(width) => self.data(wrap(text, width).as_bytes()),
@@ -64,13 +65,13 @@ impl Console {
         }
     }
 
-    /// Whether anything may still read further data.
+    /// Returns false once a write has found that the reader of stdout is gone.
     pub fn is_read(&self) -> bool {
         !self.reader_gone.load(Ordering::Relaxed)
     }
 
-    /// Ends a check whose answer is its exit code. `printed` is the result of printing the text that goes
-    /// with it.
+    /// Ends a check whose answer is its exit code. `printed` is the result of printing the check's text. A
+    /// failure to print never replaces a negative answer.
     pub fn answer(&self, exit: Exit, printed: Result<(), Error>) -> Result<Exit, Error> {
         match printed {
             // A caller that closes stdout wants only the exit code.
@@ -83,7 +84,7 @@ impl Console {
         }
     }
 
-    /// Writes one object on one line.
+    /// Writes one line of JSON to stdout, whatever the format.
     pub fn object(&self, value: &impl Serialize) -> Result<(), Error> {
         let mut line = serde_json::to_vec(value).expect("our own types are JSON");
         line.push(b'\n');
@@ -95,7 +96,7 @@ impl Console {
         if self.is_json() { self.object(value) } else { Ok(()) }
     }
 
-    /// A key, escaped for whoever reads stdout.
+    /// Escapes a key for stdout, in the form for a terminal or for a program that reads lines.
     pub fn key(&self, key: &[u8]) -> String {
         if self.is_for_humans() { escape(key) } else { escape_line(key) }
     }
@@ -125,7 +126,8 @@ impl Console {
         print_stderr(text);
     }
 
-    /// Prints why the answer is no.
+    /// Prints the reason for a negative answer, such as a missing key, and returns `Exit::No`. `kind` is the
+    /// error's kind in JSON.
     pub fn no(&self, kind: &str, text: &str) -> Exit {
         if self.is_json() {
             print_stderr(&error_json(kind, &Error::new(Kind::Rejected, text, "")).to_string());
@@ -135,12 +137,13 @@ impl Console {
         Exit::No
     }
 
-    /// Prints an error and what to do about it.
+    /// Prints an error and its advice, and returns its exit code. Prints nothing for `Kind::OutputClosed`.
     pub fn fail(&self, error: &Error) -> Exit {
         let exit = Exit::from(error.kind);
         if error.kind == Kind::OutputClosed {
             return exit;
         }
+
         if self.is_json() {
             print_stderr(&error_json(kind_name(error.kind), error).to_string());
         } else if error.next.is_empty() {
@@ -151,6 +154,7 @@ impl Console {
         exit
     }
 
+    /// Reports that a signal has ended the command, and returns the exit code for that.
     pub fn interrupted(&self) -> Exit {
         print_stderr("rusty-kv: interrupted; if something was being written, its outcome is unknown");
         Exit::Interrupted
@@ -166,13 +170,13 @@ impl Console {
         !self.is_json() && stdout().is_terminal()
     }
 
-    /// The columns of the terminal, if a user reads stdout.
+    /// Returns the terminal's width in columns; `None` unless a user reads stdout.
     pub fn width(&self) -> Option<usize> {
         let reported = rustix::termios::tcgetwinsize(stdout()).map_or(0, |size| usize::from(size.ws_col));
         self.is_for_humans().then_some(if reported == 0 { DEFAULT_COLUMNS } else { reported })
     }
 
-    /// A size in a message: with a unit on a terminal, and exact in a log.
+    /// Formats a size for a message: with a unit on a terminal, and in exact bytes in a log.
     pub fn size(&self, bytes: u64) -> String {
         if bytes >= 1024 && stderr().is_terminal() { precise_size(bytes) } else { counted(bytes, "byte") }
     }
@@ -189,8 +193,8 @@ fn is_plain() -> bool {
     is_unwanted || std::env::var_os("TERM").is_some_and(|term| term == "dumb")
 }
 
-/// Text from the network must not move the cursor or reverse the direction of the text. If stderr is closed,
-/// the text is dropped.
+/// Prints a line to stderr, or drops it if stderr is closed. Control characters are replaced, because text
+/// from the network must not move the cursor or reverse the writing direction.
 fn print_stderr(text: &str) {
     let is_harmful = |c: char| c.is_control() && c != '\n' || is_bidi_control(c);
     let harmless: String = text.chars().map(|c| if is_harmful(c) { '\u{fffd}' } else { c }).collect();

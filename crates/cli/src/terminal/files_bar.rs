@@ -11,7 +11,7 @@ use crate::terminal::{
     text::counted,
 };
 
-/// Clones are the same bar.
+/// A progress bar that counts files and bytes. Clones share the same bar.
 #[derive(Clone)]
 pub struct FilesBar {
     bar: ProgressBar,
@@ -21,11 +21,11 @@ pub struct FilesBar {
 #[derive(Default)]
 struct FileCounts {
     done: AtomicU64,
-    /// 0 as long as nobody has counted the files.
+    /// The number of all files; 0 until they have been counted.
     total: AtomicU64,
 }
 
-/// The part of one file. What it has added is taken back if the file begins again.
+/// One file's contribution to a `FilesBar`. Its bytes are taken back if the transfer starts again.
 pub struct FileShare {
     files: FilesBar,
     size: u64,
@@ -38,7 +38,7 @@ impl FilesBar {
         FilesBar { bar, counts: Arc::default() }
     }
 
-    /// For files that are reported individually.
+    /// Creates a bar that is never drawn, for files that are reported individually.
     pub fn hidden() -> FilesBar {
         FilesBar { bar: ProgressBar::hidden(), counts: Arc::default() }
     }
@@ -47,7 +47,7 @@ impl FilesBar {
         !self.bar.is_hidden()
     }
 
-    /// Called once all files are counted.
+    /// Sets the totals once all files are counted, which turns the spinner into a bar.
     pub fn expect(&self, files: u64, bytes: u64) {
         self.counts.total.store(files, Ordering::Relaxed);
         self.bar.set_style(style("{msg} {bytes}/{total_bytes} {bytes_per_sec} {eta} {wide_bar}"));
@@ -80,7 +80,7 @@ impl FilesBar {
 }
 
 impl FileShare {
-    /// Called as bytes move; `moved` counts from the beginning of the file.
+    /// Sets the number of bytes transferred, counted from the beginning of the file.
     pub fn moved(&mut self, moved: u64) {
         match moved.checked_sub(self.moved) {
             Some(more) => self.files.bar.inc(more),
@@ -89,7 +89,7 @@ impl FileShare {
         self.moved = moved;
     }
 
-    /// The file is done with, whatever has become of it.
+    /// Counts the file and all its bytes as done, whether or not the transfer succeeded.
     pub fn end(mut self) {
         self.moved(self.size);
         self.files.counts.done.fetch_add(1, Ordering::Relaxed);

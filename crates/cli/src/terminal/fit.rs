@@ -2,7 +2,7 @@
 
 use super::text::columns;
 
-/// How much further than its first line the rest of a wrapped line is indented, if that is not indented.
+/// The indent of continuation lines if the first line has none. Otherwise they keep the first line's indent.
 const HANGING_INDENT: usize = 4;
 
 /// Wraps the lines that are too long. A word or a `command` is never broken, so that it can be copied.
@@ -14,6 +14,7 @@ fn wrap_line(line: &str, width: usize) -> String {
     if visible_width(line) <= width {
         return line.into();
     }
+
     let indent = line.len() - line.trim_start_matches(' ').len();
     let hanging = if indent == 0 { HANGING_INDENT } else { indent };
     let mut is_command = false;
@@ -21,6 +22,7 @@ fn wrap_line(line: &str, width: usize) -> String {
         is_command ^= c == '`';
         c == ' ' && !is_command
     });
+
     let mut text = " ".repeat(indent);
     let mut column = indent;
     for (number, word) in words.filter(|word| !word.is_empty()).enumerate() {
@@ -37,14 +39,14 @@ fn wrap_line(line: &str, width: usize) -> String {
     text
 }
 
-/// Without the escape sequences of colours.
+/// Counts the characters of `text`, without the escape sequences of colours.
 fn visible_width(text: &str) -> usize {
     let mut parts = text.split('\x1b');
     let first = parts.next().unwrap_or_default().chars().count();
     first + parts.map(|part| part.chars().skip_while(|c| *c != 'm').skip(1).count()).sum::<usize>()
 }
 
-/// A table without as many of the `optional` columns, in this order, as have to go for it to fit.
+/// Formats a table, and drops the `optional` columns in the given order until it fits into `width`.
 pub fn table<const N: usize>(
     head: [&str; N],
     rows: Vec<[String; N]>,
@@ -53,6 +55,7 @@ pub fn table<const N: usize>(
 ) -> String {
     let mut lines: Vec<Vec<String>> =
         std::iter::once(head.map(String::from)).chain(rows).map(Vec::from).collect();
+
     for name in optional {
         if columns(&lines).lines().all(|line| visible_width(line) <= width) {
             break;
@@ -62,6 +65,7 @@ pub fn table<const N: usize>(
             line.remove(column);
         }
     }
+
     columns(&lines)
 }
 

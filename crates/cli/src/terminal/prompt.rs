@@ -4,13 +4,14 @@ use std::io::{IsTerminal as _, stdin};
 
 use client::{Error, Kind};
 
-/// Whether the answer is yes. Anything else means no.
+/// Asks a question, and returns true for `y`, `Y` or `yes`. Any other answer means no.
 pub async fn ask_yes_no(question: &str) -> Result<bool, Error> {
     let answer = ask_for_line(&format!("{question} [y/N]")).await?;
     Ok(matches!(answer.as_str(), "y" | "Y" | "yes"))
 }
 
-/// The same, but without a terminal it is a usage error that begins with `what`.
+/// Asks as `ask_yes_no` does, if stdin is a terminal. Otherwise fails with a usage error whose message begins
+/// with `what`, and whose advice is `next`.
 pub async fn confirm(question: &str, what: &str, next: &str) -> Result<bool, Error> {
     if !stdin().is_terminal() {
         return Err(Error::new(Kind::Usage, format!("{what} there is no terminal to confirm on"), next));
@@ -18,7 +19,7 @@ pub async fn confirm(question: &str, what: &str, next: &str) -> Result<bool, Err
     ask_yes_no(question).await
 }
 
-/// The line that the user types, without surrounding blanks.
+/// Prints a question to stderr, and returns the line that the user types, trimmed.
 pub async fn ask_for_line(question: &str) -> Result<String, Error> {
     let question = format!("{question} ");
     let answer = tokio::task::spawn_blocking(move || {

@@ -1,23 +1,25 @@
-//! Draws a QR code for a terminal, two modules to a character. Pure.
+//! Draws a QR code for a terminal. Each character shows two *modules*, the squares of the code. Pure.
 
 use qrcode::{
     EcLevel, QrCode,
     render::{Renderer, unicode::Dense1x2},
 };
 
-/// Half of the standard's quiet zone, so that a usual link fits a window of 24 lines.
+/// The margin around the code: half of the standard's quiet zone, so that a usual link fits into 24 lines.
 const MARGIN_MODULES: u32 = 2;
-/// From the palette of 256 colours, because themes redefine the first 16.
+/// Selects black on white from the palette of 256 colours, because themes redefine the first 16.
 const BLACK_ON_WHITE: &str = "\x1b[38;5;16;48;5;231m";
 const RESET: &str = "\x1b[0m";
 
-/// `None` if the code is wider than `columns`. Without `colours`, it is drawn for a dark background.
+/// Draws `text` as a QR code; `None` if the text is too long for one, or the code is wider than `columns`.
+/// Without `colours`, it is drawn for a dark background.
 pub fn draw(text: &str, columns: usize, colours: bool) -> Option<String> {
     // A screen has no stains, so the least error correction will do, and makes the smallest code.
     let code = QrCode::with_error_correction_level(text, EcLevel::L).ok()?;
     if code.width() + 2 * MARGIN_MODULES as usize > columns {
         return None;
     }
+
     let modules = code.to_colors();
     let mut renderer = Renderer::<Dense1x2>::new(&modules, code.width(), MARGIN_MODULES);
     if !colours {

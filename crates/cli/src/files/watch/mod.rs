@@ -1,4 +1,7 @@
-//! Stores the files of a folder as they appear, until the user ends it.
+//! `sync --watch`: stores the files of a folder as they appear, until the user ends the command.
+//!
+//! `watcher` records changed paths in the `queue`, and this module syncs them. A *scan* syncs the whole
+//! folder instead. To *prune* is to delete the keys whose files are gone; keys in doubt are *withheld*.
 //!
 //! Promises:
 //! - A file is stored soon after its writer has closed it, or after it was renamed into the folder. It does
@@ -43,45 +46,50 @@ use watcher::{PendingChanges, Watcher, is_denied};
 
 /// How often the folder itself, the mounts in it and its unreadable paths are checked.
 const FOLDER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// Pauses while the cluster is unavailable: the first, and the longest.
+/// The first pause between attempts while the cluster is unavailable. It doubles up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-/// What is watched, and where its files go.
+/// A folder to watch, and the prefix below which its files are stored.
 pub struct FolderWatch<'a> {
     pub client: &'a Client,
     pub folder: &'a Path,
     pub prefix: &'a [u8],
+    /// Whether to delete the keys of files that are gone (`--delete`).
     pub deletes: bool,
     pub exclude: &'a Exclude,
     pub history: &'a Arc<SyncHistory>,
-    /// The hint about the bucket is given only once.
+    /// Whether the hint about the bucket has been considered. It is shown at most once.
     pub has_hinted: AtomicBool,
     pub console: &'a Console,
 }
 
-/// An outage of the cluster, which is reported once.
+/// The backoff during an outage of the cluster. Reports the start and the end of the outage once each.
 struct Outage<'a> {
     console: &'a Console,
+    /// `None` while the cluster works.
     last_pause: Option<Duration>,
 }
 
-/// What has become of the changed paths.
+/// The changed paths, grouped by their present state on the disk.
 #[derive(Default)]
 struct ClassifiedPaths {
     files: Vec<LocalFile>,
     folders: Vec<PathBuf>,
     gone: Vec<(PathBuf, ChangeKind)>,
+    /// Paths that this user may not read. Such a file can also be in `files`, so that its error is reported.
     denied: Vec<PathBuf>,
-    /// They still change.
+    /// Files that were modified too recently to be stored yet.
     still_changing: Vec<(PathBuf, ChangeKind)>,
 }
 
 impl FolderWatch<'_> {
-    /// Ends only with a permanent error.
+    /// Watches and syncs the folder. Returns only with an error that waiting does not fix.
     pub async fn run(&self) -> Result<(), Error> {
         let original_folder = identity(self.folder).await;
-        // Most likely the disk is not mounted yet. A service manager starts the command again.
+
+        // Refuse to start if the folder is empty but has keys: most likely its disk is not mounted yet. A
+        // service manager starts the command again.
         if self.deletes && !has_files(self.folder) {
             match self
                 .pruner(&FilesBar::hidden())
@@ -93,18 +101,20 @@ impl FolderWatch<'_> {
                 _ => {}
             }
         }
+
         loop {
             let Some(folder) = identity(self.folder).await else {
                 sleep(FOLDER_CHECK_INTERVAL).await;
                 continue;
             };
+
             let changes = Arc::new(PendingChanges::default());
             let path = self.folder.to_path_buf();
             let watcher_changes = changes.clone();
             let watcher = spawn_blocking(move || Watcher::begin(&path, &watcher_changes)).await;
             let watcher = match watcher.expect("watching a folder does not panic") {
                 Ok(watcher) => watcher,
-                // It vanished a moment ago.
+                // The folder vanished or was replaced a moment ago.
                 Err(_) if identity(self.folder).await != Some(folder) => continue,
                 Err(error) => {
                     let message = format!("cannot watch {}: {error}", self.folder.display());
@@ -113,12 +123,14 @@ impl FolderWatch<'_> {
                 }
             };
             self.announce(&watcher);
-            // A program that writes to the mount point of an unplugged disk leaves a folder that is not
-            // empty.
+
+            // Delete only for the original folder. Checking for an empty one is not enough, because a program
+            // may have written to the mount point of an unplugged disk.
             let deletes = self.deletes && original_folder == Some(folder);
             if self.deletes && !deletes {
                 self.console.warn("the folder was replaced: nothing is deleted until you start this again");
             }
+
             tokio::select! {
                 result = self.scan(&changes, deletes) => return result,
                 result = self.follow(&changes, deletes) => return result,
@@ -131,6 +143,7 @@ impl FolderWatch<'_> {
         }
     }
 
+    /// Tells the user whether the folder is watched or polled.
     fn announce(&self, watcher: &Watcher) {
         let folder = self.folder.display();
         self.console.message(&match watcher.polls_because {
@@ -139,7 +152,8 @@ impl FolderWatch<'_> {
         });
     }
 
-    /// Keeps the watch complete. Returns when the folder has vanished or was replaced.
+    /// Periodically extends the watch to new mounts and to paths that have become readable. Returns when the
+    /// folder has vanished or was replaced.
     async fn maintain(&self, mut watcher: Watcher, known: FolderIdentity) {
         let mut is_failing = false;
         loop {
@@ -147,6 +161,7 @@ impl FolderWatch<'_> {
             if identity(self.folder).await != Some(known) {
                 return;
             }
+
             let history = self.history.clone();
             let old_polling_reason = watcher.polls_because;
             let maintenance = spawn_blocking(move || {
@@ -156,6 +171,7 @@ impl FolderWatch<'_> {
             });
             let result;
             (result, watcher) = maintenance.await.expect("watching a folder does not panic");
+
             let was_failing = std::mem::replace(&mut is_failing, result.is_err());
             match result {
                 Ok(()) if was_failing || watcher.polls_because != old_polling_reason => {
@@ -175,6 +191,7 @@ impl FolderWatch<'_> {
         let mut last_refusal = None;
         loop {
             changes.wait(|queue, now| queue.take_scan(now).then_some(())).await;
+
             let mut withheld = WithheldKeys::default();
             let mut report = TransferReport::default();
             self.history.survey(self.folder).await;
@@ -186,16 +203,19 @@ impl FolderWatch<'_> {
                     .prune(b"", DeletionEvidence::None, &mut withheld, &mut report)
                     .await;
             }
+
             if !report.is_empty() {
                 self.console.message(&report.summary(&TransferAction::Stored(self.prefix)));
             }
             self.show_notices(&report).await;
+
             if let Err(error) = result {
                 let pause = outage.pause(error)?;
                 changes.update_queue(|queue| queue.scan(Instant::now() + pause));
                 continue;
             }
             outage.end();
+
             let refusal = withheld.refusal(self.folder, self.prefix, self.exclude);
             if let Some(new) = &refusal
                 && refusal != last_refusal
@@ -206,16 +226,18 @@ impl FolderWatch<'_> {
         }
     }
 
-    /// Stores single files as they appear.
+    /// Syncs single paths as their changes become due. During an outage, it puts them back into the queue.
     async fn follow(&self, changes: &Arc<PendingChanges>, deletes: bool) -> Result<(), Error> {
         let mut outage = Outage { console: self.console, last_pause: None };
         let mut last_files = Vec::new();
         loop {
             let due =
                 changes.wait(|queue, now| Some(queue.take_due(now)).filter(|due| !due.is_empty())).await;
+
             let mut report = TransferReport::default();
             let result = self.sync_paths(due.clone(), &mut last_files, changes, deletes, &mut report).await;
             self.show_notices(&report).await;
+
             match result {
                 Ok(()) => outage.end(),
                 Err(error) => {
@@ -230,6 +252,7 @@ impl FolderWatch<'_> {
         }
     }
 
+    /// Prints how to undo the changes in `report` and, after the first pictures, the hint about their bucket.
     async fn show_notices(&self, report: &TransferReport) {
         report.changes.report(self.client, self.console).await;
         if report.has_media && !self.has_hinted.swap(true, Ordering::Relaxed) {
@@ -237,8 +260,10 @@ impl FolderWatch<'_> {
         }
     }
 
-    /// Brings the cluster up to date with these paths. `last_files` are those whose deletion left the folder
-    /// empty; their keys go when it has files again.
+    /// Brings the cluster up to date with the paths in `due`.
+    ///
+    /// `last_files` carries over the deleted files whose keys were withheld, typically because the deletion
+    /// left the folder empty. They are queued again as soon as a file or a folder appears.
     async fn sync_paths(
         &self,
         mut due: Vec<(PathBuf, ChangeKind)>,
@@ -253,6 +278,7 @@ impl FolderWatch<'_> {
             .await
             .expect("looking at files does not panic");
         classified.folders.retain(|path| !self.exclude.has(&self.folder_name(path)));
+
         let now = Instant::now();
         changes.update_queue(|queue| {
             classified
@@ -271,6 +297,7 @@ impl FolderWatch<'_> {
                 last_files.drain(..).for_each(|path| queue.put_back(path, ChangeKind::Removed, now, now))
             });
         }
+
         // A file that cannot be stored is named, and tried again when it changes or becomes readable.
         let mut withheld = WithheldKeys::default();
         let bar = FilesBar::hidden();
@@ -280,10 +307,11 @@ impl FolderWatch<'_> {
             let walk = Walk::within(path, self.folder_name(path), self.exclude);
             self.send(walk, changes, report).await?;
         }
+
         if !deletes {
             return Ok(());
         }
-        // In reverse, so that the files of a folder come before it.
+        // In reverse order, so that the files of a folder come before the folder.
         for (path, change_kind) in classified.gone.into_iter().rev() {
             let name = name_of(self.folder, &path);
             let deleted_before = report.deleted;
@@ -292,28 +320,33 @@ impl FolderWatch<'_> {
             if change_kind == ChangeKind::Removed {
                 pruner.prune(&name, DeletionEvidence::Observed, &mut withheld, report).await?;
             }
+
             if withheld.keys() > withheld_before {
                 last_files.push(path);
             } else if report.deleted == deleted_before && withheld.renamed == renamed_before {
+                // No key was affected so far. The path may have been a folder, so include the keys below it.
                 pruner.prune(&name, DeletionEvidence::None, &mut withheld, report).await?;
             }
         }
+
         // A folder may have replaced a file or another folder.
         for path in &classified.folders {
             pruner.prune(&name_of(self.folder, path), DeletionEvidence::None, &mut withheld, report).await?;
         }
+
         if let Some(refusal) = withheld.refusal(self.folder, self.prefix, self.exclude) {
             self.console.fail(&refusal);
         }
         Ok(())
     }
 
+    /// Returns the name of a subfolder below the prefix, with a trailing slash.
     fn folder_name(&self, path: &Path) -> Vec<u8> {
         [&name_of(self.folder, path)[..], b"/"].concat()
     }
 
-    /// Stores what a walk finds. Files that may still be written to, and what may not be read, are queued for
-    /// later.
+    /// Stores the files of a walk. Files that may still be written to are queued instead, and unreadable
+    /// paths are remembered for another attempt.
     async fn send(
         &self,
         walk: Walk,
@@ -337,6 +370,7 @@ impl FolderWatch<'_> {
             }
             true
         });
+
         self.sender(&FilesBar::hidden()).send(at_rest, report).await
     }
 
@@ -372,11 +406,12 @@ impl FolderWatch<'_> {
 }
 
 impl Outage<'_> {
-    /// How long to wait until the next attempt. Fails if waiting does not help.
+    /// Returns how long to wait until the next attempt, or gives `error` back if waiting does not help.
     fn pause(&mut self, error: Error) -> Result<Duration, Error> {
         if !matches!(error.kind, Kind::NotExecuted | Kind::Unknown) {
             return Err(error);
         }
+
         let pause = match self.last_pause {
             Some(pause) => (2 * pause).min(LONGEST_PAUSE),
             None => {
@@ -395,11 +430,12 @@ impl Outage<'_> {
     }
 }
 
-/// Device, inode and creation time of a folder. The inode of a removed folder is reused at once.
+/// Device, inode and creation time of a folder. The time is needed because the inode of a removed folder is
+/// reused at once.
 type FolderIdentity = (u64, u64, Option<SystemTime>);
 
-/// The folder that lies at this path now. Another one, such as the bare mount point of a disk, has other
-/// numbers.
+/// Identifies the folder that is at this path now; `None` if there is none, or it cannot be examined. A
+/// mounted disk and its bare mount point have different identities.
 async fn identity(folder: &Path) -> Option<FolderIdentity> {
     let folder = folder.to_path_buf();
     // A disk of another machine may not answer for a long time.
@@ -408,11 +444,12 @@ async fn identity(folder: &Path) -> Option<FolderIdentity> {
     meta.is_dir().then(|| (meta.dev(), meta.ino(), meta.created().ok()))
 }
 
-/// The name that a path of the folder gets below the prefix.
+/// Returns `path` relative to `folder`, which is its name below the prefix.
 fn name_of(folder: &Path, path: &Path) -> Vec<u8> {
     path.strip_prefix(folder).unwrap_or(path).as_os_str().as_bytes().to_vec()
 }
 
+/// Looks up each changed path on the disk. Symbolic links and special files are ignored.
 fn classify(folder: &Path, due: Vec<(PathBuf, ChangeKind)>, now: SystemTime) -> ClassifiedPaths {
     let mut classified = ClassifiedPaths::default();
     for (path, change_kind) in due {
@@ -429,6 +466,7 @@ fn classify(folder: &Path, due: Vec<(PathBuf, ChangeKind)>, now: SystemTime) -> 
             // The next scan of the whole folder reports it.
             Err(_) => continue,
         };
+
         let modified = meta.modified().unwrap_or(SystemTime::UNIX_EPOCH);
         if meta.is_dir() {
             classified.folders.push(path);
@@ -446,15 +484,16 @@ fn classify(folder: &Path, due: Vec<(PathBuf, ChangeKind)>, now: SystemTime) -> 
             classified.files.push(LocalFile { name, path, size, modified });
         }
     }
+
     classified.files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-    // The folder itself is no path in it.
+    // Changes of the watched folder itself are left to `maintain`.
     classified.folders.retain(|path| path != folder);
     classified.gone.retain(|(path, _)| path != folder);
     classified
 }
 
-/// Whether the last change is younger than this, so that another one may follow. A time far in the future is
-/// that of another clock.
+/// Returns whether the last change is less than `pause` away from `now`, so that another one may follow. A
+/// time far in the future comes from another clock, and must not hold the file back.
 fn may_change(modified: SystemTime, pause: Duration, now: SystemTime) -> bool {
     now.duration_since(modified).unwrap_or_else(|error| error.duration()) < pause
 }
@@ -476,6 +515,7 @@ mod tests {
             file.set_modified(modified).unwrap();
         }
         std::os::unix::fs::symlink("a", dir.join("link")).unwrap();
+
         let due = [
             ("b", ChangeKind::Changed),
             ("a", ChangeKind::Ended),
@@ -489,6 +529,7 @@ mod tests {
             .into_iter()
             .chain([(dir.clone(), ChangeKind::Ended)]);
         let classified = classify(&dir, due.collect(), now);
+
         let names: Vec<&[u8]> = classified.files.iter().map(|file| &file.name[..]).collect();
         assert_eq!(names, [b"a", b"b"]);
         assert_eq!(classified.folders, [dir.join("sea")]);

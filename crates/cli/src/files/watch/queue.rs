@@ -1,10 +1,10 @@
 //! The pending work of a watched folder. Pure: the time comes in as an argument.
 //!
 //! Invariants:
-//! - A file waits for a moment after its writer has closed it, but never longer than [`DELAY_MAX`] if that
-//!   happens again and again. So one that is written under another name first is stored only under its last
-//!   one.
-//! - At most [`PATHS_MAX`] paths wait. Beyond that, the whole folder is scanned, and no path is forgotten.
+//! - A file waits for a moment after its writer has closed it, so one that is written under a temporary name
+//!   is stored only under its final name. Repeated closes delay it by at most [`DELAY_MAX`].
+//! - At most [`PATHS_MAX`] paths wait. Beyond that, a scan of the whole folder replaces them, so no change is
+//!   lost.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,30 +12,35 @@ use std::time::{Duration, Instant};
 
 /// Maximum number of paths that wait, a few MiB together.
 const PATHS_MAX: usize = 10_000;
-/// How long after the end of a file it is stored: a program that renames it does so at once.
+/// How long a path waits after it was closed, renamed or removed. A writer that renames its file does so
+/// within this time.
 const SETTLE_DELAY: Duration = Duration::from_millis(500);
 /// The two events of a rename arrive within this time.
 const RENAME_WINDOW: Duration = Duration::from_millis(250);
 /// How long a file must be unchanged if no close event is expected.
 const QUIET_DELAY: Duration = Duration::from_secs(5);
-/// The same for a new file. Its close event may never come, because it may be a hard link to a finished file.
+/// How long a new file must be unchanged if its close event does not come, as for a hard link to a finished
+/// file.
 const UNCLOSED_DELAY: Duration = Duration::from_secs(60);
-/// A log that is opened and closed for each line is stored in between.
+/// The longest delay by repeated closes, so that a log that is reopened for each line still gets stored.
 const DELAY_MAX: Duration = Duration::from_secs(30);
 
-/// What is known of a change.
+/// The last known event on a path, which determines how long the path waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeKind {
-    /// Its writer has closed it, it got this name, or it may be gone.
+    /// The file was closed by its writer, was renamed to this path, or may be gone. Also used for a new
+    /// folder.
     Ended,
-    /// The kernel has reported that it was deleted or moved away, which an unplugged disk does not cause.
+    /// The kernel has reported that the path was deleted or moved away. An unplugged disk does not cause
+    /// this.
     Removed,
-    /// It was written to, and no close event will follow.
+    /// The file was written to, and no close event is expected.
     Changed,
-    /// It is new, and its writer will probably close it.
+    /// The file is new, and its writer will probably close it.
     Created,
 }
 
+/// The changed paths and the next scan, each with the time at which it is due.
 #[derive(Default)]
 pub struct ChangeQueue {
     paths: BTreeMap<PathBuf, PendingFile>,
@@ -46,6 +51,7 @@ pub struct ChangeQueue {
 #[derive(Clone, Copy)]
 struct PendingFile {
     change_kind: ChangeKind,
+    /// The time from which `DELAY_MAX` is counted.
     first_change_at: Instant,
     due: Instant,
 }
@@ -62,19 +68,21 @@ impl ChangeKind {
 }
 
 impl ChangeQueue {
+    /// Queues a changed path, or reschedules it if it is queued already.
     pub fn record(&mut self, path: PathBuf, change_kind: ChangeKind, now: Instant) {
         self.put(path, change_kind, now, now + change_kind.pause());
     }
 
-    /// Records a file that was found in passing, and may still change. Whatever else is known of it counts
-    /// more.
+    /// Queues a path that was found without an event, and may still change. An existing entry takes
+    /// precedence.
     pub fn record_found(&mut self, path: PathBuf, now: Instant) {
         if !self.paths.contains_key(&path) {
             self.record(path, ChangeKind::Changed, now);
         }
     }
 
-    /// Looks at a path again at this time, because it could not be stored.
+    /// Queues a path that could not be synced for another attempt at `due`, unless it is queued again
+    /// already.
     pub fn put_back(&mut self, path: PathBuf, change_kind: ChangeKind, now: Instant, due: Instant) {
         if !self.paths.contains_key(&path) {
             let change_kind =
@@ -89,43 +97,47 @@ impl ChangeQueue {
             self.scan(due);
             return;
         }
+
         let new = PendingFile { change_kind, first_change_at: now, due };
         let waiting = self.paths.entry(path).or_insert(new);
-        // Only what ends again and again must not wait for ever.
+        // Repeated closes and removals share one `DELAY_MAX`. Any other change starts it anew.
         let is_finished = |kind: ChangeKind| matches!(kind, ChangeKind::Ended | ChangeKind::Removed);
         if !is_finished(waiting.change_kind) || !is_finished(change_kind) {
             *waiting = new;
         }
         waiting.change_kind = change_kind;
+
         let latest = waiting.first_change_at + DELAY_MAX;
         waiting.due = due.min(latest.max(now));
     }
 
-    /// Scans the whole folder at this time, or earlier if that was planned.
+    /// Schedules a scan of the whole folder at `due`, unless an earlier one is scheduled.
     pub fn scan(&mut self, due: Instant) {
         self.scan_at = Some(self.scan_at.map_or(due, |planned| planned.min(due)));
     }
 
-    /// Whether to scan the whole folder now.
+    /// Returns whether a scan is due, and if so removes it from the queue.
     pub fn take_scan(&mut self, now: Instant) -> bool {
         self.scan_at.take_if(|due| *due <= now).is_some()
     }
 
-    /// The paths that have waited long enough.
+    /// Removes and returns the paths that are due, sorted by path.
     pub fn take_due(&mut self, now: Instant) -> Vec<(PathBuf, ChangeKind)> {
-        // The new name of a renamed file must be uploaded before its old key is deleted.
+        // The new name of a renamed file must be uploaded before its old key is deleted, so a removal takes
+        // along the paths that are about to be due.
         let has_removal = self
             .paths
             .values()
             .any(|waiting| waiting.change_kind == ChangeKind::Removed && waiting.due <= now);
         let rename_cutoff = now + if has_removal { RENAME_WINDOW } else { Duration::ZERO };
+
         let due = self.paths.extract_if(.., |_, waiting| {
             waiting.due <= if waiting.change_kind == ChangeKind::Ended { rename_cutoff } else { now }
         });
         due.map(|(path, waiting)| (path, waiting.change_kind)).collect()
     }
 
-    /// When there is something to do, as far as that is known.
+    /// Returns when the next path or scan is due; `None` if the queue is empty.
     pub fn next(&self) -> Option<Instant> {
         self.paths.values().map(|waiting| waiting.due).chain(self.scan_at).min()
     }
@@ -146,6 +158,7 @@ mod tests {
         queue.record("a".into(), ChangeKind::Created, start);
         queue.record_found("a".into(), start);
         assert!(queue.take_due(start + QUIET_DELAY).is_empty(), "it is still being written");
+
         queue.record("a".into(), ChangeKind::Ended, start + ms(40_000));
         let due = start + ms(40_000) + SETTLE_DELAY;
         assert_eq!(queue.next(), Some(due));
@@ -163,6 +176,7 @@ mod tests {
             assert!(queue.take_due(now).is_empty());
             now += SETTLE_DELAY / 2;
         }
+
         queue.record("log".into(), ChangeKind::Ended, now);
         assert_eq!(queue.take_due(now).len(), 1);
     }
@@ -175,6 +189,7 @@ mod tests {
             queue.record(number.to_string().into(), ChangeKind::Ended, now);
         }
         assert!(!queue.take_scan(now + DELAY_MAX));
+
         queue.record("one more".into(), ChangeKind::Ended, now);
         assert!(queue.take_due(now + DELAY_MAX).is_empty());
         assert!(!queue.take_scan(now) && queue.take_scan(now + SETTLE_DELAY));

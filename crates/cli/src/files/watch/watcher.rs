@@ -1,4 +1,4 @@
-//! Notices what happens in a folder and the folders in it.
+//! Detects changes in a folder and its subfolders, and records them in the queue.
 //!
 //! inotify reports when a writer closes a file, but it misses remote writers on network file systems, and the
 //! number of watches is limited. In those cases the folder is polled, and a file counts as complete once it
@@ -33,7 +33,8 @@ const MIN_SLEEP: Duration = Duration::from_millis(100);
 /// [`RESCAN_INTERVAL`].
 const DENIED_MAX: usize = 1_000;
 const RESCAN_INTERVAL: Duration = Duration::from_mins(10);
-/// File systems whose files other machines may write: 9p, AFS, Ceph, CIFS, FUSE, NFS, SMB and SMB2.
+/// The `statfs` magic numbers of file systems that other machines may write to: 9p, AFS, Ceph, CIFS, FUSE,
+/// NFS, SMB and SMB2.
 const SHARED_FILE_SYSTEMS: [u32; 8] =
     [0x0102_1997, 0x5346_414f, 0x00c3_6400, 0xff53_4d42, 0x6573_5546, 0x0000_6969, 0x0000_517b, 0xfe53_4d42];
 
@@ -44,25 +45,29 @@ pub struct PendingChanges {
     wakeup: Notify,
     /// Files and folders that this user could not read.
     denied: Mutex<BTreeSet<PathBuf>>,
-    /// The kernel's watches may not cover all folders any more.
+    /// Set if the kernel's watches may no longer cover all folders. `Watcher::maintain` then sets them up
+    /// anew.
     is_stale: AtomicBool,
 }
 
-/// Watches until it is dropped.
+/// Records the changes of a folder in `PendingChanges`, until it is dropped.
 pub struct Watcher {
     folder: PathBuf,
     changes: Arc<PendingChanges>,
+    /// The inotify watcher; `None` if the whole folder is polled.
     native: Option<RecommendedWatcher>,
+    /// Polls the whole folder, or only the shared file systems that are mounted in it.
     polling: Option<PollWatcher>,
-    /// The mounts in the folder when the watches were set up, and the time of that.
+    /// The mounts in the folder at `started_at`.
     mounts: MountTable,
+    /// When the watches were last set up.
     started_at: Instant,
     /// Why the whole folder has to be polled, if it does.
     pub polls_because: Option<&'static str>,
 }
 
 impl PendingChanges {
-    /// Tries a path again once this user may read it.
+    /// Remembers an unreadable path, so that it is queued once this user may read it.
     pub fn deny(&self, path: PathBuf) {
         let mut denied = self.denied.lock().unwrap();
         if denied.len() < DENIED_MAX {
@@ -70,13 +75,14 @@ impl PendingChanges {
         }
     }
 
+    /// Changes the queue, and wakes the tasks that wait for it.
     pub fn update_queue<T>(&self, change: impl FnOnce(&mut ChangeQueue) -> T) -> T {
         let result = change(&mut self.queue.lock().unwrap());
         self.wakeup.notify_waiters();
         result
     }
 
-    /// Waits until `take` finds something to do.
+    /// Waits until `take` returns work. Calls it again whenever the queue changes or an entry becomes due.
     pub async fn wait<T>(&self, mut take: impl FnMut(&mut ChangeQueue, Instant) -> Option<T>) -> T {
         loop {
             let wakeup = self.wakeup.notified();
@@ -87,7 +93,9 @@ impl PendingChanges {
                 }
                 queue.next()
             };
-            // What is due may be for somebody else to take, who is busy.
+
+            // The due entry may be for the other task, which is busy. The minimum sleep avoids spinning on
+            // it.
             let earliest = Instant::now() + MIN_SLEEP;
             let timer = async {
                 match next {
@@ -118,14 +126,16 @@ impl Watcher {
         watcher.restart().map(|()| watcher)
     }
 
-    /// Extends the watch to what has been mounted or has become readable. After an error, the next call tries
-    /// again.
+    /// Extends the watch to new mounts and to paths that have become readable, and restarts it if it is
+    /// stale. After an error, the next call tries again.
     pub fn maintain(&mut self, mounts: MountTable) -> notify::Result<()> {
         let denied = self.changes.denied.lock().unwrap().clone();
         let is_overdue = denied.len() >= DENIED_MAX && self.started_at.elapsed() >= RESCAN_INTERVAL;
         let is_remounted = mounts.below(&self.folder.canonicalize()?) != self.mounts;
+
         let readable: Vec<PathBuf> = denied.into_iter().filter(|path| !is_denied(path)).collect();
         self.changes.denied.lock().unwrap().retain(|path| readable.binary_search(path).is_err());
+
         let mut is_stale = self.changes.is_stale.swap(false, Ordering::Relaxed) || is_remounted || is_overdue;
         if !is_stale
             && readable.iter().any(|path| path.is_dir())
@@ -137,18 +147,22 @@ impl Watcher {
         if is_stale {
             return self.restart().inspect_err(|_| self.changes.is_stale.store(true, Ordering::Relaxed));
         }
+
         let now = Instant::now();
         self.changes
             .update_queue(|queue| readable.into_iter().for_each(|path| queue.record_found(path, now)));
         Ok(())
     }
 
+    /// Sets up all watches anew, and schedules a scan of the whole folder.
     fn restart(&mut self) -> notify::Result<()> {
-        // The old watches count against the kernel's limit. The scan finds what happens meanwhile.
+        // Drop the old watches first, because they count against the kernel's limit. The scan finds the
+        // changes that happen meanwhile.
         (self.native, self.polling) = (None, None);
         let absolute = self.folder.canonicalize()?;
         self.mounts = MountTable::read().below(&absolute);
         self.started_at = Instant::now();
+
         self.polls_because = is_shared(&self.folder).then_some("other machines may write to it");
         if self.polls_because.is_none() {
             match self.watch_natively() {
@@ -160,6 +174,7 @@ impl Watcher {
                 Err(error) => return Err(error),
             }
         }
+
         let polled_folders: Vec<PathBuf> = match self.polls_because {
             Some(_) => vec![self.folder.clone()],
             None => {
@@ -175,6 +190,7 @@ impl Watcher {
             polled_folders.iter().try_for_each(|folder| polling.watch(folder, RecursiveMode::Recursive))?;
             self.polling = Some(polling);
         }
+
         self.changes.update_queue(|queue| queue.scan(Instant::now()));
         Ok(())
     }
@@ -190,6 +206,8 @@ impl Watcher {
         Ok(native)
     }
 
+    /// Returns the callback that records a watcher's events. `is_native` is true for inotify, false for
+    /// polling.
     fn handler(&self, is_native: bool) -> impl notify::EventHandler + use<> {
         let changes = self.changes.clone();
         let folder = self.folder.clone();
@@ -225,6 +243,7 @@ pub fn is_denied(path: &Path) -> bool {
     matches!(open(path, flags, Mode::empty()), Err(Errno::ACCESS | Errno::PERM))
 }
 
+/// Whether the folder is on a file system that other machines may write to.
 fn is_shared(folder: &Path) -> bool {
     statfs(folder).is_ok_and(|disk| SHARED_FILE_SYSTEMS.contains(&(disk.f_type as u32)))
 }
@@ -236,7 +255,7 @@ fn loses_watches(event: &Event, folder: &Path) -> bool {
         || event.paths.iter().any(|path| path == folder)
 }
 
-/// What an event means for its paths; `None` if it means nothing.
+/// Returns the change that an event means for its paths; `None` if the event is to be ignored.
 fn classify_event(event: EventKind, is_native: bool) -> Option<ChangeKind> {
     match event {
         EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(RenameMode::From)) if is_native => {
@@ -255,6 +274,7 @@ fn classify_event(event: EventKind, is_native: bool) -> Option<ChangeKind> {
     }
 }
 
+/// Whether the kernel has run out of inotify watches or instances.
 fn is_watch_limit(error: &notify::Error) -> bool {
     match &error.kind {
         notify::ErrorKind::MaxFilesWatch => true,
