@@ -1,4 +1,4 @@
-//! Fetches the cluster's list of alerts, and formats it. The nodes evaluate the conditions; no command does.
+//! Fetches and formats the cluster's alerts. Only the nodes evaluate the conditions, never a command.
 
 use std::time::Duration;
 
@@ -13,15 +13,16 @@ use crate::{
     terminal::text::{clean, timestamp},
 };
 
+/// The message for nodes that cannot list alerts. `UPGRADE` is the advice that follows it.
 pub const TOO_OLD: &str = "the nodes that answer run a version without alerts";
 pub const UPGRADE: &str = "on each board, one at a time: sudo apt update && sudo apt install rusty-kv";
-/// Enough for a second node if the first one hangs.
+/// The time limit for listing the alerts. It leaves time to ask a second node if the first one hangs.
 const LIST_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// `Ok(None)` if the nodes are too old to have alerts.
+/// The cluster's alerts, or `Ok(None)` if the nodes are too old to have alerts.
 pub type AlertListResult = Result<Option<ListAlertsResponse>, Error>;
 
-/// Asks the nodes that answered the survey, or without a client the node of this board.
+/// Fetches the alerts from the nodes that answered the survey. Without a client, asks this board's node.
 pub async fn fetch(client: Option<&Client>, survey: &Survey, settings: &Settings) -> AlertListResult {
     let timeout = settings.timeout.unwrap_or(Duration::MAX).min(LIST_TIMEOUT);
     match (client, socket::present()) {
@@ -31,8 +32,8 @@ pub async fn fetch(client: Option<&Client>, survey: &Survey, settings: &Settings
     }
 }
 
-/// For commands that show the alerts beside something else, and must not fail for lack of them. `None` if there
-/// is no cluster yet, or if its nodes are too old.
+/// Fetches the alerts for a command that must not fail for lack of them: an error becomes an entry in
+/// `unchecked`. Returns `None` if no member answered the survey, or if the nodes are too old.
 pub async fn fetch_best_effort(
     client: Option<&Client>,
     survey: &Survey,
@@ -45,12 +46,12 @@ pub async fn fetch_best_effort(
     })
 }
 
-/// An alert of a later version has no effect that is known here.
+/// Returns whether the alert has this effect; false for an alert that this version does not know.
 pub fn has_effect(alert: &Alert, effect: Effect) -> bool {
     Condition::from_name(&alert.alert).is_some_and(|condition| condition.spec().effect == effect)
 }
 
-/// The verdict on the boards, and on whether uploads get through.
+/// Adds the alerts that stop uploads to the verdict on the boards. They make a healthy cluster degraded.
 pub fn with_outcomes(verdict: Verdict, alerts: &[Alert]) -> Verdict {
     let stopping = alerts.iter().filter(|alert| has_effect(alert, Effect::StopsUploads));
     let reasons: Vec<String> = stopping.map(|alert| alert.message.clone()).collect();
@@ -61,13 +62,13 @@ pub fn with_outcomes(verdict: Verdict, alerts: &[Alert]) -> Verdict {
     }
 }
 
-/// What is wrong, and since when.
+/// Returns the alert's message, followed by the time at which it began if that is known.
 pub fn headline(alert: &Alert) -> String {
     let since = alert.since.map(|since| format!(" (since {})", timestamp(since.ms))).unwrap_or_default();
     format!("{}{since}", alert.message)
 }
 
-/// Each alert with its advice below it, and then what could not be checked.
+/// Formats each alert with its advice below it, and then the checks that could not be made.
 pub fn report(response: &ListAlertsResponse) -> String {
     let mut text = String::new();
     for alert in &response.alerts {
@@ -77,6 +78,7 @@ pub fn report(response: &ListAlertsResponse) -> String {
             text += &format!("  {}\n", clean(&alert.advice));
         }
     }
+
     for why in &response.unchecked {
         text += &format!("not checked: {}\n", clean(why));
     }

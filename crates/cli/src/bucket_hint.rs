@@ -1,7 +1,7 @@
-//! The hint of every command that stores pictures or videos, if they are not safe where they are.
+//! Tells the user if a command has stored pictures or videos where they are not safe.
 //!
-//! A rule of their bucket may delete them. Or they are in no bucket, so they have no trash and are not on the web page.
-//! Creating one opens its keys to access keys, so that is left to the user.
+//! Either a rule of their bucket may delete them, or they are in no bucket, so they have no trash and are not
+//! on the web page. Creating a bucket opens its keys to access keys, so that is left to the user.
 
 use client::Client;
 use proto::v1::{Bucket, WhenFull};
@@ -12,18 +12,20 @@ use crate::{
     terminal::{console::Console, program::program, text::span},
 };
 
-/// `name`: a key or a path. Other values need no bucket, so they get no hint.
+/// Returns whether a key or path clearly names a picture or a video. Other values need no bucket, so they get
+/// no hint.
 pub fn is_media(name: &[u8]) -> bool {
     let name = String::from_utf8_lossy(name);
     media::Kind::of(&name, None).is_some() && !media::is_ambiguous(&name)
 }
 
-/// `key`: of the file, or the prefix of all files.
+/// Prints the hint, if one applies. `key` is the stored file's key, or the common prefix of several files.
 pub async fn show(client: &Client, key: &[u8], console: &Console) {
     if !console.shows_messages() {
         return;
     }
     let Some(buckets) = buckets_for_hint(client).await else { return };
+
     let text = match bucket_of(&buckets, key) {
         Some(bucket) => deletion_warning(bucket),
         None => Some(no_bucket_hint(&String::from_utf8_lossy(key))),
@@ -33,6 +35,7 @@ pub async fn show(client: &Client, key: &[u8], console: &Console) {
     }
 }
 
+/// Returns a warning that says when the bucket deletes its files, or `None` if it never does.
 fn deletion_warning(bucket: &Bucket) -> Option<String> {
     let rules = bucket.rules?;
     let when = match (rules.keep_s, rules.when_full() == WhenFull::DeleteOldest) {
@@ -41,6 +44,7 @@ fn deletion_warning(bucket: &Bucket) -> Option<String> {
         (keep_s, false) => format!("after {}", span(keep_s)),
         (keep_s, true) => format!("after {}, or earlier when it is full", span(keep_s)),
     };
+
     Some(format!(
         "rusty-kv: warning: the bucket {} deletes its files {when}\n  pictures that must stay belong in a bucket \
          without such a rule; `rusty-kv bucket list` shows the rules",
@@ -48,13 +52,16 @@ fn deletion_warning(bucket: &Bucket) -> Option<String> {
     ))
 }
 
+/// Returns the hint for a key outside all buckets. If the key's top-level folder could be a bucket, the hint
+/// includes the command that creates it.
 fn no_bucket_hint(key: &str) -> String {
     let folder = key.split_once('/').map_or("", |(folder, _)| folder);
-    // The node has a few more rules, and explains them. These make the name safe to print in a command.
+    // These checks make the name safe to print in a command. The node has a few more, and explains them.
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     let is_name = (3..=63).contains(&folder.len())
         && folder.starts_with(is_plain)
         && folder.chars().all(|c| is_plain(c) || ".-".contains(c));
+
     if is_name {
         format!(
             "{folder}/ has no trash and is not on the web page until you make it a bucket: {} bucket create {folder}",

@@ -1,4 +1,5 @@
-//! The arguments and value parsers that several commands share. A command's own are in its module of `commands`.
+//! The arguments and value parsers that several commands share. A command's own arguments are in its module
+//! below `commands`.
 
 mod units;
 
@@ -58,22 +59,25 @@ pub struct Ages {
     pub newer_than: Option<Duration>,
 }
 
-/// Any bytes the system can pass.
+/// An argument as raw bytes, which need not be UTF-8.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bytes(pub Vec<u8>);
 
 impl Global {
+    /// Returns the format chosen by `--json` or `--output`, or `None` if neither was given.
     pub fn format(&self) -> Option<Format> {
         if self.json { Some(Format::Json) } else { self.output }
     }
 }
 
 impl When {
+    /// Returns the condition that the flags ask for, or `None` for an unconditional write.
     pub fn condition(&self) -> Option<Condition> {
         if self.if_absent { Some(Condition::Absent) } else { self.if_revision.map(Condition::Revision) }
     }
 }
 
+/// Returns the value parser for a `Bytes` argument.
 pub fn bytes() -> impl TypedValueParser<Value = Bytes> {
     OsStringValueParser::new().map(|text| Bytes(text.into_vec()))
 }

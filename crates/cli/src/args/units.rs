@@ -12,7 +12,7 @@ const AGE_MAX_MS: u64 = 36_525 * DAY_MS;
 const TIMEOUT_EXAMPLES: &str = "500ms, 10s, 2m or 1h";
 const AGE_EXAMPLES: &str = "30d, 12h or 10m";
 
-/// How long to wait: `10s`, `500ms`, `2m`, `1h`, `1d`, `1w`; a bare number is seconds.
+/// Parses a duration of up to a week: `10s`, `500ms`, `2m`, `1h`, `1d`, `1w`. A bare number is seconds.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     match parse_ms(text, TIMEOUT_EXAMPLES)? {
         ms if ms > TIMEOUT_MAX_MS => Err("it must be at most a week".into()),
@@ -20,8 +20,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// How old something is: as [`parse_duration`], and as long as a century. It needs a unit, because what is
-/// deleted after 30 seconds was meant to stay for 30 days.
+/// Parses an age of up to a century. Unlike [`parse_duration`], it requires a unit: otherwise files that were
+/// meant to stay for 30 days could be deleted after 30 seconds.
 pub fn parse_age(text: &str) -> Result<Duration, String> {
     if split_digits(text).1.is_empty() {
         return Err(format!("add a unit, for example {AGE_EXAMPLES}"));
@@ -32,6 +32,7 @@ pub fn parse_age(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// Parses a positive whole number and its unit into milliseconds. Errors suggest `examples`.
 fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
     let (number, unit) = split_digits(text);
     let ms_per_unit = match unit {
@@ -49,6 +50,7 @@ fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
         _ if unit.starts_with('-') => return Err(format!("give a length of time, not a date: {examples}")),
         _ => return Err(format!("`{unit}` is not a unit; use for example {examples}")),
     };
+
     let number: u32 = number.parse().map_err(|_| format!("use for example {examples}"))?;
     match u64::from(number).saturating_mul(ms_per_unit) {
         0 => Err("it must be greater than zero".into()),
@@ -56,7 +58,8 @@ fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
     }
 }
 
-/// A size in bytes: `20GiB`, `1.5TB`, `100B`. It needs a unit, for the same reason. A part of a byte is dropped.
+/// Parses a size into bytes, rounded down: `20GiB`, `1.5TB`, `100B`. It requires a unit, because a limit that
+/// is too small by mistake could delete files.
 pub fn parse_size(text: &str) -> Result<u64, String> {
     let (whole, rest) = split_digits(text);
     let (decimals, unit) = rest.strip_prefix('.').map_or(("0", rest), split_digits);
@@ -73,15 +76,18 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
         "t" | "tib" => 1 << 40,
         _ => return Err(format!("`{unit}` is not a unit; use for example 500MB or 1.5GiB")),
     };
-    // Many countries write three thousand as 3.000. A limit that is so much too small would evict pictures.
+
+    // Many countries write three thousand as 3.000. A limit 1000 times too small would evict pictures.
     if decimals.len() == 3 && whole != "0" {
         return Err(format!("the point is ambiguous; write {whole}{decimals}{unit}, or use fewer decimals"));
     }
+
     let parse = |digits: &str| digits.parse::<u64>().map_err(|_| "use for example 500MB or 1.5GiB");
-    // In integers, because a float has no exact 4.35.
+    // Calculate in integers, because a float cannot represent 4.35 exactly.
     let divisor = 10_u128.saturating_pow(decimals.len() as u32);
     let whole_bytes = u128::from(parse(whole)?) * bytes_per_unit;
     let fraction_bytes = u128::from(parse(decimals)?) * bytes_per_unit / divisor;
+
     match u64::try_from(whole_bytes + fraction_bytes) {
         Err(_) => Err("the size is too large".into()),
         Ok(0) => Err("it must be greater than zero".into()),
@@ -89,7 +95,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     }
 }
 
-/// The digits and what follows them.
+/// Splits the text into its leading digits and the rest.
 fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len())
 }
@@ -104,11 +110,13 @@ mod tests {
             assert_eq!(parse_duration(text), Ok(Duration::from_millis(ms)), "{text}");
             assert_eq!(parse_age(text), Ok(Duration::from_millis(ms)), "{text}");
         }
+
         assert_eq!(parse_duration("7"), Ok(Duration::from_secs(7)));
         assert!(parse_age("7").is_err(), "30 without a unit would be taken for days");
         for bad in ["", "s", "-1s", "1.5s", "10x", "0", "0ms", "99999999999s", "200h"] {
             assert!(parse_duration(bad).is_err(), "{bad}");
         }
+
         assert_eq!(parse_age("30d"), Ok(Duration::from_secs(30 * 86_400)));
         assert!(parse_age("40000d").is_err());
         assert!(parse_age("always").unwrap_err().ends_with("30d, 12h or 10m"), "all of these are accepted");
@@ -150,6 +158,7 @@ mod tests {
         {
             assert_eq!(parse_size(text), Ok(bytes), "{text}");
         }
+
         let tiny = format!("0.{}1TiB", "0".repeat(50));
         for bad in ["1.5", "1.GiB", ".5GiB", "1,5GiB", "1.2.3GiB", "0.0GiB", "0.5B", "16777216.5TiB", &tiny] {
             assert!(parse_size(bad).is_err(), "{bad}");

@@ -1,4 +1,5 @@
-//! `alerts`: what needs attention now, and what to do. It needs no quorum, and exits as `doctor` does.
+//! `alerts`: lists the cluster's current problems, with advice for each. It needs no quorum, and has the same
+//! exit codes as `doctor`.
 
 use client::{Error, Kind, view::ClusterView};
 use proto::v1::Reason;
@@ -15,7 +16,7 @@ use crate::{
 
 pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let SurveyResult { survey, caveat, client } = match survey_all_or_local(settings).await {
-        // A cluster of which no node answers is the worst alert, and cannot report it.
+        // No node answers. That is the worst alert, and one that the cluster cannot report itself.
         Err(error) if error.kind == Kind::NotExecuted => {
             console.fail(&error);
             return Ok(Exit::Unavailable);
@@ -27,6 +28,7 @@ pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Erro
         Some(caveat) => console.message(&caveat.describe(&ClusterView::of(&survey))),
         None => {}
     }
+
     let too_old = || Error::new(Kind::Rejected, TOO_OLD, UPGRADE).because(Reason::ProtocolVersion);
     let response = fetch(client.as_ref(), &survey, settings).await?.ok_or_else(too_old)?;
     let printed = if console.is_json() {
@@ -34,6 +36,7 @@ pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Erro
     } else {
         console.text(&report(&response))
     };
+
     if response.alerts.is_empty() {
         console.message("no alerts");
         return console.answer(Exit::Done, printed);

@@ -1,5 +1,9 @@
-//! `ca show|rotate|export`: the certificate authority that the cluster trusts, its replacement by a new one,
-//! and the other authority, which signs for https and is replaced in one step.
+//! `ca show|rotate|export`: shows and replaces (*rotates*) the cluster's certificate authorities. One signs
+//! for nodes and logins. Another signs for https, and is replaced in a single step.
+//!
+//! Rotating the first takes three steps: `Begin` trusts a new authority beside the old one, `Show` makes the
+//! nodes present its certificates, and `Drop` ends the trust in the old one. `Unspecified` only reads the
+//! current state.
 //!
 //! Beginning and finishing a rotation are two commands, so that there is time in between. Every login that is
 //! used in that time learns of the new authority; the finish locks out the others. A step is taken only after
@@ -24,8 +28,8 @@ use client::{Client, Error, Kind, view::MemberView};
 
 /// Time for the nodes to learn of a step, which takes them a second or two.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Boards check every second whether they should sign with the new authority. This login has asked only one
-/// of them.
+/// How long the other boards may take to sign with the new authority, once the one that this login asked
+/// does. Each board checks every second.
 const OTHERS_FOLLOW_WITHIN: Duration = Duration::from_secs(2);
 /// How much of a hash is shown. The JSON output has all of it.
 const SHOWN_BYTES: usize = 8;
@@ -65,10 +69,12 @@ pub async fn run(command: Ca, settings: &Settings, console: &Console) -> Result<
     }
 }
 
+/// Prints the trusted authorities, and whether each member is up to date with them.
 async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let rotation = client.rotate_authority(RotationStep::Unspecified).await?;
     let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
+
     if console.is_json() {
         let node =
             |member: &MemberView| json!({"name": member.name, "status": describe_state(member, &rotation)});
@@ -79,6 +85,7 @@ async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
         )?;
         return Ok(Exit::Done);
     }
+
     for authority in &rotation.authorities {
         let shown = if *authority == rotation.shown { "  shown by nodes" } else { "" };
         console.data(format!("authority {}…  trusted{shown}\n", short_hash(authority)).as_bytes())?;
@@ -98,6 +105,7 @@ async fn rotate(args: RotateCa, settings: &Settings, console: &Console) -> Resul
     }
 }
 
+/// Replaces the authority for https. Asks first, unless `is_confirmed` is set.
 async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) -> Result<Exit, Error> {
     const EFFECT: &str = "devices will reject the boards over https until they trust the new root";
     let question = format!("{EFFECT}; continue?");
@@ -106,11 +114,14 @@ async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) ->
         console.message("nothing was changed");
         return Ok(Exit::Done);
     }
+
     let rotate = async || client.rotate_http_authority(client.http_authority().await?).await;
-    // The first root may have come from a node that had missed a rotation.
+    // A rotation succeeds only if it names the current root. Retry once, because the first root may have come
+    // from a node that had missed a rotation.
     if !rotate().await? {
         rotate().await?;
     }
+
     console.json(&json!({"result": "done"}))?;
     console.message(
         "the authority for https is replaced; a board that is down follows when it has caught up\n\
@@ -130,11 +141,13 @@ async fn export(settings: &Settings, console: &Console) -> Result<Exit, Error> {
             "warning: the board reached no quorum; if it missed a `ca rotate --https`, this is the old root",
         );
     }
+
     let certificate = trust::to_pem(&root);
     if console.is_json() {
         console.object(&json!({"certificate": certificate}))?;
         return Ok(Exit::Done);
     }
+
     console.data(certificate.as_bytes())?;
     console.message(
         "programs and phones that trust this certificate accept https from the boards, at their \
@@ -149,6 +162,7 @@ async fn export(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     Ok(Exit::Done)
 }
 
+/// Adds a new authority beside the old one, and waits until the boards sign logins with it.
 async fn begin(client: &Client, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let rotation = client.rotate_authority(RotationStep::Begin).await?;
     if let [newest, _old] = &rotation.authorities[..] {
@@ -159,6 +173,7 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
         wait_for_login_renewal(newest, timeout, settings).await?;
         sleep(OTHERS_FOLLOW_WITHIN).await;
     }
+
     report_done(console, rotation.changed, &rotation)?;
     console.message(if rotation.changed {
         "a new authority is trusted in addition to the old one; each login picks it up at its next use\n\
@@ -170,6 +185,7 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
     Ok(Exit::Done)
 }
 
+/// Switches the nodes to certificates of the new authority, and then drops the old authority.
 async fn finish(client: &Client, force: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let rotation = client.rotate_authority(RotationStep::Unspecified).await?;
     let [newest, _old] = &rotation.authorities[..] else {
@@ -180,16 +196,20 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
         );
         return Ok(Exit::Done);
     };
+
     let timeout = settings.timeout.unwrap_or(STEP_TIMEOUT);
     wait_for_members(client, force, timeout, |status| status.authorities.contains(newest)).await?;
     wait_for_login_renewal(newest, timeout, settings).await?;
+
     client.rotate_authority(RotationStep::Show).await?;
     wait_for_members(client, force, timeout, |status| status.shown_authority == *newest).await?;
+
     let rotation = client.rotate_authority(RotationStep::Drop).await?;
-    // Each node closes its connections when it follows, which would fail the next command. The step is committed, so a
-    // node that is late changes nothing.
+    // Wait for the nodes, because each closes its connections when it takes the step, which would fail the
+    // next command. The step is committed, so a late node is no error.
     let _may_be_late =
         wait_for_members(client, force, timeout, |status| status.authorities == rotation.authorities).await;
+
     report_done(console, rotation.changed, &rotation)?;
     console.message(
         "the old authority is no longer trusted; earlier tokens, and logins that were not used meanwhile, are invalid\n\
@@ -215,6 +235,7 @@ async fn wait_for_members(
         if missing.is_empty() {
             return Ok(());
         }
+
         if Instant::now() >= deadline {
             let message = format!("some nodes do not have the new authority yet: {}", missing.join(", "));
             let advice = "start or remove them (`rusty-kv member remove`), and run this again; --force skips \
@@ -236,6 +257,7 @@ async fn wait_for_login_renewal(newest: &[u8], timeout: Duration, settings: &Set
         if client.is_trusted_by(newest) {
             return Ok(());
         }
+
         if Instant::now() >= deadline {
             return Err(Error::new(
                 Kind::NotExecuted,
@@ -247,6 +269,7 @@ async fn wait_for_login_renewal(newest: &[u8], timeout: Duration, settings: &Set
     }
 }
 
+/// Prints the result of a rotation, if the output is JSON.
 fn report_done(
     console: &Console,
     changed: bool,
@@ -256,6 +279,7 @@ fn report_done(
     console.json(&json!({"result": if changed { "done" } else { "unchanged" }, "authorities": authorities, "shown": hex::encode(&rotation.shown)}))
 }
 
+/// Says whether the member trusts the `wanted` authorities, and if so which one signed its certificate.
 fn describe_state(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String {
     match &member.status {
         None => "does not answer".into(),

@@ -1,4 +1,5 @@
-//! `can-stop`: for a user or a script that is about to take a node away.
+//! `can-stop`: tells a user or a script whether a node can safely be stopped now. The exit code is the
+//! answer.
 
 use serde_json::json;
 
@@ -27,6 +28,7 @@ pub async fn can_stop(args: CanStop, settings: &Settings, console: &Console) -> 
         Some(node) => check_member(&node, settings, console).await,
         None => check_local_node(settings, console).await,
     };
+
     match result {
         // A cluster that gives no answer has not said yes.
         Err(error) if error.kind == Kind::NotExecuted => {
@@ -49,13 +51,16 @@ async fn check_local_node(settings: &Settings, console: &Console) -> Result<Exit
             console,
         );
     }
+
     let settings = to_own_cluster(settings, &own);
     check_member(&json_output::node_id(own.node_id), &settings, console).await
 }
 
+/// Checks the member or pending node that `wanted` names, by its name or a prefix of its id.
 async fn check_member(wanted: &str, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let view = ClusterView::of(&survey_all(&client, client.options.timeout).await?);
+
     let candidates = [node_name::members(&view), node_name::pending(&view)].concat();
     let Some(node) = find_node(wanted, &candidates)? else {
         // A misspelt name must not look like a yes, nor like an error that a script retries.
@@ -64,12 +69,15 @@ async fn check_member(wanted: &str, settings: &Settings, console: &Console) -> R
         console.message(&why);
         return console.answer(Exit::MustNotStop, printed);
     };
+
     if let Some(warning) = no_standby_warning(&view, node.node_id) {
         console.warn(&warning);
     }
     report(&view.why_not_stop(node.node_id), node.node_id, &node.name, &view.label(node.node_id), console)
 }
 
+/// Prints the answer, and returns its exit code. `why` has the reasons against stopping, so empty means yes.
+/// `label` begins the printed sentence.
 fn report(why: &[String], node_id: u64, name: &str, label: &str, console: &Console) -> Result<Exit, Error> {
     let node_id = json_output::node_id(node_id);
     let printed =

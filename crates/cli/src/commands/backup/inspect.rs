@@ -26,6 +26,7 @@ use client::{Error, Kind};
 /// Digits of a cluster's id that distinguish clusters of the same name.
 const ID_DIGITS: usize = 8;
 
+/// Prints the backups in `dir`, including damaged ones, and how many the directory keeps.
 pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     let read = spawn_blocking(move || {
         let repository = Repository::open(&dir, OpenMode::Read)?;
@@ -33,6 +34,7 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
         catalog.policy(&repository).map(|policy| (catalog, policy))
     });
     let (catalog, policy) = read.await.expect("reading files does not panic")?;
+
     let protects = |name: &ManifestName| policy.as_ref().is_some_and(|policy| policy.protects(name));
     let mut backups: Vec<_> =
         catalog.backups.iter().map(|backup| listed_json(backup, protects(&backup.name))).collect();
@@ -46,12 +48,14 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
         });
     }
     backups.sort_by_key(|backup| backup.number);
+
     if console.is_json() {
         backups.iter().try_for_each(|backup| console.object(backup))?;
     } else if !backups.is_empty() {
         let head = ["NUMBER", "TIME", "KEYS", "SIZE", "CLUSTER", "PREFIX", "STATE"];
         console.data(table(head, backups.iter().map(row).collect()).as_bytes())?;
     }
+
     let message = if backups.is_empty() {
         "there is no backup yet; `rusty-kv backup DIR` creates one".to_owned()
     } else if let Some(keep) = policy.and_then(|policy| policy.keep) {
@@ -74,20 +78,24 @@ fn row(backup: &ListedBackup) -> [String; 7] {
         ],
         None => ["-"; 5].map(String::from),
     };
+
     let stale = if backup.contents.as_ref().is_some_and(|contents| contents.stale) { ", stale" } else { "" };
     let mut state = format!("{}{stale}{}", backup.state, if backup.protected { ", protected" } else { "" });
     for bucket in backup.contents.iter().flat_map(|contents| &contents.trimmed) {
         state.push_str(&format!(", without {}/", clean(bucket)));
     }
+
     [backup.number.to_string(), time, keys, bytes, cluster, prefix, state]
 }
 
+/// Verifies all backups in `dir`. Fails if a file is damaged or missing, or if no backup is complete.
 pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     let bar = FilesBar::new(console);
     let progress = on_terminal(console, &bar);
     let report = spawn_blocking(move || verify(&Repository::open(&dir, OpenMode::Verify)?, &*progress)).await;
     let report = report.expect("reading files does not panic")?;
     bar.clear();
+
     console.json(&verified_json(&report))?;
     for damage in &report.damage {
         console.warn(damage);
@@ -95,6 +103,7 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     if let Some(error) = &report.unrecorded {
         console.warn(&format!("the next backup will not know this result: {}", error.message));
     }
+
     if !report.damage.is_empty() || report.newest.is_none() {
         let message = match report.newest {
             Some(_) => format!("{} damaged or missing", counted(report.damage.len() as u64, "file")),
@@ -109,6 +118,7 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
         };
         return Err(Error::new(Kind::Verification, message, next));
     }
+
     for number in &report.incomplete {
         console.warn(&format!("backup {number} is incomplete: it lacks values that were lost or too large"));
     }
@@ -117,6 +127,7 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
             "what they have is intact and can be restored; `rusty-kv backup DIR` lists what is missing";
         return Err(Error::new(Kind::Verification, "all backups are incomplete", next));
     }
+
     let all = if report.incomplete.is_empty() { "everything" } else { "everything else" };
     console.message(&format!("{all} is intact: {}", report.summary()));
     Ok(Exit::Done)
@@ -133,6 +144,7 @@ fn listed_json(backup: &BackupSummary, protected: bool) -> ListedBackup {
         stale: backup.is_stale,
         trimmed: backup.trimmed.clone(),
     };
+
     let state = if backup.is_complete { "complete" } else { "incomplete" };
     ListedBackup { number: backup.name.number, state, protected, contents: Some(contents) }
 }

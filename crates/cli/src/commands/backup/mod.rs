@@ -1,4 +1,8 @@
-//! `backup`: writes a snapshot of the cluster to a folder, or checks what is there.
+//! `backup`: saves a snapshot of the cluster in a directory, or lists or verifies the backups there.
+//!
+//! The crate `backup` does the work; this module runs its steps and reports on them. A new backup *prunes*
+//! (deletes) the old ones beyond `--keep`. A backup is *protected* from that if its successor has lost many
+//! of its files; `--release` ends the protection.
 
 mod args;
 mod inspect;
@@ -46,11 +50,12 @@ use backup::{
 use client::{Client, ClusterId, Error, Kind, admission};
 use proto::v1::{RotationStep, SavedAuthority};
 
-/// Nobody else may read the files, because the secrets of access keys are in them.
+/// Keeps other users from reading the backup's files, which contain the secrets of access keys.
 const OWNER_ONLY_UMASK: Mode = Mode::RWXG.union(Mode::RWXO);
-/// Folders that the warning about a protected backup names.
+/// The most folders that the warning about a protected backup names.
 const NAMED_FOLDERS_MAX: usize = 3;
 
+/// Makes a backup and prunes the old ones, unless the arguments ask for `--list` or `--verify`.
 pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     usage::check(&args)?;
     if let Some(key) = args.key {
@@ -62,12 +67,14 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     if args.list {
         return inspect::list(args.dir, console).await;
     }
+
     umask(OWNER_ONLY_UMASK);
     let source = ReadSource::open(args.stale, settings, console).await?.with_transfer_timeout();
     let authority = match source.cluster() {
         Some(client) if args.authority => Some(fetch_local_authority(client, settings).await?),
         _ => None,
     };
+
     let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
     let dir = args.dir.clone();
     let pruner_prefix = prefix.clone();
@@ -78,6 +85,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             .map(|pruner| (repository, pruner))
     });
     let (repository, pruner) = opened.await.expect("reading files does not panic")?;
+
     let bar = FilesBar::new(console);
     let saver = Saver {
         source: match &source {
@@ -92,13 +100,17 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     let mut freed = None;
     let saved = unless_interrupted(saver.save(&mut freed)).await?;
     bar.clear();
-    // A release holds even if the new backup does not fit, and cannot be repeated.
+
+    // Update the cluster's alerts despite a failure: a `--release` takes effect even if the new backup does
+    // not fit, and cannot be repeated.
     if let Some(Err(_)) = &saved
         && let Some(freed) = &freed
         && let Some(client) = source.cluster()
     {
         unless_interrupted(alert::report(client, &repository, freed, &*on_terminal(console, &bar))).await?;
     }
+
+    // Report what was deleted for space first, because an interruption or a failure returns early.
     let freed = freed.unwrap_or_default();
     if !freed.deleted.is_empty() {
         console.warn(&format!("the disk was full; deleted {}", describe_backups(&freed.deleted)));
@@ -111,6 +123,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             escape(backup.trimmed.join(", ").as_bytes())
         ));
     }
+
     let Some(saved) = saved else {
         console
             .warn("rusty-kv: interrupted; run the same command again to resume; earlier backups are intact");
@@ -118,6 +131,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     };
     let saved = saved.inspect_err(|_| report_kept(&freed, &repository, console))?;
     let elapsed = started_at.elapsed();
+
     if authority.is_none()
         && let Some(client) = source.cluster()
     {
@@ -132,6 +146,8 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             path.display()
         ));
     }
+
+    // The new backup is saved by now, so a failure to prune is only a warning.
     let cluster_id = saved.manifest.cluster_id.clone();
     let pruned = spawn_blocking(move || pruner.prune(&cluster_id)).await;
     let pruned = pruned.expect("reading files does not panic");
@@ -144,6 +160,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         console.warn(&format!("old files were not deleted: {}", error.message));
         PruneReport::default()
     });
+
     console.message(&summary(&saved, elapsed));
     if !pruned.deleted.is_empty() {
         console.message(&format!("deleted {}", describe_backups(&pruned.deleted)));
@@ -157,6 +174,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             program = program()
         ));
     }
+
     console.json(&to_json(&saved, &pruned.after(freed)))?;
     if saved.manifest.keys == 0 && !prefix.is_empty() {
         console.warn(&format!("this backup is empty: no key begins with \"{}\"", escape(&prefix)));
@@ -164,6 +182,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     report_gaps(&saved, console).map(|()| Exit::Done)
 }
 
+/// Warns if `dir` holds a saved certificate authority that the cluster has since replaced.
 async fn warn_of_outdated_authorities(client: &Client, dir: &Path, console: &Console) {
     let login = client.options.login.as_ref();
     let outdated = login.and_then(|login| {
@@ -176,6 +195,7 @@ async fn warn_of_outdated_authorities(client: &Client, dir: &Path, console: &Con
             path.display()
         ));
     }
+
     if let Some(path) = outdated_https(client, dir).await {
         console.warn(&format!(
             "{} has an authority that `ca rotate --https` has replaced: devices would not trust a cluster made \
@@ -185,13 +205,14 @@ async fn warn_of_outdated_authorities(client: &Client, dir: &Path, console: &Con
     }
 }
 
-/// The saved authorities of this cluster, if their root for https is no longer the cluster's. A failed request
-/// only omits the warning: the backup is complete by then.
+/// Returns the file with this cluster's saved authorities if its root for https is no longer the cluster's. A
+/// failed request returns `None`, and so only omits the warning: the backup is saved by then.
 async fn outdated_https(client: &Client, dir: &Path) -> Option<PathBuf> {
     let mut files = authority::with_https(dir);
     if files.is_empty() {
         return None;
     }
+
     let trusted = client.rotate_authority(RotationStep::Unspecified).await.ok()?.authorities;
     files.retain(|(_, saved)| trusted.iter().any(|hash| hash[..] == trust::hash_of(&saved.certificate)));
     let (path, saved) = files.pop()?;
@@ -212,6 +233,7 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
         let others = counted(pruned.others, "backup");
         console.message(&format!("{others} of another cluster in {dir} will not be deleted by --keep"));
     }
+
     for ProtectedBackup { backup, losses, .. } in &pruned.protected {
         // Overwritten files are still there, and a plain restore would keep them.
         let overwrite = if losses.iter().any(|loss| loss.changed > 0) {
@@ -229,6 +251,7 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
             number = backup.name.number,
         ));
     }
+
     let Some(blocker) = pruned.blocker else { return };
     console.warn(&match blocker {
         PruneBlocker::DamagedBackup => format!(
@@ -246,10 +269,13 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
     });
 }
 
+/// Describes the losses in a protected backup's successor. If `losses` is empty, the reason is a fall in the
+/// total number of keys.
 fn why_protected(losses: &[FolderLoss]) -> String {
     if losses.is_empty() {
         return "the next one had less than half as many".into();
     }
+
     let describe = |loss: &FolderLoss| {
         let folder = if loss.folder.is_empty() { "the top level" } else { &loss.folder };
         let files = counted(loss.files, "file");
@@ -263,6 +289,7 @@ fn why_protected(losses: &[FolderLoss]) -> String {
             format!("{folder} had lost {} of {files}", loss.lost_files())
         }
     };
+
     let mut descriptions: Vec<String> = losses.iter().take(NAMED_FOLDERS_MAX).map(describe).collect();
     if losses.len() > NAMED_FOLDERS_MAX {
         descriptions.push("further folders lost files".into());
@@ -285,6 +312,7 @@ fn report_gaps(saved: &SavedBackup, console: &Console) -> Result<(), Error> {
             }
         });
     }
+
     if !manifest.lost.is_empty() && manifest.stale.is_some() {
         let blobs = counted(manifest.lost.len() as u64, "file");
         let message =
@@ -295,6 +323,7 @@ fn report_gaps(saved: &SavedBackup, console: &Console) -> Result<(), Error> {
             "another board or an older backup may have them",
         ));
     }
+
     if !manifest.lost.is_empty() {
         let blobs = counted(manifest.lost.len() as u64, "file");
         let message = format!(
@@ -305,6 +334,7 @@ fn report_gaps(saved: &SavedBackup, console: &Console) -> Result<(), Error> {
              delete their keys";
         return Err(Error::new(Kind::Verification, message, next));
     }
+
     if !manifest.unsaved.is_empty() {
         let keys = counted(saved.gaps.len() as u64, "key");
         let message = format!("backup {} is incomplete: it lacks {keys}; all others are saved", name.number);
@@ -315,11 +345,13 @@ fn report_gaps(saved: &SavedBackup, console: &Console) -> Result<(), Error> {
     Ok(())
 }
 
-/// What the node of this board says. It must be of the cluster that is saved.
+/// Fetches the certificate authorities and their private keys from this board's node. Fails unless the node
+/// belongs to the cluster that is being saved, and that cluster is closed.
 async fn fetch_local_authority(client: &Client, settings: &Settings) -> Result<SavedAuthority, Error> {
     let socket = socket::path(None)?;
     let timeout = settings.options().timeout;
     let own = admission::local_status(&socket, timeout).await?;
+
     if ClusterId::from_wire(&own.cluster_id) != formed_cluster(client).await?.id {
         let message = "the node of this board belongs to another cluster, and the authority can only be \
                        read from the local node";
@@ -328,13 +360,16 @@ async fn fetch_local_authority(client: &Client, settings: &Settings) -> Result<S
     if !own.closed {
         return Err(Error::new(Kind::Usage, "an open cluster has no authority", "leave out --authority"));
     }
+
     admission::saved_authority(&socket, timeout).await
 }
 
+/// Describes the new backup in one line: its contents, and how much of them had to be written.
 fn summary(saved: &SavedBackup, elapsed: Duration) -> String {
     let manifest = &saved.manifest;
     let written = saved.written;
     let rate = if written.bytes > 0 { format!(", {}", rate(written.bytes, elapsed)) } else { String::new() };
+
     format!(
         "{}backup {} of \"{}\" from {}: {} ({}); new: {} ({}){rate}",
         if manifest.stale.is_some() { "stale " } else { "" },

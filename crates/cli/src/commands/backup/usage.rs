@@ -1,4 +1,4 @@
-//! Refuses arguments that were meant as a subcommand: `backup list` must not copy all secrets into `./list`.
+//! Refuses arguments that were meant as a subcommand: `backup list` must not save all secrets in `./list`.
 
 use clap::Command;
 
@@ -9,11 +9,13 @@ use crate::{
 };
 use client::{Error, Kind};
 
+/// Fails if the directory argument looks like a subcommand, or if a key is given without `--list`.
 pub fn check(args: &Backup) -> Result<(), Error> {
     if args.list {
         return Ok(());
     }
-    // `backup` is the natural name of such a directory.
+
+    // `backup` is a command too, but also the natural name for a backup directory.
     let verb = args.dir.to_str().filter(|word| *word != "backup" && is_verb(&parsing::command(), word));
     match (verb, &args.key) {
         (Some(verb), key) if key.is_some() || !args.verify && !args.dir.exists() => {
@@ -36,7 +38,7 @@ pub fn check(args: &Backup) -> Result<(), Error> {
     }
 }
 
-/// Whether the word names a command, at any level. Nouns such as `camera` only group commands.
+/// Returns whether the word names a command, at any level. Groups such as `camera` do not count.
 fn is_verb(command: &Command, word: &str) -> bool {
     let is_named = command.get_all_aliases().chain([command.get_name(), "help"]).any(|name| name == word);
     is_named && !command.has_subcommands() || command.get_subcommands().any(|inner| is_verb(inner, word))

@@ -25,11 +25,13 @@ use client::Error;
 /// Digits of a hash that distinguish the versions of one file.
 const VERSION_DIGITS: usize = 8;
 
+/// Prints the key's version in each backup, and how to restore one.
 pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit, Error> {
     let shown_dir = quote(&dir.display().to_string());
     let shown_key = escape(&key);
     let result = spawn_blocking(move || read_versions(&dir, &key)).await;
     let (versions, warnings) = result.expect("reading files does not panic")?;
+
     warnings.iter().for_each(|warning| console.warn(warning));
     if console.is_json() {
         versions.iter().try_for_each(|version| console.object(version))?;
@@ -37,6 +39,7 @@ pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit,
         let head = ["NUMBER", "TIME", "VERSION", "SIZE", "WRITTEN", "STATE"];
         console.data(table(head, versions.iter().map(row).collect()).as_bytes())?;
     }
+
     if versions.iter().all(|version| version.state != "saved") {
         return Ok(console.no(
             "absent",
@@ -52,11 +55,13 @@ pub async fn list(dir: PathBuf, key: Vec<u8>, console: &Console) -> Result<Exit,
     Ok(Exit::Done)
 }
 
-/// The key in each backup whose prefix covers it, the oldest first, and warnings about unreadable backups.
+/// Returns the key's version in each backup whose prefix covers it, oldest first, and a warning for each
+/// unreadable backup.
 fn read_versions(dir: &Path, key: &[u8]) -> Result<(Vec<BackupVersion>, Vec<String>), Error> {
     let repository = Repository::open(dir, OpenMode::Read)?;
     let mut versions = Vec::new();
     let mut warnings = Vec::new();
+
     for name in repository.manifests()? {
         let manifest = match repository.manifest(&name)? {
             Ok(manifest) if key.starts_with(&manifest.prefix()) => manifest,
@@ -66,6 +71,7 @@ fn read_versions(dir: &Path, key: &[u8]) -> Result<(Vec<BackupVersion>, Vec<Stri
                 continue;
             }
         };
+
         let (state, record) = match version_of(&repository, &manifest, key) {
             KeyVersion::Saved(record) => ("saved", Some(record)),
             KeyVersion::Unsaved(record) => ("unsaved", Some(record)),
@@ -83,6 +89,7 @@ fn read_versions(dir: &Path, key: &[u8]) -> Result<(Vec<BackupVersion>, Vec<Stri
             written: written.map(|written| timestamp(written.ms)),
         });
     }
+
     Ok((versions, warnings))
 }
 

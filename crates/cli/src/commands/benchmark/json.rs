@@ -1,4 +1,4 @@
-//! What `benchmark` prints with `-o json`. Fields are only ever added.
+//! The output of `benchmark` with `-o json`. Fields are only ever added.
 
 use serde::Serialize;
 

@@ -15,14 +15,16 @@ const VALUE_BYTES: usize = 100;
 /// Small writes overwrite this many keys in turn.
 const VALUE_KEYS: usize = 32;
 const PICTURE_BYTES: usize = 512 << 10;
-/// 32 MiB together, on which the limits in `space` depend.
+/// The most pictures that are uploaded: 32 MiB in total. The limits in `space` depend on that size.
 const UPLOADS_MAX: usize = 64;
-/// Of any other measurement. It bounds the growth of the log, and the latencies in memory.
+/// The most requests in any other measurement. It bounds the log's growth, and the memory for latencies.
 const REQUESTS_MAX: usize = 50_000;
 const MANY_CLIENTS: usize = 32;
-/// Half of the uploads that a node accepts at a time, so that cameras still get through.
+/// The number of concurrent picture transfers: half of the uploads that a node accepts at a time, so that
+/// cameras still get through.
 const PICTURE_CLIENTS: usize = 4;
 
+/// The kind of request that is measured. `Write` and `Read` use small values, the others pictures.
 #[derive(Clone, Copy)]
 enum Operation {
     Write,
@@ -31,9 +33,11 @@ enum Operation {
     Download,
 }
 
+/// Runs the measurements on keys below `prefix`.
 pub struct LoadGenerator {
     client: Client,
     prefix: String,
+    /// How long each measurement may keep sending requests.
     time_limit: Duration,
     stopped: AtomicBool,
 }
@@ -43,11 +47,12 @@ impl LoadGenerator {
         LoadGenerator { client, prefix, time_limit, stopped: AtomicBool::new(false) }
     }
 
-    /// No further request is sent, and the measurements are incomplete.
+    /// Stops sending requests, which leaves the measurements incomplete. Requests in flight still finish.
     pub fn stop(&self) {
         self.stopped.store(true, Relaxed);
     }
 
+    /// Runs the six measurements in turn. Reads and downloads use the keys that earlier ones have written.
     pub async fn measure_all(self: &Arc<Self>) -> Result<Vec<Measurement>, Error> {
         let write = self.measure(Operation::Write, 1, VALUE_KEYS).await?;
         let writes = self.measure(Operation::Write, MANY_CLIENTS, VALUE_KEYS).await?;
@@ -59,7 +64,8 @@ impl LoadGenerator {
         Ok(vec![write, writes, read, reads, uploads, downloads])
     }
 
-    /// The requests go to the first `keys` keys in turn.
+    /// Measures one operation with `clients` concurrent clients, which cycle through the first `keys` keys. A
+    /// failed request stops all clients.
     async fn measure(
         self: &Arc<Self>,
         operation: Operation,
@@ -72,6 +78,7 @@ impl LoadGenerator {
             Operation::Upload => ("upload", "picture", PICTURE_BYTES, UPLOADS_MAX),
             Operation::Download => ("download", "picture", PICTURE_BYTES, REQUESTS_MAX),
         };
+
         let started_at = Instant::now();
         let next_number = Arc::new(AtomicUsize::new(0));
         let mut tasks = JoinSet::new();
@@ -94,10 +101,12 @@ impl LoadGenerator {
                 Ok(latencies)
             });
         }
+
         let results: Result<Vec<Vec<Duration>>, Error> = tasks.join_all().await.into_iter().collect();
         let elapsed = started_at.elapsed();
         let mut latencies = results?.concat();
         latencies.sort_unstable();
+
         Ok(Measurement {
             operation: name,
             value_bytes,
@@ -109,14 +118,15 @@ impl LoadGenerator {
         })
     }
 
-    /// Returns the latency.
+    /// Sends one request, and returns its latency. `bytes` is the size of the value to write, if any.
     async fn request(&self, operation: Operation, key: &str, bytes: usize) -> Result<Duration, Error> {
         let mut value = Vec::new();
         if matches!(operation, Operation::Write | Operation::Upload) {
-            // Equal pictures would be stored only once.
+            // Derive the value from the key, because equal pictures would be stored only once.
             value.resize(bytes, 0);
             blake3::Hasher::new().update(key.as_bytes()).finalize_xof().fill(&mut value);
         }
+
         let started_at = Instant::now();
         let exists = match operation {
             Operation::Write | Operation::Upload => {
@@ -129,6 +139,7 @@ impl LoadGenerator {
                 self.client.download(key.as_bytes(), &mut sink, &mut |_, _| {}).await?.is_some()
             }
         };
+
         if !exists {
             let message = format!("{key} was written, but is absent");
             return Err(Error::new(
@@ -141,7 +152,7 @@ impl LoadGenerator {
     }
 }
 
-/// By nearest rank; 0 without latencies.
+/// Returns a percentile by the nearest-rank method, or 0 if there are no latencies.
 fn percentile_ms(sorted: &[Duration], percent: usize) -> f64 {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted[..rank].last().map_or(0.0, |latency| latency.as_micros() as f64 / 1e3)

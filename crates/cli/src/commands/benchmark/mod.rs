@@ -36,6 +36,7 @@ pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) 
     let mut client = connect(settings).await?;
     client.options.timeout = settings.options().timeout;
     space::check(&client).await?;
+
     let prefix = unused_prefix(&client).await?;
     let cleanup_advice =
         format!("`rusty-kv delete --prefix {prefix} --yes` deletes what is left of the benchmark");
@@ -50,7 +51,7 @@ pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) 
         results = &mut work => results,
         signal = interrupted_or_hung_up() => {
             signal?;
-            // A write that is abandoned could take effect after the deletion, so those in flight finish.
+            // Let the writes in flight finish: an abandoned one could take effect after the deletion.
             load.stop();
             console.warn("rusty-kv: interrupted; deleting the keys of the benchmark");
             if !matches!(unless_interrupted(work).await?, Some((Ok(_), Ok(())))) {
@@ -59,6 +60,8 @@ pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) 
             return Ok(Exit::Interrupted);
         }
     };
+
+    // A write whose outcome is unknown may still create its key after the deletion.
     let may_remain = deleted.is_err() || measured.as_ref().is_err_and(|error| error.kind == Kind::Unknown);
     let result = measured.and_then(|measurements| print(&measurements, console)).and(deleted);
     result
@@ -66,7 +69,8 @@ pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) 
         .map_err(|error| if may_remain { Error { next: cleanup_advice, ..error } } else { error })
 }
 
-/// No bucket's name has an underscore, so no bucket's rules apply to these keys.
+/// Picks a random prefix, and checks that it has no keys. It begins with an underscore, which no bucket's
+/// name has, so no bucket's rules apply to it.
 async fn unused_prefix(client: &Client) -> Result<String, Error> {
     let id = getrandom::u64()
         .map_err(|error| Error::file("cannot choose a prefix", std::io::Error::other(error.to_string())))?;
@@ -91,6 +95,7 @@ fn print(measurements: &[Measurement], console: &Console) -> Result<(), Error> {
     if console.is_json() {
         return measurements.iter().try_for_each(|measurement| console.object(measurement));
     }
+
     let row = |measurement: &Measurement| {
         [
             measurement.operation.to_string(),

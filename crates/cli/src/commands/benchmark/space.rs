@@ -1,4 +1,6 @@
 //! Refuses a benchmark that could fill a disk, or make a bucket evict files.
+//!
+//! The *low mark* is the amount of free space below which a node refuses new data.
 
 use client::{Client, Error, Kind};
 use proto::v1::{Reason, WhenFull};
@@ -10,11 +12,12 @@ use crate::{
 
 /// Free space above the low mark that every member needs.
 const AVAILABLE_MIN_BYTES: u64 = 512 << 20;
-/// The same if a bucket deletes its oldest files for space. The leader starts to evict up to 512 MiB above the
-/// low mark, plus up to three times what arrived in the last minute, and refuses other keys up to 1 GiB above it
-/// (`node::retention::space`).
+/// The free space needed instead if a bucket evicts its oldest files. The leader starts to evict up to 512
+/// MiB above the low mark, plus up to three times what arrived in the last minute, and refuses other keys up
+/// to 1 GiB above it (`node::retention::space`).
 const AVAILABLE_MIN_EVICTING_BYTES: u64 = 3 << 30;
 
+/// Fails unless every member answers and has enough free space.
 pub async fn check(client: &Client) -> Result<(), Error> {
     let view = formed_cluster(client).await?;
     let buckets = client.list_buckets().await?;
@@ -25,6 +28,7 @@ pub async fn check(client: &Client) -> Result<(), Error> {
     } else {
         (AVAILABLE_MIN_BYTES, "no disk fills up")
     };
+
     for member in &view.members {
         let name = clean(&member.label);
         let Some(status) = &member.status else {
@@ -36,6 +40,7 @@ pub async fn check(client: &Client) -> Result<(), Error> {
                 "try again when `rusty-kv status` is healthy",
             ));
         };
+
         let available = status.available_bytes();
         if available < needed {
             let message = format!(
@@ -47,5 +52,6 @@ pub async fn check(client: &Client) -> Result<(), Error> {
             return Err(Error::new(Kind::NotExecuted, message, next).because(Reason::NoRoom));
         }
     }
+
     Ok(())
 }

@@ -53,9 +53,10 @@ pub struct SetBucket {
     pub yes: bool,
 }
 
-/// A limit in seconds or bytes, or that there is none.
+/// The value of `--keep` or `--trash` in seconds, or of `--max` in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
+    /// Clears the setting: `forever`, `none` or `off`.
     None,
     To(u64),
 }
@@ -70,11 +71,11 @@ pub enum WhenFull {
 
 fn parse_keep(text: &str) -> Result<Limit, String> {
     match text {
-        // The other limit of a bucket is cleared by `none`.
+        // `none` is accepted too, because that is the word for `--max`.
         "forever" | "none" => Ok(Limit::None),
         _ => match parse_age(text).map_err(|why| format!("{why}; `forever` keeps all"))? {
             age if age.as_secs() == 0 => Err("it must be at least a second".into()),
-            // Objects are never kept for less than was asked.
+            // Round up, so that objects are never kept for less time than was asked.
             age => Ok(Limit::To(age.as_secs() + u64::from(age.subsec_nanos() > 0))),
         },
     }

@@ -13,6 +13,7 @@ use crate::{
 };
 use client::{Client, Error};
 
+/// Prints the number and size of the objects that `rules` would delete from the bucket `name`.
 pub async fn show(
     client: &Client,
     buckets: &[Bucket],
@@ -21,6 +22,7 @@ pub async fn show(
     console: &Console,
 ) -> Result<Exit, Error> {
     let loss = loss_by(client, buckets, name, rules).await?;
+
     if console.is_json() {
         let objects = loss.objects;
         let bytes = loss.bytes;
@@ -28,6 +30,7 @@ pub async fn show(
         let object = json!({"name": name, "dry_run": true, "objects": objects, "bytes": bytes, "uncertain": uncertain});
         return console.object(&object).map(|()| Exit::Done);
     }
+
     let objects = format!("{} ({}) of {name}", counted(loss.objects, "object"), size(loss.bytes));
     console.text(&match loss.uncertain {
         0 => format!("dry run: {objects} would be deleted now\n"),

@@ -1,18 +1,18 @@
-//! What `bucket` prints with `-o json`. Fields are only ever added.
+//! The output of `bucket` with `-o json`. Fields are only ever added.
 
 use proto::v1::{self, WhenFull};
 use serde::Serialize;
 
 use crate::json_output::date;
 
-/// A bucket. A rule that it does not have is absent.
+/// A bucket in the output of `bucket list`. Rules that are not set are absent.
 #[derive(Serialize)]
 pub struct Bucket {
     pub name: String,
-    /// Absent if the clock of the node that created it was wrong.
+    /// When the bucket was created; absent if the clock of the node that created it was wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created: Option<String>,
-    /// Objects that were written longer ago are deleted.
+    /// The age at which objects are deleted, counted from their last write.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_s: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -20,10 +20,10 @@ pub struct Bucket {
     /// `delete-oldest`; absent if new objects are refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub when_full: Option<&'static str>,
-    /// How long its trash keeps what is deleted or replaced; absent if it has none.
+    /// How long the trash keeps deleted and replaced objects; absent if the bucket has no trash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trash_s: Option<u64>,
-    /// What it holds; absent if it never had rules.
+    /// The number and size of the objects; absent if the bucket never had rules.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub usage: Option<BucketUsage>,
 }
@@ -32,10 +32,10 @@ pub struct Bucket {
 pub struct BucketUsage {
     pub objects: u64,
     pub bytes: u64,
-    /// What the rules have deleted so far.
+    /// The number of objects that the rules have deleted so far. `deleted_bytes` is their size.
     pub deleted_objects: u64,
     pub deleted_bytes: u64,
-    /// Older objects are still being counted.
+    /// True while older objects are still being counted.
     pub counting: bool,
 }
 
@@ -49,6 +49,7 @@ impl From<&v1::Bucket> for Bucket {
             deleted_bytes: usage.deleted_bytes,
             counting: usage.counting,
         });
+
         Bucket {
             name: bucket.name.clone(),
             created: date(bucket.created.as_ref()),

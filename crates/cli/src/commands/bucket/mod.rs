@@ -1,5 +1,7 @@
-//! `bucket create|set|list|delete`: names under which HTTP clients see keys, and how long they keep them. In
-//! a pipe, `list` prints one name a line.
+//! `bucket create|set|list|delete`: manages buckets, the names under which HTTP clients see keys.
+//!
+//! A bucket's *rules* are `--keep`, `--max` and `--when-full`; one request replaces all three. The trash is
+//! set by a separate request. A change that would delete files at once needs confirmation or `--yes`.
 
 mod args;
 mod dry_run;
@@ -30,7 +32,7 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 
-/// Up to this number, `--keep 6m` may have been meant as months.
+/// Up to this many minutes, a value such as `--keep 6m` may have been meant as months.
 const MONTHS_MAX: u64 = 36;
 
 pub async fn run(command: Bucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -42,9 +44,11 @@ pub async fn run(command: Bucket, settings: &Settings, console: &Console) -> Res
     }
 }
 
+/// Creates the bucket unless it exists, and applies the given rules and trash in either case.
 async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let name = &args.name;
+
     // All questions come first, so that "no" or Ctrl+C leaves no bucket without its rules.
     if !confirm_trash(&client, &args).await? {
         return Ok(report_unchanged(console));
@@ -56,6 +60,7 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
             return Ok(report_unchanged(console));
         }
     }
+
     let response = client.create_bucket_with(name, args.trash.is_none()).await.map_err(|error| {
         match bucket_part(name) {
             Some(bucket) if error.kind == Kind::Rejected => {
@@ -66,11 +71,13 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
         }
     })?;
     let is_new = response.created;
+
     let mut has_changed = set_trash(&client, &args).await?;
     let trash_s = args.trash_s().unwrap_or(response.trash_s);
     if let Some(rules) = rules {
         has_changed |= client.set_bucket(name, rules).await?;
     }
+
     let result = if is_new || has_changed { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "name": name}))?;
     console.message(&if is_new {
@@ -80,6 +87,7 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
     } else {
         format!("{name} already exists")
     });
+
     if is_new && trash_s > 0 {
         console.message(&format!(
             "what is deleted or replaced there stays in the trash for up to {}; --trash changes that",
@@ -92,7 +100,8 @@ async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Resu
     Ok(Exit::Done)
 }
 
-/// The user expects the trash of a new bucket, but one that an S3 client has created has none.
+/// Warns if an existing bucket has no trash. The user expects one after `bucket create`, but a bucket that an
+/// S3 client has created has none.
 async fn warn_without_trash(client: &Client, name: &str, console: &Console) {
     // The command has succeeded, even if this request fails.
     let buckets = client.list_buckets().await.unwrap_or_default();
@@ -103,6 +112,7 @@ async fn warn_without_trash(client: &Client, name: &str, console: &Console) {
     }
 }
 
+/// Changes the rules or the trash of an existing bucket. A dry run only shows what that would delete.
 async fn set(
     args: SetBucket,
     is_dry_run: bool,
@@ -113,6 +123,7 @@ async fn set(
         let next = "add --keep TIME, --max SIZE, --when-full refuse|delete-oldest or --trash TIME";
         return Err(Error::new(Kind::Usage, "no rule was given", next));
     }
+
     let name = &args.name;
     let client = connect(settings).await?;
     let buckets = client.list_buckets().await?;
@@ -132,6 +143,7 @@ async fn set(
         };
         return Ok(report_absent(name, &next, console));
     }
+
     if is_dry_run {
         let rules = args.rules(rules_of(&buckets, name));
         if let Some(keep_s) = args.trash_s() {
@@ -142,10 +154,12 @@ async fn set(
         }
         return dry_run::show(&client, &buckets, name, &rules, console).await;
     }
+
     if !confirm_trash(&client, &args).await? {
         return Ok(report_unchanged(console));
     }
-    // The trash comes first, so that it takes what the new rules delete.
+
+    // Set the trash first, so that it receives the objects that the new rules delete.
     let mut has_changed = set_trash(&client, &args).await?;
     if args.has_rules() {
         match confirm_rules(&client, &buckets, &args).await? {
@@ -154,6 +168,7 @@ async fn set(
             None => return Ok(report_unchanged(console)),
         }
     }
+
     let result = if has_changed { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "name": name}))?;
     let outcome = if has_changed { "has new rules" } else { "had these rules already" };
@@ -166,28 +181,30 @@ fn report_unchanged(console: &Console) -> Exit {
     Exit::Done
 }
 
-/// Asks if `--trash` would purge files at once. Returns whether to go on.
+/// Asks for confirmation if `--trash` would purge files at once. Returns whether to go on.
 async fn confirm_trash(client: &Client, args: &SetBucket) -> Result<bool, Error> {
     if args.yes {
         return Ok(true);
     }
     let Some(keep_s) = args.trash_s() else { return Ok(true) };
+
     let purged = trash::purged_by(client, &args.name, keep_s).await?;
     if purged.total.keys == 0 {
         return Ok(true);
     }
+
     let what = format!("{} in the trash of {} will be deleted for good", purged.files(), args.name);
     confirm(&format!("{what}; continue?"), &format!("{what}, and"), "add --yes to confirm").await
 }
 
-/// Returns whether `--trash` has changed anything.
+/// Applies `--trash`, if given. Returns whether that changed the bucket.
 async fn set_trash(client: &Client, args: &SetBucket) -> Result<bool, Error> {
     let Some(keep_s) = args.trash_s() else { return Ok(false) };
     client.set_trash(&args.name, keep_s, false).await
 }
 
-/// The rules to set: what is given, and the others as they are. Asks if objects would be deleted at once, and
-/// returns `None` if the user does not want that. The bucket need not exist yet.
+/// Returns the bucket's rules with the given options applied. Asks for confirmation if they would delete
+/// objects at once, and returns `None` if the user declines. The bucket need not exist yet.
 async fn confirm_rules(
     client: &Client,
     buckets: &[v1::Bucket],
@@ -200,19 +217,23 @@ async fn confirm_rules(
             format!("{} has a rule that this version does not know; nothing was changed", args.name);
         return Err(Error::new(Kind::Rejected, message, "update rusty-kv on this computer"));
     }
+
     if !args.yes && can_delete(&rules) {
-        // Scripts mean what they say.
+        // Only a person is asked whether minutes were meant as months; a script is taken at its word.
         if let Some(question) = args.months_question()
             && std::io::stdin().is_terminal()
             && !ask_yes_no(&question).await?
         {
             return Ok(None);
         }
+
         let loss = loss_by(client, buckets, &args.name, &rules).await?;
         if loss.objects > 0 && !confirm_loss(&args.name, loss).await? {
             return Ok(None);
         }
-        // The listing and the questions can take minutes, and the request replaces all rules.
+
+        // The listing and the questions can take minutes. The request replaces all rules, so it would undo a
+        // change that somebody made meanwhile.
         if rules_of(&client.list_buckets().await?, &args.name) != old {
             let message =
                 format!("the rules of {} were changed concurrently, and are left as they are", args.name);
@@ -220,6 +241,7 @@ async fn confirm_rules(
             return Err(Error::new(Kind::Rejected, message, next));
         }
     }
+
     Ok(Some(rules))
 }
 
@@ -245,12 +267,13 @@ impl SetBucket {
         self.keep.is_some() || self.max.is_some() || self.when_full.is_some()
     }
 
-    /// 0 is off.
+    /// Returns `--trash` in seconds: 0 for `off`, and `None` if it was not given.
     fn trash_s(&self) -> Option<u64> {
         self.trash.map(|limit| if let Limit::To(seconds) = limit { seconds } else { 0 })
     }
 
-    /// A question if `--keep` is a few minutes. A new bucket has no objects whose loss would show the mistake.
+    /// Returns the question to ask if `--keep` is a few minutes, which may have been meant as months. A new
+    /// bucket has no objects whose loss would reveal the mistake.
     fn months_question(&self) -> Option<String> {
         let Some(Limit::To(seconds)) = self.keep else { return None };
         let minutes = seconds / 60;
@@ -259,7 +282,7 @@ impl SetBucket {
         })
     }
 
-    /// These rules with what is given.
+    /// Returns `old` with the given options applied. A limit of 0 means that there is none.
     fn rules(&self, old: BucketRules) -> BucketRules {
         let limit = |given: Option<Limit>, old: u64| match given {
             None => old,
@@ -271,6 +294,7 @@ impl SetBucket {
             Some(WhenFull::Refuse) => Full::Refuse.into(),
             Some(WhenFull::DeleteOldest) => Full::DeleteOldest.into(),
         };
+
         BucketRules {
             keep_s: limit(self.keep, old.keep_s),
             max_bytes: limit(self.max, old.max_bytes),
@@ -279,9 +303,11 @@ impl SetBucket {
     }
 }
 
+/// Prints the buckets: a table on a terminal, and otherwise one name or JSON object per line.
 async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let mut buckets = client.list_buckets().await?;
+
     if console.is_for_humans() && !buckets.is_empty() {
         let spinner = Spinner::new(console);
         for bucket in buckets.iter_mut().filter(|bucket| bucket.usage.is_none()) {
@@ -289,10 +315,12 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
             bucket.usage = count_objects(&client, &bucket.name).await?;
         }
         drop(spinner);
+
         let head = ["NAME", "KEEP", "MAX", "WHEN FULL", "OBJECTS", "SIZE", "TRASH"];
         console.data(table(head, buckets.iter().map(row).collect()).as_bytes())?;
         return Ok(Exit::Done);
     }
+
     for bucket in &buckets {
         if console.is_json() {
             console.object(&json::Bucket::from(bucket))?;
@@ -306,13 +334,14 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     Ok(Exit::Done)
 }
 
-/// The cluster counts only the objects of buckets with rules. This lists those of another one, for at most the
-/// client's timeout. `None` if this user may not read all of them.
+/// Counts a bucket's objects by listing them, because the cluster counts only those of buckets with rules.
+/// Stops after the client's timeout, with `counting` set. Returns `None` if this user may not read them all.
 async fn count_objects(client: &Client, name: &str) -> Result<Option<v1::BucketUsage>, Error> {
     let deadline = Instant::now() + client.options.timeout;
     let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
     let mut total = KeyTotals::default();
     let mut counting = true;
+
     while counting && Instant::now() < deadline {
         match listing.next_page().await {
             Ok(Some(page)) => page.iter().for_each(|item| total.count(item)),
@@ -321,6 +350,7 @@ async fn count_objects(client: &Client, name: &str) -> Result<Option<v1::BucketU
             Err(error) => return Err(error),
         }
     }
+
     Ok(Some(v1::BucketUsage { objects: total.keys, bytes: total.bytes, counting, ..Default::default() }))
 }
 
@@ -342,6 +372,7 @@ fn row(bucket: &v1::Bucket) -> [String; 7] {
         Some(usage) => (usage.objects.to_string(), precise_size(usage.bytes)),
         None => ("-".into(), "-".into()),
     };
+
     [
         clean(&bucket.name),
         limit(rules.keep_s, "forever", span),
@@ -357,7 +388,8 @@ fn report_absent(name: &str, next: &str, console: &Console) -> Exit {
     console.no("absent", &format!("there is no bucket {}; {next}", clean(name)))
 }
 
-/// The bucket's part of a name with a slash, such as `cams` in `cams/front`. People type it like a folder.
+/// Returns the bucket in a name that was typed like a folder, such as `cams` for `cams/front`. Returns `None`
+/// if the name has no slash, or nothing but slashes.
 fn bucket_part(name: &str) -> Option<&str> {
     let bucket = name.split('/').find(|part| !part.is_empty());
     bucket.filter(|bucket| *bucket != name)
@@ -367,6 +399,7 @@ async fn delete(args: BucketName, settings: &Settings, console: &Console) -> Res
     let name = args.name;
     let was_there = connect(settings).await?.delete_bucket(&name).await?;
     console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": name}))?;
+
     if !was_there {
         let next = match bucket_part(&name) {
             Some(_) => {
@@ -377,6 +410,7 @@ async fn delete(args: BucketName, settings: &Settings, console: &Console) -> Res
         };
         return Ok(report_absent(&name, &next, console));
     }
+
     console.message(&format!("deleted {name}"));
     Ok(Exit::Done)
 }
@@ -416,6 +450,7 @@ mod tests {
             yes: false,
         };
         let old = BucketRules { keep_s: 60, max_bytes: 5, when_full: Full::DeleteOldest.into() };
+
         assert_eq!(args(None, None, None).rules(old), old);
         assert!(!args(None, None, None).has_rules());
         assert_eq!(args(Some(Limit::To(7)), None, None).rules(old), BucketRules { keep_s: 7, ..old });

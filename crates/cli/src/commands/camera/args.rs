@@ -49,7 +49,7 @@ pub struct RemoveCamera {
     pub name: String,
 }
 
-/// In seconds, as the API has it.
+/// Parses `--silent-after` into the API's form: whole seconds, with special values for `off` and `auto`.
 fn parse_silence(text: &str) -> Result<u64, String> {
     match text {
         "off" => Ok(Client::SILENT_AFTER_OFF_S),

@@ -1,4 +1,4 @@
-//! What `camera` prints with `-o json`. Fields are only ever added.
+//! The output of `camera` with `-o json`. Fields are only ever added.
 
 use proto::v1;
 use serde::Serialize;
@@ -6,33 +6,35 @@ use serde::Serialize;
 use crate::json_output::date;
 use client::Client;
 
-/// A camera that was just added. The URLs and the address are those of the node that answered, and are absent if
-/// it does not serve their protocol.
+/// A camera that was just added. The URLs and the FTP address are as the answering node reported them, and
+/// are absent if it does not serve their protocol.
 #[derive(Serialize)]
 pub struct NewCamera {
     pub name: String,
-    /// Its folder: `cams/NAME/`.
+    /// The camera's folder: `cams/NAME/`.
     pub prefix: String,
-    /// Its access key.
+    /// The id of the camera's access key.
     pub id: String,
     pub secret: String,
-    /// Includes the id and the secret.
+    /// The URL to which the camera posts pictures. It includes the id and the secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upload_url: Option<String>,
+    /// The URL of the camera's newest picture.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest_url: Option<String>,
-    /// `host:port`.
+    /// The FTP server, as `host:port`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ftp_address: Option<String>,
-    /// The folder had files already.
+    /// Whether the folder already had files.
     pub adopted: bool,
     pub bucket_created: bool,
-    /// The bucket has the rule `delete-oldest`.
+    /// Whether the bucket has the rule `delete-oldest`.
     pub deletes_oldest: bool,
-    /// Its silence raises an alert.
+    /// Whether an alert is raised if the camera stops sending.
     pub watched: bool,
 }
 
+/// A camera in the output of `camera list`.
 #[derive(Serialize)]
 pub struct Camera {
     pub name: String,
@@ -42,19 +44,19 @@ pub struct Camera {
     pub id: Option<String>,
     /// False if its access key was revoked, or was not restored.
     pub has_key: bool,
-    /// The time that was set.
+    /// The time set with `--silent-after`; absent for `auto` and `off`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_after_s: Option<u64>,
     /// Whether its silence raises an alert; absent if the node is too old to say.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watched: Option<bool>,
-    /// After how long, whether that was set or chosen by the cluster.
+    /// The length of silence that raises the alert, whether the user or the cluster chose it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silence_limit_s: Option<u64>,
     /// Whether the alert `camera-silent` holds for it; absent if the alerts could not be listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent: Option<bool>,
-    /// Only if its clock is wrong: the time under which its newest picture is listed.
+    /// The time under which its newest picture is listed; present only if the camera's clock is wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wrong_clock_time: Option<String>,
     /// The key of its newest picture.
@@ -66,20 +68,22 @@ pub struct Camera {
     /// How long ago that was by the boards' clocks, synchronized or not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_write_age_ms: Option<u64>,
-    /// Pictures of the last 24 hours.
+    /// The number of pictures in the last 24 hours.
     pub pictures_per_day: u64,
-    /// Pictures and videos.
+    /// The number of pictures and videos.
     pub files: u64,
     pub bytes: u64,
-    /// The folder is still being indexed, so the three numbers are lower bounds.
+    /// True while the folder is still being indexed. The three numbers above are then lower bounds.
     pub counting: bool,
 }
 
 impl Camera {
-    /// `now_ms`: the time at the node that answered.
+    /// Converts a camera's status. `now_ms` is the time at the node that answered, and `alerts` is `None` if
+    /// they could not be listed.
     pub(crate) fn new(status: v1::CameraStatus, now_ms: u64, alerts: Option<&[v1::Alert]>) -> Camera {
         let camera = status.camera.unwrap_or_default();
         let is_silent = |alert: &v1::Alert| alert.alert == "camera-silent" && alert.subject == camera.name;
+
         Camera {
             silent: alerts.map(|alerts| alerts.iter().any(is_silent)),
             name: camera.name,

@@ -1,4 +1,7 @@
-//! `camera add|list|set|remove`.
+//! `camera add|list|set|remove`: manages cameras.
+//!
+//! A camera has a folder in the bucket `cams`, and an access key that can only add files there. It is
+//! *watched* if the cluster raises the alert `camera-silent` when its pictures stop.
 
 mod args;
 mod json;
@@ -28,7 +31,7 @@ use setup::CameraSetup;
 
 const BUCKET: &str = "cams";
 const DAY_MS: u64 = 86_400_000;
-/// A board without power delays the list by up to this time.
+/// How long to wait for the nodes' status. A board without power delays `add` and `list` by up to this time.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub async fn run(command: Camera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -40,10 +43,12 @@ pub async fn run(command: Camera, settings: &Settings, console: &Console) -> Res
     }
 }
 
+/// Adds a camera, and prints the settings to enter in it. A camera that has an access key stays unchanged.
 async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let silent_after_s = args.silent_after_s.unwrap_or(0);
     let name = clean(&args.name);
     let rotate_advice = format!("for a new password, run `rusty-kv key rotate {name}`");
+
     let client = connect(settings).await?;
     let Some(added) = client.add_camera(&args.name, silent_after_s).await? else {
         let mut text = format!("the camera {name} exists already, and is unchanged\n  {rotate_advice}");
@@ -52,6 +57,7 @@ async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<
         }
         return Ok(console.no("condition_false", &text));
     };
+
     let setup = CameraSetup::new(added);
     let printed = if console.is_json() {
         console.object(&setup.json())
@@ -64,6 +70,7 @@ async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<
         next: rotate_advice,
         ..error
     })?;
+
     console.message(&setup.notes());
     let survey = client.survey(SURVEY_TIMEOUT).await;
     if let Some(warning) = crate::failover::no_holder_warning(&client::view::ClusterView::of(&survey)) {
@@ -72,6 +79,7 @@ async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<
     Ok(Exit::Done)
 }
 
+/// Prints the cameras that this user may see. Below the table, it says if they lack a key or their bucket.
 async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let v1::ListCamerasResponse { cameras, now } = client.list_cameras().await?;
@@ -81,6 +89,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let alerts = response.as_ref().map(|response| &response.alerts[..]);
     let cameras: Vec<_> =
         cameras.into_iter().map(|status| json::Camera::new(status, now_ms, alerts)).collect();
+
     if console.is_json() {
         cameras.iter().try_for_each(|camera| console.object(camera))?;
         return Ok(Exit::Done);
@@ -89,8 +98,10 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
         console.message("there are no cameras that you may see; an administrator adds one with `rusty-kv camera add NAME`");
         return Ok(Exit::Done);
     }
+
     let head = ["NAME", "LAST PICTURE", "PER DAY", "FILES", "SIZE", "SILENT AFTER"];
     console.data(table(head, cameras.iter().map(row).collect()).as_bytes())?;
+
     for name in cameras.iter().filter(|camera| !camera.has_key).map(|camera| clean(&camera.name)) {
         console.message(&format!(
             "{name} cannot upload: its access key was revoked or not restored; `rusty-kv camera add {name}` \
@@ -114,6 +125,7 @@ fn row(camera: &json::Camera) -> [String; 6] {
     };
     let last = if camera.silent == Some(true) { format!("{last} (silent)") } else { last };
     let last = if camera.wrong_clock_time.is_some() { format!("{last} (wrong clock)") } else { last };
+
     let more = if camera.counting { "..." } else { "" };
     [
         clean(&camera.name),
@@ -141,7 +153,7 @@ async fn set(args: SetCamera, settings: &Settings, console: &Console) -> Result<
     Ok(Exit::Done)
 }
 
-/// Whether the camera is watched, in words.
+/// Describes when the camera's silence raises an alert. With 0, the cluster chooses the time.
 fn describe_watch(name: &str, silent_after_s: u64) -> String {
     let alert = format!("{name} is watched: the alert camera-silent comes");
     match silent_after_s {
@@ -155,6 +167,7 @@ fn report_absent(name: &str, console: &Console) -> Exit {
     console.no("absent", &format!("there is no camera {}; `rusty-kv camera list` shows all", clean(name)))
 }
 
+/// Removes a camera, and points out other access keys for its folder that can still write.
 async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let was_there = client.remove_camera(&args.name).await?;
@@ -162,11 +175,13 @@ async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> R
     if !was_there {
         return Ok(report_absent(&args.name, console));
     }
+
     let name = clean(&args.name);
     let folder = format!("{BUCKET}/{name}/");
     console.message(&format!(
         "removed the camera {name} and revoked its access key; its pictures stay in {folder}"
     ));
+
     // A camera whose folder was adopted may still use its earlier access key. This is only a hint.
     for key in client.list_access_keys().await.unwrap_or_default() {
         if key.prefix == folder.as_bytes() && key.role() != v1::AccessRole::Read {

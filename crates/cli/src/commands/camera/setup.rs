@@ -1,8 +1,8 @@
-//! What `camera add` prints, and `key rotate` for a camera. Pure.
+//! Builds the setup instructions that `camera add` prints, as does `key rotate` for a camera. Does no I/O.
 //!
-//! The addresses are the shared ones, or those of the node that answered. For a protocol that is off, they are those
-//! that the printed configuration opens. In an open cluster anybody could have sent the response, so all
-//! of it is escaped.
+//! They use the cluster's shared address, or else that of the node that answered. For a protocol that is off,
+//! they use the address that the suggested configuration would open. In an open cluster anybody could have
+//! sent the response, so all of it is escaped.
 
 use std::net::IpAddr;
 
@@ -15,24 +15,30 @@ use crate::terminal::{
     text::{clean, size, span},
 };
 
+// The ports that are suggested for a protocol that is off.
 const HTTP_PORT: u16 = 50080;
 const FTP_PORT: u16 = 50021;
 
+/// A camera's credentials and addresses, to be formatted as text or JSON.
 pub struct CameraSetup {
     camera: v1::Camera,
+    /// The node's response, from which `camera` was moved out.
     response: v1::AddCameraResponse,
     http: Listener,
     ftp: Listener,
 }
 
+/// The node's HTTP or FTP listener.
 struct Listener {
-    /// Its key in the section `network` of the configuration.
+    /// The listener's key in the section `network` of the configuration.
     setting: &'static str,
     address: Peer,
     is_on: bool,
 }
 
 impl Listener {
+    /// Parses the `address` that the node reported. Without a valid one, the listener is off, and `host` and
+    /// `port` say where it would be.
     fn new(setting: &'static str, address: &str, host: &str, port: u16) -> Listener {
         match address.parse() {
             Ok(address) => Listener { setting, address, is_on: true },
@@ -44,11 +50,12 @@ impl Listener {
         self.address.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
     }
 
-    /// Why a camera cannot reach it, and how to change that.
+    /// Explains why a camera cannot reach the listener, and how to fix that. `None` if no problem is known.
     fn problem(&self, node: &str) -> Option<String> {
         let Listener { setting, address: Peer { host, port }, is_on } = self;
         let any = if host.contains(':') { "[::]" } else { "0.0.0.0" };
         let protocol = setting.to_uppercase();
+
         if *is_on {
             return self.is_loopback().then(|| {
                 format!(
@@ -57,12 +64,14 @@ impl Listener {
                 )
             });
         }
-        // The cluster's port listens only for IPv4.
+
+        // The port that `cluster set --ftp` opens listens only for IPv4.
         if *setting == "ftp" && !host.contains(':') {
             return Some(format!(
                 "FTP is off on {node}. To turn it on for all boards (on a board, with sudo):\n  rusty-kv cluster set --ftp {port}"
             ));
         }
+
         Some(format!(
             "{protocol} is off on {node}. To turn it on, run this on every board, or start the nodes with `--{setting} {any}:{port}`:\n  \
              printf '[network]\\n{setting} = \"{any}:{port}\"\\n' | sudo tee /etc/rusty-kv/conf.d/{setting}.toml\n  \
@@ -81,7 +90,7 @@ impl CameraSetup {
         }
     }
 
-    /// What was done.
+    /// Describes the new camera: its folder, the rules of its bucket, and when its silence raises an alert.
     pub fn summary(&self) -> String {
         let name = clean(&self.camera.name);
         let folder = clean(&self.camera.prefix);
@@ -90,6 +99,7 @@ impl CameraSetup {
         } else {
             format!("added the camera {name}; its pictures go to {folder}")
         };
+
         let rules = self.rules();
         let mut effect = match rules.when_full() {
             WhenFull::DeleteOldest => {
@@ -103,6 +113,7 @@ impl CameraSetup {
         if rules.keep_s > 0 {
             effect += &format!("; files are kept for {}", span(rules.keep_s));
         }
+
         let change = format!(
             "\n  to delete the oldest instead: rusty-kv bucket set {BUCKET} --when-full delete-oldest"
         );
@@ -114,13 +125,14 @@ impl CameraSetup {
             (false, WhenFull::DeleteOldest) => format!("the bucket {BUCKET} keeps its rule {effect}"),
             (false, WhenFull::Refuse) => format!("the bucket {BUCKET} keeps its rules: {effect}{change}"),
         };
+
         let watching = describe_watch(&name, self.camera.silent_after_s);
         format!(
             "{camera}\n{bucket}\n{watching}\n  to change that: rusty-kv camera set {name} --silent-after TIME\n"
         )
     }
 
-    /// What to enter in the camera.
+    /// Lists the settings to enter in the camera, one per line. They include the password.
     pub fn settings(&self) -> String {
         let upload = format!("curl -sS --fail-with-body --data-binary @- {}", quote(&self.upload_url()));
         let lines = [
@@ -136,7 +148,7 @@ impl CameraSetup {
         lines.map(|(label, value)| format!("{label:12}{}\n", clean(&value))).concat()
     }
 
-    /// What else the user has to know or do.
+    /// Explains how to view the pictures, and what may keep the camera from connecting.
     pub fn notes(&self) -> String {
         let mut notes = vec![format!(
             "\nthe password is not shown again; the camera can only add files\n\
@@ -145,12 +157,14 @@ impl CameraSetup {
             quote(&format!("{}-viewer", clean(&self.camera.name))),
             quote(&clean(&self.camera.prefix))
         )];
+
         if self.response.host.ends_with(".local") {
             notes.push(format!(
                 "many cameras cannot resolve {}; for those, run `rusty-kv cluster set --shared-address IP`, or enter a board's address",
                 clean(&self.response.host)
             ));
         }
+
         let node = clean(&self.response.node_name);
         notes.extend([&self.http, &self.ftp].into_iter().filter_map(|listener| listener.problem(&node)));
         notes.join("\n")
@@ -183,7 +197,8 @@ impl CameraSetup {
         )
     }
 
-    /// Viewers have other access keys, which need https except on the board itself.
+    /// Returns the URL of the newest picture. Viewers use other access keys than the camera, and those need
+    /// https except on the board itself.
     fn latest_url(&self) -> String {
         let scheme = if self.http.is_loopback() { "http" } else { "https" };
         format!("{scheme}://{}/{}latest", self.http.address, self.camera.prefix)
@@ -238,6 +253,7 @@ Pi camera   rpicam-still -n -o - | curl -sS --fail-with-body --data-binary @- ht
         let setup = setup("fd00::5", "", "");
         let settings = setup.settings();
         let notes = setup.notes();
+
         assert!(settings.contains("FTP server  fd00::5\nFTP port    50021\n"), "{settings}");
         assert!(settings.contains("https://[fd00::5]:50080/"), "{settings}");
         assert!(

@@ -12,18 +12,20 @@ use rustix::time::{ClockId, clock_gettime};
 use super::timestamp::{BootClock, ClockSample, TOLERANCE_MS, Uptime};
 use client::{Client, WallTime};
 
-/// A late answer is useless, so busy nodes are asked again.
+/// The most attempts to ask the nodes for their clocks. A late answer is useless, so busy nodes are asked
+/// again instead of being waited for.
 const SURVEYS_MAX: u32 = 3;
 
-/// Without `/proc`, each process counts as a boot of its own.
+/// Identifies the current boot. Without `/proc` it is random, so each process counts as a boot of its own.
 static BOOT_ID: LazyLock<u64> = LazyLock::new(|| {
     let text = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let id = u128::from_str_radix(&text.trim().replace('-', ""), 16);
     id.map_or_else(|_| getrandom::u64().expect("the system has random numbers"), |id| id as u64)
 });
 
+/// Reads this machine's wall clock and uptime.
 pub fn read() -> ClockSample {
-    // First, so that a time from before the synchronization does not count as certain.
+    // Check this first, so that a time from before the synchronization does not count as certain.
     let is_certain = rules::board::is_clock_synchronized();
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // Unlike the monotonic clock, this one continues while the machine is suspended.
@@ -34,11 +36,12 @@ pub fn read() -> ClockSample {
     }
 }
 
+/// Returns a clock for the current boot, which does not know the boot's time yet.
 pub fn this_boot() -> BootClock {
     BootClock::new(*BOOT_ID)
 }
 
-/// Learns from the clocks of the nodes that answer.
+/// Updates `boot` from the clocks of the nodes that answer in time. Leaves it unchanged if none does.
 pub async fn compare_with_nodes(client: &Client, boot: &mut BootClock) {
     for _ in 0..SURVEYS_MAX {
         let now = read();

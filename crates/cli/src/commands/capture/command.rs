@@ -1,5 +1,5 @@
-//! Runs the command once. Its output is a picture only if it exits with 0 in time, and none of its processes
-//! outlives the run.
+//! Runs the capture command once. Its output counts as a picture only if it exits with 0 in time. Any of its
+//! processes that are left at the end of the run are killed.
 
 use std::{
     ffi::OsString,
@@ -27,7 +27,7 @@ use crate::{
     terminal::text::{age, size},
 };
 
-/// Between SIGTERM and SIGKILL.
+/// The time between SIGTERM and SIGKILL, and the longest wait for the rest of stderr.
 const GRACE: Duration = Duration::from_secs(1);
 /// How much of the end of stderr is shown after a failure.
 const STDERR_MAX_BYTES: usize = 4096;
@@ -35,7 +35,8 @@ const STDERR_MAX_LINES: usize = 5;
 
 pub enum CommandOutcome {
     Picture(Picture),
-    /// `what` continues "the command ...". `stderr` is without passwords.
+    /// The command produced no picture. `what` continues the sentence "the command ...", and `stderr` has the
+    /// last lines of its error output, with passwords removed.
     Failed {
         what: String,
         stderr: String,
@@ -44,19 +45,23 @@ pub enum CommandOutcome {
     Interrupted,
 }
 
-/// Must be called on the main thread, as [`Program::start`]. An error means that the command did not start.
+/// Runs the command line `words`, and kills it after `limit`. An error means that the command did not start.
+///
+/// Must be called on the main thread, like [`Program::start`].
 pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> io::Result<CommandOutcome> {
     let (stdout, to_stdout) = pipe()?;
     let (stderr, to_stderr) = pipe()?;
     let mut command = Command::new(&words[0]);
-    // In a group of its own, Ctrl+C cannot make it exit with half a picture.
+    // Give the command its own process group, so that Ctrl+C cannot make it exit with half a picture.
     command.args(&words[1..]).process_group(0).stdin(Stdio::null()).stdout(to_stdout).stderr(to_stderr);
     let mut program = Program::start(command)?;
+
     let mut stderr = tokio::spawn(read_tail(stderr));
     let result = timeout(limit, wait_for_picture(&mut program, stdout, signals)).await;
     let is_gone = program.end(async { sleep(GRACE).await }).await;
     let stderr_text = timeout(GRACE, &mut stderr).await.ok().and_then(Result::ok).unwrap_or_default();
     stderr.abort();
+
     let what = match result {
         Ok(Ok(Some(picture))) => return Ok(CommandOutcome::Picture(picture)),
         Ok(Ok(None)) => return Ok(CommandOutcome::Interrupted),
@@ -66,6 +71,7 @@ pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> 
             format!("did not finish within {} (--kill-after), and {killed}", age(limit.as_millis() as u64))
         }
     };
+
     let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let stderr_text = redact(&stderr_text, &words);
     let lines: Vec<&str> = stderr_text.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).collect();
@@ -75,12 +81,14 @@ pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> 
     })
 }
 
+/// Creates a pipe with an async reading end, and a blocking writing end for the command.
 fn pipe() -> io::Result<(Receiver, PipeWriter)> {
     let (reader, writer) = io::pipe()?;
     Ok((Receiver::from_owned_fd(reader.into())?, writer))
 }
 
-/// Waits for the end of the command and of its output. `None` if this program is asked to stop.
+/// Waits for the end of the command and of its output. Returns `None` if this program is asked to stop. An
+/// error continues the sentence "the command ...".
 async fn wait_for_picture(
     program: &mut Program,
     stdout: Receiver,
@@ -98,6 +106,7 @@ async fn wait_for_picture(
             }
             read = &mut reading, if output.is_none() => output = Some(read),
         }
+
         output = match (output, program.ended()) {
             (Some(Err(PictureError::TooLarge)), _) => {
                 return Err(format!("printed more than {}", size(PICTURE_MAX_BYTES)));
@@ -113,7 +122,8 @@ async fn wait_for_picture(
     }
 }
 
-/// The last complete lines. A line that was cut could begin with a password that is not recognized as one.
+/// Reads stderr to its end, and returns its last lines. A line whose start was cut off is dropped, because it
+/// could begin with a password that is no longer recognized as one.
 async fn read_tail(mut stderr: Receiver) -> String {
     let mut tail = Vec::with_capacity(2 * STDERR_MAX_BYTES);
     let mut is_cut = false;
@@ -122,6 +132,7 @@ async fn read_tail(mut stderr: Receiver) -> String {
         is_cut |= excess > 0;
         tail.drain(..excess);
     }
+
     let text = String::from_utf8_lossy(&tail);
     if is_cut { text.split_once('\n').map_or("", |(_, rest)| rest).into() } else { text.into() }
 }

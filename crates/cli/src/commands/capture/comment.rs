@@ -1,9 +1,11 @@
-//! A comment at the end of the prefix. systemd passes `PREFIX=cams/garden/  # by the shed` on as one value, but a folder
-//! may have a `#` in its name too.
+//! Removes a comment from the end of the prefix argument.
+//!
+//! systemd passes `PREFIX=cams/garden/  # by the shed` on as one value. But a folder may have a `#` in its
+//! name too, so only text that can be nothing but a comment is removed.
 
 use crate::terminal::escape::escape;
 
-/// The prefix without what can only be a comment, and a warning if there is one or may be one.
+/// Returns the prefix without its comment, and a warning if a comment was removed or may remain.
 pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
     let ends_with_slash = prefix.ends_with(b"/");
     let begins_comment = |at: &usize| {
@@ -17,6 +19,7 @@ pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
             is_after_space && is_before_space && !ends_with_slash
         }
     };
+
     if let Some(at) = (0..prefix.len()).filter(|at| prefix[*at] == b'#').find(begins_comment) {
         let kept = prefix[..at].trim_ascii_end();
         let comment = &prefix[at..];
@@ -25,6 +28,7 @@ pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
             Some(format!("ignoring the comment '{}' after the prefix {}", escape(comment), escape(kept))),
         );
     }
+
     let next = if !ends_with_slash && prefix.contains(&b'#') {
         Some("end it with / if that is meant")
     } else {

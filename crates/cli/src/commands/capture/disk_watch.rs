@@ -1,4 +1,4 @@
-//! Reports what is wrong with the spool's disk, once a minute while it lasts.
+//! Reports a fault of the spool's disk, once a minute while it lasts.
 
 use std::{
     convert::Infallible,
@@ -31,6 +31,7 @@ impl<'a> DiskWatch<'a> {
         }
     }
 
+    /// Reports it if the spool's directory was replaced, or if its disk fails or has recovered.
     pub fn report(&mut self) {
         let dir = self.spool.dir.display();
         if self.spool.take_replacement() {
@@ -38,6 +39,7 @@ impl<'a> DiskWatch<'a> {
                 "rusty-kv: the spool {dir} is another directory now: a disk was mounted or unmounted, or it was deleted"
             ));
         }
+
         match self.spool.failure() {
             Some(error) if self.failing.should_report(&error.message, Instant::now()) => {
                 let next =

@@ -6,14 +6,15 @@ const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub struct LogThrottle {
-    /// The last report.
+    /// The cause and the time of the last report.
     last_report: Option<(String, Instant)>,
-    /// How often it has happened since it began.
+    /// How often the problem has occurred since it began, whether reported or not.
     pub count: u64,
 }
 
 impl LogThrottle {
-    /// Counts an occurrence, and returns whether to report it.
+    /// Counts an occurrence. Returns true if it is the first, if its cause differs from the last report's, or
+    /// if that report is a minute old.
     pub fn should_report(&mut self, cause: &str, now: Instant) -> bool {
         self.count += 1;
         let is_repeat = self

@@ -1,8 +1,13 @@
 //! `capture`: runs a command on a schedule, and stores each picture that it prints exactly once, under the time
 //! at which it was taken. `upload - --to` stores one picture under such a name.
 //!
-//! `schedule` runs the `command` and fills the `spool`; `uploader` empties it, and `disk_watch` reports its faults.
-//! `timestamp` decides a picture's time from what `clock` reads.
+//! Pictures wait in the `spool`, a queue on the local disk, until the cluster has them. Three loops share it:
+//!
+//! - `schedule` runs the `command`, and adds its pictures;
+//! - `uploader` stores them in the cluster, and removes them;
+//! - `disk_watch` reports faults of the disk.
+//!
+//! `timestamp` decides a picture's time from the readings of `clock`.
 
 mod args;
 mod clock;
@@ -57,6 +62,7 @@ const DRAIN_POLL: Duration = Duration::from_millis(20);
 /// How much of the prefix is in the name of its default spool.
 const SPOOL_NAME_MAX_BYTES: usize = 64;
 
+/// Captures and uploads pictures until a signal arrives, and then reports those that were not stored.
 pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let (prefix, warning) = comment::strip(&args.prefix.0);
     if let Some(warning) = warning {
@@ -64,11 +70,13 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
     }
     let folder = folder(prefix.into())?;
     local_path::warn_of_destination(&folder, console);
+
     let mut signals = Signals::new()?;
     let dir = args.spool.clone().map_or_else(|| default_spool(&folder), Ok)?;
     let spool = Spool::open(&dir, &folder, args.spool_max, clock::this_boot(), STALL_TIMEOUT).await?;
     let mut schedule = Schedule::new(&args, &spool, console);
     let mut disk_watch = DiskWatch::new(&spool, console);
+
     let capturing = async {
         schedule.run(&mut signals).await?;
         let drained = async {
@@ -84,6 +92,7 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
         never = Uploader::new(&folder, &spool, settings, console).run() => match never {},
         never = disk_watch.run() => match never {},
     }
+
     let RemainingPictures { in_directory, elsewhere, lost } = spool.close().await;
     disk_watch.report();
     let dir = dir.display();
@@ -104,7 +113,8 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
     Ok(Exit::Done)
 }
 
-/// The hash distinguishes prefixes that look alike as file names.
+/// Returns the spool directory to use without `--spool`. It is named after the folder, with a hash to
+/// distinguish folders that look alike as file names.
 fn default_spool(folder: &[u8]) -> Result<PathBuf, Error> {
     let no_home = || Error::new(Kind::Usage, "there is no home directory for the spool", "give --spool DIR");
     let plain = |byte: &u8| if byte.is_ascii_alphanumeric() { char::from(*byte) } else { '-' };
@@ -113,7 +123,7 @@ fn default_spool(folder: &[u8]) -> Result<PathBuf, Error> {
     Ok(home::state().ok_or_else(no_home)?.join("spool").join(name + &hash[..8]))
 }
 
-/// Stores stdin under its time, without a spool.
+/// Stores stdin as one picture below `prefix`, named after its time. It uses no spool.
 pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let folder = folder(prefix)?;
     let unreadable = |error| Error::file("cannot read stdin", error);
@@ -126,12 +136,15 @@ pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Consol
             Error::new(Kind::File, message, "give it a name: rusty-kv upload KEY -")
         }
     })?;
+
     let client = connect(settings).await?;
     if picture.captured_at.provisional.is_some() {
         let mut boot = clock::this_boot();
         clock::compare_with_nodes(&client, &mut boot).await;
         picture.captured_at = boot.correct(picture.captured_at);
     }
+
+    // Another picture may have the same time, so count up until a key is free.
     let mut number = 1;
     let (key, meta) = loop {
         let key = picture.key(&folder, number);
@@ -142,6 +155,7 @@ pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Consol
             None => number += 1,
         }
     };
+
     console.message(&format!("stored {}: {}", escape(&key), console.size(meta.size)));
     if bucket_hint::is_media(&key) {
         bucket_hint::show(&client, &key, console).await;

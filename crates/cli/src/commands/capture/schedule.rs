@@ -32,12 +32,17 @@ pub struct Schedule<'a> {
     args: &'a Capture,
     spool: &'a Spool,
     console: &'a Console,
+    /// Throttles the reports of failed runs.
     failing: LogThrottle,
+    /// Throttles the warnings about JPEGs without an end marker.
     truncated: LogThrottle,
+    /// Whether the command has printed any picture that did not look truncated.
     has_seen_complete: bool,
+    /// Throttles the reports of dropped pictures.
     dropping: LogThrottle,
+    /// Whether the one warning about an unknown picture format has been printed.
     is_format_reported: bool,
-    /// All pictures that were dropped.
+    /// How many pictures were dropped because the spool or its memory was full.
     pub dropped: u64,
 }
 
@@ -56,12 +61,14 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Returns when this program is asked to stop. Fails only if the command cannot start the first time.
+    /// Runs the command at each interval until this program is asked to stop. Fails only if the command
+    /// cannot start the first time.
     pub async fn run(&mut self, signals: &mut Signals) -> Result<(), Error> {
         let Capture { every, kill_after, command: words, .. } = self.args;
         let limit = kill_after.unwrap_or((*every).clamp(KILL_AFTER_MIN, KILL_AFTER_MAX));
         let mut ticks = interval(*every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+
         let mut is_first = true;
         loop {
             tokio::select! {
@@ -69,6 +76,7 @@ impl<'a> Schedule<'a> {
                 _ = signals.interrupted() => return Ok(()),
                 _ = ticks.tick() => {}
             }
+
             match command::run(words, limit, signals).await {
                 Ok(CommandOutcome::Picture(picture)) => self.add_to_spool(picture).await,
                 Ok(CommandOutcome::Failed { what, stderr }) => self.report_failure(&what, stderr),
@@ -86,7 +94,8 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Only the program, because arguments may be passwords. A whole line may have been quoted by mistake.
+    /// Returns the program's name for messages, without the arguments, which may be passwords. The name is
+    /// cut at the first space, because a whole command line may have been quoted by mistake.
     fn program_name(&self) -> String {
         let first = self.args.command[0].as_encoded_bytes();
         match first.iter().position(u8::is_ascii_whitespace) {
@@ -95,6 +104,7 @@ impl<'a> Schedule<'a> {
         }
     }
 
+    /// Reports a failed run, unless it is throttled. `what` continues the sentence "the command ...".
     fn report_failure(&mut self, what: &str, stderr: String) {
         if self.failing.should_report(what, Instant::now()) {
             let times = match self.failing.count {
@@ -106,7 +116,7 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// A camera that never writes the end marker gets only one warning.
+    /// Warns if a JPEG lacks its end marker. A camera that never writes the marker gets only one warning.
     fn warn_if_truncated(&mut self, picture: &Picture) {
         if !jpeg::lacks_end(&picture.bytes) {
             self.has_seen_complete = true;
@@ -122,10 +132,12 @@ impl<'a> Schedule<'a> {
         }
     }
 
+    /// Adds a picture to the spool. Reports an unexpected format, and any pictures that were dropped for it.
     async fn add_to_spool(&mut self, picture: Picture) {
         if self.failing.end() {
             self.console.message(&format!("{} works again", self.program_name()));
         }
+
         let is_unknown = names::extension(&picture.bytes) == names::UNKNOWN_EXTENSION;
         if is_unknown && !self.is_format_reported {
             self.is_format_reported = true;
@@ -134,9 +146,11 @@ impl<'a> Schedule<'a> {
                 .warn(&format!("rusty-kv: {name} printed no JPEG, PNG, GIF or WebP; storing it as .bin"));
         }
         self.warn_if_truncated(&picture);
+
         let dropped = self.spool.add(picture).await;
         let Some(newest) = dropped.times_ms.last() else { return };
         self.dropped += dropped.times_ms.len() as u64;
+
         let full = if dropped.is_from_memory {
             "the memory for pictures is full".into()
         } else {

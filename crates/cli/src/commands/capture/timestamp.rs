@@ -1,4 +1,4 @@
-//! When a picture was taken, on a board whose clock may be wrong. Pure.
+//! Decides when a picture was taken, on a board whose clock may be wrong. It reads no clock itself.
 //!
 //! A board without a battery boots in the past, but its uptime is always right. So a picture that is taken
 //! while the clock is not synchronized keeps its uptime, and is dated once the time of that boot is known.
@@ -6,12 +6,15 @@
 //! 1. a synchronized clock, of this machine or of a node;
 //! 2. the median of the nodes' clocks, so that one wrong board changes nothing;
 //! 3. this machine's clock.
+//!
+//! A time is *certain* if it comes from a synchronized clock. Until then, a picture's time is *provisional*.
 
 use client::WallTime;
 
-/// Clocks that differ by less agree. Asking the nodes for theirs takes up to this long.
+/// The largest difference at which two clocks agree. Asking the nodes for theirs takes up to this long.
 pub const TOLERANCE_MS: u64 = 2_000;
-/// After a power cut, the router needs some minutes before any clock is synchronized.
+/// How long after a boot pictures wait for a synchronized clock. After a power cut, the router needs some
+/// minutes before any clock is synchronized.
 const SYNCHRONIZED_WITHIN_MS: u64 = 5 * 60_000;
 
 /// The time since a boot.
@@ -31,22 +34,24 @@ pub struct ClockSample {
 /// The time of a picture.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CaptureTime {
-    /// Since 1970.
+    /// Milliseconds since 1970.
     pub ms: u64,
-    /// Present while the time may still be corrected.
+    /// The uptime at which the picture was taken, by which `ms` can be corrected during the same boot. `None`
+    /// once the time is certain, or was made final for an upload during that boot.
     pub provisional: Option<Uptime>,
 }
 
-/// What is known about the time at which this machine booted.
+/// The best estimate of when this machine booted, which turns an uptime into a time of day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BootClock {
     id: u64,
+    /// `None` until a usable clock has been seen.
     time: Option<BootTime>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct BootTime {
-    /// Since 1970; negative by a clock that began there after the boot.
+    /// Milliseconds since 1970. Negative if the clock started at 1970 some time after the boot.
     ms: i64,
     is_certain: bool,
 }
@@ -68,27 +73,30 @@ impl BootClock {
         BootClock { id, time: None }
     }
 
-    /// Learns from this machine's clock.
+    /// Updates the boot time from this machine's clock, if that is synchronized.
     pub fn observe(&mut self, now: ClockSample) {
         if now.wall.is_certain {
             self.adopt(BootTime::from_clock(now.wall, now.uptime));
         }
     }
 
-    /// Learns from the clocks that the nodes had at this instant.
+    /// Updates the boot time from the median of the nodes' clocks at the instant `now`. Clocks that were
+    /// never set are ignored; if any clocks are synchronized, only those count.
     pub fn compare(&mut self, now: ClockSample, nodes: impl IntoIterator<Item = WallTime>) {
         let mut clocks: Vec<_> =
             nodes.into_iter().filter(|clock| clock.ms >= rules::board::CLOCK_SET_FROM_MS).collect();
         let has_certain = clocks.iter().any(|clock| clock.is_certain);
         clocks.retain(|clock| clock.is_certain == has_certain);
         clocks.sort_by_key(|clock| clock.ms);
-        // Of two, the later one: a board without a battery falls behind.
+        // Of two middle clocks, take the later one: a board without a battery falls behind.
         let Some(&best) = clocks.get(clocks.len() / 2) else { return };
-        // This machine's clock is read without the network's delay.
+
+        // Prefer this machine's clock if it agrees, because it is read without the network's delay.
         let ms = if best.ms.abs_diff(now.wall.ms) <= TOLERANCE_MS { now.wall.ms } else { best.ms };
         self.adopt(BootTime::from_clock(WallTime { ms, ..best }, now.uptime));
     }
 
+    /// Takes `new` as the boot time if it is the first, more certain, or as certain and clearly different.
     /// Small changes are ignored, because they could reorder pictures.
     fn adopt(&mut self, new: BootTime) {
         let is_better = |old: BootTime| {
@@ -103,12 +111,12 @@ impl BootClock {
         }
     }
 
-    /// Whether this time may still change. That of an earlier boot cannot.
+    /// Returns whether the time may still change: it is provisional, and from this boot.
     pub fn may_correct(&self, captured_at: CaptureTime) -> bool {
         captured_at.provisional.is_some_and(|uptime| uptime.boot_id == self.id)
     }
 
-    /// The best time for a picture.
+    /// Recalculates a provisional time of this boot, if the boot time is known. Other times stay unchanged.
     pub fn correct(&self, captured_at: CaptureTime) -> CaptureTime {
         match (captured_at.provisional, self.time) {
             (Some(uptime), Some(time)) if self.may_correct(captured_at) => CaptureTime {
@@ -119,7 +127,8 @@ impl BootClock {
         }
     }
 
-    /// Whether a picture should wait for a synchronized clock. Not for long: a network may never have one.
+    /// Returns whether a picture should wait for a synchronized clock. It waits only shortly after a boot,
+    /// because a network may never have one.
     pub fn should_wait(&self, captured_at: CaptureTime, now: ClockSample) -> bool {
         self.may_correct(self.correct(captured_at)) && now.uptime.ms < SYNCHRONIZED_WITHIN_MS
     }
@@ -156,9 +165,11 @@ mod tests {
             let mut boot = BootClock::new(1);
             boot.observe(at(30_000, uncertain(wrong + 10_000)));
             assert_eq!(boot.correct(captured_at), captured_at);
+
             let mut by_node = boot;
             boot.observe(at(HOUR, certain(BOOTED + HOUR)));
             assert_eq!(boot.correct(captured_at), fixed(BOOTED + 20_000));
+
             let nodes = [uncertain(BOOTED + 5 * HOUR), certain(BOOTED + HOUR)];
             by_node.compare(at(HOUR, uncertain(wrong + HOUR)), nodes);
             assert_eq!(by_node.correct(captured_at), fixed(BOOTED + 20_000));
@@ -184,8 +195,10 @@ mod tests {
         boot.compare(now, [uncertain(BOOTED - HOUR), uncertain(BOOTED)]);
         let guessed = boot.correct(now.into());
         assert_eq!((guessed.ms, boot.may_correct(guessed)), (BOOTED, true));
+
         boot.compare(now, [certain(BOOTED + HOUR)]);
         assert_eq!(boot.correct(guessed), fixed(BOOTED + HOUR));
+
         // The nodes lose power, and come back with wrong clocks.
         boot.compare(now, [uncertain(BOOTED)]);
         assert_eq!(boot.correct(guessed), fixed(BOOTED + HOUR));

@@ -1,7 +1,8 @@
 //! Moves pictures from the spool to the cluster, oldest first.
 //!
-//! A picture leaves the spool only when the cluster has it. No error ends the attempts: even a rejection ends
-//! when somebody logs in again or enlarges the bucket. A problem of one picture does not hold up the others.
+//! The uploader removes an intact picture only when the cluster has it. It retries after every error: even a
+//! rejection ends when somebody logs in again or enlarges the bucket. A problem of one picture does not hold
+//! up the others.
 
 use std::{
     convert::Infallible,
@@ -32,14 +33,14 @@ use crate::{
 };
 use client::{Client, Error, Kind, Reason};
 
-/// The pause after a failure doubles from the first to the second.
+/// The first pause after a failure. It doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// When a picture that is too large is tried again.
+/// How long to wait before retrying a picture with a problem of its own, such as being too large.
 const POSTPONE: Duration = Duration::from_secs(3_600);
 /// How often an idle uploader looks for pictures that are due again, or whose disk is back.
 const IDLE_POLL: Duration = Duration::from_secs(1);
-/// A login is renewed, and learns of a new CA, only when it connects.
+/// How long a client is reused. A login is renewed, and learns of a new CA, only when it connects.
 const RECONNECT_AFTER: Duration = Duration::from_secs(3_600);
 /// How long the nodes' clocks are relied on while this machine's is not synchronized.
 const CLOCKS_VALID: Duration = Duration::from_secs(60);
@@ -51,12 +52,15 @@ pub struct Uploader<'a> {
     spool: &'a Spool,
     settings: &'a Settings,
     console: &'a Console,
+    /// The client, and when it connected. `None` at first, and after a failure.
     client: Option<(Client, Instant)>,
     boot: BootClock,
+    /// When the nodes were last asked for their clocks; `None` if they should be asked again.
     clocks_asked_at: Option<Instant>,
     unsynchronized: LogThrottle,
     postponed: LogThrottle,
     unreadable: LogThrottle,
+    /// Whether `bucket_hint::show` has been called, which happens only once.
     has_hinted: bool,
 }
 
@@ -77,6 +81,7 @@ impl<'a> Uploader<'a> {
         }
     }
 
+    /// Uploads pictures until the future is dropped, with exponential backoff after failures.
     pub async fn run(mut self) -> Infallible {
         let mut pause = PAUSE_MIN;
         let mut outage = LogThrottle::default();
@@ -87,6 +92,7 @@ impl<'a> Uploader<'a> {
                 let _some_are_due_again = timeout(IDLE_POLL, self.spool.added.notified()).await;
                 continue;
             };
+
             let Err(error) = self.attempt(id, captured_at).await else {
                 if outage.end() {
                     self.console.message("the cluster is available again");
@@ -94,39 +100,46 @@ impl<'a> Uploader<'a> {
                 pause = PAUSE_MIN;
                 continue;
             };
-            // The nodes may have other addresses by now, and the user another login.
+
+            // Reconnect: the nodes may have other addresses by now, and the user another login.
             self.client = None;
             if outage.should_report(error.reason.as_str_name(), Instant::now()) {
                 let error = explain_stopped_node(error, self.settings);
                 let waiting = counted(self.spool.count(), "picture");
                 let message = format!("keeping {waiting} in the spool: {}", error.message);
-                // Other advice is about repeating a request, which happens by itself here.
+                // The advice for an unknown outcome is about repeating the request, which this loop does.
                 let next = if error.kind == Kind::Unknown { String::new() } else { error.next };
                 self.console.fail(&Error { message, next, ..error });
             }
+
             sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 
+    /// Returns the cached client, or connects if there is none or it is too old.
     async fn client(&mut self) -> Result<Client, Error> {
         if let Some((client, connected_at)) = &self.client
             && connected_at.elapsed() < RECONNECT_AFTER
         {
             return Ok(client.clone());
         }
-        // The address cache is usually on the spool's disk, and writing it would hang with that.
+
+        // If the spool is stalled, do not write the address cache: it is usually on the same disk.
         self.spool.flush().await;
         let client = connect_with(self.settings, !self.spool.is_stalled()).await?;
-        // No picture's time becomes final while the cluster is away, because the cluster may know better.
+        // Check that the cluster serves reads. No picture's time should become final while the cluster is
+        // away, because the nodes may have better clocks.
         client.get(self.folder).await?;
+
         let client = with_transfer_timeout(client);
         self.client = Some((client.clone(), Instant::now()));
         self.clocks_asked_at = None;
         Ok(client)
     }
 
-    /// Returns whether the picture's time is as good as it will get.
+    /// Corrects the times of the spooled pictures by the best clock available. Returns false if the picture
+    /// taken at `captured_at` should still wait for a synchronized clock.
     async fn update_times(&mut self, client: &Client, captured_at: CaptureTime) -> bool {
         let now = clock::read();
         self.boot.observe(now);
@@ -138,7 +151,8 @@ impl<'a> Uploader<'a> {
         !self.boot.should_wait(captured_at, now)
     }
 
-    /// An error concerns all pictures.
+    /// Tries to upload one picture. `Ok` does not mean that it was stored: it may wait for a clock, or be
+    /// postponed. An error concerns all pictures.
     async fn attempt(&mut self, id: PictureId, captured_at: CaptureTime) -> Result<(), Error> {
         let client = self.client().await?;
         if !self.update_times(&client, captured_at).await {
@@ -150,6 +164,7 @@ impl<'a> Uploader<'a> {
             sleep(CLOCKS_POLL).await;
             return Ok(());
         }
+
         match self.upload(&client, id, captured_at).await {
             Err(error) if error.kind == Kind::File || error.reason == Reason::ValueSize => {
                 self.spool.postpone(id, Instant::now() + POSTPONE);
@@ -164,6 +179,8 @@ impl<'a> Uploader<'a> {
         }
     }
 
+    /// Loads a picture, stores it, and removes it from the spool. Also returns `Ok` if the picture cannot be
+    /// loaded, or if its key is taken and it was renumbered for the next attempt.
     async fn upload(
         &mut self,
         client: &Client,
@@ -191,6 +208,7 @@ impl<'a> Uploader<'a> {
                 return Ok(());
             }
         };
+
         let key = picture.key(self.folder, number);
         let stored = match picture.store(client, &key).await {
             Err(error) if error.reason == Reason::NoRoom && never_fits(client, &key, &picture).await => {
@@ -202,6 +220,7 @@ impl<'a> Uploader<'a> {
             self.spool.renumber(id);
             return Ok(());
         };
+
         if self.console.is_json()
             && let Err(error) = self.console.object(&json_output::write(&key, "done", Some(&meta)))
         {
@@ -213,6 +232,7 @@ impl<'a> Uploader<'a> {
         };
         self.console.message(&format!("stored {}: {}{doubt}", escape(&key), self.console.size(meta.size)));
         self.spool.remove(id);
+
         if !self.has_hinted && bucket_hint::is_media(&key) {
             self.has_hinted = true;
             bucket_hint::show(client, &key, self.console).await;
@@ -221,7 +241,8 @@ impl<'a> Uploader<'a> {
     }
 }
 
-/// Whether the picture is larger than its bucket. Only for nodes up to 0.3.0, which report that like a full bucket.
+/// Returns whether the picture exceeds its bucket's size limit. This is needed only for nodes up to 0.3.0,
+/// which report that like a full bucket.
 async fn never_fits(client: &Client, key: &[u8], picture: &Picture) -> bool {
     let buckets = client.list_buckets().await.unwrap_or_default();
     let bucket = buckets.iter().find(|bucket| key.starts_with(format!("{}/", bucket.name).as_bytes()));

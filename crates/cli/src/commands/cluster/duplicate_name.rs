@@ -1,5 +1,5 @@
-//! Warns before `cluster create` makes a second cluster with the name of one that runs, as happens when the owner
-//! follows the guide again with a new card.
+//! Warns before `cluster create` makes a second cluster with the name of a running one, as happens when the
+//! owner follows the guide again with a new card.
 //!
 //! Anybody can announce a cluster by mDNS, so this never stops a script.
 
@@ -17,23 +17,27 @@ use crate::{
 /// Time for two mDNS queries and their answers.
 const BROWSE_TIME: Duration = Duration::from_millis(2_500);
 
-/// Returns whether to go on.
+/// Warns if mDNS finds a cluster of the same name, and on a terminal asks for confirmation. Returns whether
+/// to go on.
 pub async fn confirm(socket: &Path, settings: &Settings, console: &Console) -> Result<bool, Error> {
     let timeout = settings.options().timeout;
     let own = admission::local_status(socket, timeout).await?;
     if !own.cluster_id.is_empty() {
-        // A member creates nothing.
+        // The node is already a member, so no cluster will be created.
         return Ok(true);
     }
+
     let nodes = find::discover(None, BROWSE_TIME.min(timeout)).await.unwrap_or_default();
     let Some(warning) = warning(&own.cluster_name, &nodes) else { return Ok(true) };
     console.warn(&warning);
+
     if console.is_json() || !stdin().is_terminal() || !stderr().is_terminal() {
         return Ok(true);
     }
     ask_yes_no("create a second cluster anyway?").await
 }
 
+/// Returns the warning, or `None` if none of the nodes is a member of a cluster with this name.
 fn warning(cluster_name: &str, nodes: &[Seen]) -> Option<String> {
     let members = nodes.iter().filter(|node| node.cluster_name == cluster_name && node.cluster_id.is_some());
     let names: Vec<String> = members.map(|node| name_or_id(&node.name, node.node_id)).collect();

@@ -1,5 +1,5 @@
-//! `cluster create|join|set|recover`. The first two are here: they run on the board itself, through the node's own
-//! socket.
+//! `cluster create|join|set|recover`. This file implements `create` and `join`, which run on the board itself
+//! and reach its node through the local socket.
 
 mod duplicate_name;
 mod next_steps;
@@ -82,10 +82,13 @@ pub async fn run(command: Cluster, settings: &Settings, console: &Console) -> Re
     }
 }
 
+/// Creates a closed cluster on this board, with new or saved authorities, and prints the command to join it.
+/// Changes nothing if the board is already a member.
 async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let saved = args.authority.as_deref().map(authority::read).transpose()?;
     let saved_at = saved.as_ref().map(|saved| timestamp(saved.time_s.saturating_mul(1_000)));
-    // Logins look for the cluster by its name.
+
+    // The node must use the saved cluster's name, because the saved logins look for the cluster by it.
     let saved_name = saved.as_ref().map(|saved| saved.cluster_name.clone());
     let named_settings = Settings { cluster: saved_name.or(settings.cluster.clone()), ..settings.clone() };
     let socket = socket::path(args.socket.as_deref())?;
@@ -94,6 +97,7 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
         console.message("nothing was changed");
         return Ok(Exit::Done);
     }
+
     let response = match saved {
         None => {
             let request = v1::CreateClusterRequest { voters: args.voters };
@@ -111,6 +115,7 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
             }
         }
     };
+
     let id = ClusterId::from_wire(&response.cluster_id).map(|id| id.to_string()).unwrap_or_default();
     if console.is_json() {
         let mut object =
@@ -124,6 +129,7 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
     } else if response.created {
         console.data(token::join_line(&response.token, console).as_bytes())?;
     }
+
     console.message(&if response.created {
         format!(
             "cluster \"{}\" was created with this board as its only member\n\
@@ -148,6 +154,7 @@ async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> 
     Ok(Exit::Done)
 }
 
+/// Joins this board to the token's cluster, and prints what is left to set up.
 async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     // A mistyped token is reported before any node is asked.
     let token = given_token::read(&args.token, console).await?.to_string();
@@ -156,6 +163,7 @@ async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Resu
     let addresses = settings.peers.iter().flatten().map(ToString::to_string).collect();
     let request = v1::JoinClusterRequest { token, addresses };
     let response = with_timeout(settings, JOIN_TIMEOUT, node.join_cluster(request)).await?;
+
     let id = ClusterId::from_wire(&response.cluster_id).map(|id| id.to_string()).unwrap_or_default();
     let result = if response.joined { "done" } else { "unchanged" };
     console.json(&json!({"result": result, "cluster_name": response.cluster_name, "cluster_id": id}))?;
@@ -167,22 +175,25 @@ async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Resu
     } else {
         format!("this board belongs to cluster \"{}\" already", response.cluster_name)
     });
+
     next_steps::report(&socket, console).await;
     Ok(Exit::Done)
 }
 
-/// Connects to the node of this board, if it belongs to the cluster that is meant. A cluster's name is set in
-/// the node's configuration and not here, because other nodes look for it by mDNS.
+/// Connects to this board's node. Fails if `settings` names another cluster than the node's. A cluster's name
+/// is set in the node's configuration and not here, because other nodes look for it by mDNS.
 async fn connect_local_node(path: &Path, settings: &Settings) -> Result<Channel, Error> {
     let Some(wanted) = settings.cluster.as_deref() else {
         return admission::local(path).await;
     };
+
     let own = admission::local_status(path, settings.options().timeout).await?;
     let name = &own.cluster_name;
     let id = ClusterId::from_wire(&own.cluster_id);
     if matches_cluster(Some(wanted), name, id) {
         return admission::local(path).await;
     }
+
     let next = match id {
         None => format!(
             "to call it \"{wanted}\", set that as name in the section [cluster] of \
@@ -199,6 +210,7 @@ async fn connect_local_node(path: &Path, settings: &Settings) -> Result<Channel,
     Err(Error::new(Kind::Usage, message, next))
 }
 
+/// Waits for the node's answer for as long as `--timeout` says, or else for `default`.
 async fn with_timeout<T>(
     settings: &Settings,
     default: Duration,

@@ -1,4 +1,5 @@
-//! What is left to do after `cluster join`: what the cluster uses but cannot put on a new card, and a third board.
+//! Tells the user what is left to do after `cluster join`: set up the services that the cluster uses but
+//! cannot install on a new card, replace the old card's node, or add a third board.
 //!
 //! The board has joined by now, so nothing here makes the command fail.
 
@@ -16,16 +17,20 @@ use crate::{
     terminal::{console::Console, text::clean},
 };
 
+/// How long to keep asking the cluster before giving up.
 const TIME_LIMIT: Duration = Duration::from_secs(10);
-/// The node of the old card never responds, so a survey may take all of this time.
+/// The time limit for one request. The node of an old card never responds, so a survey may take all of it.
 const REQUEST_TIME: Duration = Duration::from_secs(2);
+
+// These paths are relative to the card's root directory.
 const KEEPALIVED: &str = "usr/sbin/keepalived";
 const ENABLED_SERVICES: &str = "etc/systemd/system/multi-user.target.wants";
 const ENABLED_TIMERS: &str = "etc/systemd/system/timers.target.wants";
 
+/// The facts about the cluster from which the remaining steps follow.
 #[derive(Default)]
 struct ClusterFacts {
-    /// Includes the learners that are about to be promoted.
+    /// The number of voters, including the learners that are about to be promoted.
     voters: usize,
     has_shared_address: bool,
     has_backup: bool,
@@ -36,10 +41,12 @@ struct ClusterFacts {
     replacements: Vec<String>,
 }
 
+/// Prints the remaining steps for this board, whose node listens on `socket`.
 pub async fn report(socket: &Path, console: &Console) {
     if !console.shows_messages() {
         return;
     }
+
     let asking = async {
         loop {
             // The node may not have heard from the leader yet.
@@ -49,18 +56,21 @@ pub async fn report(socket: &Path, console: &Console) {
             }
         }
     };
+
     match timeout(TIME_LIMIT, asking).await {
         Ok(cluster) => steps(&cluster, Path::new("/")).iter().for_each(|step| console.message(step)),
         Err(_) => console.message("to see what this board still lacks, run this command again later"),
     }
 }
 
+/// Logs in through the local node, and asks the cluster. Returns `None` if that fails or no leader answers.
 async fn fetch_cluster_facts(socket: &Path) -> Option<ClusterFacts> {
     let login = admission::log_in_locally(socket, REQUEST_TIME).await.ok()?;
     let targets = Targets::Given(login.peers.clone());
     let options =
         Options { login: Some(login), remember: false, timeout: REQUEST_TIME, ..Options::default() };
     let client = Client::connect(targets, options).await.ok()?;
+
     let view = ClusterView::of(&client.survey(REQUEST_TIME).await);
     let leader = view.leader()?.status.as_ref()?;
     let promoted = Standing::Learner(Intent::Promote);
@@ -69,6 +79,7 @@ async fn fetch_cluster_facts(socket: &Path) -> Option<ClusterFacts> {
         Ok(mirrors) => (mirrors, None),
         Err(error) => (Vec::new(), Some(error)),
     };
+
     Some(ClusterFacts {
         voters: view.members.iter().filter(|member| member.voter || member.standing == promoted).count(),
         has_shared_address: endpoints.any(|shared| !shared.address.is_empty()),
@@ -89,12 +100,13 @@ fn replacements(view: &ClusterView) -> Vec<String> {
         .collect()
 }
 
-/// `root` is the root directory of the card.
+/// Returns one message for each remaining step. `root` is the root directory of the card.
 fn steps(cluster: &ClusterFacts, root: &Path) -> Vec<String> {
     let mut steps = cluster.replacements.clone();
     if cluster.has_shared_address && !root.join(KEEPALIVED).exists() {
         steps.push("this board cannot take the cameras over yet: `sudo apt install keepalived`".into());
     }
+
     // An older cluster has no mirrors, and rejects the request.
     if cluster.mirrors_error.as_ref().is_some_and(|error| error.kind != Kind::Rejected) {
         steps.push("to see which mirrors this board still lacks, run this command again".into());
@@ -107,6 +119,7 @@ fn steps(cluster: &ClusterFacts, root: &Path) -> Vec<String> {
             ));
         }
     }
+
     if cluster.has_backup && !has_unit(&root.join(ENABLED_TIMERS), "rusty-kv-backup@") {
         steps.push(
             "this board makes no nightly backup. If its old card did, mount the backup disk again, and run `sudo \
@@ -114,12 +127,15 @@ fn steps(cluster: &ClusterFacts, root: &Path) -> Vec<String> {
                 .into(),
         );
     }
+
     if cluster.voters == 2 {
         steps.push("two voters stop more often than one, because each needs the other; add a third".into());
     }
+
     steps
 }
 
+/// Returns whether `dir` has a systemd unit whose name begins with `prefix`; false if `dir` cannot be read.
 fn has_unit(dir: &Path, prefix: &str) -> bool {
     let mut units = fs::read_dir(dir).into_iter().flatten().flatten();
     units.any(|unit| unit.file_name().to_string_lossy().starts_with(prefix))
@@ -140,6 +156,7 @@ mod tests {
             mirrors,
             ..ClusterFacts::default()
         };
+
         for (step, file) in [
             ("install keepalived", KEEPALIVED.to_owned()),
             ("mirror offsite.", format!("{ENABLED_SERVICES}/rusty-kv-mirror@offsite.service")),
@@ -192,6 +209,7 @@ mod tests {
             };
             (own.name.parse().unwrap(), status)
         });
+
         let view = ClusterView::of(&client::Survey { answers: answers.into(), silent: Vec::new() });
         let cluster = ClusterFacts { replacements: replacements(&view), ..ClusterFacts::default() };
         let printed = steps(&cluster, Path::new("/")).concat();

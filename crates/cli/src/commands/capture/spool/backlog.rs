@@ -1,7 +1,8 @@
-//! Which pictures wait, in what order, and where each of them is. Pure.
+//! The list of waiting pictures: their order, and where each one is. It does no I/O; the worker thread makes
+//! the files match it.
 //!
-//! A spool above its limit drops its oldest pictures, once the new one is safe. A disk that fails drops none of them:
-//! new pictures then wait in memory, and displace only each other.
+//! A spool above its limit drops its oldest pictures, once the new one is safe. A failing disk drops none of
+//! them: new pictures then wait in memory, and displace only each other.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -20,38 +21,43 @@ use super::{
     name::{SpoolFileName, checksum},
 };
 
-/// On the disk, and again in memory. Also the files that wait to be deleted.
+/// The limit for each of three counts: pictures on the disk, pictures in memory, and files to be deleted.
 const PICTURES_MAX: usize = 100_000;
+/// The limit for the total size of the pictures that wait in memory.
 pub const MEMORY_MAX_BYTES: u64 = PICTURE_MAX_BYTES;
-/// The pause before an unreadable file is tried again doubles from the first to the second.
+/// The first pause before an unreadable file is read again. It doubles up to `REREAD_MAX`.
 const REREAD_MIN: Duration = Duration::from_secs(1);
 const REREAD_MAX: Duration = Duration::from_secs(3_600);
 
-/// Orders the pictures. It is never reused, and never written to a disk.
+/// Identifies and orders the pictures: new ones count up from 1, and those found in a directory count down
+/// from -1. An id is never reused, and never written to a disk.
 pub type PictureId = i64;
 
+/// A picture's file, with the name that it has on the disk now.
 #[derive(Clone, Debug)]
 pub struct SpoolFile {
     pub directory: DirectoryId,
     pub name: SpoolFileName,
 }
 
+/// Where a picture's bytes are.
 #[derive(Clone, Debug)]
 pub enum SpoolLocation {
     Memory(Bytes),
     Disk(SpoolFile),
-    /// Its file was deleted or damaged.
+    /// The picture's file was deleted or damaged.
     Lost,
 }
 
+/// One waiting picture.
 #[derive(Clone, Debug)]
 pub struct BacklogEntry {
-    /// What its file should be called.
+    /// The name that its file should have. The name in `location` differs until the worker renames the file.
     pub name: SpoolFileName,
     pub size: u64,
     pub location: SpoolLocation,
     postponed_until: Option<Instant>,
-    /// Zero unless its file was unreadable.
+    /// The current pause between attempts to read the file; zero unless a read has failed.
     reread_after: Duration,
 }
 
@@ -68,11 +74,12 @@ impl BacklogEntry {
         if let SpoolLocation::Disk(file) = &self.location { Some(file) } else { None }
     }
 
+    /// Returns whether the picture may be uploaded now, because it is not or no longer postponed.
     pub fn is_due(&self, now: Instant) -> bool {
         self.postponed_until.is_none_or(|until| until <= now)
     }
 
-    /// Whether its file was unreadable, and should be left alone for now.
+    /// Returns whether the picture's file was unreadable, and should be left alone for now.
     pub fn is_backing_off(&self, now: Instant) -> bool {
         !self.reread_after.is_zero() && !self.is_due(now)
     }
@@ -83,20 +90,23 @@ impl BacklogEntry {
 pub struct DroppedPictures {
     /// Their times, oldest first.
     pub times_ms: Vec<u64>,
+    /// True if the pictures were dropped from memory, false if from the disk.
     pub is_from_memory: bool,
 }
 
 pub struct Backlog {
+    /// The limit for the total size of the pictures on the disk: `--spool-max`.
     pub max_bytes: u64,
     boot: BootClock,
     entries: BTreeMap<PictureId, BacklogEntry>,
     /// The lowest and the highest id so far.
     lowest_id: PictureId,
     highest_id: PictureId,
+    /// The sequence number after which new file names continue.
     last_sequence: u64,
-    /// A copy of the newest picture, so that uploads to a cluster that is up do not depend on reading the disk.
+    /// A copy of the newest picture, so that uploads need not read the disk while the cluster keeps up.
     newest: Option<(PictureId, Bytes)>,
-    /// Files to delete.
+    /// The files that the worker has yet to delete.
     pub garbage: VecDeque<SpoolFile>,
 }
 
@@ -114,7 +124,7 @@ impl Backlog {
         }
     }
 
-    /// Oldest first.
+    /// Returns the waiting pictures, oldest first.
     pub fn entries(&self) -> impl ExactSizeIterator<Item = (PictureId, &BacklogEntry)> {
         self.entries.iter().map(|(id, entry)| (*id, entry))
     }
@@ -123,7 +133,7 @@ impl Backlog {
         self.entries.get(&id)
     }
 
-    /// The picture, if no disk is needed for it.
+    /// Returns the picture's bytes if they are available without reading the disk.
     pub fn bytes(&self, id: PictureId) -> Option<&Bytes> {
         match &self.get(id)?.location {
             SpoolLocation::Memory(bytes) => Some(bytes),
@@ -131,6 +141,7 @@ impl Backlog {
         }
     }
 
+    /// Appends a picture, which stays in memory until the worker writes it. Only `trim` enforces the limits.
     pub fn add(&mut self, Picture { bytes, captured_at }: Picture) -> PictureId {
         self.highest_id += 1;
         self.last_sequence = self.last_sequence.saturating_add(1);
@@ -141,6 +152,7 @@ impl Backlog {
             checksum: checksum(&bytes),
             extension: names::extension(&bytes).into(),
         };
+
         self.newest = Some((self.highest_id, bytes.clone()));
         self.entries.insert(
             self.highest_id,
@@ -149,11 +161,13 @@ impl Backlog {
         self.highest_id
     }
 
-    /// Takes over the pictures of a directory that has appeared at the spool's path. They come before all others.
+    /// Takes over the pictures of a directory that has appeared at the spool's path, given as names and
+    /// sizes. They come before all others, which get new sequence numbers to match.
     pub fn adopt(&mut self, directory: DirectoryId, files: Vec<(SpoolFileName, u64)>) {
         self.last_sequence = files.iter().map(|(name, _)| name.sequence).max().unwrap_or(0);
         let mut files: BTreeMap<_, _> =
             files.into_iter().map(|(name, size)| ((name.sequence, name.to_string()), (name, size))).collect();
+
         for entry in self.entries.values_mut() {
             // A disk that was unplugged returns as another device, with files that are known already.
             if let SpoolLocation::Disk(file) = &mut entry.location
@@ -168,6 +182,8 @@ impl Backlog {
                 entry.name.sequence = self.last_sequence;
             }
         }
+
+        // The remaining files were not known. Their ids count down, so the newest is inserted first.
         for (name, size) in files.into_values().rev() {
             self.lowest_id -= 1;
             let corrected =
@@ -179,12 +195,14 @@ impl Backlog {
         }
     }
 
-    /// Drops the oldest pictures in memory or on the disk, wherever `new` is, until the rest is within the limits.
+    /// Drops the oldest pictures until the rest is within the limits. If the picture `new` is on the disk,
+    /// only the disk is trimmed; if it is in memory, only the memory is.
     pub fn trim(&mut self, new: PictureId) -> DroppedPictures {
         let is_from_memory = self.get(new).is_none_or(BacklogEntry::is_in_memory);
         let max_bytes = if is_from_memory { MEMORY_MAX_BYTES } else { self.max_bytes };
         let newest_first =
             self.entries.iter().rev().filter(|(_, entry)| entry.is_in_memory() == is_from_memory);
+
         let mut bytes = 0;
         let mut excess = Vec::new();
         for (newer_count, (id, entry)) in newest_first.enumerate() {
@@ -193,11 +211,12 @@ impl Backlog {
                 excess.push((*id, entry.name.captured_at.ms));
             }
         }
+
         excess.iter().for_each(|(id, _)| self.remove(*id));
         DroppedPictures { times_ms: excess.into_iter().rev().map(|(_, ms)| ms).collect(), is_from_memory }
     }
 
-    /// Corrects the times of the pictures. Returns whether the clock has changed.
+    /// Corrects the pictures' times by `boot`. Returns whether that clock differs from the previous one.
     pub fn redate(&mut self, boot: BootClock) -> bool {
         let has_changed = std::mem::replace(&mut self.boot, boot) != boot;
         if has_changed {
@@ -208,16 +227,17 @@ impl Backlog {
         has_changed
     }
 
-    /// The oldest picture that is not postponed.
+    /// Returns the oldest picture that is due. `only_in_memory` skips those that would need a disk read.
     pub fn next(&self, now: Instant, only_in_memory: bool) -> Option<(PictureId, CaptureTime)> {
         let mut due = self.entries().filter(|(_, entry)| entry.is_due(now));
         let (id, entry) = due.find(|(id, _)| !only_in_memory || self.bytes(*id).is_some())?;
         Some((id, entry.name.captured_at))
     }
 
-    /// Makes the picture's time final, and returns its name.
+    /// Makes the picture's time final, and returns its name. `None` if the picture was removed.
     pub fn finalize(&mut self, id: PictureId) -> Option<SpoolFileName> {
         let name = &mut self.entries.get_mut(&id)?.name;
+        // A provisional time of an earlier boot cannot change anyway, and stays marked as uncertain.
         if self.boot.may_correct(name.captured_at) {
             name.captured_at.provisional = None;
         }
@@ -233,6 +253,7 @@ impl Backlog {
         self.entries.entry(id).and_modify(|entry| entry.postponed_until = Some(until));
     }
 
+    /// Postpones a picture whose file could not be read, with exponential backoff.
     pub fn record_unreadable(&mut self, id: PictureId, now: Instant) {
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.reread_after = (entry.reread_after * 2).clamp(REREAD_MIN, REREAD_MAX);
@@ -240,8 +261,8 @@ impl Backlog {
         }
     }
 
-    /// Records where the picture is now. Its earlier file is deleted, and so is the new one if the picture was removed
-    /// meanwhile.
+    /// Records where the picture is now, and queues its earlier file for deletion. If the picture was removed
+    /// meanwhile, queues the new file instead.
     pub fn relocate(&mut self, id: PictureId, location: SpoolLocation) {
         let obsolete = match self.entries.get_mut(&id) {
             Some(entry) => std::mem::replace(&mut entry.location, location),
@@ -250,6 +271,8 @@ impl Backlog {
         self.discard(obsolete);
     }
 
+    /// Records the new name of the picture's file. If the picture was removed meanwhile, queues the file for
+    /// deletion.
     pub fn record_rename(&mut self, id: PictureId, file: SpoolFile) {
         match self.entries.get_mut(&id) {
             Some(entry) => entry.location = SpoolLocation::Disk(file),
@@ -257,6 +280,7 @@ impl Backlog {
         }
     }
 
+    /// Forgets the picture, and queues its file for deletion.
     pub fn remove(&mut self, id: PictureId) {
         self.newest.take_if(|(newest, _)| *newest == id);
         if let Some(entry) = self.entries.remove(&id) {
@@ -264,8 +288,9 @@ impl Backlog {
         }
     }
 
+    /// Queues the location's file, if any, for deletion.
     fn discard(&mut self, location: SpoolLocation) {
-        // A file that is forgotten here is found again at the next start.
+        // A file that does not fit into the queue is found again at the next start.
         if let SpoolLocation::Disk(file) = location
             && self.garbage.len() < PICTURES_MAX
         {
@@ -281,6 +306,7 @@ mod tests {
     const DISK: DirectoryId = DirectoryId(1, 1);
     const TAKEN: CaptureTime = CaptureTime { ms: 1, provisional: None };
 
+    /// Returns the listing of a directory with `count` pictures of one byte each.
     fn files(count: usize) -> Vec<(SpoolFileName, u64)> {
         let name = |sequence| SpoolFileName {
             sequence,
@@ -310,6 +336,7 @@ mod tests {
         backlog.adopt(DISK, files(2));
         backlog.record_unreadable(-2, now);
         backlog.add(Picture { bytes: "new".into(), captured_at: TAKEN });
+
         backlog.adopt(returned, files(2));
         let location = |entry: &BacklogEntry| (entry.name.sequence, entry.file().map(|file| file.directory));
         let places: Vec<_> = backlog.entries().map(|(_, entry)| location(entry)).collect();

@@ -23,9 +23,10 @@ use client::{Error, Kind, home};
 const RESERVE_MAX_BYTES: u64 = 256 << 20;
 /// The file with the prefix that the pictures are for.
 const OWNER: &str = "rusty-kv-prefix";
+/// The name of a file while it is being written.
 pub const TEMPORARY: &str = ".rusty-kv-new";
 
-/// Device and inode. No other directory has them while this one is open.
+/// A directory's device and inode numbers. No other directory has them while this one is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirectoryId(pub u64, pub u64);
 
@@ -39,21 +40,23 @@ pub struct Directory {
     pub id: DirectoryId,
     /// How many directories are above its mount point. It grows when a disk is mounted on the way to it.
     pub mount_depth: usize,
+    /// The open directory, which holds the exclusive lock.
     handle: File,
-    /// The prefix, until it is in the file [`OWNER`].
+    /// The prefix, until it has been written to the file [`OWNER`].
     unwritten_owner: Option<Vec<u8>>,
-    /// Whether the names in it are durable.
+    /// Whether the names of the files are known to be durable.
     is_synced: bool,
 }
 
 impl Directory {
-    /// Creates it if it is missing, and returns its pictures with their sizes. It may be full or read-only. The error
-    /// is of the kind `Usage` if the directory belongs to another capture.
+    /// Opens and locks the directory, creating it if needed, and returns its pictures with their sizes. Its
+    /// disk may be full or read-only. The error is of the kind `Usage` if it belongs to another capture.
     pub fn open(path: &Path, prefix: &[u8]) -> Result<(Directory, Vec<(SpoolFileName, u64)>), Error> {
         let spool_error = |error| Error::file(format!("cannot use the spool {}", path.display()), error);
         let in_use_error = |problem: String, next: String| {
             Error::new(Kind::Usage, format!("the spool {} {problem}", path.display()), next)
         };
+
         let handle = home::make(path).and_then(|()| File::open(path)).map_err(spool_error)?;
         let id = DirectoryId::of(&handle.metadata().map_err(spool_error)?);
         handle.try_lock().map_err(|error| match error {
@@ -66,10 +69,12 @@ impl Directory {
             ),
             TryLockError::Error(error) => spool_error(error),
         })?;
+
         let mount_depth = mounts::depth(path, id.0).map_err(spool_error)?;
         let mut directory =
             Directory { id, mount_depth, handle, unwritten_owner: Some(prefix.into()), is_synced: false };
         let pictures = directory.scan().map_err(spool_error)?;
+
         match directory.read_file(OWNER) {
             Ok(owner) if owner == prefix => directory.unwritten_owner = None,
             Ok(owner) if !pictures.is_empty() => {
@@ -82,13 +87,15 @@ impl Directory {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(spool_error(error)),
             _ => {}
         }
-        // The directories may be new. One that cannot be opened was not made here.
+
+        // Sync the ancestors, which may be new. One that cannot be opened was not created here.
         for parent in path.ancestors().skip(1) {
             let _not_ours = sync_folder(parent);
         }
         Ok((directory, pictures))
     }
 
+    /// Lists the names and sizes of the pictures, in no particular order.
     fn scan(&self) -> io::Result<Vec<(SpoolFileName, u64)>> {
         let mut pictures = Vec::new();
         for file in Dir::read_from(&self.handle)? {
@@ -102,7 +109,7 @@ impl Directory {
         Ok(pictures)
     }
 
-    /// `None` if the file is gone or damaged.
+    /// Reads a picture. Returns `None` if the file is gone, or does not match its checksum.
     pub fn read(&self, name: &SpoolFileName) -> io::Result<Option<Bytes>> {
         match self.read_file(&name.to_string()) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -120,7 +127,7 @@ impl Directory {
         Ok(openat(&self.handle, name, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o666))?.into())
     }
 
-    /// Records the prefix, which must precede the first picture.
+    /// Writes the prefix to the file `OWNER`, unless it is there. This must precede the first picture.
     pub fn claim(&mut self) -> io::Result<()> {
         if let Some(prefix) = self.unwritten_owner.clone() {
             self.write_file(OWNER, &prefix)?;
@@ -129,11 +136,13 @@ impl Directory {
         Ok(())
     }
 
+    /// Writes a picture atomically and durably.
     pub fn write(&mut self, name: &SpoolFileName, bytes: &[u8]) -> io::Result<()> {
         self.claim()?;
         self.write_file(&name.to_string(), bytes)
     }
 
+    /// Fails if `size` more bytes would use the disk space that is reserved for the system.
     pub fn check_space(&self, size: u64) -> io::Result<()> {
         let disk = fstatvfs(&self.handle)?;
         let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
@@ -145,8 +154,8 @@ impl Directory {
         Ok(())
     }
 
-    /// Unlike `atomic_file::replace_file`, this writes through the open directory, because its path may lead to
-    /// another disk by now.
+    /// Writes a file atomically and durably. Unlike `atomic_file::replace_file`, this writes through the open
+    /// directory, because its path may lead to another disk by now.
     fn write_file(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         self.is_synced = false;
         let result = self
@@ -154,19 +163,22 @@ impl Directory {
             .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
             .and_then(|()| Ok(renameat(&self.handle, TEMPORARY, &self.handle, name)?))
             .and_then(|()| self.sync());
+
         if result.is_err() {
-            // A file that nobody knows of would be stored a second time after a restart.
+            // A file that the backlog does not know of would be stored a second time after a restart.
             let _one_is_absent = [TEMPORARY, name].map(|name| unlinkat(&self.handle, name, AtFlags::empty()));
         }
         result
     }
 
+    /// Renames a picture's file. The new name is durable only after `sync`.
     pub fn rename(&mut self, from: &SpoolFileName, to: &SpoolFileName) -> io::Result<()> {
         self.is_synced = false;
         Ok(renameat(&self.handle, from.to_string(), &self.handle, to.to_string())?)
     }
 
-    /// Needs no sync: if the file returns, its key shows that it was stored.
+    /// Deletes a picture's file, if it exists. This needs no sync: if the file returns after a crash, its key
+    /// in the cluster shows that it was stored.
     pub fn remove(&self, name: &SpoolFileName) -> io::Result<()> {
         match unlinkat(&self.handle, name.to_string(), AtFlags::empty()) {
             Err(rustix::io::Errno::NOENT) => Ok(()),
@@ -174,6 +186,7 @@ impl Directory {
         }
     }
 
+    /// Makes the names of the files durable.
     pub fn sync(&mut self) -> io::Result<()> {
         if !self.is_synced {
             self.handle.sync_all()?;
@@ -183,7 +196,8 @@ impl Directory {
     }
 }
 
-/// A killed process keeps its locks while one of its threads hangs on a disk.
+/// Returns whether a killed process holds the directory's lock. Such a process keeps its locks while one of
+/// its threads hangs on a disk.
 fn is_locked_by_zombie(DirectoryId(_, inode): DirectoryId) -> bool {
     let is_zombie = |pid: &str| {
         fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(|status| status.contains("\nState:\tZ"))

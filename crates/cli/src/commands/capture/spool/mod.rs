@@ -1,9 +1,11 @@
-//! The pictures that wait for the cluster, in the order in which they were taken: one file each, in a directory.
+//! The spool: a queue of the pictures that wait for the cluster, in the order in which they were taken. Each
+//! picture is one file in a directory.
 //!
-//! - No fault of the disk stops new pictures. The `backlog` is in memory, only the `worker` thread touches the disk,
-//!   and nobody waits for a step of that thread for longer than the stall timeout.
-//! - Before an upload, a picture's time is final. If the disk works, its file's name is durable too, so an upload that is
-//!   repeated after a crash uses the same key.
+//! - No fault of the disk stops new pictures. The `backlog` is in memory, and only the `worker` thread
+//!   touches the disk. If one of its steps exceeds the stall timeout, the disk is *stalled*, and nobody waits
+//!   for it.
+//! - Before an upload, a picture's time is final. If the disk works, its file's name is durable too, so an
+//!   upload that is repeated after a crash uses the same key.
 
 mod backlog;
 mod directory;
@@ -36,42 +38,47 @@ use super::{
 };
 use client::{Error, Kind};
 
-/// A disk that needs longer for one file counts as not responding.
+/// How long the disk may take for one file before it counts as stalled.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the exit waits for a disk that makes progress. systemd allows 30 s.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The handle through which async code uses the spool. Dropping it tells the worker to finish.
 pub struct Spool {
     shared: Arc<SharedSpoolState>,
     stall_timeout: Duration,
-    /// For messages.
+    /// The spool's path as it was given, for messages.
     pub dir: PathBuf,
     /// Notified of each new picture.
     pub added: Notify,
 }
 
+/// The result of loading a picture for an upload.
 pub enum LoadOutcome {
-    /// With its number among the pictures of its time.
+    /// The picture, and its number among the pictures with the same time.
     Ready(Picture, usize),
-    /// It was dropped meanwhile, or its disk does not respond.
+    /// The picture was dropped meanwhile, or its disk does not respond.
     Unavailable,
-    /// It is tried again later.
+    /// Reading the file failed. The picture is tried again later.
     Unreadable(io::Error),
-    /// Its file was deleted or damaged.
+    /// The file was deleted or damaged, so the picture has been removed from the spool.
     Lost,
 }
 
-/// Where the pictures are when the spool is closed.
+/// How many pictures were still waiting when the spool was closed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct RemainingPictures {
+    /// Pictures in the directory at the spool's path, where the next capture finds them.
     pub in_directory: u64,
-    /// In a directory that is no longer at the spool's path.
+    /// Pictures in a directory that is no longer at the spool's path.
     pub elsewhere: u64,
+    /// Pictures that were only in memory, or whose file was deleted or damaged.
     pub lost: u64,
 }
 
 impl Spool {
-    /// Fails if the directory belongs to another capture, but not for a fault of the disk.
+    /// Starts the worker, and takes over the pictures that are already in `dir`. Fails if the directory
+    /// belongs to another capture, but not for a fault of the disk.
     pub async fn open(
         dir: &Path,
         prefix: &[u8],
@@ -85,6 +92,7 @@ impl Spool {
             DiskWorker::new(shared.clone(), std::path::absolute(dir).map_err(spool_error)?, prefix.into());
         thread::Builder::new().name("spool".into()).spawn(|| worker.run()).map_err(spool_error)?;
         let spool = Spool { shared, stall_timeout, dir: dir.into(), added: Notify::new() };
+
         spool.flush().await;
         let Some(error) = spool.failure().filter(|error| error.kind == Kind::Usage) else {
             return Ok(spool);
@@ -93,7 +101,7 @@ impl Spool {
         Err(error)
     }
 
-    /// Wakes the thread, and returns the number of this request.
+    /// Wakes the worker for another round, and returns the number of this request.
     fn request(&self) -> u64 {
         let mut state = self.shared.lock();
         state.requested += 1;
@@ -101,19 +109,22 @@ impl Spool {
         state.requested
     }
 
-    /// Waits until the thread has tried to write the new pictures, or the disk does not respond.
+    /// Waits until the worker has tried to write the new pictures, or the disk is stalled.
     pub async fn flush(&self) {
         let request = self.request();
         self.wait_until(|state| state.served >= request).await;
     }
 
+    /// Waits until `is_done` returns true, or the disk is stalled.
     async fn wait_until(&self, is_done: impl Fn(&SpoolState) -> bool) {
         loop {
+            // Register before the check, so that no notification is missed in between.
             let progressed = pin!(self.shared.progressed.notified());
             let time_left = {
                 let state = self.shared.lock();
                 if is_done(&state) { Duration::ZERO } else { self.time_until_stall(&state) }
             };
+
             if time_left.is_zero() {
                 return;
             }
@@ -121,6 +132,7 @@ impl Spool {
         }
     }
 
+    /// Returns the time that is left for the worker's current step; zero if the disk is stalled.
     fn time_until_stall(&self, state: &SpoolState) -> Duration {
         self.stall_timeout.saturating_sub(state.busy_since.map_or(Duration::ZERO, |since| since.elapsed()))
     }
@@ -129,7 +141,7 @@ impl Spool {
         self.time_until_stall(&self.shared.lock()).is_zero()
     }
 
-    /// What is wrong with the disk.
+    /// Returns why pictures cannot be written, or `None` if no fault is known.
     pub fn failure(&self) -> Option<Error> {
         if self.is_stalled() {
             let message =
@@ -139,7 +151,7 @@ impl Spool {
         self.shared.lock().failure.clone()
     }
 
-    /// Whether another directory has appeared at the spool's path since the last call.
+    /// Returns whether another directory has appeared at the spool's path since the last call.
     pub fn take_replacement(&self) -> bool {
         std::mem::take(&mut self.shared.lock().is_replaced)
     }
@@ -148,6 +160,8 @@ impl Spool {
         self.shared.lock().backlog.entries().len() as u64
     }
 
+    /// Adds a picture, waits for the attempt to write it, and then drops the oldest pictures above the
+    /// limits.
     pub async fn add(&self, picture: Picture) -> DroppedPictures {
         let id = self.shared.lock().backlog.add(picture);
         self.flush().await;
@@ -166,7 +180,8 @@ impl Spool {
         }
     }
 
-    /// The oldest picture that is due. Those in memory pass those on a disk that cannot be read.
+    /// Returns the oldest picture that is due. After a failed read, pictures in memory come first; while the
+    /// disk is stalled, only those are returned.
     pub fn next(&self, now: Instant) -> Option<(PictureId, CaptureTime)> {
         let state = self.shared.lock();
         let is_stalled = self.time_until_stall(&state).is_zero();
@@ -183,6 +198,7 @@ impl Spool {
             (name, state.backlog.bytes(id).cloned())
         };
         self.flush().await;
+
         let mut state = self.shared.lock();
         let from_disk =
             state.read_result.take().filter(|(read_id, _)| *read_id == id).map(|(_, bytes)| bytes);
@@ -205,10 +221,12 @@ impl Spool {
         self.shared.lock().backlog.renumber(id);
     }
 
+    /// Keeps `next` from returning the picture before `until`.
     pub fn postpone(&self, id: PictureId, until: Instant) {
         self.shared.lock().backlog.postpone(id, until);
     }
 
+    /// Removes the picture. Its file is deleted in the background.
     pub fn remove(&self, id: PictureId) {
         self.shared.lock().backlog.remove(id);
         self.request();
@@ -218,6 +236,7 @@ impl Spool {
     pub async fn close(&self) -> RemainingPictures {
         self.begin_closing();
         let _the_rest_is_counted = timeout(CLOSE_TIMEOUT, self.wait_until(|state| state.is_closed)).await;
+
         let state = self.shared.lock();
         let mut remaining = RemainingPictures::default();
         for (_, entry) in state.backlog.entries() {
@@ -231,7 +250,7 @@ impl Spool {
     }
 
     fn begin_closing(&self) {
-        // In one step, so that the request does not interrupt the thread's last round.
+        // Set both under one lock, so that the request does not interrupt the worker's last round.
         let mut state = self.shared.lock();
         state.is_closing = true;
         state.requested += 1;

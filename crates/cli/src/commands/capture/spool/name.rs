@@ -1,4 +1,4 @@
-//! The name of a picture's file. It holds everything that the picture's key is made of.
+//! The name of a picture's file in the spool. It holds every part of the picture's key except the folder.
 
 use std::fmt;
 
@@ -6,16 +6,16 @@ use super::super::timestamp::{CaptureTime, Uptime};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpoolFileName {
-    /// The order within a directory, which no clock affects.
+    /// The picture's position within a directory, which no clock affects.
     pub sequence: u64,
     pub captured_at: CaptureTime,
-    /// Counts the pictures with this time in the cluster, from 1.
+    /// Distinguishes the keys of pictures with the same time, from 1.
     pub number: usize,
     pub checksum: u64,
     pub extension: String,
 }
 
-/// `SEQUENCE_TIME_NUMBER_CHECKSUM.jpg`, or with a provisional time `SEQUENCE_TIME_NUMBER_CHECKSUM_BOOT_UPTIME.jpg`.
+/// Writes `SEQUENCE_TIME_NUMBER_CHECKSUM.jpg`. A provisional time adds `_BOOT_UPTIME` before the extension.
 impl fmt::Display for SpoolFileName {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let SpoolFileName { sequence, captured_at, number, checksum, extension } = self;
@@ -30,6 +30,8 @@ impl fmt::Display for SpoolFileName {
 }
 
 impl SpoolFileName {
+    /// Parses a file name. Returns `None` unless it is exactly as `Display` writes it, so that foreign files
+    /// are left alone.
     pub fn parse(text: &str) -> Option<SpoolFileName> {
         let (stem, extension) = text.split_once('.')?;
         let fields: Vec<u64> = stem.split('_').map(|field| field.parse().ok()).collect::<Option<_>>()?;
@@ -42,7 +44,7 @@ impl SpoolFileName {
     }
 }
 
-/// Detects a card that has lost what it claimed to have synced.
+/// Returns a picture's checksum, which detects a card that has lost data despite a sync.
 pub fn checksum(bytes: &[u8]) -> u64 {
     u64::from_le_bytes(*blake3::hash(bytes).as_bytes().first_chunk().expect("a hash has 32 bytes"))
 }

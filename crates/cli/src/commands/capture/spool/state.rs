@@ -1,4 +1,4 @@
-//! What the spool's users share with its thread. Nobody holds the lock while they wait for a disk.
+//! The state that `Spool` shares with its worker thread. Nobody holds the lock while waiting for a disk.
 
 use std::{
     io,
@@ -17,29 +17,34 @@ use client::Error;
 
 pub struct SharedSpoolState {
     state: Mutex<SpoolState>,
-    /// Wakes the thread.
+    /// Wakes the worker for a new request.
     pub requested: Condvar,
-    /// Wakes those who wait for the thread.
+    /// Wakes the waiting tasks when the worker has served a request, or has closed the spool.
     pub progressed: Notify,
 }
 
 pub struct SpoolState {
     pub backlog: Backlog,
-    /// The number of the last request, and of the last one that the thread has served.
+    /// The number of the last request to the worker.
     pub requested: u64,
+    /// The number of the last request that the worker has served.
     pub served: u64,
-    /// The picture that is about to be uploaded, and the result of reading it.
+    /// The picture that the worker should prepare for an upload.
     pub next_upload: Option<PictureId>,
+    /// The result of reading that picture, unless it was in memory or is lost.
     pub read_result: Option<(PictureId, io::Result<Bytes>)>,
     pub has_last_read_failed: bool,
-    /// When the thread began its current step. `None` while it sleeps.
+    /// When the worker began its current step. `None` while it sleeps.
     pub busy_since: Option<Instant>,
     /// The directory at the spool's path, if it could be opened.
     pub current: Option<DirectoryId>,
+    /// Whether another directory has appeared at the spool's path, and that has not been reported yet.
     pub is_replaced: bool,
     /// The last failure, until a picture is written again.
     pub failure: Option<Error>,
+    /// Tells the worker to exit after one more round.
     pub is_closing: bool,
+    /// Set by the worker once it has finished and unlocked its directories.
     pub is_closed: bool,
 }
 

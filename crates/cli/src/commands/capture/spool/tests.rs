@@ -1,4 +1,5 @@
-//! The spool on a real directory. Mounts and frozen disks need root, so the stage `pictures` has those.
+//! Tests the spool on a real directory. Mounts and frozen disks need root, so the end-to-end stage `pictures`
+//! tests those.
 
 use std::fs;
 
@@ -14,9 +15,11 @@ use super::{
     *,
 };
 
+/// A time that a synchronized clock could show.
 const TRUE_MS: u64 = 1_797_759_492_000;
 const NEVER: Duration = Duration::from_secs(3_600);
 
+/// Opens a spool with room for 10 bytes, which never counts as stalled.
 async fn open_for(dir: &Path, prefix: &str, boot_id: u64) -> Result<Spool, Error> {
     Spool::open(dir, prefix.as_bytes(), 10, BootClock::new(boot_id), NEVER).await
 }
@@ -33,11 +36,12 @@ async fn add_captured(spool: &Spool, text: &str, captured_at: ClockSample) -> Ve
     spool.add(Picture { bytes: text.to_owned().into(), captured_at: captured_at.into() }).await.times_ms
 }
 
-/// Returns the times of the pictures that were dropped.
+/// Adds a picture with the certain time `ms`, and returns the times of the pictures that were dropped.
 async fn add(spool: &Spool, text: &str, ms: u64) -> Vec<u64> {
     add_captured(spool, text, clock_sample(1, 0, ms, true)).await
 }
 
+/// Corrects the pictures' times, as the uploader does when the clock is synchronized at `now`.
 fn synchronize(spool: &Spool, now: ClockSample) {
     let mut boot = BootClock::new(now.uptime.boot_id);
     boot.observe(now);
@@ -57,6 +61,7 @@ async fn drain(spool: Spool) -> Vec<(u64, usize, Bytes)> {
     all
 }
 
+/// Returns the paths of the picture files in `dir`.
 fn pictures(dir: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
     paths.filter(|path| path.extension().is_some()).collect()
@@ -79,6 +84,7 @@ async fn times_and_order_survive_restarts() {
         }
         spool.close().await;
     }
+
     let spool = open(dir.path(), 4).await;
     synchronize(&spool, clock_sample(4, 100, TRUE_MS + 999_000, true));
     let expected = [(TRUE_MS, 1, "a".into()), (TRUE_MS + 52_000, 1, "b".into()), (700, 1, "c".into())];
@@ -93,10 +99,12 @@ async fn key_is_final_after_the_first_attempt() {
     add_captured(&spool, "a", clock_sample(1, 500, 500, false)).await;
     spool.renumber(1);
     spool.load(1).await;
+
     let on_disk =
         name::SpoolFileName::parse(pictures(dir.path())[0].file_name().unwrap().to_str().unwrap()).unwrap();
     assert_eq!((on_disk.captured_at.provisional, on_disk.number), (None, 2));
     spool.close().await;
+
     let spool = open(dir.path(), 1).await;
     synchronize(&spool, clock_sample(1, 900, TRUE_MS, true));
     assert_eq!(drain(spool).await, [(500, 2, "a".into())]);
@@ -111,6 +119,7 @@ async fn full_spool_drops_the_oldest() {
     {
         assert_eq!(add(&spool, text, ms).await, dropped);
     }
+
     assert!(add(&spool, "larger than the spool", 5).await.is_empty() && spool.failure().is_some());
     assert_eq!(spool.close().await, RemainingPictures { in_directory: 2, elsewhere: 0, lost: 1 });
     assert_eq!(drain(open(dir.path(), 1).await).await, [(7, 1, "cc".into()), (6, 1, "ddddd".into())]);
@@ -135,13 +144,16 @@ async fn pictures_in_memory_follow_those_on_a_disk_that_appears() {
     add(&spool, "a", 1).await;
     add(&spool, "b", 2).await;
     spool.close().await;
+
     std::os::unix::fs::symlink("disk", &dir).unwrap();
     let spool = open(&dir, 1).await;
     add(&spool, "c", 3).await;
     assert!(spool.failure().is_some());
+
     fs::rename(&away, home.path().join("disk")).unwrap();
     add(&spool, "d", 4).await;
     assert!(spool.failure().is_none());
+
     assert_eq!(spool.close().await, RemainingPictures { in_directory: 4, ..RemainingPictures::default() });
     let times: Vec<u64> = drain(open(&dir, 1).await).await.iter().map(|(ms, ..)| *ms).collect();
     assert_eq!(times, [1, 2, 3, 4]);
@@ -155,6 +167,7 @@ async fn pictures_follow_the_path_to_another_directory() {
     let spool = open(&dir, 1).await;
     add(&spool, "a", 1).await;
     add(&spool, "b", 2).await;
+
     fs::rename(&dir, &covered).unwrap();
     assert_eq!(spool.close().await, RemainingPictures { in_directory: 2, ..RemainingPictures::default() });
     assert!(pictures(&covered).is_empty() && spool.take_replacement());
@@ -169,13 +182,16 @@ async fn directory_of_another_capture_gets_no_pictures() {
         std::os::unix::fs::symlink(target, home.path().join("link")).unwrap();
         fs::rename(home.path().join("link"), &dir).unwrap();
     };
+
     fs::create_dir(&own).unwrap();
     point_to(&own);
     let spool = open(&dir, 1).await;
     let second = open_for(&other, "cams/b/", 1).await.unwrap();
+
     point_to(&other);
     add(&spool, "a", 1).await;
     assert!(spool.failure().is_some() && pictures(&other).is_empty());
+
     second.close().await;
     point_to(&own);
     assert_eq!(spool.close().await, RemainingPictures { in_directory: 1, ..RemainingPictures::default() });
@@ -186,16 +202,19 @@ async fn hung_disk_holds_up_no_new_picture_and_memory_is_bounded() {
     let dir = tempdir().unwrap();
     let mut spool = Spool::open(dir.path(), b"cams/a/", u64::MAX, BootClock::new(1), NEVER).await.unwrap();
     add(&spool, "on the disk", 1).await;
-    // Writes to it block, because nobody reads.
+
+    // Writes to this FIFO block like those to a hung disk, because nobody reads it.
     mkfifoat(CWD, dir.path().join(TEMPORARY), Mode::RWXU).unwrap();
     spool.stall_timeout = Duration::from_millis(50);
     add(&spool, &"x".repeat(2 << 20), 2).await;
     let _opens_when_the_write_begins = fs::File::open(dir.path().join(TEMPORARY)).unwrap();
     spool.wait_until(|_| false).await;
+
     let half = "x".repeat(MEMORY_MAX_BYTES as usize / 2);
     for (text, ms, dropped) in [(&half[..], 3, &[][..]), (&half, 4, &[2]), ("small", 5, &[3])] {
         assert_eq!(add(&spool, text, ms).await, dropped);
     }
+
     assert!(spool.failure().unwrap().message.ends_with("does not respond"));
     let times: Vec<u64> = drain(spool).await.iter().map(|(ms, ..)| *ms).collect();
     assert_eq!(times, [4, 5]);
@@ -210,11 +229,13 @@ async fn unreadable_file_is_passed_and_tried_again() {
     add(&spool, "a", 1).await;
     let file = pictures(&dir).remove(0);
     add(&spool, "b", 2).await;
+
     fs::rename(&file, &saved).and_then(|()| fs::create_dir(&file)).unwrap();
     let before = Instant::now();
     assert!(matches!(spool.load(1).await, LoadOutcome::Unreadable(_)));
     assert_eq!(spool.next(before + NEVER).unwrap().0, 2);
     spool.remove(2);
+
     fs::remove_dir(&file).and_then(|()| fs::rename(&saved, &file)).unwrap();
     assert!(spool.next(before).is_none() && spool.next(before + NEVER).is_some());
     assert!(matches!(spool.load(1).await, LoadOutcome::Ready(..)));
@@ -227,9 +248,11 @@ async fn damaged_and_foreign_files_are_not_uploaded() {
     let spool = open(dir.path(), 1).await;
     add(&spool, "abc", 1).await;
     spool.close().await;
+
     let damaged = pictures(dir.path()).remove(0);
     fs::write(&damaged, "ab").unwrap();
     foreign.iter().for_each(|path| fs::write(path, "x").unwrap());
+
     let spool = open(dir.path(), 1).await;
     assert!(matches!(spool.load(spool.next(Instant::now()).unwrap().0).await, LoadOutcome::Lost));
     assert_eq!(spool.close().await, RemainingPictures::default());
@@ -259,9 +282,11 @@ async fn lock_of_a_killed_capture_stops_no_pictures() {
     while !fs::read_to_string(format!("/proc/{}/status", killed.id())).unwrap().contains("zombie") {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+
     let spool = open(dir.path(), 1).await;
     add(&spool, "a", 1).await;
     assert!(spool.failure().is_some() && spool.next(Instant::now()).is_some());
+
     shared.unlock().unwrap();
     assert_eq!(spool.close().await, RemainingPictures { in_directory: 1, ..RemainingPictures::default() });
     killed.wait().unwrap();
