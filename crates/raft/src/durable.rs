@@ -18,19 +18,25 @@ use crate::{
 pub struct Durable {
     index: Index,
     /// How far the log on the disk reached when a snapshot was about to replace it.
-    replaced: Index,
+    replaced_end: Index,
     /// Indices after `index`, ascending and without gaps: `(last index, batch that wrote it)`.
     writing: VecDeque<(Index, Seq)>,
     /// Every batch up to this one has completed.
     completed: Seq,
     /// Batches that completed before an earlier one did.
-    early: BTreeSet<Seq>,
+    completed_early: BTreeSet<Seq>,
 }
 
 impl Durable {
     /// A log found at start, durable up to `index`.
     pub fn new(index: Index) -> Durable {
-        Durable { index, replaced: 0, writing: VecDeque::new(), completed: Seq(0), early: BTreeSet::new() }
+        Durable {
+            index,
+            replaced_end: 0,
+            writing: VecDeque::new(),
+            completed: Seq(0),
+            completed_early: BTreeSet::new(),
+        }
     }
 
     /// End of the gap-free durable prefix.
@@ -42,7 +48,7 @@ impl Durable {
     /// is being written, the disk holds either the snapshot or the earlier log, so in neither case has it
     /// lost anything.
     pub fn end(&self) -> Index {
-        self.index.max(self.replaced)
+        self.index.max(self.replaced_end)
     }
 
     /// Every batch up to and including this one is on the disk.
@@ -53,14 +59,14 @@ impl Durable {
     /// Entries up to `last` are part of batch `seq`.
     pub fn record_write(&mut self, last: Index, seq: Seq) {
         match self.writing.back_mut() {
-            Some((end, by)) if *by == seq => *end = last,
+            Some((end, batch)) if *batch == seq => *end = last,
             _ => self.writing.push_back((last, seq)),
         }
     }
 
     /// Batch `seq` replaces the whole log, including entries after `mark`, with a snapshot at `mark`.
     pub fn record_install(&mut self, mark: Index, seq: Seq, committed: Index) {
-        self.replaced = self.end().min(mark);
+        self.replaced_end = self.end().min(mark);
         // Entries after the commit index are deleted by this batch or an earlier one. Committed entries still
         // count until then.
         self.truncate(committed + 1);
@@ -83,8 +89,8 @@ impl Durable {
                 break;
             }
             *last = keep;
-            let start_before = self.writing.len().checked_sub(2).map_or(self.index, |i| self.writing[i].0);
-            if start_before < keep {
+            let previous_end = self.writing.len().checked_sub(2).map_or(self.index, |i| self.writing[i].0);
+            if previous_end < keep {
                 break;
             }
             self.writing.pop_back();
@@ -93,13 +99,16 @@ impl Durable {
 
     /// Batch `seq` is on the disk.
     pub fn complete(&mut self, seq: Seq) {
-        assert!(seq > self.completed && !self.early.contains(&seq), "batch {seq:?} completed twice");
-        self.early.insert(seq);
-        while self.early.remove(&self.completed.next()) {
+        assert!(
+            seq > self.completed && !self.completed_early.contains(&seq),
+            "batch {seq:?} completed twice"
+        );
+        self.completed_early.insert(seq);
+        while self.completed_early.remove(&self.completed.next()) {
             self.completed = self.completed.next();
         }
-        while let Some((last, by)) = self.writing.front() {
-            if *by > self.completed {
+        while let Some((last, batch)) = self.writing.front() {
+            if *batch > self.completed {
                 break;
             }
             self.index = *last;

@@ -150,11 +150,11 @@ impl Node {
     /// Becomes a candidate in the next term.
     pub(crate) fn campaign(&mut self) {
         self.set_hard_state(HardState { term: self.hard_state.term.next(), vote: Some(self.config.id) });
-        let earlier = match &mut self.role {
+        let votes = match &mut self.role {
             Role::PreCandidate { votes, .. } if is_planted(Bug::VotesOfEarlierTerm) => std::mem::take(votes),
             _ => BTreeSet::new(),
         };
-        self.role = Role::Candidate { granted: earlier };
+        self.role = Role::Candidate { granted: votes };
         let last = self.log.last();
         self.send_to_voters(Message::RequestVote { last });
         if is_planted(Bug::OwnVoteBeforeSync) {

@@ -86,14 +86,14 @@ impl Node {
         let last = self.log.last().index;
         let Role::Follower(follower) = &mut self.role else { return };
         follower.matched = follower.matched.max(matched);
-        let known = if is_planted(Bug::CommitBeyondMatched) { last } else { follower.matched };
-        let commit = append.commit.min(known).max(self.commit_index);
+        let commit_limit = if is_planted(Bug::CommitBeyondMatched) { last } else { follower.matched };
+        let commit = append.commit.min(commit_limit).max(self.commit_index);
         self.advance_commit_to(commit);
         // An append with new entries is answered when they are durable, unless it also begins a new heartbeat
         // round.
-        let new_round = self.record_round(append.round);
+        let is_new_round = self.record_round(append.round);
         let nothing_to_wait_for = !had_entries || self.acknowledgeable_index() >= matched;
-        if new_round || nothing_to_wait_for {
+        if is_new_round || nothing_to_wait_for {
             self.acknowledge();
         }
     }
@@ -149,9 +149,9 @@ impl Node {
                 self.refuse_reads(request.tokens);
             }
             Some(index) => {
-                let done =
+                let results =
                     request.tokens.into_iter().map(|token| crate::ReadDone { token, result: Ok(index) });
-                self.out.reads.extend(done);
+                self.out.reads.extend(results);
             }
             None => self.refuse_reads(request.tokens),
         }

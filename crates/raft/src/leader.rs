@@ -173,14 +173,14 @@ impl Node {
         let possible_match = self.log.last_possible_match(hint.index, hint.term).index;
         let mark = self.log.mark().index;
         let Some(peer) = self.record_response(from, round, report) else { return };
-        let stale = match peer.mode {
+        let is_stale = match peer.mode {
             Mode::Probe => prev.checked_add(1) != Some(peer.next_index),
             Mode::Replicate => prev <= peer.match_index,
             // The peer repeats this answer until it has fetched the snapshot.
             Mode::Snapshot => hint.index < mark,
         };
         // A peer that holds the entry at the mark hints at this entry or a later one.
-        if !stale && hint.index < mark {
+        if !is_stale && hint.index < mark {
             peer.become_snapshot(mark);
             self.probe(from);
             self.confirm_round();
@@ -188,7 +188,7 @@ impl Node {
         }
         // A probe that brought nothing new is repeated with the next heartbeat, not at once. Otherwise a peer
         // whose disk has lost acknowledged entries would keep both ends busy at the speed of the network.
-        if !stale && peer.become_probe(possible_match + 1) {
+        if !is_stale && peer.become_probe(possible_match + 1) {
             self.probe(from);
         }
         self.confirm_round();
@@ -207,15 +207,15 @@ impl Node {
     /// Commits up to the highest index that is durable on a quorum, if that entry is of the current term.
     pub(crate) fn advance_commit(&mut self) {
         let me = self.config.id;
-        let own =
+        let own_index =
             if is_planted(Bug::LeaderCountsUnsynced) { self.log.last().index } else { self.durable.index() };
         let Role::Leader(leader) = &self.role else { return };
         let quorum_index = self.membership().quorum_value(|id| {
-            if id == me { own } else { leader.peers.get(&id).map_or(0, Progress::counted_index) }
+            if id == me { own_index } else { leader.peers.get(&id).map_or(0, Progress::counted_index) }
         });
-        let of_own_term = self.log.term_at(quorum_index) == Some(self.hard_state.term)
+        let is_own_term = self.log.term_at(quorum_index) == Some(self.hard_state.term)
             || is_planted(Bug::PriorTermByCounting);
-        if quorum_index <= self.commit_index || !of_own_term {
+        if quorum_index <= self.commit_index || !is_own_term {
             return;
         }
         let committed_bytes = self.log.bytes_within(self.commit_index + 1, quorum_index);
@@ -232,11 +232,15 @@ impl Node {
         let me = self.config.id;
         let Role::Leader(leader) = &self.role else { return false };
         let window = SPACE_REPORT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
-        let of_peer = |peer: &Progress| {
+        let reported_space = |peer: &Progress| {
             if peer.is_active(self.now, window) { peer.disk_space() } else { DiskSpace::Unknown }
         };
         let disk_space_of = |id: NodeId| {
-            if id == me { self.disk_space } else { leader.peers.get(&id).map_or(DiskSpace::Unknown, of_peer) }
+            if id == me {
+                self.disk_space
+            } else {
+                leader.peers.get(&id).map_or(DiskSpace::Unknown, reported_space)
+            }
         };
         self.disk_space != DiskSpace::Enough
             || !self.membership().has_quorum(|id| disk_space_of(id) == DiskSpace::Enough)
@@ -245,16 +249,16 @@ impl Node {
     /// If reads are waiting, a leader opens a heartbeat round, and a follower asks its leader.
     pub(crate) fn flush_reads(&mut self) {
         let commit = self.commit_index;
-        let settled = self.is_settled_leader() || is_planted(Bug::ReadIndexBeforeNoop);
-        let opened = match &mut self.role {
-            Role::Leader(leader) => settled && leader.rounds.open(commit),
+        let is_settled = self.is_settled_leader() || is_planted(Bug::ReadIndexBeforeNoop);
+        let is_new_round = match &mut self.role {
+            Role::Leader(leader) => is_settled && leader.rounds.open(commit),
             Role::Follower(_) => {
                 self.forward_reads();
                 false
             }
             _ => false,
         };
-        if opened {
+        if is_new_round {
             self.heartbeat();
             self.confirm_round();
         }
@@ -275,7 +279,7 @@ impl Node {
         let window = self.config.inflight_max_bytes;
         let max_bytes = self.config.append_max_bytes;
         let refusing = self.lacks_space_for_data();
-        let needed = self.is_needed_for_quorum(id);
+        let is_needed = self.is_needed_for_quorum(id);
         loop {
             let Role::Leader(leader) = &mut self.role else { return };
             let Some(peer) = leader.peers.get_mut(&id) else { return };
@@ -289,7 +293,7 @@ impl Node {
                 Some(entries) => self.send_entries(id, entries),
                 // The peer's reserve of disk space is meant for new entries, not for hours of missed ones,
                 // unless nothing can be committed without this peer.
-                None if peer.disk_space() == DiskSpace::Floor && !needed => return,
+                None if peer.disk_space() == DiskSpace::Floor && !is_needed => return,
                 None => {
                     peer.is_reading_entries = true;
                     let term = self.hard_state.term;
@@ -410,10 +414,10 @@ impl Node {
         let me = self.config.id;
         let Role::Leader(leader) = &self.role else { return };
         let Some(round) = leader.rounds.open_round() else { return };
-        let answered = |id: NodeId| {
+        let has_answered = |id: NodeId| {
             id == me || leader.peers.get(&id).is_some_and(|peer| peer.round >= round && !peer.forgot)
         };
-        let is_confirmed = self.membership().has_quorum(answered) || is_planted(Bug::ReadWithoutRound);
+        let is_confirmed = self.membership().has_quorum(has_answered) || is_planted(Bug::ReadWithoutRound);
         if !is_confirmed {
             return;
         }
@@ -455,15 +459,15 @@ impl Node {
         let commit = self.commit_index;
         let stall_ticks = self.config.disk_stall_ticks;
         let Role::Leader(leader) = &mut self.role else { return false };
-        let recorded = leader.syncs.partition_point(|sync| sync.committed_at.is_some());
-        let committed = leader.syncs.partition_point(|sync| sync.first <= commit);
+        let stamped_count = leader.syncs.partition_point(|sync| sync.committed_at.is_some());
+        let committed_count = leader.syncs.partition_point(|sync| sync.first <= commit);
         leader
             .syncs
-            .range_mut(recorded..committed.max(recorded))
+            .range_mut(stamped_count..committed_count.max(stamped_count))
             .for_each(|sync| sync.committed_at = Some(now));
         let Some(oldest) = leader.syncs.front().copied() else { return false };
-        let others_needed = oldest.committed_at.map(|at| at - oldest.since);
-        let lags = others_needed.is_some_and(|needed| now - oldest.since > stall_ticks + 2 * needed);
+        let quorum_ticks = oldest.committed_at.map(|at| at - oldest.since);
+        let lags = quorum_ticks.is_some_and(|ticks| now - oldest.since > stall_ticks + 2 * ticks);
         let elapsed = now - oldest.since;
         let Role::Leader(leader) = &self.role else { return false };
         let mut voters = leader.peers.iter().filter(|(id, _)| self.membership().is_voter(**id));

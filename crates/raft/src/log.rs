@@ -25,8 +25,8 @@ impl Log {
         assert!(terms.is_complete(), "the terms must cover the log");
         let tail_bytes = tail.iter().map(Entry::size_bytes).sum();
         let log = Log { terms, tail: tail.into(), tail_bytes };
-        let ends = log.tail.back().is_none_or(|entry| entry.id == log.last());
-        assert!(ends, "the tail must end where the log ends");
+        let tail_reaches_end = log.tail.back().is_none_or(|entry| entry.id == log.last());
+        assert!(tail_reaches_end, "the tail must end where the log ends");
         log
     }
 

@@ -114,7 +114,10 @@ impl Node {
         } else {
             self.next_promotion()
         };
-        let Some(next) = next.filter(|_| self.check_can_propose().is_ok()) else { return };
+        let Some(next) = next else { return };
+        if self.check_can_propose().is_err() {
+            return;
+        }
         let me = self.config.id;
         let removes_self = next.is_joint() && !next.voters.contains(&me) && next.outgoing.contains(&me);
         if removes_self && self.try_transfer_before_removal() {
@@ -188,8 +191,11 @@ impl Node {
             leader.peers.get(&id).is_some_and(|peer| self.has_caught_up(peer, leader.commit_samples.older))
         };
         let learners = self.membership().learners.keys().filter(|id| is_ready(**id));
-        let promoted = learners.filter_map(|id| Some((*id, self.membership().promoting(*id)?)));
-        promoted.filter(|(id, next)| self.tolerates_loss_of_new_voter(*id, next)).map(|(_, next)| next).next()
+        let promotions = learners.filter_map(|id| Some((*id, self.membership().promoting(*id)?)));
+        promotions
+            .filter(|(id, next)| self.tolerates_loss_of_new_voter(*id, next))
+            .map(|(_, next)| next)
+            .next()
     }
 
     /// Whether the voters that respond and keep up could still decide in `next` if the newcomer died at once.

@@ -157,7 +157,7 @@ impl Membership {
     /// The highest value that a quorum has reached, given each voter's value. In a joint phase, a majority of
     /// both the old and the new voters must have reached it.
     pub fn quorum_value(&self, mut value_of: impl FnMut(NodeId) -> u64) -> u64 {
-        let mut of_half = |half: &BTreeSet<NodeId>| {
+        let mut majority_value = |half: &BTreeSet<NodeId>| {
             let mut values: Vec<u64> = half.iter().map(|id| value_of(*id)).collect();
             values.sort_unstable_by(|a, b| b.cmp(a));
             let middle = if is_planted(Bug::StaleQuorumOrder) {
@@ -167,8 +167,8 @@ impl Membership {
             };
             values.get(middle).copied()
         };
-        let incoming = of_half(&self.voters).unwrap_or(0);
-        match of_half(&self.outgoing) {
+        let incoming = majority_value(&self.voters).unwrap_or(0);
+        match majority_value(&self.outgoing) {
             Some(outgoing) if !is_planted(Bug::JointNeedsOnlyNew) => incoming.min(outgoing),
             _ => incoming,
         }

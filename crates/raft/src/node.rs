@@ -118,16 +118,16 @@ pub struct PeerStatus {
 impl Node {
     /// Starts as a follower with everything found on the disk, all of which must have been synced by this
     /// process.
-    pub fn new(config: Config, found: Recovered) -> Node {
-        let log = Log::new(found.terms, found.tail);
+    pub fn new(config: Config, recovered: Recovered) -> Node {
+        let log = Log::new(recovered.terms, recovered.tail);
         let mark = log.mark();
         let last = log.last();
-        assert!((mark.index..=last.index).contains(&found.applied), "applied outside of the log");
+        assert!((mark.index..=last.index).contains(&recovered.applied), "applied outside of the log");
         assert!(
-            found.memberships.is_sorted_by_key(|(index, _)| *index) && !found.memberships.is_empty(),
+            recovered.memberships.is_sorted_by_key(|(index, _)| *index) && !recovered.memberships.is_empty(),
             "configurations in order"
         );
-        assert!(found.hard.term >= last.term, "a term in the log that was never voted on");
+        assert!(recovered.hard.term >= last.term, "a term in the log that was never voted on");
         let min = config.election_min_ticks;
         let max = config.election_max_ticks;
         assert!(0 < min && min <= max, "election timeouts are drawn from {min}..={max}");
@@ -135,16 +135,16 @@ impl Node {
             rng: Rng::new(config.seed),
             config,
             hard_state: if is_planted(Bug::RestartWithoutVote) {
-                HardState { vote: None, ..found.hard }
+                HardState { vote: None, ..recovered.hard }
             } else {
-                found.hard
+                recovered.hard
             },
             hard_state_seq: Seq(0),
             durable: Durable::new(last.index),
             settled: mark,
             log,
-            commit_index: found.applied,
-            memberships: found.memberships,
+            commit_index: recovered.applied,
+            memberships: recovered.memberships,
             role: Role::Follower(Follower::default()),
             disk_space: DiskSpace::Unknown,
             complete_through: 0,
@@ -234,7 +234,7 @@ impl Node {
     /// Reports that batch `seq` is on the disk.
     pub fn persisted(&mut self, seq: Seq) {
         assert!(seq < self.next_seq, "batch {seq:?} was never handed out");
-        let before = self.durable.index();
+        let durable_before = self.durable.index();
         self.durable.complete(seq);
         let completed = self.durable.completed();
         while self.withheld.first_key_value().is_some_and(|(seq, _)| *seq <= completed) {
@@ -256,7 +256,7 @@ impl Node {
                 }
                 self.advance_commit();
             }
-            Role::Follower(_) if self.durable.index() > before => self.acknowledge(),
+            Role::Follower(_) if self.durable.index() > durable_before => self.acknowledge(),
             _ => {}
         }
     }

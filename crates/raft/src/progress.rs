@@ -155,10 +155,10 @@ impl Progress {
             return Validity::Outdated;
         }
         match self.report {
-            Some(before) if before.boot != report.boot => match self.unproven_boot {
-                Some((boot, since)) if boot == report.boot && round >= since => {
+            Some(previous) if previous.boot != report.boot => match self.unproven_boot {
+                Some((boot, probe_round)) if boot == report.boot && round >= probe_round => {
                     self.unproven_boot = None;
-                    self.past_boots.push(before.boot);
+                    self.past_boots.push(previous.boot);
                     if self.past_boots.len() > PAST_BOOTS_MAX {
                         self.past_boots.remove(0);
                     }
@@ -190,11 +190,17 @@ impl Progress {
     }
 
     pub fn disk_space(&self) -> DiskSpace {
-        self.report.filter(|_| !self.forgot).map_or(DiskSpace::Unknown, |report| report.disk_space)
+        if self.forgot {
+            return DiskSpace::Unknown;
+        }
+        self.report.map_or(DiskSpace::Unknown, |report| report.disk_space)
     }
 
     pub fn complete_through(&self) -> Index {
-        self.report.filter(|_| !self.forgot).map_or(0, |report| report.complete_through)
+        if self.forgot {
+            return 0;
+        }
+        self.report.map_or(0, |report| report.complete_through)
     }
 
     pub fn is_window_open(&self, max_bytes: usize) -> bool {
@@ -202,9 +208,9 @@ impl Progress {
     }
 
     fn try_count_boot_probe(&mut self, interval: u64) -> bool {
-        let before = if self.boot_probes.0 == interval { self.boot_probes.1 } else { 0 };
-        self.boot_probes = (interval, before.saturating_add(1));
-        before < BOOT_PROBES_MAX
+        let earlier_probes = if self.boot_probes.0 == interval { self.boot_probes.1 } else { 0 };
+        self.boot_probes = (interval, earlier_probes.saturating_add(1));
+        earlier_probes < BOOT_PROBES_MAX
     }
 
     fn clear_inflight(&mut self) {

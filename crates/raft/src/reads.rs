@@ -156,10 +156,10 @@ impl ForwardedReads {
         self.inflight.remove(&counter)
     }
 
-    /// Takes the reads whose request was sent before `since`: the request or its answer was lost.
-    pub fn take_overdue(&mut self, since: u64) -> Vec<u64> {
+    /// Takes the reads whose request was sent before `cutoff`: the request or its answer was lost.
+    pub fn take_overdue(&mut self, cutoff: u64) -> Vec<u64> {
         let mut tokens = Vec::new();
-        while self.inflight.first_key_value().is_some_and(|(_, request)| request.sent_at < since) {
+        while self.inflight.first_key_value().is_some_and(|(_, request)| request.sent_at < cutoff) {
             tokens.append(&mut self.inflight.pop_first().map_or(Vec::new(), |(_, request)| request.tokens));
         }
         tokens

@@ -74,7 +74,8 @@ impl Node {
     pub fn offer_in_use(&self) -> Option<LogId> {
         let Role::Leader(leader) = &self.role else { return None };
         let silence_max_ticks = OFFER_KEPT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
-        leader.offer.filter(|_| self.is_any_peer_fetching(silence_max_ticks))
+        let offer = leader.offer?;
+        self.is_any_peer_fetching(silence_max_ticks).then_some(offer)
     }
 
     /// Whether a peer that has installed a snapshot still lacks the entry at `index`. A cut there would make it
@@ -134,8 +135,8 @@ impl Node {
     /// Whether some peer waits for a checkpoint that does not exist yet.
     pub(crate) fn needs_checkpoint(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        let stale = leader.offer.is_none_or(|offer| offer.index < self.log.mark().index);
-        stale && self.is_any_peer_fetching(self.config.election_max_ticks)
+        let lacks_usable_offer = leader.offer.is_none_or(|offer| offer.index < self.log.mark().index);
+        lacks_usable_offer && self.is_any_peer_fetching(self.config.election_max_ticks)
     }
 
     /// Whether some peer is fetching a snapshot.
@@ -157,9 +158,13 @@ impl Node {
     /// Updates the list of configurations for a log that now begins at `mark`.
     fn rebase_memberships(&mut self, mark: Index, in_snapshot: Option<(Index, crate::Membership)>) {
         let last = self.log.last().index;
-        let at_start = self.memberships[0].clone();
+        let old_base = self.memberships[0].clone();
         self.memberships.retain(|(index, _)| *index > mark && *index <= last);
-        let base = in_snapshot.filter(|_| !is_planted(Bug::SnapshotWithoutMembership)).unwrap_or(at_start);
+        let base = if is_planted(Bug::SnapshotWithoutMembership) {
+            old_base
+        } else {
+            in_snapshot.unwrap_or(old_base)
+        };
         self.memberships.insert(0, base);
     }
 }

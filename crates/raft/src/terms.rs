@@ -67,8 +67,8 @@ impl Terms {
     /// The last entry at or before `index` whose term is at most `term`: where two logs may still agree. The
     /// terms must ascend, as they do in every sound log.
     pub fn last_possible_match(&self, index: Index, term: Term) -> LogId {
-        let agreeing = self.runs.partition_point(|(_, of)| *of <= term);
-        let end = self.runs.get(agreeing).map_or(self.last, |(start, _)| start - 1);
+        let first_newer_run = self.runs.partition_point(|(_, run_term)| *run_term <= term);
+        let end = self.runs.get(first_newer_run).map_or(self.last, |(start, _)| start - 1);
         self.at(end.min(index)).unwrap_or(self.mark)
     }
 
@@ -109,13 +109,13 @@ impl Terms {
     /// only if the log holds the very entry at the mark; otherwise they may belong to another history.
     pub fn install(&mut self, mark: LogId) -> bool {
         assert!(mark.index >= self.mark.index, "a snapshot at {mark} is before the log's mark {}", self.mark);
-        let stays = self.at(mark.index) == Some(mark);
-        if stays {
+        let keeps_suffix = self.at(mark.index) == Some(mark);
+        if keeps_suffix {
             self.move_mark(mark);
         } else {
             *self = Terms::new(mark, mark.index);
         }
-        stays
+        keeps_suffix
     }
 
     /// Moves the mark forward to an entry that the log holds.
@@ -124,10 +124,10 @@ impl Terms {
         let first = mark.index + 1;
         let obsolete = self.runs.partition_point(|(start, _)| *start <= first).saturating_sub(1);
         self.runs.drain(..obsolete);
-        match self.runs.first_mut() {
-            _ if self.last == mark.index => self.runs.clear(),
-            Some((start, _)) => *start = first.max(*start),
-            None => {}
+        if self.last == mark.index {
+            self.runs.clear();
+        } else if let Some((start, _)) = self.runs.first_mut() {
+            *start = first.max(*start);
         }
     }
 }

@@ -69,10 +69,10 @@ impl Node {
     /// Starts or continues a transfer to the best voter. Returns false if there is none, or if the deadline
     /// has passed.
     fn wait_for_successor(&mut self) -> bool {
-        let Some(to) = self.best_successor(|_| true).filter(|_| !is_planted(Bug::ReplacedLeaderLeaves))
-        else {
+        let Some(to) = self.best_successor(|_| true) else { return false };
+        if is_planted(Bug::ReplacedLeaderLeaves) {
             return false;
-        };
+        }
         let now = self.now;
         let timeout = self.config.election_max_ticks;
         let Role::Leader(leader) = &mut self.role else { return false };
@@ -89,9 +89,9 @@ impl Node {
         let catch_up_index = self.catch_up_index();
         let successor = self.best_successor(|peer| peer.match_index >= catch_up_index);
         let Role::Leader(leader) = &mut self.role else { return false };
-        let tried = std::mem::replace(&mut leader.tried_transfer_before_removal, true)
+        let has_tried = std::mem::replace(&mut leader.tried_transfer_before_removal, true)
             || is_planted(Bug::ReplacedLeaderLeaves);
-        successor.filter(|_| !tried).is_some_and(|successor| self.transfer(Some(successor)).is_ok())
+        !has_tried && successor.is_some_and(|successor| self.transfer(Some(successor)).is_ok())
     }
 
     /// A leader that is short of disk space looks for a successor that has enough. It accepts no proposals

@@ -45,7 +45,7 @@ fn only_durable_entries_count_towards_commit() {
 fn entries_of_earlier_terms_are_not_committed_by_counting() {
     let voters = Membership::of_voters((1..=5).map(NodeId));
     let hard = HardState { term: Term(3), vote: None };
-    let mut s1 = Member::found(voters, hard, log(&[1, 2]), |_| {});
+    let mut s1 = Member::recover(voters, hard, log(&[1, 2]), |_| {});
     let term = s1.elect();
     assert_eq!(term, 4);
     s1.sync();
@@ -112,5 +112,5 @@ fn configuration_is_active_while_in_the_log() {
     member.hear(3, 3, append(id(1, 1), &[3], 1));
     assert_eq!(*member.node.membership(), old, "and no longer once it is overwritten");
     member.sync();
-    assert_eq!(acknowledged(&member.said()), Some((2, 2)));
+    assert_eq!(acknowledged(&member.take_sent()), Some((2, 2)));
 }

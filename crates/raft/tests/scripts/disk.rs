@@ -5,7 +5,7 @@ use raft::{Message, RoleName, Term};
 use crate::member::{Member, accepted, append, heartbeat, held, id};
 
 /// A leader of three whose disk hangs while it writes a batch of two entries.
-fn stalled() -> (Member, u64) {
+fn stalled_leader() -> (Member, u64) {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.propose("x");
@@ -55,16 +55,16 @@ fn a_follower_answers_heartbeats_while_its_entries_hang() {
     member.hear(2, 1, append(id(1, 1), &[1], 1));
     for _ in 0..100 {
         member.ticks(5);
-        member.said();
+        member.take_sent();
         member.hear(2, 1, heartbeat(id(1, 2), 1));
-        assert_eq!(member.said().len(), 1);
+        assert_eq!(member.take_sent().len(), 1);
     }
     assert_eq!(member.role(), RoleName::Follower);
 }
 
 #[test]
 fn stalled_leader_steps_down() {
-    let (mut leader, _) = stalled();
+    let (mut leader, _) = stalled_leader();
     wait(&mut leader, 1_000, held(2, 1));
     assert!(leader.node.is_leader(), "when every disk hangs, another leader would be no better");
     wait(&mut leader, 1, held(2, 2));
@@ -76,7 +76,7 @@ fn stalled_leader_steps_down() {
 /// 2 would lead better.
 #[test]
 fn leader_needed_for_quorum_tolerates_a_longer_stall() {
-    let (mut leader, _) = stalled();
+    let (mut leader, _) = stalled_leader();
     wait_with_one(&mut leader, 1_000, accepted(2));
     assert!(leader.node.is_leader(), "member 3 may as well be off, and then nobody could lead at all");
     wait_with_one(&mut leader, 1, accepted(2));
@@ -87,7 +87,7 @@ fn leader_needed_for_quorum_tolerates_a_longer_stall() {
 /// sync.
 #[test]
 fn a_leader_whose_card_is_as_slow_as_the_others_stays() {
-    let (mut leader, _) = stalled();
+    let (mut leader, _) = stalled_leader();
     for last in 3..20 {
         let syncing = leader.writing[0].0;
         leader.propose("and another one");
@@ -103,7 +103,7 @@ fn a_leader_whose_card_is_as_slow_as_the_others_stays() {
 /// All SD cards need 2.5 s for a sync, longer than `disk_stall_ticks`. This one began last.
 #[test]
 fn a_disk_is_given_as_long_again_as_the_others_needed() {
-    let (mut leader, _) = stalled();
+    let (mut leader, _) = stalled_leader();
     wait(&mut leader, 250, held(2, 1));
     wait(&mut leader, 440, accepted(2));
     assert!(
@@ -116,7 +116,7 @@ fn a_disk_is_given_as_long_again_as_the_others_needed() {
 
 #[test]
 fn a_short_hang_does_not_depose() {
-    let (mut leader, _) = stalled();
+    let (mut leader, _) = stalled_leader();
     wait(&mut leader, 200, accepted(2));
     assert!(leader.node.is_leader());
     leader.sync();
@@ -126,12 +126,12 @@ fn a_short_hang_does_not_depose() {
 
 #[test]
 fn stalled_node_campaigns_only_after_a_sync() {
-    let (mut leader, term) = stalled();
+    let (mut leader, term) = stalled_leader();
     wait(&mut leader, 210, accepted(2));
     assert_eq!((leader.role(), leader.node.term()), (RoleName::Follower, Term(term)));
-    leader.said();
+    leader.take_sent();
     leader.ticks(1_000);
-    assert_eq!(leader.said(), []);
+    assert_eq!(leader.take_sent(), []);
     leader.sync();
     leader.ticks(31);
     assert_eq!(leader.role(), RoleName::PreCandidate);
@@ -144,7 +144,7 @@ fn a_learner_ahead_of_the_leaders_disk_deposes_nobody() {
         learners: [(raft::NodeId(4), raft::Intent::Stay)].into(),
         ..raft::Membership::default()
     };
-    let mut leader = Member::found(membership, raft::HardState::default(), Vec::new(), |_| {});
+    let mut leader = Member::recover(membership, raft::HardState::default(), Vec::new(), |_| {});
     let term = leader.lead();
     leader.propose("x");
     for _ in 0..1_000 {
@@ -161,10 +161,10 @@ fn what_waits_for_a_hanging_disk_is_bounded() {
     for _ in 0..100_000 {
         member.hear(2, 1, heartbeat(id(0, 0), 0));
     }
-    assert_eq!(member.said(), []);
+    assert_eq!(member.take_sent(), []);
     member.sync();
-    let answers = member.said().len();
+    let answers = member.take_sent().len();
     assert!((1..=4_096).contains(&answers), "{answers}");
     member.hear(2, 1, heartbeat(id(0, 0), 0));
-    assert_eq!(member.said().len(), 1, "and the next question is answered as ever");
+    assert_eq!(member.take_sent().len(), 1, "and the next question is answered as ever");
 }

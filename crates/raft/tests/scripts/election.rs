@@ -15,10 +15,10 @@ fn is_pre_vote(message: &Message) -> bool {
 }
 
 /// Brings a new member of three to the point where its own vote for term 1 is being written to the disk.
-fn candidate(member: &mut Member) {
-    member.ticks_until_it_speaks();
+fn become_candidate(member: &mut Member) {
+    member.tick_until_it_sends();
     let term = member.node.term().0;
-    assert!(member.said().iter().all(|(_, _, message)| is_pre_vote(message)));
+    assert!(member.take_sent().iter().all(|(_, _, message)| is_pre_vote(message)));
     member.hear(2, term, pre_vote_yes(term));
     assert_eq!(member.role(), RoleName::Candidate);
 }
@@ -27,11 +27,11 @@ fn candidate(member: &mut Member) {
 fn isolated_member_keeps_its_term() {
     let mut member = Member::with(3, &[1, 1], |_| {});
     for _ in 0..10 {
-        let ticks = member.ticks_until_it_speaks();
+        let ticks = member.tick_until_it_sends();
         assert!((15..=30).contains(&ticks), "a lost pre-vote does not slow the next one down: {ticks}");
-        let said = member.said();
-        assert_eq!(said.iter().map(|(to, term, _)| (*to, *term)).collect::<Vec<_>>(), [(2, 1), (3, 1)]);
-        assert!(said.iter().all(|(_, _, message)| *message == Message::PreVote { last: id(1, 2) }));
+        let sent = member.take_sent();
+        assert_eq!(sent.iter().map(|(to, term, _)| (*to, *term)).collect::<Vec<_>>(), [(2, 1), (3, 1)]);
+        assert!(sent.iter().all(|(_, _, message)| *message == Message::PreVote { last: id(1, 2) }));
     }
     assert!(member.writing.is_empty(), "nothing of it goes to the disk");
 }
@@ -39,24 +39,28 @@ fn isolated_member_keeps_its_term() {
 #[test]
 fn the_vote_request_waits_for_the_own_vote_on_the_disk() {
     let mut member = Member::of(3);
-    candidate(&mut member);
+    become_candidate(&mut member);
     assert_eq!(member.writing[0].1.hard, Some(HardState { term: Term(1), vote: Some(NodeId(1)) }));
     member.ticks(500);
-    assert_eq!(member.said(), [], "neither a request before the sync nor a new candidacy while it lasts");
+    assert_eq!(
+        member.take_sent(),
+        [],
+        "neither a request before the sync nor a new candidacy while it lasts"
+    );
     member.sync();
     let request = Message::RequestVote { last: id(0, 0) };
-    assert_eq!(member.said(), [(2, 1, request.clone()), (3, 1, request)]);
+    assert_eq!(member.take_sent(), [(2, 1, request.clone()), (3, 1, request)]);
 }
 
 #[test]
 fn the_candidates_timer_starts_with_its_durable_vote() {
     let mut member = Member::of(3);
-    candidate(&mut member);
+    become_candidate(&mut member);
     member.ticks(500);
     member.sync();
-    member.said();
+    member.take_sent();
     member.ticks(14);
-    assert_eq!(member.said(), [], "the sync does not eat the time for the votes to come in");
+    assert_eq!(member.take_sent(), [], "the sync does not eat the time for the votes to come in");
     member.hear(3, 1, granted());
     assert!(member.node.is_leader());
 }
@@ -89,9 +93,11 @@ fn a_vote_is_withheld_until_it_is_durable() {
     let mut member = Member::of(3);
     member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
     member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
-    assert_eq!(member.said(), [], "not at the second asking either");
+    assert_eq!(member.take_sent(), [], "not at the second asking either");
     member.sync();
-    assert!(member.said().iter().all(|(to, term, message)| (*to, *term) == (2, 1) && *message == granted()));
+    assert!(
+        member.take_sent().iter().all(|(to, term, message)| (*to, *term) == (2, 1) && *message == granted())
+    );
 }
 
 #[test]
@@ -100,7 +106,7 @@ fn a_vote_overtaken_by_a_higher_term_never_leaves() {
     member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
     member.hear(3, 2, Message::RequestVote { last: id(0, 0) });
     member.sync();
-    assert_eq!(member.said(), [(3, 2, granted())]);
+    assert_eq!(member.take_sent(), [(3, 2, granted())]);
 }
 
 #[test]
@@ -109,17 +115,17 @@ fn there_is_one_vote_a_term() {
     member.hear(2, 1, Message::RequestVote { last: id(0, 0) });
     member.hear(3, 1, Message::RequestVote { last: id(5, 9) });
     member.sync();
-    assert_eq!(member.said(), [(2, 1, granted()), (3, 1, Message::RequestVoteReply { granted: false })]);
+    assert_eq!(member.take_sent(), [(2, 1, granted()), (3, 1, Message::RequestVoteReply { granted: false })]);
 }
 
 #[test]
 fn a_vote_holds_across_a_restart() {
     let voters = Membership::of_voters([1, 2, 3].map(NodeId));
     let hard = HardState { term: Term(4), vote: Some(NodeId(2)) };
-    let mut member = Member::found(voters, hard, Vec::new(), |_| {});
+    let mut member = Member::recover(voters, hard, Vec::new(), |_| {});
     member.hear(3, 4, Message::RequestVote { last: id(3, 9) });
     member.hear(2, 4, Message::RequestVote { last: id(0, 0) });
-    assert_eq!(member.said(), [(3, 4, Message::RequestVoteReply { granted: false }), (2, 4, granted())]);
+    assert_eq!(member.take_sent(), [(3, 4, Message::RequestVoteReply { granted: false }), (2, 4, granted())]);
 }
 
 #[test]
@@ -128,7 +134,7 @@ fn the_longer_log_of_an_older_term_gets_no_vote() {
     member.hear(2, 4, Message::RequestVote { last: id(2, 9) });
     member.hear(3, 4, Message::RequestVote { last: id(3, 2) });
     member.sync();
-    assert_eq!(member.said(), [(2, 4, Message::RequestVoteReply { granted: false }), (3, 4, granted())]);
+    assert_eq!(member.take_sent(), [(2, 4, Message::RequestVoteReply { granted: false }), (3, 4, granted())]);
 }
 
 #[test]
@@ -138,7 +144,7 @@ fn the_voters_timer_restarts_when_its_vote_is_durable() {
     member.ticks(500);
     assert_eq!(member.role(), RoleName::Follower, "no candidacy while the vote is on its way to the disk");
     member.sync();
-    member.said();
+    member.take_sent();
     member.ticks(14);
     assert_eq!(member.role(), RoleName::Follower, "the candidate is left the time to win");
     member.ticks(17);
@@ -150,13 +156,13 @@ fn whoever_hears_a_leader_encourages_nobody() {
     let mut member = Member::of(3);
     member.hear(2, 1, heartbeat(id(0, 0), 0));
     member.sync();
-    member.said();
+    member.take_sent();
     member.hear(3, 1, Message::PreVote { last: id(9, 9) });
-    assert_eq!(member.said(), [(3, 1, Message::PreVoteReply { granted: false, asked: Term(1) })]);
+    assert_eq!(member.take_sent(), [(3, 1, Message::PreVoteReply { granted: false, asked: Term(1) })]);
     member.ticks(15);
-    member.said();
+    member.take_sent();
     member.hear(3, 1, Message::PreVote { last: id(9, 9) });
-    assert!(member.said().contains(&(3, 1, pre_vote_yes(1))), "once it is silent, why not");
+    assert!(member.take_sent().contains(&(3, 1, pre_vote_yes(1))), "once it is silent, why not");
 }
 
 #[test]
@@ -164,18 +170,18 @@ fn stable_cluster_rejects_pre_votes() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.hear(3, term, Message::PreVote { last: id(9, 9) });
-    assert_eq!(leader.said(), [(3, term, Message::PreVoteReply { granted: false, asked: Term(term) })]);
+    assert_eq!(leader.take_sent(), [(3, term, Message::PreVoteReply { granted: false, asked: Term(term) })]);
     assert!(leader.node.is_leader());
 }
 
 #[test]
 fn stale_pre_vote_reply_is_ignored() {
     let mut member = Member::of(3);
-    member.ticks_until_it_speaks();
+    member.tick_until_it_sends();
     member.hear(3, 1, Message::PreVoteReply { granted: false, asked: Term(0) });
     member.sync();
-    member.said();
-    member.ticks_until_it_speaks();
+    member.take_sent();
+    member.tick_until_it_sends();
     member.hear(2, 1, pre_vote_yes(0));
     assert_eq!(member.role(), RoleName::PreCandidate);
 }
@@ -183,16 +189,16 @@ fn stale_pre_vote_reply_is_ignored() {
 #[test]
 fn stale_vote_is_ignored() {
     let mut member = Member::of(5);
-    let mut stand = |term: u64| {
-        member.ticks_until_it_speaks();
-        member.said();
+    let mut campaign = |term: u64| {
+        member.tick_until_it_sends();
+        member.take_sent();
         member.hear(2, term - 1, pre_vote_yes(term - 1));
         member.hear(3, term - 1, pre_vote_yes(term - 1));
         member.sync();
-        member.said();
+        member.take_sent();
     };
-    stand(1);
-    stand(2);
+    campaign(1);
+    campaign(2);
     member.hear(2, 1, granted());
     member.hear(3, 1, granted());
     assert_eq!(member.role(), RoleName::Candidate);
@@ -206,11 +212,11 @@ fn stale_vote_is_ignored() {
 #[test]
 fn late_vote_counts() {
     let mut member = Member::of(5);
-    candidate_of_five(&mut member);
+    become_candidate_of_five(&mut member);
     member.hear(2, 1, granted());
     for _ in 0..3 {
-        member.ticks_until_it_speaks();
-        assert!(member.said().iter().all(|(_, term, message)| *term == 1 && is_pre_vote(message)));
+        member.tick_until_it_sends();
+        assert!(member.take_sent().iter().all(|(_, term, message)| *term == 1 && is_pre_vote(message)));
         assert_eq!(member.role(), RoleName::PreCandidate);
     }
     member.hear(3, 1, Message::RequestVoteReply { granted: false });
@@ -223,9 +229,9 @@ fn late_vote_counts() {
 #[test]
 fn late_votes_are_forgotten_with_their_term() {
     let mut member = Member::of(5);
-    candidate_of_five(&mut member);
+    become_candidate_of_five(&mut member);
     member.hear(2, 1, granted());
-    member.ticks_until_it_speaks();
+    member.tick_until_it_sends();
     member.hear(2, 1, pre_vote_yes(1));
     member.hear(3, 1, pre_vote_yes(1));
     member.sync();
@@ -244,7 +250,7 @@ fn late_votes_are_forgotten_with_their_term() {
 #[test]
 fn late_votes_make_nobody_leader_of_the_same_term_again() {
     let mut member = Member::of(5);
-    candidate_of_five(&mut member);
+    become_candidate_of_five(&mut member);
     member.hear(2, 1, granted());
     member.hear(3, 1, granted());
     assert!(member.node.is_leader());
@@ -259,13 +265,13 @@ fn late_votes_make_nobody_leader_of_the_same_term_again() {
 }
 
 /// Brings a new member of five to the point where its own vote for term 1 is on the disk.
-fn candidate_of_five(member: &mut Member) {
-    member.ticks_until_it_speaks();
+fn become_candidate_of_five(member: &mut Member) {
+    member.tick_until_it_sends();
     member.hear(2, 0, pre_vote_yes(0));
     member.hear(3, 0, pre_vote_yes(0));
     member.sync();
     assert_eq!(member.role(), RoleName::Candidate);
-    member.said();
+    member.take_sent();
 }
 
 #[test]
@@ -283,14 +289,14 @@ fn a_deposed_leader_learns_of_the_newer_term() {
     let Message::Append(late) = append(id(1, 1), &[1], 1) else { unreachable!() };
     member.hear(2, 1, Message::Append(Append { round: 5, ..late }));
     // By the time this answer arrives, the deposed leader may lead again and have begun a round of its own.
-    assert!(matches!(member.said()[..], [(2, 2, Message::Rejected { round: 0, .. })]));
+    assert!(matches!(member.take_sent()[..], [(2, 2, Message::Rejected { round: 0, .. })]));
     assert_eq!((member.terms(), member.node.commit()), (vec![1, 2], 0), "and changes nothing");
 }
 
 #[test]
 fn a_candidate_that_hears_the_winner_follows() {
     let mut member = Member::of(3);
-    candidate(&mut member);
+    become_candidate(&mut member);
     member.sync();
     member.hear(3, 1, heartbeat(id(0, 0), 0));
     assert_eq!((member.role(), member.node.leader()), (RoleName::Follower, Some(NodeId(3))));
@@ -299,14 +305,14 @@ fn a_candidate_that_hears_the_winner_follows() {
 }
 
 /// Loses `count` candidacies in a row. Returns how long each waited for its votes.
-fn lost_candidacies(member: &mut Member, count: usize) -> Vec<u64> {
-    candidate(member);
+fn lose_candidacies(member: &mut Member, count: usize) -> Vec<u64> {
+    become_candidate(member);
     (0..count)
         .map(|_| {
             member.sync();
-            member.said();
-            let ticks = member.ticks_until_it_speaks();
-            member.said();
+            member.take_sent();
+            let ticks = member.tick_until_it_sends();
+            member.take_sent();
             let term = member.node.term().0;
             member.hear(2, term, pre_vote_yes(term));
             ticks
@@ -317,22 +323,22 @@ fn lost_candidacies(member: &mut Member, count: usize) -> Vec<u64> {
 #[test]
 fn election_timeout_backs_off() {
     let mut member = Member::of(3);
-    for (lost, ticks) in lost_candidacies(&mut member, 6).into_iter().enumerate() {
+    for (lost, ticks) in lose_candidacies(&mut member, 6).into_iter().enumerate() {
         let doubled = (15 << lost)..=(30 << lost);
         assert!(doubled.contains(&ticks), "after {lost} lost: {ticks}");
     }
     member.sync();
     let term = member.node.term().0;
     member.hear(3, term, heartbeat(id(0, 0), 0));
-    member.said();
-    assert!((15..=30).contains(&member.ticks_until_it_speaks()));
+    member.take_sent();
+    assert!((15..=30).contains(&member.tick_until_it_sends()));
 }
 
 #[test]
 fn at_the_bound_of_the_doubling_timeouts_still_differ() {
     // Two candidates that wait equally long would split the votes forever.
     let mut member = Member::with(3, &[], |config| config.backoff_max_ticks = 100);
-    let waited = lost_candidacies(&mut member, 30);
+    let waited = lose_candidacies(&mut member, 30);
     assert!(waited.iter().all(|ticks| *ticks <= 100));
     let at_the_bound: BTreeSet<u64> = waited[10..].iter().copied().collect();
     assert!(at_the_bound.len() > 5, "{at_the_bound:?}");
@@ -344,12 +350,12 @@ fn a_candidacy_overtaken_by_a_higher_term_was_lost_too() {
     // On slow disks candidates overtake each other before any timer runs out. If these candidacies did not
     // count as lost, no candidate would ever wait longer.
     let mut member = Member::of(3);
-    candidate(&mut member);
+    become_candidate(&mut member);
     member.sync();
     member.hear(3, 2, Message::RequestVote { last: id(0, 0) });
     member.sync();
-    member.said();
-    assert!((30..=60).contains(&member.ticks_until_it_speaks()));
+    member.take_sent();
+    assert!((30..=60).contains(&member.tick_until_it_sends()));
 }
 
 #[test]
@@ -359,19 +365,19 @@ fn learner_campaigns_only_after_long_silence() {
         learners: [(NodeId(1), raft::Intent::Stay)].into(),
         ..Membership::default()
     };
-    let mut learner = Member::found(membership, HardState::default(), log(&[]), |_| {});
+    let mut learner = Member::recover(membership, HardState::default(), log(&[]), |_| {});
     learner.hear(2, 1, append(id(0, 0), &[1], 0));
     learner.sync();
-    learner.said();
+    learner.take_sent();
     learner.ticks(120);
-    assert_eq!((learner.role(), learner.said()), (RoleName::Follower, vec![]));
+    assert_eq!((learner.role(), learner.take_sent()), (RoleName::Follower, vec![]));
     learner.ticks(30);
-    assert!(learner.said().iter().all(|(_, _, message)| is_pre_vote(message)));
+    assert!(learner.take_sent().iter().all(|(_, _, message)| is_pre_vote(message)));
     assert_eq!(learner.role(), RoleName::PreCandidate);
     // The candidate's configuration, which may be newer than this one, decides whether the vote counts.
     learner.hear(3, 2, Message::RequestVote { last: id(1, 1) });
     learner.sync();
-    assert_eq!(learner.said(), [(3, 2, granted())]);
+    assert_eq!(learner.take_sent(), [(3, 2, granted())]);
 }
 
 /// A learner (member 1) is a voter in a configuration that only member 4 has, in an entry of term 1. The
@@ -386,7 +392,7 @@ fn learner_resolves_a_stranded_configuration() {
         ..Membership::default()
     };
     let mut learner =
-        Member::found(membership, HardState { term: Term(2), vote: None }, log(&[1, 1, 2]), |_| {});
+        Member::recover(membership, HardState { term: Term(2), vote: None }, log(&[1, 1, 2]), |_| {});
     learner.ticks(151);
     assert_eq!(learner.role(), RoleName::PreCandidate);
     for peer in [2, 3] {
@@ -398,14 +404,14 @@ fn learner_resolves_a_stranded_configuration() {
     learner.hear(3, 3, granted());
     assert!(learner.node.is_leader());
     learner.sync();
-    learner.said();
+    learner.take_sent();
     for peer in [2, 3, 4] {
         learner.hear(peer, 3, accepted(4));
     }
     assert_eq!(learner.node.commit(), 4);
     learner.ticks(2);
     assert!(
-        learner.said().iter().any(|(_, _, message)| *message == Message::TimeoutNow),
+        learner.take_sent().iter().any(|(_, _, message)| *message == Message::TimeoutNow),
         "a voter is to lead"
     );
     assert_eq!(learner.role(), RoleName::Follower);
@@ -418,8 +424,8 @@ fn votes_and_acknowledgements_of_a_learner_are_not_counted() {
         learners: [(NodeId(4), raft::Intent::Stay)].into(),
         ..Membership::default()
     };
-    let mut member = Member::found(membership, HardState::default(), log(&[]), |_| {});
-    member.ticks_until_it_speaks();
+    let mut member = Member::recover(membership, HardState::default(), log(&[]), |_| {});
+    member.tick_until_it_sends();
     member.hear(4, 0, pre_vote_yes(0));
     assert_eq!(member.role(), RoleName::PreCandidate);
     member.hear(2, 0, pre_vote_yes(0));

@@ -24,7 +24,7 @@ fn proposals_of_one_turn_share_an_append_and_a_sync() {
     for _ in 0..5 {
         leader.node.propose(command(10)).expect("the leader takes it");
     }
-    leader.settle();
+    leader.collect_output();
     assert_eq!(leader.appends_to(2).iter().map(|append| append.entries.len()).collect::<Vec<_>>(), [5]);
     assert_eq!(leader.writing.len(), 1);
 }
@@ -36,7 +36,7 @@ fn an_append_is_bounded_and_a_single_larger_entry_goes_alone() {
     for bytes in [400, 400, 400, 5_000, 10] {
         leader.node.propose(command(bytes)).expect("the leader takes it");
     }
-    leader.settle();
+    leader.collect_output();
     assert_eq!(
         leader.appends_to(2).iter().map(|append| append.entries.len()).collect::<Vec<_>>(),
         [2, 1, 1, 1]
@@ -49,11 +49,11 @@ fn inflight_bytes_per_peer_are_bounded() {
     let term = leader.lead();
     let last =
         (0..10).map(|_| leader.node.propose(command(1_000)).expect("the leader takes it").index).last();
-    leader.settle();
-    leader.said();
+    leader.collect_output();
+    leader.take_sent();
     for _ in 0..10 {
         leader.node.propose(command(1_000)).expect("the leader takes it");
-        leader.settle();
+        leader.collect_output();
     }
     assert_eq!(leader.appends_to(2), [], "the first ten filled the window");
     leader.hear(2, term, held(last.unwrap(), 1));
@@ -71,7 +71,7 @@ fn uncommitted_bytes_are_bounded() {
     let taken = (0..100).take_while(|_| leader.node.propose(command(1_000)).is_ok()).count();
     assert_eq!(taken, 4);
     assert_eq!(leader.node.propose(command(1)), Err(Refusal::Overloaded));
-    leader.settle();
+    leader.collect_output();
     leader.sync();
     leader.hear(2, term, accepted(3));
     let more = (0..100).take_while(|_| leader.node.propose(command(1_000)).is_ok()).count();
@@ -106,7 +106,7 @@ fn with_a_laggard() -> (Member, u64) {
     leader.sync();
     leader.hear(2, term, accepted(21));
     assert_eq!(leader.apply_through, 21);
-    leader.said();
+    leader.take_sent();
     leader.hear(3, term, rejected(20, id(0, 0)));
     assert_eq!(leader.appends_to(3)[0].prev.index, 0);
     leader.hear(3, term, held(0, 0));
@@ -140,7 +140,7 @@ fn lagging_peer_is_served_from_disk() {
     assert_eq!(leader.need.len(), 1, "asked once");
     let entries: Vec<_> = (1..=8).map(|index| entry(1, index)).collect();
     leader.node.entries_read(EntriesRead { peer: need.peer, term: need.term, entries });
-    leader.settle();
+    leader.collect_output();
     let sent = leader.appends_to(3);
     assert_eq!((sent[0].prev.index, sent[0].entries.len()), (0, 8));
     assert_eq!(leader.need[1].first, 9, "and the next batch is requested");
@@ -151,22 +151,22 @@ fn what_was_read_for_an_earlier_leadership_is_dropped() {
     let (mut leader, term) = with_a_laggard();
     let need = leader.need[0];
     leader.ticks(31);
-    let again = leader.elect();
-    assert!(again > term);
-    leader.hear(3, again, rejected(21, id(0, 0)));
-    leader.hear(3, again, held(0, 0));
-    leader.said();
+    let new_term = leader.elect();
+    assert!(new_term > term);
+    leader.hear(3, new_term, rejected(21, id(0, 0)));
+    leader.hear(3, new_term, held(0, 0));
+    leader.take_sent();
     assert_eq!(
         (leader.need[1].first, leader.need[1].term.0),
-        (1, again),
+        (1, new_term),
         "the peer is where it was, and the entries are requested again"
     );
     let entries = vec![entry(1, 1)];
     leader.node.entries_read(EntriesRead { peer: need.peer, term: need.term, entries: entries.clone() });
-    leader.settle();
+    leader.collect_output();
     assert_eq!(leader.appends_to(3), [], "but in between another leader may have replaced what was read");
     leader.node.entries_read(EntriesRead { peer: need.peer, term: leader.need[1].term, entries });
-    leader.settle();
+    leader.collect_output();
     assert_eq!(leader.appends_to(3).len(), 1);
 }
 
@@ -175,9 +175,9 @@ fn entries_read_for_a_stale_index_are_dropped() {
     let (mut leader, term) = with_a_laggard();
     let need = leader.need[0];
     leader.hear(3, term, held(5, 5));
-    leader.said();
+    leader.take_sent();
     leader.node.entries_read(EntriesRead { peer: need.peer, term: need.term, entries: vec![entry(1, 1)] });
-    leader.settle();
+    leader.collect_output();
     assert_eq!(leader.appends_to(3), []);
     assert_eq!(leader.need[1].first, 6);
 }
@@ -187,7 +187,7 @@ fn over_a_new_stream_nothing_is_sent_twice() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     let lost = leader.propose("sent into a stream that broke");
-    leader.said();
+    leader.take_sent();
     leader.node.reconnected(NodeId(2));
     let written_meanwhile = leader.propose("written before the peer answered");
     let asked = leader.appends_to(2);

@@ -6,11 +6,11 @@ use crate::member::{Member, heartbeat, id};
 
 /// Sleeps as a driver does, and checks that nothing was due meanwhile. Returns the number of ticks that have passed.
 fn sleep(member: &mut Member) -> u64 {
-    member.said();
+    member.take_sent();
     let role = member.role();
     let idle_ticks = member.node.idle_ticks();
     member.ticks(idle_ticks);
-    assert_eq!((member.role(), member.said()), (role, vec![]));
+    assert_eq!((member.role(), member.take_sent()), (role, vec![]));
     member.ticks(1);
     idle_ticks + 1
 }

@@ -34,20 +34,20 @@ impl Member {
     }
 
     /// A member that finds entries of these terms on its disk, with settings that differ from the defaults.
-    pub fn with(voters: u64, terms: &[u64], change: impl FnOnce(&mut Config)) -> Member {
+    pub fn with(voters: u64, terms: &[u64], configure: impl FnOnce(&mut Config)) -> Member {
         let membership = Membership::of_voters((1..=voters).map(NodeId));
         let term = Term(terms.last().copied().unwrap_or(0));
-        Member::found(membership, HardState { term, vote: None }, log(terms), change)
+        Member::recover(membership, HardState { term, vote: None }, log(terms), configure)
     }
 
-    pub fn found(
+    pub fn recover(
         membership: Membership,
         hard: HardState,
         log: Vec<Entry>,
-        change: impl FnOnce(&mut Config),
+        configure: impl FnOnce(&mut Config),
     ) -> Member {
         let mut config = Config::with_defaults(NodeId(ME), 7, 1);
-        change(&mut config);
+        configure(&mut config);
         let terms = Terms::of(LogId::ZERO, log.iter().map(|entry| entry.id));
         let in_log = log.iter().filter_map(|entry| match &entry.payload {
             Payload::Membership(membership) => Some((entry.id.index, membership.clone())),
@@ -62,13 +62,13 @@ impl Member {
         let hard = HardState { term: mark.term, vote: None };
         let memberships = vec![(0, membership)];
         let terms = Terms::new(mark, mark.index);
-        let found = Recovered { hard, terms, tail: Vec::new(), applied: mark.index, memberships };
-        Member::start(Config::with_defaults(NodeId(ME), 7, 1), found)
+        let recovered = Recovered { hard, terms, tail: Vec::new(), applied: mark.index, memberships };
+        Member::start(Config::with_defaults(NodeId(ME), 7, 1), recovered)
     }
 
-    fn start(config: Config, found: Recovered) -> Member {
+    fn start(config: Config, recovered: Recovered) -> Member {
         Member {
-            node: Node::new(config, found),
+            node: Node::new(config, recovered),
             writing: VecDeque::new(),
             reads: Vec::new(),
             need: Vec::new(),
@@ -83,7 +83,7 @@ impl Member {
     }
 
     /// Collects the output of the last input.
-    pub fn settle(&mut self) {
+    pub fn collect_output(&mut self) {
         let out = self.node.output();
         self.writing.extend(out.persist);
         self.sent.extend(out.send);
@@ -99,18 +99,18 @@ impl Member {
 
     pub fn hear(&mut self, from: u64, term: u64, message: Message) {
         self.node.receive(Envelope { from: NodeId(from), to: NodeId(ME), term: Term(term), message });
-        self.settle();
+        self.collect_output();
     }
 
     pub fn ticks(&mut self, ticks: u64) {
         for _ in 0..ticks {
             self.node.tick();
-            self.settle();
+            self.collect_output();
         }
     }
 
     /// Lets time pass until the member sends something. Returns how many ticks that took.
-    pub fn ticks_until_it_speaks(&mut self) -> u64 {
+    pub fn tick_until_it_sends(&mut self) -> u64 {
         assert!(self.sent.is_empty(), "something is unheard: {:?}", self.sent);
         (1..100_000)
             .find(|_| {
@@ -132,25 +132,25 @@ impl Member {
     pub fn sync_only(&mut self, seq: Seq) {
         self.writing.retain(|(writing, _)| *writing != seq);
         self.node.persisted(seq);
-        self.settle();
+        self.collect_output();
     }
 
     pub fn propose(&mut self, command: &str) -> Index {
         let id = self.node.propose(command.as_bytes().into()).expect("the leader takes it");
-        self.settle();
+        self.collect_output();
         id.index
     }
 
     /// Begins a membership change. Returns the index of its entry.
     pub fn change(&mut self, change: Change) -> Index {
         let id = self.node.change(change).expect("the leader takes it");
-        self.settle();
+        self.collect_output();
         id.index
     }
 
     pub fn install(&mut self, mark: LogId) -> bool {
         let installed = self.node.install(Snapshot { mark, generation: 1, membership: None });
-        self.settle();
+        self.collect_output();
         installed
     }
 
@@ -159,7 +159,7 @@ impl Member {
         let index = self.node.commit();
         let mark = LogId::new(self.node.term_at(index).expect("committed"), index);
         self.node.compact(mark);
-        self.settle();
+        self.collect_output();
         mark
     }
 
@@ -174,18 +174,18 @@ impl Member {
 
     pub fn read(&mut self, token: u64) {
         self.node.read(token);
-        self.settle();
+        self.collect_output();
     }
 
     /// All messages sent since the last call: receiver, term, message.
-    pub fn said(&mut self) -> Vec<(u64, u64, Message)> {
+    pub fn take_sent(&mut self) -> Vec<(u64, u64, Message)> {
         self.sent.drain(..).map(|envelope| (envelope.to.0, envelope.term.0, envelope.message)).collect()
     }
 
     /// The appends sent to one peer since the messages were last taken.
     pub fn appends_to(&mut self, peer: u64) -> Vec<Append> {
-        let said = self.said().into_iter().filter(|(to, _, _)| *to == peer);
-        said.filter_map(
+        let sent = self.take_sent().into_iter().filter(|(to, _, _)| *to == peer);
+        sent.filter_map(
             |(_, _, message)| if let Message::Append(append) = message { Some(append) } else { None },
         )
         .collect()
@@ -201,15 +201,15 @@ impl Member {
             self.ticks(1);
             self.sync();
         }
-        let before = self.node.term().0;
-        self.hear(2, before, Message::PreVoteReply { granted: true, asked: Term(before) });
-        self.hear(3, before, Message::PreVoteReply { granted: true, asked: Term(before) });
+        let old_term = self.node.term().0;
+        self.hear(2, old_term, Message::PreVoteReply { granted: true, asked: Term(old_term) });
+        self.hear(3, old_term, Message::PreVoteReply { granted: true, asked: Term(old_term) });
         self.sync();
         let term = self.node.term().0;
         self.hear(2, term, Message::RequestVoteReply { granted: true });
         self.hear(3, term, Message::RequestVoteReply { granted: true });
         assert!(self.node.is_leader(), "the election was to be won");
-        self.said();
+        self.take_sent();
         term
     }
 
@@ -223,7 +223,7 @@ impl Member {
             self.hear(peer, term, accepted(last));
         }
         assert!(self.node.is_settled_leader());
-        self.said();
+        self.take_sent();
         term
     }
 
@@ -315,8 +315,8 @@ pub fn read_id(node: u64, boot: u64, counter: u64) -> ReadId {
 }
 
 /// The last acknowledgement among these messages: `(matched, durable)`.
-pub fn acknowledged(said: &[(u64, u64, Message)]) -> Option<(Index, Index)> {
-    said.iter().rev().find_map(|(_, _, message)| match message {
+pub fn acknowledged(sent: &[(u64, u64, Message)]) -> Option<(Index, Index)> {
+    sent.iter().rev().find_map(|(_, _, message)| match message {
         Message::Accepted { matched, durable, .. } => Some((*matched, *durable)),
         _ => None,
     })

@@ -30,7 +30,7 @@ fn with_learner(intent: Intent) -> (Member, u64) {
     leader.change(learner(4, intent));
     leader.sync();
     leader.all_hold(&[2, 3]);
-    leader.said();
+    leader.take_sent();
     (leader, term)
 }
 
@@ -40,7 +40,7 @@ fn in_joint_phase() -> (Member, u64, u64) {
     let (mut leader, term) = with_learner(Intent::Replace(NodeId(3)));
     leader.all_hold(&[4]);
     assert_eq!(*leader.node.membership(), joint(&[1, 2, 4], &[1, 2, 3]));
-    leader.said();
+    leader.take_sent();
     let at = leader.last();
     (leader, term, at)
 }
@@ -73,7 +73,7 @@ fn slow_learner_is_promoted_under_load() {
             leader.hear(2, term, accepted(last));
             leader.hear(3, term, accepted(last));
         }
-        leader.said();
+        leader.take_sent();
         if last > first + 100 {
             leader.hear(4, term, held(last, last - LAG_ENTRIES));
         }
@@ -88,17 +88,17 @@ fn slow_learner_is_promoted_under_load() {
 #[test]
 fn promotion_waits_while_quorum_would_need_the_newcomer() {
     let (mut leader, _) = with_learner(Intent::Promote);
-    let goes_on = |leader: &mut Member, with: &[u64]| {
+    let run_with_peers = |leader: &mut Member, peers: &[u64]| {
         for _ in 0..1_000 {
             leader.ticks(1);
-            leader.all_hold(with);
+            leader.all_hold(peers);
             leader.sync();
         }
     };
-    goes_on(&mut leader, &[2]);
-    goes_on(&mut leader, &[2, 4]);
+    run_with_peers(&mut leader, &[2]);
+    run_with_peers(&mut leader, &[2, 4]);
     assert_eq!(leader.node.membership().voters, voters(&[1, 2, 3]).voters);
-    goes_on(&mut leader, &[2, 3, 4]);
+    run_with_peers(&mut leader, &[2, 3, 4]);
     assert_eq!(*leader.node.membership(), voters(&[1, 2, 3, 4]), "all are up");
 }
 
@@ -133,10 +133,13 @@ fn a_leader_that_is_replaced_hands_over_first() {
     leader.hear(3, term, held(last, last - 1));
     assert!(!leader.node.membership().is_joint());
     assert!(matches!(leader.node.propose(b"x"[..].into()), Err(Refusal::NotLeader(Some(NodeId(2 | 3))))));
-    leader.said();
+    leader.take_sent();
     leader.all_hold(&[2, 3]);
     assert!(
-        leader.said().iter().any(|(to, _, message)| *message == Message::TimeoutNow && [2, 3].contains(to))
+        leader
+            .take_sent()
+            .iter()
+            .any(|(to, _, message)| *message == Message::TimeoutNow && [2, 3].contains(to))
     );
     assert!(leader.node.is_leader(), "it leads on until somebody else stands");
 }
@@ -213,9 +216,9 @@ fn read_completes_when_the_last_peer_leaves() {
 
 #[test]
 fn in_a_joint_phase_nobody_is_elected_by_one_half() {
-    let mut member = Member::found(joint(&[1, 2, 4], &[1, 3, 5]), HardState::default(), log(&[]), |_| {});
-    member.ticks_until_it_speaks();
-    let asked: Vec<u64> = member.said().iter().map(|(to, _, _)| *to).collect();
+    let mut member = Member::recover(joint(&[1, 2, 4], &[1, 3, 5]), HardState::default(), log(&[]), |_| {});
+    member.tick_until_it_sends();
+    let asked: Vec<u64> = member.take_sent().iter().map(|(to, _, _)| *to).collect();
     assert_eq!(asked, [2, 3, 4, 5], "all of both halves are asked");
     for peer in [2, 4] {
         member.hear(peer, 0, Message::PreVoteReply { granted: true, asked: Term(0) });
@@ -241,7 +244,7 @@ fn joint_phase_ends_once_new_voters_have_the_blobs() {
     }
     assert_eq!(leader.node.commit(), at);
     leader.node.set_complete_through(at);
-    leader.settle();
+    leader.collect_output();
     leader.hear(3, term, complete_to(at, at));
     assert!(leader.node.membership().is_joint(), "the one who leaves is not asked");
     leader.hear(4, term, complete_to(at, at));
@@ -297,7 +300,7 @@ fn what_makes_no_sense_is_refused_and_leaves_no_entry() {
 #[test]
 fn uncommitted_configuration_is_active_until_truncated() {
     let membership = Membership { learners: [(NodeId(1), Intent::Promote)].into(), ..voters(&[2, 3]) };
-    let mut member = Member::found(membership.clone(), HardState::default(), log(&[]), |_| {});
+    let mut member = Member::recover(membership.clone(), HardState::default(), log(&[]), |_| {});
     member.hear(2, 1, append_membership(id(0, 0), 1, &joint(&[1, 2, 3], &[2, 3]), 0));
     assert_eq!(*member.node.membership(), joint(&[1, 2, 3], &[2, 3]));
     member.hear(2, 1, append_membership(id(1, 1), 1, &voters(&[1, 2, 3]), 1));
@@ -305,8 +308,8 @@ fn uncommitted_configuration_is_active_until_truncated() {
     member.hear(3, 2, append(id(1, 1), &[2], 1));
     assert_eq!(*member.node.membership(), joint(&[1, 2, 3], &[2, 3]), "the one before is back");
     member.sync();
-    member.said();
-    member.ticks_until_it_speaks();
+    member.take_sent();
+    member.tick_until_it_sends();
     assert_eq!(member.role(), RoleName::PreCandidate, "and makes it a voter, which may stand");
 }
 
@@ -324,9 +327,9 @@ fn start_uses_the_newest_configuration_in_the_log() {
     let in_log =
         raft::Entry { payload: raft::Payload::Membership(joint(&[1, 2, 3], &[2, 3])), ..entry(1, 2) };
     let hard = HardState { term: Term(1), vote: None };
-    let mut member = Member::found(voters(&[2, 3]), hard, vec![entry(1, 1), in_log, entry(1, 3)], |_| {});
+    let mut member = Member::recover(voters(&[2, 3]), hard, vec![entry(1, 1), in_log, entry(1, 3)], |_| {});
     assert_eq!((member.node.membership(), member.node.is_changing()), (&joint(&[1, 2, 3], &[2, 3]), true));
-    member.ticks_until_it_speaks();
+    member.tick_until_it_sends();
     assert_eq!(member.role(), RoleName::PreCandidate);
 }
 
@@ -335,7 +338,7 @@ fn a_new_leader_brings_a_joint_phase_to_its_end() {
     let in_log =
         raft::Entry { payload: raft::Payload::Membership(joint(&[1, 2, 3], &[2, 3])), ..entry(1, 1) };
     let mut leader =
-        Member::found(voters(&[2, 3]), HardState { term: Term(1), vote: None }, vec![in_log], |_| {});
+        Member::recover(voters(&[2, 3]), HardState { term: Term(1), vote: None }, vec![in_log], |_| {});
     leader.elect();
     leader.sync();
     assert!(leader.node.membership().is_joint());
@@ -359,11 +362,15 @@ fn removed_leader_commits_its_removal_then_transfers() {
     assert!(leader.node.is_leader());
     leader.hear(3, term, accepted(last));
     assert_eq!(leader.node.commit(), last);
-    leader.said();
+    leader.take_sent();
     leader.ticks(1);
-    assert!(leader.said().iter().any(|(_, _, message)| *message == Message::TimeoutNow));
+    assert!(leader.take_sent().iter().any(|(_, _, message)| *message == Message::TimeoutNow));
     leader.ticks(10_000);
-    assert_eq!((leader.role(), leader.said()), (RoleName::Follower, vec![]), "and it never stands again");
+    assert_eq!(
+        (leader.role(), leader.take_sent()),
+        (RoleName::Follower, vec![]),
+        "and it never stands again"
+    );
 }
 
 /// There are two voters, and 1 is to leave. Voter 2 holds the joint entry, and only 1 holds the final one.
@@ -371,12 +378,12 @@ fn removed_leader_commits_its_removal_then_transfers() {
 /// that counts.
 #[test]
 fn leaving_voter_campaigns_until_removal_commits() {
-    let configured =
+    let config_entry =
         |index, membership| raft::Entry { payload: raft::Payload::Membership(membership), ..entry(1, index) };
-    let log = vec![configured(1, joint(&[2], &[1, 2])), configured(2, voters(&[2]))];
-    let mut member = Member::found(voters(&[1, 2]), HardState { term: Term(1), vote: None }, log, |_| {});
-    member.ticks_until_it_speaks();
-    assert_eq!(member.said(), [(2, 1, Message::PreVote { last: id(1, 2) })]);
+    let log = vec![config_entry(1, joint(&[2], &[1, 2])), config_entry(2, voters(&[2]))];
+    let mut member = Member::recover(voters(&[1, 2]), HardState { term: Term(1), vote: None }, log, |_| {});
+    member.tick_until_it_sends();
+    assert_eq!(member.take_sent(), [(2, 1, Message::PreVote { last: id(1, 2) })]);
     member.sync();
     assert_eq!(member.role(), RoleName::PreCandidate, "its own vote is none");
     member.hear(2, 1, Message::PreVoteReply { granted: true, asked: Term(1) });
@@ -404,7 +411,7 @@ fn after_a_removal() -> (Member, u64, u64) {
     leader.sync();
     leader.all_hold(&[2]);
     assert_eq!((leader.node.membership(), leader.node.commit()), (&voters(&[1, 2]), leader.last()));
-    leader.said();
+    leader.take_sent();
     let last = leader.last();
     (leader, term, last)
 }
@@ -418,7 +425,7 @@ fn removed_member_is_notified() {
         "it is still asked where it is"
     );
     leader.hear(3, term, held(last, last));
-    leader.said();
+    leader.take_sent();
     leader.all_hold(&[2]);
     leader.ticks(5);
     let sent = leader.appends_to(3).into_iter().map(|append| append.commit).max();
@@ -458,7 +465,7 @@ fn a_leader_unknown_to_the_own_configuration_is_followed() {
     let mut member = Member::of(3);
     member.hear(9, 4, Message::RequestVote { last: id(3, 7) });
     member.sync();
-    assert_eq!(member.said(), [(9, 4, granted())]);
+    assert_eq!(member.take_sent(), [(9, 4, granted())]);
     member.hear(9, 4, heartbeat(id(0, 0), 0));
     assert_eq!(member.node.leader(), Some(NodeId(9)));
 }

@@ -45,7 +45,7 @@ fn a_read_joins_no_round_that_was_already_asked() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(1);
-    leader.said();
+    leader.take_sent();
     leader.read(2);
     leader.read(3);
     assert_eq!(rounds(&leader.appends_to(2)), [], "while one round is open the next collects");
@@ -64,7 +64,7 @@ fn heartbeats_retry_a_lost_round() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(1);
-    leader.said();
+    leader.take_sent();
     leader.ticks(5);
     assert_eq!(rounds(&leader.appends_to(3)), [1]);
     leader.hear(3, term, answered(1, 1, 1));
@@ -88,11 +88,11 @@ fn a_leader_that_falls_refuses_its_reads() {
     leader.read(1);
     leader.read(2);
     leader.hear(2, term, Message::ReadIndex { id: read_id(2, 5, 5) });
-    leader.said();
+    leader.take_sent();
     leader.ticks(31);
     let refused: Vec<_> = leader.reads.iter().map(|read| (read.token, read.result)).collect();
     assert_eq!(refused, [(1, Err(Refusal::NotLeader(None))), (2, Err(Refusal::NotLeader(None)))]);
-    assert!(leader.said().contains(&(
+    assert!(leader.take_sent().contains(&(
         2,
         term,
         Message::ReadIndexReply { id: read_id(2, 5, 5), index: None }
@@ -107,7 +107,7 @@ fn a_followers_question_is_answered_like_an_own_read() {
     leader.hear(3, term, Message::ReadIndex { id });
     assert_eq!(rounds(&leader.appends_to(2)), [1]);
     leader.hear(2, term, answered(1, 1, 1));
-    assert_eq!(leader.said(), [(3, term, Message::ReadIndexReply { id, index: Some(1) })]);
+    assert_eq!(leader.take_sent(), [(3, term, Message::ReadIndexReply { id, index: Some(1) })]);
 }
 
 #[test]
@@ -119,19 +119,19 @@ fn read_index_requests_are_limited_per_member() {
     for counter in 0..raft::PENDING_READS_MAX as u64 {
         leader.hear(3, term, Message::ReadIndex { id: read_id(3, 77, counter) });
     }
-    leader.said();
+    leader.take_sent();
     let beyond = read_id(3, 77, u64::MAX);
     leader.hear(3, term, Message::ReadIndex { id: beyond });
-    assert_eq!(leader.said(), [(3, term, Message::ReadIndexReply { id: beyond, index: None })]);
+    assert_eq!(leader.take_sent(), [(3, term, Message::ReadIndexReply { id: beyond, index: None })]);
     let other = read_id(2, 5, 5);
     leader.hear(2, term, Message::ReadIndex { id: other });
-    assert_eq!(leader.said(), []);
+    assert_eq!(leader.take_sent(), []);
     leader.hear(2, term, answered(1, 1, 1));
-    let asked = leader.appends_to(2).last().expect("the next round").round;
+    let round = leader.appends_to(2).last().expect("the next round").round;
     leader.hear(3, term, Message::ReadIndex { id: beyond });
-    leader.hear(2, term, answered(1, 1, asked));
+    leader.hear(2, term, answered(1, 1, round));
     let answers = leader
-        .said()
+        .take_sent()
         .into_iter()
         .filter(|(.., message)| matches!(message, Message::ReadIndexReply { index: Some(1), .. }))
         .count();
@@ -147,21 +147,21 @@ fn read_requests_of_all_members_together_are_bounded() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(1);
-    for asking in 0..(raft::PENDING_READS_TOTAL_MAX / raft::PENDING_READS_MAX) as u64 {
+    for sender in 0..(raft::PENDING_READS_TOTAL_MAX / raft::PENDING_READS_MAX) as u64 {
         for counter in 0..raft::PENDING_READS_MAX as u64 {
             leader.node.receive(raft::Envelope {
-                from: NodeId(10 + asking),
+                from: NodeId(10 + sender),
                 to: NodeId(1),
                 term: raft::Term(term),
-                message: Message::ReadIndex { id: read_id(10 + asking, 1, counter) },
+                message: Message::ReadIndex { id: read_id(10 + sender, 1, counter) },
             });
         }
     }
-    leader.settle();
-    leader.said();
+    leader.collect_output();
+    leader.take_sent();
     let id = read_id(99, 1, 1);
     leader.hear(99, term, Message::ReadIndex { id });
-    assert_eq!(leader.said(), [(99, term, Message::ReadIndexReply { id, index: None })]);
+    assert_eq!(leader.take_sent(), [(99, term, Message::ReadIndexReply { id, index: None })]);
 }
 
 #[test]
@@ -170,25 +170,25 @@ fn a_question_of_an_earlier_term_or_to_a_follower_is_refused() {
     let term = leader.lead();
     let id = read_id(3, 77, 4);
     leader.hear(3, term - 1, Message::ReadIndex { id });
-    assert_eq!(leader.said(), [(3, term, Message::ReadIndexReply { id, index: None })]);
+    assert_eq!(leader.take_sent(), [(3, term, Message::ReadIndexReply { id, index: None })]);
     let mut follower = Member::with(3, &[1], |_| {});
     follower.hear(3, 1, Message::ReadIndex { id });
-    assert_eq!(follower.said(), [(3, 1, Message::ReadIndexReply { id, index: None })]);
+    assert_eq!(follower.take_sent(), [(3, 1, Message::ReadIndexReply { id, index: None })]);
 }
 
 /// A follower of member 2 in term 1 whose log has two entries, with no messages left to take.
 fn follower() -> Member {
     let mut member = Member::with(3, &[1, 1], |_| {});
     member.hear(2, 1, heartbeat(id(1, 2), 1));
-    member.said();
+    member.take_sent();
     member
 }
 
 /// The read request that the follower has just sent.
-fn question(member: &mut Member) -> raft::ReadId {
-    let said = member.said();
-    let [(2, 1, Message::ReadIndex { id })] = said[..] else {
-        panic!("one question to the leader: {said:?}")
+fn take_read_request(member: &mut Member) -> raft::ReadId {
+    let sent = member.take_sent();
+    let [(2, 1, Message::ReadIndex { id })] = sent[..] else {
+        panic!("one question to the leader: {sent:?}")
     };
     id
 }
@@ -198,11 +198,11 @@ fn a_follower_asks_the_leader_once_for_all_reads_of_one_turn() {
     let mut member = follower();
     member.node.read(1);
     member.node.read(2);
-    member.settle();
-    let id = question(&mut member);
+    member.collect_output();
+    let id = take_read_request(&mut member);
     assert_eq!((id.node, id.boot), (NodeId(1), 1));
     member.read(3);
-    let later = question(&mut member);
+    let later = take_read_request(&mut member);
     assert_ne!(id, later);
     member.hear(2, 1, Message::ReadIndexReply { id, index: Some(2) });
     assert_eq!(
@@ -217,7 +217,7 @@ fn a_follower_asks_the_leader_once_for_all_reads_of_one_turn() {
 fn stale_and_foreign_answers_are_dropped() {
     let mut member = follower();
     member.read(1);
-    let id = question(&mut member);
+    let id = take_read_request(&mut member);
     member.hear(3, 1, Message::ReadIndexReply { id, index: Some(2) });
     member.hear(2, 0, Message::ReadIndexReply { id, index: Some(2) });
     member.hear(2, 1, Message::ReadIndexReply { id: raft::ReadId { boot: 9, ..id }, index: Some(2) });
@@ -245,7 +245,7 @@ fn a_lost_question_ends_in_a_refusal() {
 fn a_refused_question_names_no_index() {
     let mut member = follower();
     member.read(1);
-    let id = question(&mut member);
+    let id = take_read_request(&mut member);
     member.hear(2, 1, Message::ReadIndexReply { id, index: None });
     assert!(member.reads[0].result.is_err());
 }
@@ -258,7 +258,9 @@ fn read_index_below_the_commit_index_is_rejected() {
     member.hear(2, 2, heartbeat(id(1, 4), 4));
     member.sync();
     member.read(1);
-    let [.., (2, 2, Message::ReadIndex { id: asked })] = member.said()[..] else { panic!("no question") };
+    let [.., (2, 2, Message::ReadIndex { id: asked })] = member.take_sent()[..] else {
+        panic!("no question")
+    };
     member.hear(2, 2, Message::ReadIndexReply { id: asked, index: Some(5) });
     assert_eq!(member.contradicted, Some(id(1, 9)), "its driver stops it");
     assert!(member.reads[0].result.is_err(), "{:?}", member.reads);
@@ -279,7 +281,7 @@ fn follower_answers_a_round_before_its_sync() {
     append.round = 4;
     member.hear(2, 1, Message::Append(append));
     assert!(matches!(
-        member.said()[..],
+        member.take_sent()[..],
         [(2, 1, Message::Accepted { matched: 3, durable: 2, round: 4, .. })]
     ));
 }

@@ -5,11 +5,11 @@ use raft::{Change, DiskSpace, Intent, Message, NodeId, Report, RoleName, StateHa
 use crate::member::{Member, accepted, heartbeat, id, report};
 
 /// The answer of boot `boot`: everything up to `index` is durable, and the log on its disk ends at `end`.
-fn of_boot(boot: u64, index: u64, end: u64) -> Message {
-    in_round(0, boot, index, end)
+fn accepted_by_boot(boot: u64, index: u64, end: u64) -> Message {
+    accepted_in_round(0, boot, index, end)
 }
 
-fn in_round(round: u64, boot: u64, index: u64, end: u64) -> Message {
+fn accepted_in_round(round: u64, boot: u64, index: u64, end: u64) -> Message {
     Message::Accepted {
         matched: index,
         durable: index,
@@ -19,16 +19,16 @@ fn in_round(round: u64, boot: u64, index: u64, end: u64) -> Message {
 }
 
 /// A new boot gives the same answer twice: first unasked, and then in answer to the leader's probe.
-fn comes_back(leader: &mut Member, term: u64, boot: u64, index: u64, end: u64) {
-    leader.said();
-    leader.hear(2, term, of_boot(boot, index, end));
-    let asked = leader.appends_to(2).last().expect("it is asked at once").round;
-    leader.hear(2, term, in_round(asked, boot, index, end));
+fn restart_peer(leader: &mut Member, term: u64, boot: u64, index: u64, end: u64) {
+    leader.take_sent();
+    leader.hear(2, term, accepted_by_boot(boot, index, end));
+    let probe_round = leader.appends_to(2).last().expect("it is asked at once").round;
+    leader.hear(2, term, accepted_in_round(probe_round, boot, index, end));
 }
 
 fn forgot_notices(leader: &mut Member) -> Vec<(u64, u64)> {
-    let said = leader.said().into_iter();
-    said.filter_map(
+    let sent = leader.take_sent().into_iter();
+    sent.filter_map(
         |(to, _, message)| if let Message::Forgot { durable } = message { Some((to, durable)) } else { None },
     )
     .collect()
@@ -44,7 +44,7 @@ fn with_a_forgetful_peer() -> (Member, u64) {
     leader.sync();
     leader.hear(2, term, accepted(3));
     assert_eq!(leader.node.commit(), 3);
-    comes_back(&mut leader, term, 2, 1, 1);
+    restart_peer(&mut leader, term, 2, 1, 1);
     (leader, term)
 }
 
@@ -54,7 +54,7 @@ fn peer_that_lost_acked_entries_is_notified_and_not_counted() {
     assert_eq!(forgot_notices(&mut leader), [(2, 3)]);
     let index = leader.propose("z");
     leader.sync();
-    leader.hear(2, term, of_boot(2, index, index));
+    leader.hear(2, term, accepted_by_boot(2, index, index));
     assert_eq!(leader.node.commit(), 3, "also not with what it takes in now");
     assert_eq!(forgot_notices(&mut leader), [(2, 3)], "and it is notified again");
     leader.hear(3, term, accepted(index));
@@ -85,11 +85,11 @@ fn peer_that_lost_entries_counts_in_no_quorum() {
 #[test]
 fn a_peer_that_forgot_is_no_successor() {
     let (mut leader, _) = with_a_forgetful_peer();
-    leader.said();
+    leader.take_sent();
     assert_eq!(leader.node.transfer(None), Ok(NodeId(3)));
     leader.node.transfer(Some(NodeId(2))).unwrap();
     leader.ticks(10);
-    assert!(leader.said().iter().all(|(_, _, message)| *message != Message::TimeoutNow));
+    assert!(leader.take_sent().iter().all(|(_, _, message)| *message != Message::TimeoutNow));
 }
 
 #[test]
@@ -112,18 +112,18 @@ fn a_peer_that_forgot_does_not_help_to_leave_a_joint_phase() {
         leader.hear(peer, term, lacking(at));
     }
     leader.node.set_complete_through(at);
-    leader.settle();
+    leader.collect_output();
     assert!(leader.node.membership().is_joint());
-    let word = |round| Message::Accepted {
+    let answer_after_loss = |round| Message::Accepted {
         matched: 1,
         durable: 1,
         round,
         report: Report { boot: 2, complete_through: at, ..report(DiskSpace::Enough, 1) },
     };
-    leader.said();
-    leader.hear(4, term, word(0));
-    let asked = leader.appends_to(4).last().expect("it is asked at once").round;
-    leader.hear(4, term, word(asked));
+    leader.take_sent();
+    leader.hear(4, term, answer_after_loss(0));
+    let probe_round = leader.appends_to(4).last().expect("it is asked at once").round;
+    leader.hear(4, term, answer_after_loss(probe_round));
     assert!(leader.node.membership().is_joint(), "whatever it says that it has");
     leader.hear(2, term, accepted(at));
     assert!(!leader.node.membership().is_joint());
@@ -137,10 +137,10 @@ fn a_peer_that_comes_back_with_all_it_acknowledged_is_fine() {
     leader.sync();
     leader.hear(2, term, accepted(2));
     leader.propose("y");
-    comes_back(&mut leader, term, 2, 0, 2);
+    restart_peer(&mut leader, term, 2, 0, 2);
     assert!(forgot_notices(&mut leader).is_empty());
     leader.sync();
-    leader.hear(2, term, of_boot(2, 3, 3));
+    leader.hear(2, term, accepted_by_boot(2, 3, 3));
     assert_eq!(leader.node.commit(), 3);
 }
 
@@ -150,10 +150,10 @@ fn a_late_word_of_an_earlier_boot_counts_for_nothing() {
     let term = leader.lead();
     leader.propose("x");
     leader.sync();
-    comes_back(&mut leader, term, 2, 1, 1);
-    leader.hear(2, term, of_boot(1, 2, 2));
+    restart_peer(&mut leader, term, 2, 1, 1);
+    leader.hear(2, term, accepted_by_boot(1, 2, 2));
     assert_eq!(leader.node.commit(), 1, "the present boot may have lost it again: nothing was promised yet");
-    leader.hear(2, term, of_boot(2, 2, 2));
+    leader.hear(2, term, accepted_by_boot(2, 2, 2));
     assert_eq!(leader.node.commit(), 2);
 }
 
@@ -163,16 +163,16 @@ fn late_report_of_an_earlier_boot_is_harmless() {
     let term = leader.lead();
     leader.propose("x");
     leader.sync();
-    comes_back(&mut leader, term, 5, 2, 2);
+    restart_peer(&mut leader, term, 5, 2, 2);
     assert_eq!(leader.node.commit(), 2);
-    leader.said();
+    leader.take_sent();
     // This answer was sent before the restart, in the same term, and arrives only now. The log was shorter
     // then.
-    leader.hear(2, term, of_boot(4, 0, 0));
+    leader.hear(2, term, accepted_by_boot(4, 0, 0));
     assert!(leader.appends_to(2).last().is_some_and(|append| append.round > 0), "whoever is there is asked");
     leader.propose("y");
     leader.sync();
-    leader.hear(2, term, of_boot(5, 3, 3));
+    leader.hear(2, term, accepted_by_boot(5, 3, 3));
     assert_eq!(leader.node.commit(), 3);
     assert!(forgot_notices(&mut leader).is_empty());
 }
@@ -185,17 +185,17 @@ fn probes_of_new_boots_are_rate_limited() {
     let open = leader.appends_to(2).last().expect("the read's round").round;
     let mut boot = 10;
     for _ in 0..3 {
-        let mut asked = 0;
+        let mut probes = 0;
         for _ in 0..1_000 {
             boot += 1;
-            leader.hear(2, term, in_round(u64::MAX, boot, 1, 1));
-            let said = leader.said();
-            assert!(said.iter().all(|(to, ..)| *to == 2), "nobody else hears of it: {said:?}");
-            asked += said.len();
+            leader.hear(2, term, accepted_in_round(u64::MAX, boot, 1, 1));
+            let sent = leader.take_sent();
+            assert!(sent.iter().all(|(to, ..)| *to == 2), "nobody else hears of it: {sent:?}");
+            probes += sent.len();
         }
-        assert_eq!(asked, raft::BOOT_PROBES_MAX as usize);
+        assert_eq!(probes, raft::BOOT_PROBES_MAX as usize);
         leader.ticks(5);
-        leader.said();
+        leader.take_sent();
     }
     leader.hear(
         3,
@@ -214,16 +214,16 @@ fn rate_limited_boot_is_probed_later() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     for made_up in 10..20 {
-        leader.hear(2, term, of_boot(made_up, 1, 1));
+        leader.hear(2, term, accepted_by_boot(made_up, 1, 1));
     }
-    leader.said();
-    leader.hear(2, term, of_boot(5, 1, 1));
+    leader.take_sent();
+    leader.hear(2, term, accepted_by_boot(5, 1, 1));
     assert!(leader.appends_to(2).is_empty());
     leader.ticks(5);
-    comes_back(&mut leader, term, 5, 1, 1);
+    restart_peer(&mut leader, term, 5, 1, 1);
     leader.propose("x");
     leader.sync();
-    leader.hear(2, term, of_boot(5, 2, 2));
+    leader.hear(2, term, accepted_by_boot(5, 2, 2));
     assert_eq!(leader.node.commit(), 2);
 }
 
@@ -257,9 +257,9 @@ fn every_answer_carries_what_the_member_knows_of_itself() {
     for prev in [id(1, 2), id(9, 9)] {
         member.hear(2, 9, heartbeat(prev, 0));
         member.sync();
-        let said = member.said();
-        let [(2, 9, Message::Accepted { report, .. } | Message::Rejected { report, .. })] = &said[..] else {
-            panic!("{said:?}")
+        let sent = member.take_sent();
+        let [(2, 9, Message::Accepted { report, .. } | Message::Rejected { report, .. })] = &sent[..] else {
+            panic!("{sent:?}")
         };
         assert_eq!(*report, own);
     }

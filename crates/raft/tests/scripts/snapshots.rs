@@ -20,7 +20,7 @@ fn with_a_laggard() -> (Member, u64, LogId) {
     leader.hear(2, term, accepted(5));
     let mark = leader.cut();
     leader.hear(3, term, rejected(5, id(term, 1)));
-    leader.said();
+    leader.take_sent();
     (leader, term, mark)
 }
 
@@ -33,12 +33,12 @@ fn snapshot_is_offered_with_each_heartbeat() {
     let (mut leader, term, mark) = with_a_laggard();
     assert!(leader.need_snapshot, "there is none yet");
     leader.node.snapshot_ready(mark);
-    leader.settle();
+    leader.collect_output();
     assert!(!leader.need_snapshot);
     leader.ticks(5);
-    let asked = leader.appends_to(3);
+    let heartbeats = leader.appends_to(3);
     assert_eq!(
-        asked.iter().map(|append| (append.prev, append.offer)).collect::<Vec<_>>(),
+        heartbeats.iter().map(|append| (append.prev, append.offer)).collect::<Vec<_>>(),
         [(mark, Some(mark))]
     );
     leader.hear(3, term, rejected(mark.index, id(term, 1)));
@@ -103,13 +103,13 @@ fn entries_read_for_a_peer_before_the_cut_are_dropped() {
     leader.hear(3, term, held(0, 0));
     let need = leader.need[0];
     leader.cut();
-    leader.said();
+    leader.take_sent();
     leader.node.entries_read(EntriesRead {
         peer: need.peer,
         term: need.term,
         entries: (1..=8).map(|index| entry(1, index)).collect(),
     });
-    leader.settle();
+    leader.collect_output();
     assert_eq!(leader.appends_to(3), []);
     assert!(leader.need_snapshot);
 }
@@ -120,7 +120,7 @@ fn reconnected_peer_still_gets_its_snapshot() {
     leader.node.snapshot_ready(mark);
     leader.node.reconnected(NodeId(3));
     leader.hear(3, term, rejected(mark.index, id(term, 1)));
-    leader.said();
+    leader.take_sent();
     leader.ticks(5);
     assert_eq!(leader.appends_to(3)[0].offer, Some(mark));
 }
@@ -142,18 +142,18 @@ fn installed_snapshot_counts_only_once_durable() {
     let mut member = Member::with(3, &[1, 1], |_| {});
     member.hear(2, 2, heartbeat(id(2, 12), 12));
     member.sync();
-    member.said();
+    member.take_sent();
     assert!(member.install(id(2, 12)));
     assert_eq!(member.writing[0].1.install, Some(Install { mark: id(2, 12), generation: 1 }));
     member.hear(2, 2, heartbeat(id(2, 12), 12));
-    assert_eq!(acknowledged(&member.said()), Some((12, 0)), "the position counts as matched, no more");
+    assert_eq!(acknowledged(&member.take_sent()), Some((12, 0)), "the position counts as matched, no more");
     assert_eq!(member.apply_through, 0);
     member.sync();
-    assert_eq!(acknowledged(&member.said()), Some((12, 12)));
+    assert_eq!(acknowledged(&member.take_sent()), Some((12, 12)));
     assert_eq!((member.apply_through, member.node.commit(), member.node.mark()), (12, 12, id(2, 12)));
     member.hear(2, 2, append(id(2, 12), &[2], 13));
     member.sync();
-    assert_eq!((acknowledged(&member.said()), member.apply_through), (Some((13, 13)), 13));
+    assert_eq!((acknowledged(&member.take_sent()), member.apply_through), (Some((13, 13)), 13));
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn entries_after_a_matching_mark_are_kept() {
     assert_eq!((member.node.status().last, member.node.commit()), (id(2, 5), 3));
     member.hear(2, 3, heartbeat(id(2, 5), 3));
     member.sync();
-    assert_eq!(acknowledged(&member.said()), Some((5, 5)));
+    assert_eq!(acknowledged(&member.take_sent()), Some((5, 5)));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn entries_after_a_conflicting_mark_are_dropped() {
     assert_eq!((member.node.status().last, member.node.status().durable), (id(3, 3), 3));
     member.hear(2, 3, append(id(3, 3), &[3], 3));
     member.sync();
-    assert_eq!(acknowledged(&member.said()), Some((4, 4)));
+    assert_eq!(acknowledged(&member.take_sent()), Some((4, 4)));
 }
 
 #[test]
@@ -200,9 +200,9 @@ fn snapshot_over_unsynced_log_waits_for_its_own_sync() {
     let batches: Vec<_> = member.writing.iter().map(|(seq, _)| *seq).collect();
     member.sync_only(batches[0]);
     assert_eq!(member.node.status().durable, 2, "what is committed went to the disk before");
-    assert_eq!(acknowledged(&member.said()), Some((9, 2)));
+    assert_eq!(acknowledged(&member.take_sent()), Some((9, 2)));
     member.sync_only(batches[1]);
-    assert_eq!(acknowledged(&member.said()), Some((9, 9)));
+    assert_eq!(acknowledged(&member.take_sent()), Some((9, 9)));
 }
 
 /// One batch truncates 2@1 and everything after it, writes 2 and 3 again as they were, and installs the
@@ -222,12 +222,12 @@ fn truncation_survives_a_snapshot_in_the_same_batch() {
 #[test]
 fn a_snapshot_says_nothing_of_terms_and_votes() {
     let hard = HardState { term: Term(4), vote: Some(NodeId(2)) };
-    let mut member = Member::found(voters(&[1, 2, 3]), hard, Vec::new(), |_| {});
+    let mut member = Member::recover(voters(&[1, 2, 3]), hard, Vec::new(), |_| {});
     assert!(member.install(id(3, 7)));
     assert_eq!((member.writing[0].1.hard, member.node.hard_state()), (None, hard));
     member.hear(3, 4, Message::RequestVote { last: id(4, 99) });
     member.hear(2, 4, Message::RequestVote { last: id(3, 7) });
-    assert_eq!(member.said(), [(3, 4, Message::RequestVoteReply { granted: false }), (2, 4, granted())]);
+    assert_eq!(member.take_sent(), [(3, 4, Message::RequestVoteReply { granted: false }), (2, 4, granted())]);
 }
 
 #[test]
@@ -235,23 +235,23 @@ fn later_entries_override_the_snapshots_configuration() {
     let newer = raft::Entry { payload: raft::Payload::Membership(voters(&[1, 2, 4])), ..entry(1, 4) };
     let hard = HardState { term: Term(1), vote: None };
     let with_log = || {
-        Member::found(
+        Member::recover(
             voters(&[1, 2, 3]),
             hard,
             [crate::member::log(&[1, 1, 1]), vec![newer.clone()]].concat(),
             |_| {},
         )
     };
-    let bring = |member: &mut Member, mark: LogId| {
+    let install = |member: &mut Member, mark: LogId| {
         let membership = Some((2, voters(&[1, 2, 3, 5])));
         assert!(member.node.install(Snapshot { mark, generation: 1, membership }));
-        member.settle();
+        member.collect_output();
     };
     let mut member = with_log();
-    bring(&mut member, id(1, 3));
+    install(&mut member, id(1, 3));
     assert_eq!((member.node.membership(), member.node.committed_membership().0), (&voters(&[1, 2, 4]), 2));
     let mut member = with_log();
-    bring(&mut member, id(1, 9));
+    install(&mut member, id(1, 9));
     assert_eq!(*member.node.membership(), voters(&[1, 2, 3, 5]));
 }
 
@@ -263,7 +263,7 @@ fn a_member_that_installs_a_snapshot_has_forgotten_nothing() {
     assert!(member.install(id(1, 10)));
     let mut end = || {
         member.hear(2, 1, heartbeat(id(1, 10), 10));
-        let sent = member.said().into_iter().find_map(|(_, _, message)| match message {
+        let sent = member.take_sent().into_iter().find_map(|(_, _, message)| match message {
             Message::Accepted { report, .. } => Some(report.end),
             _ => None,
         });
@@ -279,16 +279,16 @@ fn fully_cut_log_hints_at_the_mark_and_continues() {
     let mut member = Member::cut_at(id(3, 50), voters(&[1, 2, 3]));
     member.hear(2, 4, heartbeat(id(4, 80), 50));
     member.sync();
-    let hint = member.said().into_iter().find_map(|(_, _, message)| match message {
+    let hint = member.take_sent().into_iter().find_map(|(_, _, message)| match message {
         Message::Rejected { hint, .. } => Some(hint),
         _ => None,
     });
     assert_eq!(hint, Some(id(3, 50)));
     member.hear(2, 4, append(id(2, 40), &[2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 4], 51));
     member.sync();
-    assert_eq!((member.node.status().last, acknowledged(&member.said())), (id(4, 51), Some((51, 51))));
+    assert_eq!((member.node.status().last, acknowledged(&member.take_sent())), (id(4, 51), Some((51, 51))));
     member.hear(2, 4, append(id(1, 20), &[2, 2], 51));
-    assert_eq!(acknowledged(&member.said()), Some((51, 51)), "all before the mark is the leader's, too");
+    assert_eq!(acknowledged(&member.take_sent()), Some((51, 51)), "all before the mark is the leader's, too");
 }
 
 #[test]
@@ -297,7 +297,7 @@ fn a_cut_is_one_batch_and_moves_forward_only() {
     member.hear(2, 1, heartbeat(id(1, 4), 3));
     for mark in [2, 2, 1, 3] {
         member.node.compact(id(1, mark));
-        member.settle();
+        member.collect_output();
     }
     let cuts: Vec<_> = member.writing.iter().map(|(_, batch)| batch.cut).collect();
     assert_eq!(cuts, [Some(id(1, 2)), Some(id(1, 3))]);
@@ -314,8 +314,8 @@ fn cut_past_the_commit_index_panics() {
 #[test]
 fn a_candidate_may_install_and_still_win() {
     let mut member = Member::of(3);
-    member.ticks_until_it_speaks();
-    member.said();
+    member.tick_until_it_sends();
+    member.take_sent();
     member.hear(2, 0, Message::PreVoteReply { granted: true, asked: Term(0) });
     member.sync();
     assert_eq!(member.role(), RoleName::Candidate);

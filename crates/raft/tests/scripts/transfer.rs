@@ -4,9 +4,9 @@ use raft::{DiskSpace, Envelope, HardState, Intent, Membership, Message, NodeId, 
 
 use crate::member::{Member, accepted, append, heartbeat, held, id, report, voters};
 
-fn campaigns(member: &mut Member) -> Vec<u64> {
+fn asked_to_campaign(member: &mut Member) -> Vec<u64> {
     member
-        .said()
+        .take_sent()
         .into_iter()
         .filter(|(_, _, message)| *message == Message::TimeoutNow)
         .map(|(to, _, _)| to)
@@ -24,15 +24,15 @@ fn successor_campaigns_only_with_a_durable_log() {
         Err(Refusal::NotLeader(Some(NodeId(2)))),
         "or it would never have everything"
     );
-    leader.settle();
+    leader.collect_output();
     leader.hear(3, term, accepted(last));
     leader.hear(2, term, held(last, last - 1));
     leader.ticks(5);
-    assert_eq!(campaigns(&mut leader), []);
+    assert_eq!(asked_to_campaign(&mut leader), []);
     leader.hear(2, term, accepted(last));
-    assert_eq!(campaigns(&mut leader), [2]);
+    assert_eq!(asked_to_campaign(&mut leader), [2]);
     leader.ticks(5);
-    assert_eq!(campaigns(&mut leader), [2], "the word may have been lost");
+    assert_eq!(asked_to_campaign(&mut leader), [2], "the word may have been lost");
 }
 
 #[test]
@@ -48,9 +48,9 @@ fn transfer_times_out() {
     }
     leader.ticks(1);
     assert_eq!(leader.propose("y"), 3);
-    leader.said();
+    leader.take_sent();
     leader.hear(2, term, accepted(3));
-    assert_eq!(campaigns(&mut leader), [], "and it stays given up");
+    assert_eq!(asked_to_campaign(&mut leader), [], "and it stays given up");
 }
 
 /// The engine gives the core many inputs before it takes the output. Entries proposed after the transfer was given
@@ -65,19 +65,19 @@ fn abandoned_transfer_sends_no_campaign() {
         leader.ticks(1);
         leader.hear(3, term, accepted(last));
     }
-    leader.said();
+    leader.take_sent();
     let from = NodeId(2);
     let to = NodeId(1);
     leader.node.receive(Envelope { from, to, term: Term(term), message: accepted(last) });
     leader.node.tick();
     assert_eq!(leader.propose("y"), last + 1);
-    assert_eq!(campaigns(&mut leader), []);
+    assert_eq!(asked_to_campaign(&mut leader), []);
 }
 
 #[test]
 fn transfer_picks_the_most_current_live_voter() {
     let membership = Membership { learners: [(NodeId(6), Intent::Stay)].into(), ..voters(&[1, 2, 3, 4, 5]) };
-    let mut leader = Member::found(membership, HardState::default(), Vec::new(), |_| {});
+    let mut leader = Member::recover(membership, HardState::default(), Vec::new(), |_| {});
     let term = leader.elect();
     assert!(matches!(leader.node.transfer(None), Err(Refusal::Invalid(_))), "nobody has been heard");
     assert!(matches!(leader.node.transfer(Some(NodeId(6))), Err(Refusal::Invalid(_))), "a learner");
@@ -105,13 +105,13 @@ fn whoever_does_not_lead_hands_nothing_over() {
 fn voter_campaigns_at_once_on_request() {
     let mut member = Member::with(3, &[1], |_| {});
     member.hear(2, 1, heartbeat(id(1, 1), 1));
-    member.said();
+    member.take_sent();
     member.hear(2, 1, Message::TimeoutNow);
     assert_eq!(member.writing[0].1.hard, Some(HardState { term: Term(2), vote: Some(NodeId(1)) }));
-    assert_eq!(member.said(), [], "but no sooner than its vote is durable");
+    assert_eq!(member.take_sent(), [], "but no sooner than its vote is durable");
     member.sync();
     let request = Message::RequestVote { last: id(1, 1) };
-    assert_eq!(member.said(), [(2, 2, request.clone()), (3, 2, request)]);
+    assert_eq!(member.take_sent(), [(2, 2, request.clone()), (3, 2, request)]);
     member.hear(2, 1, Message::TimeoutNow);
     assert_eq!(member.node.term(), Term(2), "a repeated request changes nothing");
 }
@@ -133,7 +133,7 @@ fn nobody_else_can_make_a_voter_stand() {
 #[test]
 fn learner_and_stalled_voter_ignore_campaign_requests() {
     let membership = Membership { learners: [(NodeId(1), Intent::Promote)].into(), ..voters(&[2, 3]) };
-    let mut learner = Member::found(membership, HardState::default(), Vec::new(), |_| {});
+    let mut learner = Member::recover(membership, HardState::default(), Vec::new(), |_| {});
     let mut hanging = Member::of(3);
     for member in [&mut learner, &mut hanging] {
         member.hear(2, 1, heartbeat(id(0, 0), 0));
@@ -153,7 +153,7 @@ fn the_leader_makes_way_when_its_successor_stands() {
     leader.hear(2, term + 1, Message::RequestVote { last: id(term, 1) });
     leader.sync();
     let granted = (2, term + 1, Message::RequestVoteReply { granted: true });
-    assert!(leader.said().contains(&granted));
+    assert!(leader.take_sent().contains(&granted));
     leader.hear(2, term + 1, append(id(term, 1), &[term + 1], 1));
     assert_eq!((leader.role(), leader.node.leader()), (RoleName::Follower, Some(NodeId(2))));
 }
@@ -166,8 +166,8 @@ fn transfer_blocks_membership_changes() {
     leader.sync();
     leader.all_hold(&[2, 3]);
     leader.node.transfer(Some(NodeId(2))).unwrap();
-    leader.settle();
-    leader.said();
+    leader.collect_output();
+    leader.take_sent();
     leader.all_hold(&[4]);
     assert_eq!(leader.last(), 2, "a promotion would be one entry more that the successor lacks");
     leader.ticks(30);
@@ -184,7 +184,7 @@ fn stalled_leader_transfers_to_a_current_voter() {
     leader.propose("x");
     leader.propose("y");
     for _ in 0..210 {
-        leader.said();
+        leader.take_sent();
         leader.ticks(1);
         leader.hear(2, term, held(3, 2));
         leader.hear(3, term, accepted(3));
@@ -205,12 +205,12 @@ fn stalled_leaders_last_message_goes_to_its_successor() {
     leader.propose("x");
     leader.propose("y");
     while leader.node.is_leader() {
-        leader.said();
+        leader.take_sent();
         leader.hear(2, term, held(3, 2));
         leader.hear(3, term, accepted(3));
         leader.ticks(1);
     }
-    assert_eq!(campaigns(&mut leader), [3]);
+    assert_eq!(asked_to_campaign(&mut leader), [3]);
 }
 
 /// During continuous writes the newest entry is always still on its way to the others.
@@ -223,7 +223,7 @@ fn stalled_leader_refuses_proposals_during_transfer() {
         let before = leader.last();
         leader.ticks(1);
         match leader.node.propose(b"x"[..].into()) {
-            Ok(_) => leader.settle(),
+            Ok(_) => leader.collect_output(),
             Err(refusal) => {
                 assert!(
                     matches!(refusal, Refusal::NotLeader(Some(_))),
@@ -236,10 +236,10 @@ fn stalled_leader_refuses_proposals_during_transfer() {
         leader.hear(3, term, accepted(before));
         assert!(leader.node.is_leader(), "without a successor nobody would lead for an election timeout");
     }
-    leader.said();
+    leader.take_sent();
     leader.all_hold(&[2, 3]);
     leader.ticks(1);
-    assert!(!campaigns(&mut leader).is_empty());
+    assert!(!asked_to_campaign(&mut leader).is_empty());
     assert_eq!(leader.role(), RoleName::Follower);
 }
 
@@ -258,7 +258,7 @@ fn stalled_leader_stops_waiting_for_a_successor() {
     assert_eq!(leader.role(), RoleName::Follower);
 }
 
-fn roomy(index: u64, disk_space: DiskSpace) -> Message {
+fn accepted_with_space(index: u64, disk_space: DiskSpace) -> Message {
     Message::Accepted { matched: index, durable: index, round: 0, report: report(disk_space, index) }
 }
 
@@ -266,14 +266,14 @@ fn roomy(index: u64, disk_space: DiskSpace) -> Message {
 fn leader_without_space_transfers_leadership() {
     let mut leader = Member::of(3);
     let term = leader.lead();
-    leader.hear(2, term, roomy(1, DiskSpace::Low));
-    leader.hear(3, term, roomy(1, DiskSpace::Low));
+    leader.hear(2, term, accepted_with_space(1, DiskSpace::Low));
+    leader.hear(3, term, accepted_with_space(1, DiskSpace::Low));
     leader.node.set_disk_space(DiskSpace::Low);
     leader.ticks(5);
-    assert_eq!(campaigns(&mut leader), [], "nobody would do better");
-    leader.hear(3, term, roomy(1, DiskSpace::Enough));
+    assert_eq!(asked_to_campaign(&mut leader), [], "nobody would do better");
+    leader.hear(3, term, accepted_with_space(1, DiskSpace::Enough));
     leader.ticks(5);
-    assert!(campaigns(&mut leader).iter().all(|successor| *successor == 3));
+    assert!(asked_to_campaign(&mut leader).iter().all(|successor| *successor == 3));
     assert!(leader.node.propose(b"x"[..].into()).is_err(), "the transfer is in progress");
 }
 
@@ -286,7 +286,7 @@ fn transfers_for_space_leave_time_to_delete() {
     for _ in 0..1_000 {
         leader.ticks(1);
         // Member 3 has enough free space, but its log is never complete.
-        leader.hear(2, term, roomy(1, DiskSpace::Low));
+        leader.hear(2, term, accepted_with_space(1, DiskSpace::Low));
         leader.hear(
             3,
             term,
