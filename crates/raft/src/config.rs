@@ -17,18 +17,18 @@ pub struct Config {
     pub backoff_max_ticks: u64,
     /// A leader steps down if its sync takes longer than this while the other voters commit without it.
     pub disk_stall_ticks: u64,
-    /// Size of the entries in one append. A single larger entry is sent alone.
+    /// Limits the size of the entries in one append. A single larger entry is sent alone.
     pub append_max_bytes: usize,
-    /// Size of the entries sent to one peer and not yet durable there.
+    /// A peer is sent no further entries while this many bytes are sent and not yet durable there.
     pub inflight_max_bytes: usize,
-    /// Size of the entries proposed and not yet committed. Beyond it, proposals are refused as overloaded.
+    /// Proposals are refused as overloaded while this many bytes of entries are uncommitted.
     /// The reserve file (crates/storage/src/reserve.rs) is sized by this limit, so change both together.
     pub uncommitted_max_bytes: usize,
-    /// Size of the entries kept in memory although they are durable.
+    /// Limits the size of the entries in memory. Only durable and committed entries are evicted to meet it.
     pub cache_max_bytes: usize,
     /// Seed of the election timeouts.
     pub seed: u64,
-    /// Random, drawn at each start of the process. Keeps the read ids of different boots apart.
+    /// A random number, drawn at each start of the process. It keeps the read ids of different boots apart.
     pub boot: u64,
 }
 

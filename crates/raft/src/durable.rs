@@ -1,4 +1,4 @@
-//! How much of the log is on the disk.
+//! Tracks how much of the log is on the disk. `12@1` below is the entry with index 12 and term 1.
 //!
 //! Invariants:
 //! - a batch counts only when it and every earlier batch have completed; completions may arrive in any order;
@@ -14,12 +14,13 @@ use crate::{
     planted::{Bug, is_planted},
 };
 
+/// The durable index, and the writes in progress that will raise it.
 #[derive(Clone, Debug)]
 pub struct Durable {
     index: Index,
     /// How far the log on the disk reached when a snapshot was about to replace it.
     replaced_end: Index,
-    /// Indices after `index`, ascending and without gaps: `(last index, batch that wrote it)`.
+    /// The entries after `index`, as ascending ranges without gaps: `(last index, batch that writes it)`.
     writing: VecDeque<(Index, Seq)>,
     /// Every batch up to this one has completed.
     completed: Seq,
@@ -28,7 +29,7 @@ pub struct Durable {
 }
 
 impl Durable {
-    /// A log found at start, durable up to `index`.
+    /// Starts with a recovered log that is durable up to `index`.
     pub fn new(index: Index) -> Durable {
         Durable {
             index,
@@ -39,7 +40,7 @@ impl Durable {
         }
     }
 
-    /// End of the gap-free durable prefix.
+    /// Returns the end of the gap-free durable prefix.
     pub fn index(&self) -> Index {
         self.index
     }
@@ -51,12 +52,12 @@ impl Durable {
         self.index.max(self.replaced_end)
     }
 
-    /// Every batch up to and including this one is on the disk.
+    /// Returns the newest batch that is on the disk together with all earlier ones.
     pub fn completed(&self) -> Seq {
         self.completed
     }
 
-    /// Entries up to `last` are part of batch `seq`.
+    /// Records that batch `seq` writes the new entries up to `last`.
     pub fn record_write(&mut self, last: Index, seq: Seq) {
         match self.writing.back_mut() {
             Some((end, batch)) if *batch == seq => *end = last,
@@ -64,7 +65,8 @@ impl Durable {
         }
     }
 
-    /// Batch `seq` replaces the whole log, including entries after `mark`, with a snapshot at `mark`.
+    /// Records that batch `seq` replaces the whole log, including entries after `mark`, with a snapshot at
+    /// `mark`. `committed` is the commit index before the installation.
     pub fn record_install(&mut self, mark: Index, seq: Seq, committed: Index) {
         self.replaced_end = self.end().min(mark);
         // Entries after the commit index are deleted by this batch or an earlier one. Committed entries still
@@ -73,17 +75,20 @@ impl Durable {
         self.record_write(mark, seq);
     }
 
-    /// All entries from `from` on are gone.
+    /// Records that all entries from `from` on are deleted.
     pub fn truncate(&mut self, from: Index) {
         if is_planted(Bug::AbaCompletion) {
             // A write in flight still counts, for whatever replaces its entries.
             self.index = self.index.min(from - 1);
             return;
         }
+
         let keep = from - 1;
         if !is_planted(Bug::TruncationKeepsDurable) {
             self.index = self.index.min(keep);
         }
+
+        // Shorten the ranges in progress, and drop those that become empty.
         while let Some((last, _)) = self.writing.back_mut() {
             if *last <= keep {
                 break;
@@ -97,7 +102,7 @@ impl Durable {
         }
     }
 
-    /// Batch `seq` is on the disk.
+    /// Records that batch `seq` is on the disk, and raises the durable index as far as that allows.
     pub fn complete(&mut self, seq: Seq) {
         assert!(
             seq > self.completed && !self.completed_early.contains(&seq),
@@ -107,6 +112,7 @@ impl Durable {
         while self.completed_early.remove(&self.completed.next()) {
             self.completed = self.completed.next();
         }
+
         while let Some((last, batch)) = self.writing.front() {
             if *batch > self.completed {
                 break;
@@ -128,6 +134,7 @@ mod tests {
         durable.record_write(15, Seq(2));
         durable.complete(Seq(2));
         assert_eq!(durable.index(), 10);
+
         durable.complete(Seq(1));
         assert_eq!((durable.index(), durable.completed()), (15, Seq(2)));
     }
@@ -140,6 +147,7 @@ mod tests {
         durable.record_write(12, Seq(2));
         durable.truncate(12);
         durable.record_write(12, Seq(3));
+
         durable.complete(Seq(1));
         durable.complete(Seq(2));
         assert_eq!(durable.index(), 11);
@@ -152,6 +160,7 @@ mod tests {
         let mut durable = Durable::new(20);
         durable.truncate(15);
         assert_eq!(durable.index(), 14);
+
         durable.record_write(18, Seq(1));
         durable.record_write(22, Seq(2));
         durable.truncate(20);
@@ -159,6 +168,7 @@ mod tests {
         assert_eq!(durable.index(), 18);
         durable.complete(Seq(2));
         assert_eq!(durable.index(), 19);
+
         durable.truncate(19);
         durable.record_write(19, Seq(3));
         durable.truncate(17);

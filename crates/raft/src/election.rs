@@ -24,12 +24,14 @@ use crate::{
     role::Role,
 };
 
-/// The limit on the number of doublings. The limit in ticks is reached long before.
+/// Limits how often the election timeout doubles. `backoff_max_ticks` is reached long before.
 const BACKOFF_MAX_DOUBLINGS: u32 = 16;
 
+/// How much longer than a voter a learner waits before it campaigns.
 const LEARNER_DELAY_ELECTION_TIMEOUTS: u64 = 4;
 
 impl Node {
+    /// Draws a new election deadline. The timeout doubles with each failed candidacy, up to a limit.
     pub(crate) fn restart_election_timer(&mut self) {
         let min = self.config.election_min_ticks;
         let max = self.config.election_max_ticks;
@@ -40,6 +42,7 @@ impl Node {
         self.election_deadline = self.now + self.rng.between(longest * min / max, longest);
     }
 
+    /// Starts a pre-vote if the election timer has run out, unless this member is waiting for its own disk.
     pub(crate) fn pre_vote_if_timed_out(&mut self) {
         let Some(delay) = self.campaign_delay() else { return };
         if self.now < self.election_deadline + delay
@@ -48,6 +51,8 @@ impl Node {
         {
             return;
         }
+
+        // The term does not change yet, so late votes can still win the candidacy that has timed out.
         let votes = match &mut self.role {
             Role::Candidate { granted: votes } | Role::PreCandidate { votes, .. }
                 if !is_planted(Bug::LateVoteLost) =>
@@ -59,13 +64,14 @@ impl Node {
         self.become_follower(None);
         self.role = Role::PreCandidate { granted: BTreeSet::from([self.config.id]), votes };
         self.restart_election_timer();
+
         let last = self.log.last();
         self.send_to_voters(Message::PreVote { last });
         self.campaign_if_pre_vote_won();
     }
 
-    /// How long this member waits after its timer has run out before it campaigns; `None` if it
-    /// never does.
+    /// Returns how many ticks this member waits after its timer has run out before it campaigns; `None` if it
+    /// never campaigns.
     ///
     /// A learner can be the only member that can win. Another member's log may end with an uncommitted
     /// configuration that makes the learner a voter, while the learner's own log is newer and does not
@@ -98,6 +104,7 @@ impl Node {
         }
     }
 
+    /// Grants the vote unless this member has voted for another candidate in this term, or has a newer log.
     pub(crate) fn on_request_vote(&mut self, from: NodeId, is_current_term: bool, last: LogId) {
         let can_vote = self.hard_state.vote.is_none_or(|vote| vote == from);
         let granted = is_current_term && can_vote && last >= self.log.last();
@@ -108,6 +115,7 @@ impl Node {
                 self.become_follower(None);
             }
         }
+
         self.send(from, Message::RequestVoteReply { granted });
     }
 
@@ -115,6 +123,7 @@ impl Node {
         if !granted {
             return;
         }
+
         match &mut self.role {
             Role::Candidate { granted: votes } => votes.insert(from),
             // Without votes, this member has not campaigned in this term, or has already led in it. No member
@@ -126,12 +135,14 @@ impl Node {
         self.become_leader_if_elected();
     }
 
-    /// Called when a persist has completed, because it may have contained this member's own vote.
+    /// Counts a candidate's own vote once it is durable, and starts the candidate's timer. Called after every
+    /// completed persist.
     pub(crate) fn count_own_vote_if_durable(&mut self) {
         let id = self.config.id;
         if !self.is_hard_state_durable() {
             return;
         }
+
         if let Role::Candidate { granted } = &mut self.role
             && granted.insert(id)
         {
@@ -155,8 +166,10 @@ impl Node {
             _ => BTreeSet::new(),
         };
         self.role = Role::Candidate { granted: votes };
+
         let last = self.log.last();
         self.send_to_voters(Message::RequestVote { last });
+
         if is_planted(Bug::OwnVoteBeforeSync) {
             self.role = Role::Candidate { granted: BTreeSet::from([self.config.id]) };
             self.become_leader_if_elected();

@@ -30,16 +30,17 @@ pub struct HardState {
     pub vote: Option<NodeId>,
 }
 
-/// What one persist makes durable, all or nothing. The parts take effect in this order: hard state,
-/// installation, truncation, entries, cut.
+/// The changes that one persist makes durable, all or nothing. The parts take effect in this order: hard
+/// state, installation, truncation, entries, cut.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
+    /// The new term and vote; `None` if they are unchanged.
     pub hard: Option<HardState>,
     /// A snapshot that replaces the log up to its mark.
     pub install: Option<Install>,
     /// Delete all entries from this index on.
     pub truncate: Option<Index>,
-    /// Without gaps. The first entry follows the last one that the truncation left.
+    /// The entries to append, without gaps. The first follows the last one that the truncation left.
     pub entries: Vec<Entry>,
     /// Delete this entry and all before it: the flushed state contains their effects.
     pub cut: Option<LogId>,
@@ -50,7 +51,7 @@ pub struct Batch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Install {
     pub mark: LogId,
-    /// The generation of the state that is active from now on.
+    /// The generation (the number of the state database) that is active from now on.
     pub generation: u64,
 }
 

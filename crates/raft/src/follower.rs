@@ -6,6 +6,9 @@
 //! - the commit index follows the leader's only up to the last index matched in this term, for the same
 //!   reason;
 //! - a late append never truncates what a newer one of the same leader added: only a conflict does.
+//!
+//! The *floor* is the free disk space below which a follower accepts entries only from a leader that refuses
+//! new data. The log's *mark* is the last compacted entry.
 
 use crate::{
     Append, DiskSpace, Entry, Index, LogId, Message, Node, NodeId, ReadId,
@@ -14,11 +17,14 @@ use crate::{
 };
 
 impl Node {
-    /// Returns whether this follower gets no new entries because its disk is below the floor, as of the last append.
+    /// Returns whether this follower gets no new entries because its disk is below the floor, as of the last
+    /// append.
     pub fn is_too_full_to_follow(&self) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.is_too_full)
     }
 
+    /// Handles AppendEntries (the paper's figure 2): checks that the logs agree at `prev`, adds the new
+    /// entries in place of any conflicting ones, and advances the commit index.
     pub(crate) fn on_append(&mut self, from: NodeId, is_current_term: bool, append: Append) {
         if !is_current_term {
             // A deposed leader learns of the newer term from the envelope. By the time this answer arrives,
@@ -35,10 +41,12 @@ impl Node {
             // the rightful leader keeps its quorum.
             return;
         }
+
         self.follow(from);
         self.record_whether_too_full(&append);
         self.on_snapshot_offer(from, append.offer);
         self.out.agreed = append.agreed.or(self.out.agreed);
+
         let (prev, entries) = self.skip_compacted(append.prev, append.entries);
         if !self.log.contains(prev) {
             let hint = self.log.last_possible_match(prev.index.saturating_sub(1), prev.term);
@@ -49,6 +57,7 @@ impl Node {
             );
             return;
         }
+
         // Below the floor, entries are accepted only from a leader that refuses new data: what it still sends
         // fits into the reserve.
         let lacks_space = self.disk_space == DiskSpace::Floor && !append.refusing;
@@ -76,6 +85,7 @@ impl Node {
             }
             matched = entry.id.index;
         }
+
         if is_planted(Bug::StaleAppendTruncates)
             && had_entries
             && matched < self.log.last().index
@@ -83,12 +93,14 @@ impl Node {
         {
             self.truncate(matched + 1);
         }
+
         let last = self.log.last().index;
         let Role::Follower(follower) = &mut self.role else { return };
         follower.matched = follower.matched.max(matched);
         let commit_limit = if is_planted(Bug::CommitBeyondMatched) { last } else { follower.matched };
         let commit = append.commit.min(commit_limit).max(self.commit_index);
         self.advance_commit_to(commit);
+
         // An append with new entries is answered when they are durable, unless it also begins a new heartbeat
         // round.
         let is_new_round = self.record_round(append.round);
@@ -99,7 +111,8 @@ impl Node {
     }
 
     fn record_whether_too_full(&mut self, append: &Append) {
-        // Even a leader that refuses new data sends such a follower neither a snapshot nor old entries.
+        // Even a leader that refuses new data sends a follower below the floor no snapshot, and old entries
+        // only if the quorum needs that follower.
         let is_left_behind = append.commit > self.log.last().index + append.entries.len() as u64;
         if let Role::Follower(follower) = &mut self.role {
             follower.is_too_full =
@@ -131,6 +144,7 @@ impl Node {
         }
     }
 
+    /// Completes the reads that waited for the request `id`. `index` is `None` if the leader has refused it.
     pub(crate) fn on_read_index_reply(&mut self, from: NodeId, id: ReadId, index: Option<Index>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let is_own =
@@ -138,12 +152,13 @@ impl Node {
         if follower.leader != Some(from) || !is_own {
             return;
         }
+
         let Some(request) = follower.reads.finish_request(id.counter) else { return };
         match index {
             Some(index) if index < request.commit => {
-                // An old copy of the data was restored on a quorum. If this log begins after the end of
-                // theirs, no append would reveal it, and clients would read data here that the others have
-                // lost.
+                // The leader lacks a committed entry: an old copy of the data was restored on a quorum. If
+                // this log begins after the end of theirs, no append would reveal it, and clients would read
+                // data here that the others have lost.
                 self.out.contradicted =
                     self.log.term_at(request.commit).map(|term| LogId::new(term, request.commit));
                 self.refuse_reads(request.tokens);
@@ -181,6 +196,8 @@ impl Node {
         (mark, entries)
     }
 
+    /// Returns the last index that is both durable and known to match the leader's log; 0 unless this node is
+    /// a follower.
     fn acknowledgeable_index(&self) -> Index {
         match &self.role {
             Role::Follower(follower) if is_planted(Bug::AckBeyondDurable) => follower.matched,
@@ -190,6 +207,7 @@ impl Node {
         }
     }
 
+    /// Accepts `leader` as the leader of this term, and resets the election timer and its back-off.
     fn follow(&mut self, leader: NodeId) {
         if self.leader() != Some(leader) {
             self.become_follower(Some(leader));

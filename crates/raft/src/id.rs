@@ -29,7 +29,7 @@ pub struct Seq(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ReadId {
     pub node: NodeId,
-    /// Random, drawn at each start of the process.
+    /// A random number, drawn at each start of the process.
     pub boot: u64,
     pub counter: u64,
 }

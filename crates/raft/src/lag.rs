@@ -1,16 +1,18 @@
-//! Whether a peer stays behind. The measure is time, because a few large entries can be minutes of a slow link.
+//! Detects that a peer stays behind. The measure is time, because a few large entries can take minutes on a
+//! slow link.
 //!
-//! The leader gives each peer a target, its commit index, and the next one when the peer has reached it. The
-//! threshold for catching up is lower than that for falling behind, so a peer with a steady lag does not flap
-//! between the two states.
+//! The leader's commit index is the peer's *target*, and is sampled anew whenever the peer has reached it.
+//! The threshold for catching up is lower than that for falling behind, so a peer with a steady lag does not
+//! flap between the two states.
 
 use crate::Index;
 
 /// A peer stays behind once a target takes it longer than this many times `disk_stall_ticks`.
 const BEHIND_FACTOR: u64 = 5;
-/// It has caught up when it reaches a target within this many.
+/// A peer has caught up once it reaches a target within this many times `disk_stall_ticks`.
 const CAUGHT_UP_FACTOR: u64 = 2;
 
+/// Measures how long one peer takes to reach its target.
 #[derive(Clone, Copy, Debug)]
 pub struct Lag {
     target: Index,
@@ -24,12 +26,14 @@ impl Lag {
         Lag { target: 0, since: now, stays_behind: false }
     }
 
+    /// Updates `stays_behind` from the peer's durable index and the leader's commit index.
     pub fn tick(&mut self, now: u64, durable: Index, commit: Index, disk_stall_ticks: u64) {
         let waited = now - self.since;
         if durable < self.target {
             self.stays_behind |= waited > BEHIND_FACTOR * disk_stall_ticks;
             return;
         }
+
         self.stays_behind &= waited > CAUGHT_UP_FACTOR * disk_stall_ticks;
         self.target = commit;
         self.since = now;
@@ -43,7 +47,8 @@ mod tests {
     const STALL_TICKS: u64 = 20;
     const PHASE_TICKS: u64 = 1_000;
 
-    /// The states of a peer that has each of these lags for a while, with one commit in each tick.
+    /// Returns the successive values of `stays_behind` for a peer that has each of these lags for a while,
+    /// with one commit in each tick.
     fn states(lags_ticks: &[u64]) -> Vec<bool> {
         let mut lag = Lag::new(0);
         let mut states = Vec::new();

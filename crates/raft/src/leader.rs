@@ -8,6 +8,9 @@
 //! - a leader steps down if its disk has still not written what the others committed long ago, see
 //!   [`Node::detect_disk_stall`];
 //! - new data is refused unless the leader and a quorum have reported enough free space in this term.
+//!
+//! A peer's *window* is that limit on its entries in flight. Its *floor* is the free disk space below which
+//! it accepts entries only from a leader that refuses new data. The log's *mark* is the last compacted entry.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -38,6 +41,7 @@ impl Node {
         if read.term != term {
             return;
         }
+
         peer.is_reading_entries = false;
         if peer.mode == Mode::Replicate
             && read.entries.first().is_some_and(|entry| entry.id.index == peer.next_index)
@@ -67,6 +71,7 @@ impl Node {
             .map(|id| (id, Progress::new(last + 1, self.now)))
             .collect();
         let uncommitted_bytes = self.log.bytes_within(self.commit_index + 1, last);
+
         self.failed_candidacies = 0;
         self.role = Role::Leader(Box::new(Leader {
             peers,
@@ -84,6 +89,7 @@ impl Node {
             agreed: None,
             commit_samples: CommitSamples { older: last + 1, newer: last + 1, at: self.now },
         }));
+
         // The first message to the peers is an empty append: it ends their candidacies and finds out where
         // the logs agree.
         self.heartbeat();
@@ -100,6 +106,8 @@ impl Node {
         id
     }
 
+    /// Does a leader's periodic work: checks whether to step down or to transfer leadership, tracks how far
+    /// the peers lag, and sends the heartbeat when it is due.
     pub(crate) fn tick_leader(&mut self) {
         if !self.is_quorum_active_at(self.now) {
             self.become_follower(None);
@@ -109,9 +117,11 @@ impl Node {
         if must_step_down && self.try_step_down() {
             return;
         }
+
         self.transfer_if_low_on_space();
         self.transfer_if_disk_is_slow();
         self.drop_removed_peers();
+
         let now = self.now;
         let commit = self.commit_index;
         let window = self.catch_up_window();
@@ -124,6 +134,7 @@ impl Node {
             // New entries may follow at once, and the successor would campaign without them.
             self.out.send.retain(|envelope| !matches!(envelope.message, Message::TimeoutNow));
         }
+
         if now >= leader.commit_samples.at + window {
             leader.commit_samples = CommitSamples {
                 older: leader.commit_samples.newer,
@@ -134,12 +145,14 @@ impl Node {
         for peer in leader.peers.values_mut() {
             peer.lag.tick(now, peer.match_index, commit, self.config.disk_stall_ticks);
         }
+
         if now >= leader.heartbeat_deadline {
             self.heartbeat();
             self.send_timeout_now_if_caught_up();
         }
     }
 
+    /// Handles a peer's acknowledgement, which may commit entries, confirm reads or let a transfer proceed.
     pub(crate) fn on_accepted(
         &mut self,
         from: NodeId,
@@ -153,9 +166,11 @@ impl Node {
             // Only a member with another history would report this, so it does not count.
             return;
         }
+
         let mark = self.log.mark().index;
         if let Some(peer) = self.record_response(from, round, report) {
             if peer.mode == Mode::Snapshot {
+                // The peer now needs the entries after its snapshot: see `is_needed_to_catch_up`.
                 let backlog = last - matched;
                 peer.catch_up_limit = last.saturating_add(backlog);
             }
@@ -163,22 +178,27 @@ impl Node {
             if peer.next_index <= mark {
                 peer.become_snapshot(mark);
             }
+
             self.advance_commit();
             self.confirm_round();
             self.send_timeout_now_if_caught_up();
         }
     }
 
+    /// Handles a rejected append: probes again where the logs may still agree, or switches the peer to a
+    /// snapshot if that is before the mark. A rejection also confirms leadership for reads.
     pub(crate) fn on_rejected(&mut self, from: NodeId, prev: Index, hint: LogId, round: u64, report: Report) {
         let possible_match = self.log.last_possible_match(hint.index, hint.term).index;
         let mark = self.log.mark().index;
         let Some(peer) = self.record_response(from, round, report) else { return };
+
         let is_stale = match peer.mode {
             Mode::Probe => prev.checked_add(1) != Some(peer.next_index),
             Mode::Replicate => prev <= peer.match_index,
             // The peer repeats this answer until it has fetched the snapshot.
             Mode::Snapshot => hint.index < mark,
         };
+
         // A peer that holds the entry at the mark hints at this entry or a later one.
         if !is_stale && hint.index < mark {
             peer.become_snapshot(mark);
@@ -186,6 +206,7 @@ impl Node {
             self.confirm_round();
             return;
         }
+
         // A probe that brought nothing new is repeated with the next heartbeat, not at once. Otherwise a peer
         // whose disk has lost acknowledged entries would keep both ends busy at the speed of the network.
         if !is_stale && peer.become_probe(possible_match + 1) {
@@ -194,6 +215,8 @@ impl Node {
         self.confirm_round();
     }
 
+    /// Queues a peer's read request for the next round. Refuses it if this node does not lead the request's
+    /// term, or if too many requests are waiting.
     pub(crate) fn on_read_index(&mut self, from: NodeId, is_current_term: bool, id: ReadId) {
         let is_queued = match &mut self.role {
             Role::Leader(leader) => is_current_term && leader.rounds.join_from_peer(from, id),
@@ -213,11 +236,13 @@ impl Node {
         let quorum_index = self.membership().quorum_value(|id| {
             if id == me { own_index } else { leader.peers.get(&id).map_or(0, Progress::counted_index) }
         });
+
         let is_own_term = self.log.term_at(quorum_index) == Some(self.hard_state.term)
             || is_planted(Bug::PriorTermByCounting);
         if quorum_index <= self.commit_index || !is_own_term {
             return;
         }
+
         let committed_bytes = self.log.bytes_within(self.commit_index + 1, quorum_index);
         self.advance_commit_to(quorum_index);
         if let Role::Leader(leader) = &mut self.role {
@@ -242,6 +267,7 @@ impl Node {
                 leader.peers.get(&id).map_or(DiskSpace::Unknown, reported_space)
             }
         };
+
         self.disk_space != DiskSpace::Enough
             || !self.membership().has_quorum(|id| disk_space_of(id) == DiskSpace::Enough)
     }
@@ -258,6 +284,7 @@ impl Node {
             }
             _ => false,
         };
+
         if is_new_round {
             self.heartbeat();
             self.confirm_round();
@@ -273,6 +300,8 @@ impl Node {
         }
     }
 
+    /// Sends a peer entries until it has been sent all or its window is full. Entries that have left memory
+    /// are requested from the driver.
     fn replicate_to(&mut self, id: NodeId) {
         let last = self.log.last().index;
         let durable = self.durable.index();
@@ -280,6 +309,7 @@ impl Node {
         let max_bytes = self.config.append_max_bytes;
         let refusing = self.lacks_space_for_data();
         let is_needed = self.is_needed_for_quorum(id);
+
         loop {
             let Role::Leader(leader) = &mut self.role else { return };
             let Some(peer) = leader.peers.get_mut(&id) else { return };
@@ -289,6 +319,7 @@ impl Node {
             if peer.next_index > last || would_reject || !peer.is_window_open(window) {
                 return;
             }
+
             match self.log.entries(peer.next_index, last, max_bytes) {
                 Some(entries) => self.send_entries(id, entries),
                 // The peer's reserve of disk space is meant for new entries, not for hours of missed ones,
@@ -332,6 +363,7 @@ impl Node {
         else {
             return;
         };
+
         let bytes = entries.iter().map(Entry::size_bytes).sum();
         let append = self.build_append(first - 1, entries);
         if let Role::Leader(leader) = &mut self.role
@@ -378,13 +410,15 @@ impl Node {
         }
     }
 
-    /// Records a peer's response to an append. Returns its progress, or `None` if the response must be ignored.
+    /// Records a peer's response to an append. Returns the peer's progress, or `None` if the response must be
+    /// ignored. Also probes a peer that has restarted, and notifies one whose disk has lost entries.
     fn record_response(&mut self, from: NodeId, round: u64, report: Report) -> Option<&mut Progress> {
         let now = self.now;
         let interval = now / self.config.heartbeat_ticks.max(1);
         let Role::Leader(leader) = &mut self.role else { return None };
         let latest = leader.rounds.latest();
         let peer = leader.peers.get_mut(&from)?;
+
         match peer.check_report(report, round.min(latest), latest, interval) {
             Validity::Valid => {}
             Validity::Outdated => return None,
@@ -394,11 +428,13 @@ impl Node {
                 return None;
             }
         }
+
         if peer.forgot {
             let durable = peer.match_index;
             self.send(from, Message::Forgot { durable });
             return None;
         }
+
         let Role::Leader(leader) = &mut self.role else { return None };
         // An answer to an append of another leadership carries round 0. A round beyond the latest one is
         // invalid.
@@ -414,6 +450,7 @@ impl Node {
         let me = self.config.id;
         let Role::Leader(leader) = &self.role else { return };
         let Some(round) = leader.rounds.open_round() else { return };
+
         let has_answered = |id: NodeId| {
             id == me || leader.peers.get(&id).is_some_and(|peer| peer.round >= round && !peer.forgot)
         };
@@ -421,6 +458,7 @@ impl Node {
         if !is_confirmed {
             return;
         }
+
         let Role::Leader(leader) = &mut self.role else { return };
         let Some((index, readers)) = leader.rounds.confirm() else { return };
         for reader in readers {
@@ -459,15 +497,19 @@ impl Node {
         let commit = self.commit_index;
         let stall_ticks = self.config.disk_stall_ticks;
         let Role::Leader(leader) = &mut self.role else { return false };
+
+        // Stamp the pending syncs whose first entry the others have committed since the last tick.
         let stamped_count = leader.syncs.partition_point(|sync| sync.committed_at.is_some());
         let committed_count = leader.syncs.partition_point(|sync| sync.first <= commit);
         leader
             .syncs
             .range_mut(stamped_count..committed_count.max(stamped_count))
             .for_each(|sync| sync.committed_at = Some(now));
+
         let Some(oldest) = leader.syncs.front().copied() else { return false };
         let quorum_ticks = oldest.committed_at.map(|at| at - oldest.since);
         let lags = quorum_ticks.is_some_and(|ticks| now - oldest.since > stall_ticks + 2 * ticks);
+
         let elapsed = now - oldest.since;
         let Role::Leader(leader) = &self.role else { return false };
         let mut voters = leader.peers.iter().filter(|(id, _)| self.membership().is_voter(**id));
@@ -475,6 +517,7 @@ impl Node {
         let hangs = elapsed > HUNG_DISK_FACTOR * stall_ticks
             && is_on_other_voter
             && !is_planted(Bug::HungLeaderStays);
+
         let too_soon = is_planted(Bug::StallCountsWaiting) && elapsed > stall_ticks && is_on_other_voter;
         let stalls = lags || hangs || too_soon;
         if stalls {

@@ -108,6 +108,15 @@
 //! | settled leader | a leader that has committed the no-op entry of its term |
 //! | boot | one run of a node's process, identified by a random number |
 //! | round | a numbered set of heartbeats, whose responses confirm leadership for reads |
+//!
+//! The core also carries what the rest of the store needs to know about each member:
+//!
+//! | term | meaning |
+//! |---|---|
+//! | blob | a large value, which is stored and copied outside the log |
+//! | complete through an index | the node has every blob that the state refers to up to that index |
+//! | low mark | the free disk space below which a leader refuses new data |
+//! | floor | the free disk space below which a follower refuses entries, unless its leader refuses new data |
 
 mod config;
 mod durable;

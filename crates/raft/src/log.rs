@@ -1,4 +1,5 @@
 //! The log as the core sees it: the terms of all entries, and the newest entries themselves.
+//! The *mark* is the last entry that compaction has removed.
 //!
 //! Invariants:
 //! - `terms` covers every index after the mark, so any consistency check is answered without a disk;
@@ -15,12 +16,13 @@ use crate::{Entry, Index, LogId, Term, Terms};
 #[derive(Clone, Debug)]
 pub struct Log {
     terms: Terms,
+    /// The entries in memory, oldest first.
     tail: VecDeque<Entry>,
     tail_bytes: usize,
 }
 
 impl Log {
-    /// A log found at start. `tail` holds the newest entries without gaps.
+    /// Creates the log that was found at start. `tail` holds the newest entries without gaps.
     pub fn new(terms: Terms, tail: Vec<Entry>) -> Log {
         assert!(terms.is_complete(), "the terms must cover the log");
         let tail_bytes = tail.iter().map(Entry::size_bytes).sum();
@@ -83,13 +85,15 @@ impl Log {
         *self = Log::new(Terms::new(mark, mark.index), Vec::new());
     }
 
-    /// Entries `first..=last` up to `max_bytes`, at least one; `None` if the first is no longer in memory.
+    /// Returns the entries `first..=last` that fit into `max_bytes`, and the first even if it is larger.
+    /// Returns `None` if the first is no longer in memory.
     pub fn entries(&self, first: Index, last: Index, max_bytes: usize) -> Option<Vec<Entry>> {
         if first > last {
             return Some(Vec::new());
         }
         let front = self.tail.front()?.id.index;
         let skip = usize::try_from(first.checked_sub(front)?).ok()?;
+
         let mut bytes = 0;
         let mut entries = Vec::new();
         for entry in self.tail.iter().skip(skip) {

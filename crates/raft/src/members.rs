@@ -1,6 +1,8 @@
 //! The cluster's members and how they change: joint consensus (the dissertation's section 4.3) and learners
 //! (4.2.1).
 //!
+//! A *blob* is a large value that is copied outside the log, so a member can have an entry and lack its blob.
+//!
 //! Invariants:
 //! - a configuration takes effect as soon as its entry is in the log; truncation restores the previous
 //!   one;
@@ -85,6 +87,7 @@ impl Node {
         let next = self.log.last().index + 1;
         let (config_index, membership) = self.newest_membership().clone();
         let Role::Leader(leader) = &mut self.role else { return };
+
         for id in membership.members().filter(|id| *id != me) {
             leader.peers.entry(id).or_insert_with(|| Progress::new(next, now)).removal_index = None;
         }
@@ -94,6 +97,7 @@ impl Node {
                 peer.since = now;
             }
         }
+
         // The remaining voters may all have answered the open round already, and without any peers no further
         // answer would arrive.
         self.confirm_round();
@@ -109,6 +113,7 @@ impl Node {
         if *config_index > self.commit_index {
             return;
         }
+
         let next = if membership.is_joint() {
             self.new_voters_have_all_blobs(*config_index).then(|| membership.leave_joint())
         } else {
@@ -118,6 +123,7 @@ impl Node {
         if self.check_can_propose().is_err() {
             return;
         }
+
         let me = self.config.id;
         let removes_self = next.is_joint() && !next.voters.contains(&me) && next.outgoing.contains(&me);
         if removes_self && self.try_transfer_before_removal() {
@@ -126,9 +132,11 @@ impl Node {
         self.append_as_leader(Payload::Membership(next));
     }
 
-    /// The leader records its commit index at this interval. A peer has caught up if its disk holds what was
-    /// committed one to two intervals ago. An SD card that stalls for less than `disk_stall_ticks` is good
-    /// enough for a voter, and during continuous writes it always lags by that much.
+    /// Returns the interval, in ticks, at which the leader samples its commit index.
+    ///
+    /// A peer has caught up if its disk holds what was committed one to two intervals ago. An SD card that
+    /// stalls for less than `disk_stall_ticks` is good enough for a voter, and during continuous writes it
+    /// always lags by that much.
     pub(crate) fn catch_up_window(&self) -> u64 {
         if is_planted(Bug::SlowLearnerWaits) {
             return self.config.election_min_ticks;
@@ -137,7 +145,8 @@ impl Node {
         self.config.disk_stall_ticks.clamp(timeout, CAUGHT_UP_ELECTION_TIMEOUTS_MAX * timeout)
     }
 
-    /// A peer that has this index on its disk has caught up. Meaningful on the leader only.
+    /// Returns the index that a peer must have on its disk to count as caught up; `Index::MAX` unless this
+    /// node leads.
     pub(crate) fn catch_up_index(&self) -> Index {
         let Role::Leader(leader) = &self.role else { return Index::MAX };
         leader.commit_samples.older
@@ -149,6 +158,7 @@ impl Node {
         let now = self.now;
         let commit = self.commit_index;
         let Role::Leader(leader) = &mut self.role else { return };
+
         // After the peer has acknowledged the entry, one more heartbeat brings it the commit index.
         let is_notified = |peer: &Progress, config_index: Index| {
             peer.match_index >= config_index && commit >= config_index && peer.sent_commit >= config_index
@@ -166,15 +176,19 @@ impl Node {
         self.memberships.iter().any(|(_, membership)| membership.is_voter(self.config.id))
     }
 
+    /// Whether this node leads although it is no voter, and no change is in progress. This also holds for a
+    /// learner that was elected, once its no-op is committed.
     pub(crate) fn is_own_removal_committed(&self) -> bool {
         self.is_settled_leader() && !self.membership().is_voter(self.config.id) && !self.is_changing()
     }
 
+    /// Whether a majority of the new voters has every blob that is referred to up to `config_index`.
     fn new_voters_have_all_blobs(&self, config_index: Index) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         if is_planted(Bug::JointLeftIncomplete) {
             return true;
         }
+
         let complete_through = |id: NodeId| {
             if id == self.config.id {
                 self.complete_through
@@ -185,6 +199,7 @@ impl Node {
         self.membership().has_majority_of_new(|id| complete_through(id) >= config_index)
     }
 
+    /// Returns the joint configuration that promotes a learner, or `None` if no learner can be promoted now.
     fn next_promotion(&self) -> Option<Membership> {
         let Role::Leader(leader) = &self.role else { return None };
         let is_ready = |id: NodeId| {
@@ -212,6 +227,7 @@ impl Node {
             peer.is_active(self.now, window) && peer.match_index >= leader.commit_samples.older
         };
         let is_up = |id: NodeId| id == self.config.id || leader.peers.get(&id).is_some_and(keeps_up);
+
         next.has_quorum(|id| id != new_voter && is_up(id))
             || !next.has_quorum(|id| id != new_voter)
             || is_planted(Bug::NewcomerNeeded)

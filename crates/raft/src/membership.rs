@@ -13,6 +13,7 @@ use crate::{
 /// A configuration of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
+    /// The voters; in a joint phase, the new ones.
     pub voters: BTreeSet<NodeId>,
     /// The voters before the change in progress; empty outside a joint phase.
     pub outgoing: BTreeSet<NodeId>,
@@ -22,23 +23,23 @@ pub struct Membership {
 /// What becomes of a learner once it has caught up and lacks no blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intent {
+    /// The learner stays a learner.
     Stay,
+    /// The learner becomes an additional voter.
     Promote,
-    /// It replaces this voter, in one change.
+    /// The learner replaces this voter, in one change.
     Replace(NodeId),
 }
 
 /// A membership change, as it is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change {
+    /// A node joins as a learner, or an existing learner gets a new intent.
     AddLearner(NodeId, Intent),
     /// A learner becomes a voter.
     Promote(NodeId),
     /// A learner becomes a voter in place of another.
-    Replace {
-        old: NodeId,
-        new: NodeId,
-    },
+    Replace { old: NodeId, new: NodeId },
     /// A member leaves, whether voter or learner.
     Remove(NodeId),
 }
@@ -64,8 +65,8 @@ impl Membership {
         !self.outgoing.is_empty()
     }
 
-    /// The configuration that `change` leads to at once. A promotion only records the intent, because the
-    /// learner has to catch up first.
+    /// Returns the configuration that `change` leads to at once, or the reason why the change is invalid. A
+    /// promotion only records the intent, because the learner has to catch up first.
     pub fn after(&self, change: Change) -> Result<Membership, &'static str> {
         let mut next = self.clone();
         match change {
@@ -101,8 +102,8 @@ impl Membership {
         Ok(next)
     }
 
-    /// The joint configuration that makes `learner` a voter as its intent says; `None` if it is to stay a
-    /// learner.
+    /// Returns the joint configuration that makes `learner` a voter as its intent says. Returns `None` if the
+    /// node is no learner, is to stay one, or is to replace a node that is no voter.
     pub fn promoting(&self, learner: NodeId) -> Option<Membership> {
         let mut next = self.clone();
         match next.learners.remove(&learner)? {
@@ -118,6 +119,7 @@ impl Membership {
                     .for_each(|intent| *intent = Intent::Stay);
             }
         }
+
         next.voters.insert(learner);
         next.enter_joint(self);
         Some(next)
@@ -135,6 +137,7 @@ impl Membership {
         Membership { outgoing: BTreeSet::new(), ..self.clone() }
     }
 
+    /// Whether `id` is a voter. In a joint phase, that includes the outgoing voters.
     pub fn is_voter(&self, id: NodeId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
@@ -167,6 +170,7 @@ impl Membership {
             };
             values.get(middle).copied()
         };
+
         let incoming = majority_value(&self.voters).unwrap_or(0);
         match majority_value(&self.outgoing) {
             Some(outgoing) if !is_planted(Bug::JointNeedsOnlyNew) => incoming.min(outgoing),
@@ -188,6 +192,7 @@ mod tests {
         let four = Membership::of_voters(ids(&[1, 2, 3, 4]));
         assert!(!four.has_quorum(|id| id.0 <= 2));
         assert!(four.has_quorum(|id| id.0 <= 3));
+
         let joint = Membership {
             voters: ids(&[1, 2, 3]),
             outgoing: ids(&[3, 4, 5]),

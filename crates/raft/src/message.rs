@@ -11,6 +11,8 @@ pub struct Envelope {
     pub message: Message,
 }
 
+/// A request or an answer. `last` is the last entry of the sender's log, and `round` repeats the number of a
+/// heartbeat round that the leader has sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
     /// Asks whether the receiver would vote for the sender in the next term. The only effect on the receiver
@@ -20,6 +22,7 @@ pub enum Message {
     },
     PreVoteReply {
         granted: bool,
+        /// The term of the `PreVote` that this answers.
         asked: Term,
     },
     RequestVote {
@@ -29,15 +32,16 @@ pub enum Message {
         granted: bool,
     },
     Append(Append),
-    /// Only `durable` counts towards a commit; `matched` shows the leader where to continue sending.
+    /// Acknowledges appends: the logs agree up to `matched`, and the entries up to `durable` are on the
+    /// sender's disk. Only `durable` counts towards a commit; `matched` shows the leader where to continue.
     Accepted {
         matched: Index,
         durable: Index,
         round: u64,
         report: Report,
     },
-    /// The entry at `prev` is missing or differs; `hint` is the last entry that may agree with the leader's
-    /// log.
+    /// Rejects an append because the entry at `prev` is missing or differs, or because its term is over.
+    /// `hint` is the last entry that may agree with the leader's log.
     Rejected {
         prev: Index,
         hint: LogId,
@@ -52,11 +56,13 @@ pub enum Message {
     Forgot {
         durable: Index,
     },
+    /// Asks the leader for the index that a linearizable read must wait for (the dissertation's section 6.4).
     ReadIndex {
         id: ReadId,
     },
     ReadIndexReply {
         id: ReadId,
+        /// The read index; `None` if the request is refused.
         index: Option<Index>,
     },
 }
@@ -64,8 +70,9 @@ pub enum Message {
 /// AppendEntries (the paper's figure 2); without entries it is a heartbeat and a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Append {
+    /// The entry just before `entries`, which the receiver's log must hold.
     pub prev: LogId,
-    /// They follow `prev` without gaps.
+    /// The new entries, which follow `prev` without gaps.
     pub entries: Vec<Entry>,
     pub commit: Index,
     /// Number of the leader's latest heartbeat round; the answer repeats it.
@@ -82,7 +89,7 @@ pub struct Append {
 /// What a member reports about itself with every answer to an append.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Random, drawn at each start of the process.
+    /// Identifies this run of the member's process: a random number, drawn at each start.
     pub boot: u64,
     /// Last index of the log on the disk, whether or not the leader's log agrees with it.
     pub end: Index,
@@ -110,7 +117,7 @@ pub enum DiskSpace {
     Unknown,
     /// Below the floor: the member accepts entries only from a leader that refuses new data.
     Floor,
-    /// Below the low mark.
+    /// Below the low mark: the member accepts entries, but does not count as having space for new data.
     Low,
     Enough,
 }

@@ -36,10 +36,14 @@ pub struct Node {
     /// ones. The last one is active; truncation restores the previous one.
     pub(crate) memberships: Vec<(Index, Membership)>,
     pub(crate) role: Role,
+
+    /// The free space on this disk. The driver sets this field and the next three, which every `Report`
+    /// repeats.
     pub(crate) disk_space: DiskSpace,
     pub(crate) complete_through: Index,
     pub(crate) hash: Option<StateHash>,
     pub(crate) garbage: bool,
+
     /// Ticks since the start. All times and deadlines are on this clock.
     pub(crate) now: u64,
     pub(crate) election_deadline: u64,
@@ -54,16 +58,20 @@ pub struct Node {
     /// The batch that contains a vote just given: the election timer restarts once it is durable.
     pub(crate) vote_seq: Option<Seq>,
     pub(crate) rng: Rng,
+
+    /// The counter of the latest `ReadId`.
     pub(crate) read_counter: u64,
-    /// What the next output will ask the driver to persist.
+    /// The batch that the next output will ask the driver to persist.
     pub(crate) pending: Batch,
+    /// The number that `pending` will get.
     pub(crate) next_seq: Seq,
     /// Messages that wait until the hard state they depend on is durable.
     pub(crate) withheld: BTreeMap<Seq, Vec<Envelope>>,
+    /// The next output, as far as it has been collected.
     pub(crate) out: Output,
 }
 
-/// What a member finds on its disk at start.
+/// The state that a member finds on its disk at start.
 #[derive(Clone, Debug)]
 pub struct Recovered {
     pub hard: HardState,
@@ -71,7 +79,7 @@ pub struct Recovered {
     pub terms: Terms,
     /// The newest entries, up to the end of the log.
     pub tail: Vec<Entry>,
-    /// Applied to the state machine, hence committed.
+    /// The last index that the state machine has applied, and that is therefore committed.
     pub applied: Index,
     /// The active configuration at `applied`, then every later one in the log, each with the index of its
     /// entry; ascending.
@@ -84,9 +92,11 @@ pub struct Status {
     pub role: RoleName,
     pub term: Term,
     pub leader: Option<NodeId>,
+    /// The last entry of the log.
     pub last: LogId,
     pub durable: Index,
     pub commit: Index,
+    /// Whether this node leads and refuses new data for lack of disk space.
     pub refusing: bool,
     /// On the leader: the latest heartbeat round.
     pub round: u64,
@@ -116,7 +126,7 @@ pub struct PeerStatus {
 }
 
 impl Node {
-    /// Starts as a follower with everything found on the disk, all of which must have been synced by this
+    /// Creates a follower from the state found on the disk, all of which must have been synced by this
     /// process.
     pub fn new(config: Config, recovered: Recovered) -> Node {
         let log = Log::new(recovered.terms, recovered.tail);
@@ -128,9 +138,11 @@ impl Node {
             "configurations in order"
         );
         assert!(recovered.hard.term >= last.term, "a term in the log that was never voted on");
+
         let min = config.election_min_ticks;
         let max = config.election_max_ticks;
         assert!(0 < min && min <= max, "election timeouts are drawn from {min}..={max}");
+
         let mut node = Node {
             rng: Rng::new(config.seed),
             config,
@@ -182,8 +194,9 @@ impl Node {
         }
     }
 
-    /// How many of the next ticks bring no heartbeat, no election and no loss of the quorum. A driver without input
-    /// may report these ticks together. That delays all other timers by less than one heartbeat interval.
+    /// Returns how many of the next ticks bring no heartbeat, no election and no loss of the quorum. A driver
+    /// without input may report these ticks together. That delays all other timers by less than one heartbeat
+    /// interval.
     pub fn idle_ticks(&self) -> u64 {
         let due = match &self.role {
             Role::Leader(leader) if self.is_quorum_active_at(leader.heartbeat_deadline) => {
@@ -202,9 +215,11 @@ impl Node {
         if from == self.config.id {
             return;
         }
+
         if term > self.hard_state.term {
             self.adopt_term(term);
         }
+
         let is_current_term = term == self.hard_state.term;
         match message {
             Message::PreVote { last } => self.on_pre_vote(from, term, last),
@@ -231,16 +246,18 @@ impl Node {
         }
     }
 
-    /// Reports that batch `seq` is on the disk.
+    /// Reports that batch `seq` is on the disk. Batches may complete in any order, but each only once.
     pub fn persisted(&mut self, seq: Seq) {
         assert!(seq < self.next_seq, "batch {seq:?} was never handed out");
         let durable_before = self.durable.index();
         self.durable.complete(seq);
         let completed = self.durable.completed();
+
         while self.withheld.first_key_value().is_some_and(|(seq, _)| *seq <= completed) {
             let (_, messages) = self.withheld.pop_first().expect("just seen");
             self.out.send.extend(messages);
         }
+
         if self.vote_seq.is_some_and(|seq| seq <= completed) {
             self.vote_seq = None;
             self.restart_election_timer();
@@ -248,6 +265,7 @@ impl Node {
         if self.stalled_seq.is_some_and(|seq| seq <= completed) {
             self.stalled_seq = None;
         }
+
         self.count_own_vote_if_durable();
         match &mut self.role {
             Role::Leader(leader) => {
@@ -266,7 +284,8 @@ impl Node {
         self.check_can_propose().map(|()| self.append_as_leader(Payload::Command(command)))
     }
 
-    /// Asks for a read index; the answer comes in a later output under `token`.
+    /// Asks for a read index: the index that must be applied before a linearizable read may be served. The
+    /// answer comes in a later output under `token`.
     pub fn read(&mut self, token: u64) {
         match &mut self.role {
             Role::Leader(leader) => leader.rounds.join(Reader::Own(token)),
@@ -308,9 +327,11 @@ impl Node {
 
     /// Returns everything that follows from the inputs since the last call.
     pub fn output(&mut self) -> Output {
+        // Done here instead of for each input, so that all inputs since the last output share their messages.
         self.advance_membership_change();
         self.flush_reads();
         self.flush_appends();
+
         let mut out = std::mem::take(&mut self.out);
         out.need_snapshot = self.needs_checkpoint();
         out.apply_through = if is_planted(Bug::ApplyBeyondDurable) {
@@ -321,6 +342,7 @@ impl Node {
         if let Some(term) = self.log.term_at(out.apply_through) {
             self.settled = self.settled.max(LogId::new(term, out.apply_through));
         }
+
         if !self.pending.is_empty() {
             let batch = std::mem::take(&mut self.pending);
             let seq = self.next_seq;
@@ -335,12 +357,14 @@ impl Node {
             }
             out.persist = Some((seq, batch));
         }
+
         self.log.evict(out.apply_through, self.config.cache_max_bytes);
         self.check_invariants();
         out
     }
 
-    /// Entries `first..=last` if still in memory, up to `max_bytes`, at least one.
+    /// Returns the entries `first..=last` that fit into `max_bytes`, and the first even if it is larger.
+    /// Returns `None` if the first is no longer in memory.
     pub fn entries(&self, first: Index, last: Index, max_bytes: usize) -> Option<Vec<Entry>> {
         self.log.entries(first, last, max_bytes)
     }
@@ -385,7 +409,7 @@ impl Node {
         }
     }
 
-    /// Every batch up to and including this one is on the disk.
+    /// Returns the newest batch that is on the disk together with all earlier ones.
     pub fn completed(&self) -> Seq {
         self.durable.completed()
     }
@@ -405,6 +429,7 @@ impl Node {
         self.settled
     }
 
+    /// Returns the term of the entry at `index`; `None` before the mark and after the last entry.
     pub fn term_at(&self, index: Index) -> Option<Term> {
         self.log.term_at(index)
     }
@@ -425,6 +450,7 @@ impl Node {
             Role::Leader(leader) => (leader.rounds.latest(), leader.peers.iter().map(status_of).collect()),
             _ => (0, Vec::new()),
         };
+
         Status {
             role: self.role.name(),
             term: self.hard_state.term,
@@ -457,6 +483,7 @@ impl Node {
         self.hard_state_seq <= self.durable.completed()
     }
 
+    /// Changes the term or the vote. Later messages are withheld until the change is durable.
     pub(crate) fn set_hard_state(&mut self, hard: HardState) {
         assert!(hard.term >= self.hard_state.term, "terms never go back");
         assert!(
@@ -465,6 +492,7 @@ impl Node {
                 || self.hard_state.vote == hard.vote,
             "one vote a term"
         );
+
         if hard.term > self.hard_state.term {
             // Messages of an earlier term are of no use any more.
             self.withheld.clear();
@@ -480,10 +508,13 @@ impl Node {
         self.become_follower(None);
     }
 
+    /// Becomes a follower in the current term, and refuses the reads that waited in the old role. A candidacy
+    /// that ends here counts as failed.
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         let was_leader = self.is_leader();
         let old_role =
             std::mem::replace(&mut self.role, Role::Follower(Follower { leader, ..Follower::default() }));
+
         match old_role {
             Role::Leader(mut old) => {
                 for reader in old.rounds.drain() {
@@ -497,19 +528,23 @@ impl Node {
             Role::Candidate { .. } => self.failed_candidacies += 1,
             Role::PreCandidate { .. } => {}
         }
+
         if was_leader {
             self.restart_election_timer();
         }
     }
 
+    /// Appends an entry to the log and to the pending batch. A configuration takes effect at once.
     pub(crate) fn push_entry(&mut self, entry: Entry) {
         let membership = match &entry.payload {
             Payload::Membership(membership) => Some((entry.id.index, membership.clone())),
             _ => None,
         };
+
         self.durable.record_write(entry.id.index, self.next_seq);
         self.pending.entries.push(entry.clone());
         self.log.push(entry);
+
         if let Some(membership) = membership {
             self.memberships.push(membership);
             self.update_peers();
@@ -527,6 +562,8 @@ impl Node {
         }
     }
 
+    /// Checks that this node leads and is not overloaded. During a leadership transfer, the refusal names the
+    /// successor as the leader.
     pub(crate) fn check_can_propose(&self) -> Result<(), Refusal> {
         let Role::Leader(leader) = &self.role else { return Err(Refusal::NotLeader(self.leader())) };
         match leader.transfer {
@@ -536,19 +573,24 @@ impl Node {
         }
     }
 
+    /// Deletes all entries from `from` on, and reverts the configurations among them.
     pub(crate) fn truncate(&mut self, from: Index) {
         assert!(from > self.commit_index, "a committed entry is never removed");
         assert!(!self.is_leader(), "a leader never removes entries");
+
         self.log.truncate(from);
         self.durable.truncate(from);
+
         while self.memberships.last().is_some_and(|(index, _)| *index >= from) {
             self.memberships.pop();
         }
         assert!(!self.memberships.is_empty(), "a committed configuration is never truncated");
+
         self.pending.entries.retain(|entry| entry.id.index < from);
         self.pending.truncate = Some(self.pending.truncate.map_or(from, |earlier| earlier.min(from)));
     }
 
+    /// Raises the commit index, and forgets the configurations before the newest committed one.
     pub(crate) fn advance_commit_to(&mut self, commit: Index) {
         assert!(
             commit >= self.commit_index && commit <= self.log.last().index,
@@ -569,6 +611,7 @@ impl Node {
         self.out.reads.extend(tokens.into_iter().map(|token| ReadDone { token, result: Err(refusal) }));
     }
 
+    /// Gives a waiting read its read index, or refuses the read if `index` is `None`.
     pub(crate) fn answer_read(&mut self, reader: Reader, index: Option<Index>) {
         match (reader, index) {
             (Reader::Own(token), Some(index)) => self.out.reads.push(ReadDone { token, result: Ok(index) }),
@@ -591,6 +634,7 @@ impl Node {
         assert!(self.commit_index <= self.log.last().index, "committed beyond the end of the log");
         assert!(self.hard_state.term >= self.log.last().term, "an entry of a term not adopted");
         assert!(self.commit_index >= self.log.mark().index, "the log is cut past the commit index");
+
         if let Role::Leader(leader) = &self.role {
             assert!(
                 leader.peers.values().all(|peer| peer.match_index <= self.log.last().index),

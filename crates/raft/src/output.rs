@@ -26,8 +26,8 @@ pub struct Output {
     /// The leader has proof that this disk acknowledged entries up to this index and has lost some of them.
     /// The node must stop for good.
     pub forgot: Option<Index>,
-    /// This entry is committed here, but the leader lacks it or sends a different one at its index: the other nodes
-    /// have lost acknowledged entries. The node must stop and keep its data.
+    /// This entry is committed here, but the leader lacks it or sends a different one at its index: the other
+    /// nodes have lost acknowledged entries. The node must stop and keep its data.
     pub contradicted: Option<LogId>,
 }
 
@@ -35,6 +35,7 @@ pub struct Output {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadDone {
     pub token: u64,
+    /// The index that must be applied before the read may be served.
     pub result: Result<Index, Refusal>,
 }
 
@@ -43,7 +44,7 @@ pub struct ReadDone {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NeedEntries {
     pub peer: NodeId,
-    /// An answer in another term is ignored.
+    /// The term of the request, which the answer repeats. An answer in another term is ignored.
     pub term: Term,
     pub first: Index,
     pub last: Index,

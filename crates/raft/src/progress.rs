@@ -1,4 +1,7 @@
-//! What a leader knows about one peer.
+//! A leader's view of one peer: how far its log matches, what is in flight, and whether its answers count.
+//!
+//! A *boot* is one run of the peer's process. After a restart, the leader checks that the peer's disk still
+//! holds the entries that earlier boots acknowledged.
 
 use std::collections::VecDeque;
 
@@ -8,6 +11,7 @@ use crate::{
     planted::{Bug, is_planted},
 };
 
+/// The replication state of one peer during one leadership.
 #[derive(Clone, Debug)]
 pub struct Progress {
     /// Highest index that the peer has reported as durable in this term (the paper's `matchIndex`).
@@ -78,7 +82,8 @@ const PAST_BOOTS_MAX: usize = 64;
 pub const BOOT_PROBES_MAX: u32 = 4;
 
 impl Progress {
-    /// A new leader assumes that the peer has the whole log.
+    /// Starts to track a peer at the tick `since`. Until a probe shows otherwise, the peer is assumed to have
+    /// all entries before `next_index`.
     pub fn new(next_index: Index, since: u64) -> Progress {
         Progress {
             match_index: 0,
@@ -111,7 +116,8 @@ impl Progress {
         self.inflight_bytes += bytes;
     }
 
-    /// The peer has accepted entries up to `matched`, and those up to `durable` are on its disk.
+    /// Records that the peer has accepted entries up to `matched`, and that those up to `durable` are on its
+    /// disk. Switches to `Mode::Replicate`.
     pub fn record_accepted(&mut self, matched: Index, durable: Index) {
         self.match_index = self.match_index.max(durable);
         if self.mode != Mode::Replicate {
@@ -120,13 +126,14 @@ impl Progress {
             self.clear_inflight();
         }
         self.next_index = self.next_index.max(matched + 1).max(self.match_index + 1);
+
         while self.inflight.front().is_some_and(|(last, _)| *last <= self.match_index) {
             self.inflight_bytes -= self.inflight.pop_front().map_or(0, |(_, bytes)| bytes);
         }
     }
 
-    /// The peer may lack entries that it was assumed to have: probe again from `next`. Returns false if the
-    /// peer is already being probed there.
+    /// Switches to probing from `next`, because the peer may lack entries that it was assumed to have. Never
+    /// goes back past `match_index`. Returns false if the peer is already being probed there.
     pub fn become_probe(&mut self, next: Index) -> bool {
         let probed_at = (self.mode == Mode::Probe).then_some(self.next_index);
         self.mode = Mode::Probe;
@@ -135,7 +142,8 @@ impl Progress {
         probed_at != Some(self.next_index)
     }
 
-    /// The peer needs entries that are no longer in the log, which begins after `mark`.
+    /// Switches to offering a snapshot, because the peer needs entries that are no longer in the log, which
+    /// begins after `mark`.
     pub fn become_snapshot(&mut self, mark: Index) {
         self.mode = Mode::Snapshot;
         self.catch_up_limit = 0;
@@ -143,8 +151,9 @@ impl Progress {
         self.clear_inflight();
     }
 
-    /// Takes the peer's report from an answer to round `round`, when `latest` is the latest round. The first
-    /// valid report of a new boot shows whether the disk has kept what an earlier boot had acknowledged.
+    /// Decides whether an answer to `round` counts, and if so stores its report. `latest` is the latest
+    /// round. The first valid report of a new boot shows whether the disk has kept what an earlier boot had
+    /// acknowledged.
     ///
     /// Answers arrive late and in any order, so a boot not heard before may be older than the current one. It
     /// counts only once it has answered a round that began after it was first heard; a boot that has ended
@@ -154,6 +163,7 @@ impl Progress {
         if self.past_boots.contains(&report.boot) {
             return Validity::Outdated;
         }
+
         match self.report {
             Some(previous) if previous.boot != report.boot => match self.unproven_boot {
                 Some((boot, probe_round)) if boot == report.boot && round >= probe_round => {
@@ -175,6 +185,7 @@ impl Progress {
             },
             _ => {}
         }
+
         self.report = Some(report);
         Validity::Valid
     }
@@ -189,6 +200,7 @@ impl Progress {
         !self.forgot && self.heard_at.is_some_and(|at| now - at <= window)
     }
 
+    /// Returns the reported free space; `Unknown` without a report, or if the peer has lost entries.
     pub fn disk_space(&self) -> DiskSpace {
         if self.forgot {
             return DiskSpace::Unknown;
@@ -196,6 +208,7 @@ impl Progress {
         self.report.map_or(DiskSpace::Unknown, |report| report.disk_space)
     }
 
+    /// Returns the index up to which the peer lacks no blob; 0 without a report, or if it has lost entries.
     pub fn complete_through(&self) -> Index {
         if self.forgot {
             return 0;
@@ -203,10 +216,12 @@ impl Progress {
         self.report.map_or(0, |report| report.complete_through)
     }
 
+    /// Whether more entries may be sent to the peer now.
     pub fn is_window_open(&self, max_bytes: usize) -> bool {
         self.mode == Mode::Replicate && !self.is_reading_entries && self.inflight_bytes < max_bytes
     }
 
+    /// Counts a probe of a new boot. Returns false if this heartbeat interval has reached its limit.
     fn try_count_boot_probe(&mut self, interval: u64) -> bool {
         let earlier_probes = if self.boot_probes.0 == interval { self.boot_probes.1 } else { 0 };
         self.boot_probes = (interval, earlier_probes.saturating_add(1));

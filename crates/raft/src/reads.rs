@@ -20,10 +20,11 @@ use crate::{
     planted::{Bug, is_planted},
 };
 
-/// How many read requests of one other member, and of all together, may wait for a round. A follower sends
-/// one request for all reads that arrived together, so the number of its requests in progress is about the
-/// number of its own processing cycles in one round trip.
+/// How many read requests of one other member may wait for a round. A follower sends one request for all
+/// reads that arrived together, so the number of its requests in progress is about the number of its own
+/// processing cycles in one round trip.
 pub const PENDING_READS_MAX: usize = 1_024;
+/// How many read requests of all other members together may wait for a round.
 pub const PENDING_READS_TOTAL_MAX: usize = 8_192;
 
 /// The origin of a read that waits for its read index.
@@ -41,6 +42,7 @@ pub struct ReadRounds {
     /// Number of the latest round; 0 before the first.
     latest: u64,
     open: Option<Round>,
+    /// The reads that wait for the next round.
     waiting: Vec<Reader>,
     /// How many of the waiting reads are requests of each member.
     requests_by_peer: BTreeMap<NodeId, usize>,
@@ -49,6 +51,7 @@ pub struct ReadRounds {
 #[derive(Clone, Debug)]
 struct Round {
     number: u64,
+    /// The read index: the commit index at the time when the round was opened.
     index: Index,
     readers: Vec<Reader>,
 }
@@ -68,6 +71,7 @@ impl ReadRounds {
         self.open.as_ref().map(|round| round.number)
     }
 
+    /// Queues a read for the next round.
     pub fn join(&mut self, reader: Reader) {
         match &mut self.open {
             Some(round) if is_planted(Bug::ReadJoinsOpenRound) => round.readers.push(reader),
@@ -84,6 +88,7 @@ impl ReadRounds {
         if *count >= PENDING_READS_MAX {
             return false;
         }
+
         *count += 1;
         self.join(Reader::Peer(from, id));
         true
@@ -94,6 +99,7 @@ impl ReadRounds {
         if self.open.is_some() || self.waiting.is_empty() {
             return false;
         }
+
         self.latest += 1;
         self.requests_by_peer.clear();
         self.open =
@@ -119,6 +125,7 @@ impl ReadRounds {
 /// A follower's reads: those that wait for the next request to the leader, and the requests in progress.
 #[derive(Clone, Debug, Default)]
 pub struct ForwardedReads {
+    /// The tokens of the reads that wait for the next request.
     waiting: Vec<u64>,
     /// The requests in progress, by the counter of their read id.
     inflight: BTreeMap<u64, ReadRequest>,
@@ -137,11 +144,13 @@ pub struct ReadRequest {
 }
 
 impl ForwardedReads {
+    /// Queues a read for the next request.
     pub fn join(&mut self, token: u64) {
         self.waiting.push(token);
     }
 
-    /// Returns true if a request must be sent now under this counter.
+    /// Moves all waiting reads into a request under `counter`, which the caller must then send. Returns false
+    /// if no read is waiting.
     pub fn start_request(&mut self, counter: u64, now: u64, commit: Index) -> bool {
         if self.waiting.is_empty() {
             return false;
@@ -151,7 +160,7 @@ impl ForwardedReads {
         true
     }
 
-    /// `None` if the request was already answered or given up.
+    /// Removes and returns the request with this counter; `None` if it was already answered or given up.
     pub fn finish_request(&mut self, counter: u64) -> Option<ReadRequest> {
         self.inflight.remove(&counter)
     }
@@ -165,6 +174,7 @@ impl ForwardedReads {
         tokens
     }
 
+    /// Takes all reads, whether or not their request has been sent.
     pub fn drain(&mut self) -> Vec<u64> {
         let mut tokens = self.take_overdue(u64::MAX);
         tokens.append(&mut self.waiting);

@@ -14,13 +14,14 @@ pub enum Role {
     Follower(Follower),
     /// Asks whether it could win an election, without disturbing the others (PreVote).
     PreCandidate {
+        /// The members that have granted the pre-vote, including this one.
         granted: BTreeSet<NodeId>,
         /// The votes that the member received as a candidate in the current term; empty if it has not
         /// campaigned in this term. On slow disks more of them arrive after the candidate's timer has run
         /// out.
         votes: BTreeSet<NodeId>,
     },
-    /// `granted` contains the member's own id only once its own vote is durable.
+    /// Collects votes. `granted` contains the member's own id only once its own vote is durable.
     Candidate {
         granted: BTreeSet<NodeId>,
     },
@@ -60,8 +61,9 @@ pub struct Leader {
     pub tried_transfer_before_removal: bool,
     /// The next search for a successor with enough free space begins no earlier than this tick.
     pub next_space_transfer_at: u64,
-    /// A checkpoint of the state at this position can be fetched from this node.
+    /// The position of the checkpoint that peers can fetch from this node as a snapshot, if there is one.
     pub offer: Option<LogId>,
+    /// The state hash that a majority of the voters has reported. Every append carries it.
     pub agreed: Option<StateHash>,
     /// The commit index at two points in time. A peer that has reached the older one has caught up.
     pub commit_samples: CommitSamples,

@@ -1,21 +1,23 @@
 //! Detects that a leader's disk stays far behind the quorum's, as a worn SD card does.
 //!
-//! A leader answers a write only once the entry is on its own disk, so its slow disk delays every client. The same disk
-//! in a follower delays nobody. A sync is *slow* if the other voters have committed its first entry without it, in a
-//! fraction of its time. So disks that are equally slow have no slow syncs. Any card pauses now and then, which is why
-//! most syncs must be slow, and for a while.
+//! A leader answers a write only once the entry is on its own disk, so its slow disk delays every client. The
+//! same disk in a follower delays nobody. A sync is *slow* if the other voters have committed its first entry
+//! without it, in a fraction of its time. So disks that are equally slow have no slow syncs. Any card pauses
+//! now and then, which is why most syncs must be slow, and for a while.
 
 use crate::{Index, Seq};
 
 /// A slow sync takes more than this many times as long as the quorum did, plus [`SLOW_MARGIN_MS`].
 const SLOW_FACTOR: u64 = 4;
-/// A shorter delay is not worth an election.
+/// The least extra delay that makes a sync slow. A shorter one is not worth an election.
 const SLOW_MARGIN_MS: u64 = 100;
 /// The disk is slow at this score. Each slow sync adds one, up to this limit.
 const SCORE_MAX: u32 = 16;
-/// Every other sync subtracts this much, so the score grows only if more than two syncs in three are slow.
+/// A sync that is not slow subtracts this much, so the score grows only if more than two syncs in three are
+/// slow.
 const FAST_SYNC_WEIGHT: u32 = 2;
-/// The score must also have been above zero for this long. A large upload slows a sound card for some seconds.
+/// How long the score must have been above zero before the disk counts as slow. A large upload slows a sound
+/// card for some seconds.
 const EVIDENCE_MIN_S: u64 = 20;
 
 /// A batch with entries that is being written to the leader's own disk.
@@ -27,7 +29,7 @@ pub struct PendingSync {
     pub since: u64,
     /// The first index in the batch.
     pub first: Index,
-    /// The tick by which the other voters had committed that entry without this disk.
+    /// The tick by which the other voters had committed that entry without this disk; `None` until then.
     pub committed_at: Option<u64>,
 }
 

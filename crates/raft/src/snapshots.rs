@@ -2,7 +2,8 @@
 //!
 //! The driver handles the bytes of snapshots: it makes a checkpoint of its state when a peer needs one, lets
 //! the peer fetch it, and stages the snapshots that it has fetched itself. Here a snapshot is only a position
-//! in the log.
+//! in the log, its *mark*. To *cut* the log is to delete its entries up to a mark. An *offer* tells a peer
+//! the mark of the checkpoint that it can fetch.
 //!
 //! Invariants:
 //! - the log is cut only at a committed entry that is durable here and, as the driver confirms, included in
@@ -24,8 +25,8 @@ use crate::{
     role::Role,
 };
 
-/// How long a silent peer keeps its offer, in election timeouts. A snapshot can take hours on a weak link, and must not
-/// begin again after each short interruption.
+/// How long a silent peer keeps its offer, in election timeouts. A snapshot can take hours on a weak link,
+/// and must not begin again after each short interruption.
 const OFFER_KEPT_ELECTION_TIMEOUTS: u64 = 15;
 
 impl Node {
@@ -40,8 +41,10 @@ impl Node {
             "only what is committed and durable is cut"
         );
         assert!(self.log.contains(mark), "the state has applied another entry than the log holds");
+
         self.log.cut(mark);
         self.pending.cut = Some(mark);
+
         if let Role::Leader(leader) = &mut self.role {
             for peer in leader.peers.values_mut().filter(|peer| peer.next_index <= mark.index) {
                 peer.become_snapshot(mark.index);
@@ -78,11 +81,11 @@ impl Node {
         self.is_any_peer_fetching(silence_max_ticks).then_some(offer)
     }
 
-    /// Whether a peer that has installed a snapshot still lacks the entry at `index`. A cut there would make it
-    /// fetch another snapshot, and under steady writes it would never catch up.
+    /// Whether a peer that has installed a snapshot still lacks the entry at `index`. A cut there would make
+    /// the peer fetch another snapshot, and under steady writes it would never catch up.
     ///
-    /// To keep the log bounded, the peer counts only until as many entries have been added again as during its
-    /// transfer.
+    /// To keep the log bounded, the peer counts only until the log has grown by as many entries as the peer
+    /// still lacked after the snapshot.
     pub fn is_needed_to_catch_up(&self, index: Index) -> bool {
         let last = self.log.last().index;
         let silence_max_ticks = OFFER_KEPT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
@@ -97,12 +100,14 @@ impl Node {
         if mark.index <= self.commit_index || self.is_leader() {
             return false;
         }
+
         let keeps_suffix = self.log.contains(mark) && !is_planted(Bug::SnapshotCutsNewer);
         if is_planted(Bug::SnapshotClearsVote) {
             self.hard_state = HardState { vote: None, ..self.hard_state };
             self.hard_state_seq = self.next_seq;
             self.pending.hard = Some(self.hard_state);
         }
+
         self.pending.install = Some(Install { mark, generation });
         self.pending.cut = None;
         if keeps_suffix {
@@ -117,6 +122,7 @@ impl Node {
             self.log.restart_at(mark);
             self.durable.record_install(mark.index, self.next_seq, self.commit_index);
         }
+
         self.rebase_memberships(mark.index, membership);
         self.commit_index = mark.index;
         if let Role::Follower(follower) = &mut self.role {
@@ -144,7 +150,8 @@ impl Node {
         self.receiving_peers(silence_max_ticks).any(|peer| peer.mode == Mode::Snapshot)
     }
 
-    /// The peers that respond and have space. One with a full disk receives nothing, however long it stays full.
+    /// Returns the peers that respond and have space. One with a full disk receives nothing, however long it
+    /// stays full.
     fn receiving_peers(&self, silence_max_ticks: u64) -> impl Iterator<Item = &Progress> {
         let peers = match &self.role {
             Role::Leader(leader) => leader.peers.values(),

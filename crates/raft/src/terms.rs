@@ -1,12 +1,13 @@
 //! Which term each entry of a log has, kept as runs of entries of the same term. There are few runs, so they
 //! always fit in memory.
+//! A log's *mark* is the entry just before the first one that it holds.
 //!
 //! The core answers every consistency check from them, without a disk. The storage engines keep them beside
 //! the stored log, for two reasons: they agree on which entries remain after a snapshot is installed, and a
 //! batch that does not fit the log is detected before any of it is written.
 //!
 //! Invariant: the runs cover the log from the first entry after its mark to its end, and each run starts with
-//! the first entry of its term. While a start reads a log whose oldest part is gone, the runs may begin
+//! the first entry of its term. While recovery reads a log whose oldest part is gone, the runs may begin
 //! later; see [`Terms::is_complete`].
 
 use crate::{Index, LogId, Term};
@@ -55,7 +56,8 @@ impl Terms {
         self.last
     }
 
-    /// The id of the entry at `index`, which may be the mark.
+    /// Returns the id of the entry at `index`, which may be the mark; `None` if the index is outside the log
+    /// or its term is not known.
     pub fn at(&self, index: Index) -> Option<LogId> {
         if index == self.mark.index {
             return Some(self.mark);
@@ -121,6 +123,7 @@ impl Terms {
     /// Moves the mark forward to an entry that the log holds.
     pub fn move_mark(&mut self, mark: LogId) {
         self.mark = mark;
+
         let first = mark.index + 1;
         let obsolete = self.runs.partition_point(|(start, _)| *start <= first).saturating_sub(1);
         self.runs.drain(..obsolete);
@@ -165,9 +168,11 @@ mod tests {
             (3..=7).map(|index| terms.at(index)).collect::<Vec<_>>(),
             [None, Some(id(4, 2)), Some(id(5, 2)), Some(id(6, 2)), None]
         );
+
         terms.cut(id(6, 2));
         terms.push(id(7, 9));
         assert_eq!((terms.at(6), terms.at(7), terms.last()), (Some(id(6, 2)), Some(id(7, 9)), 7));
+
         terms.cut(id(4, 2));
         assert_eq!(terms.mark(), id(6, 2), "a cut that came late changes nothing");
     }

@@ -25,12 +25,14 @@ impl Node {
         if !self.is_leader() {
             return Err(Refusal::NotLeader(self.leader()));
         }
+
         let to = match to {
             Some(to) if to == self.config.id => return Ok(to),
             Some(to) if self.membership().voters.contains(&to) => to,
             Some(_) => return Err(Refusal::Invalid("it is not a voter")),
             None => self.best_successor(|_| true).ok_or(Refusal::Invalid("no other voter is in touch"))?,
         };
+
         let deadline = self.now + self.config.election_max_ticks;
         if let Role::Leader(leader) = &mut self.role {
             leader.transfer = Some(Transfer { to, deadline });
@@ -59,6 +61,7 @@ impl Node {
         if successor.is_none() && self.wait_for_successor() {
             return false;
         }
+
         if let Some(successor) = successor {
             self.send(successor, Message::TimeoutNow);
         }
@@ -73,6 +76,7 @@ impl Node {
         if is_planted(Bug::ReplacedLeaderLeaves) {
             return false;
         }
+
         let now = self.now;
         let timeout = self.config.election_max_ticks;
         let Role::Leader(leader) = &mut self.role else { return false };
@@ -81,10 +85,11 @@ impl Node {
         now < deadline
     }
 
-    /// Before a leader removes itself from the voters, it transfers leadership, and its successor makes the
-    /// change. Otherwise the others would have no leader for an election timeout, and clients would never
-    /// learn the outcome of their writes in progress. Returns false if this was already tried or there is no
-    /// successor.
+    /// Starts a transfer before this leader removes itself from the voters, so that its successor makes the
+    /// change. Returns false if this was already tried or there is no successor.
+    ///
+    /// Without the transfer, the others would have no leader for an election timeout, and clients would never
+    /// learn the outcome of their writes in progress.
     pub(crate) fn try_transfer_before_removal(&mut self) -> bool {
         let catch_up_index = self.catch_up_index();
         let successor = self.best_successor(|peer| peer.match_index >= catch_up_index);
@@ -94,8 +99,9 @@ impl Node {
         !has_tried && successor.is_some_and(|successor| self.transfer(Some(successor)).is_ok())
     }
 
-    /// A leader that is short of disk space looks for a successor that has enough. It accepts no proposals
-    /// during a transfer, so the pause between two failed attempts leaves time to delete data.
+    /// Transfers the leadership if this node is short of disk space and another voter has enough. No
+    /// proposals are accepted during a transfer, so the pause between two failed attempts leaves time to
+    /// delete data.
     pub(crate) fn transfer_if_low_on_space(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
         if self.now < leader.next_space_transfer_at
@@ -106,6 +112,7 @@ impl Node {
         {
             return;
         }
+
         if let Some(successor) = self.best_successor(|peer| peer.disk_space() == DiskSpace::Enough) {
             // This cannot fail: the successor is a voter.
             let _ = self.transfer(Some(successor));
@@ -116,8 +123,8 @@ impl Node {
         }
     }
 
-    /// Transfers the leadership if this disk stays far behind the quorum's. The successor must be caught up and have
-    /// space. Without one, this node keeps leading.
+    /// Transfers the leadership if this disk stays far behind the quorum's. The successor must be caught up
+    /// and have space. Without one, this node keeps leading.
     pub(crate) fn transfer_if_disk_is_slow(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
         if leader.transfer.is_some() || !leader.slow_disk.is_slow(self.config.ticks_per_second) {
@@ -131,10 +138,12 @@ impl Node {
             return;
         }
 
-        // Choose just when the others have committed without this disk. Later, another slow voter has caught up too.
+        // Choose in the very tick in which the others have committed without this disk. Later, another slow
+        // voter would have caught up too, and could be chosen.
         if !leader.syncs.iter().any(|sync| sync.committed_at == Some(self.now)) {
             return;
         }
+
         let is_fit =
             |peer: &Progress| peer.match_index >= self.commit_index && peer.disk_space() == DiskSpace::Enough;
         if let Some(successor) = self.best_successor(is_fit) {
@@ -143,6 +152,8 @@ impl Node {
         }
     }
 
+    /// Campaigns without a pre-vote if the current leader asks for it, unless this member may not campaign or
+    /// is waiting for its own disk.
     pub(crate) fn on_timeout_now(&mut self, from: NodeId, is_current_term: bool) {
         let from_leader = matches!(&self.role, Role::Follower(follower) if follower.leader == Some(from));
         let is_eligible = self.is_hard_state_durable() && self.stalled_seq.is_none() && self.may_campaign();

@@ -10,14 +10,17 @@ fn an_append_is_acknowledged_once_durable_and_not_before() {
     member.hear(2, 1, heartbeat(id(0, 0), 0));
     member.sync();
     member.take_sent();
+
     member.hear(2, 1, append(id(0, 0), &[1, 1], 0));
     assert_eq!(member.take_sent(), []);
+
     member.hear(2, 1, heartbeat(id(1, 2), 0));
     assert_eq!(
         acknowledged(&member.take_sent()),
         Some((2, 0)),
         "a heartbeat is answered at once, with what is durable"
     );
+
     member.sync();
     assert_eq!(acknowledged(&member.take_sent()), Some((2, 2)));
 }
@@ -71,6 +74,7 @@ fn committed_entries_survive_a_leader_that_lost_them() {
     member.hear(2, 1, append(id(1, 1), &[1, 1], 2));
     member.sync();
     member.take_sent();
+
     // Old data was restored on so many disks that the others can elect a leader without entry 2.
     member.hear(3, 2, append(id(1, 1), &[2], 1));
     assert_eq!(member.contradicted, Some(id(2, 2)), "its driver stops it");
@@ -111,6 +115,7 @@ fn an_entry_written_twice_is_durable_with_its_last_write() {
     assert_eq!((member.terms(), current_term(&member)), (vec![1, 1], 3));
     let batches: Vec<Seq> = member.writing.iter().map(|(seq, _)| *seq).collect();
     assert_eq!(batches, [Seq(1), Seq(2), Seq(3)]);
+
     member.sync_only(Seq(1));
     assert_eq!((member.node.status().durable, member.take_sent()), (1, vec![]));
     member.sync_only(Seq(2));
@@ -133,14 +138,17 @@ fn writes_not_yet_taken_out_are_replaced_within_one_batch() {
         member.node.receive(envelope);
     }
     member.collect_output();
+
     assert_eq!(member.writing.len(), 1);
     let batch = &member.writing[0].1;
     assert_eq!(batch.truncate, Some(2));
     assert_eq!(batch.entries.iter().map(|entry| entry.id).collect::<Vec<_>>(), [id(3, 2)]);
+
     member.sync();
     assert_eq!(acknowledged(&member.take_sent()), Some((2, 2)));
 }
 
+/// Returns `(prev, hint)` of the first rejection among these messages.
 fn rejection(sent: &[(u64, u64, Message)]) -> (Index, LogId) {
     sent.iter()
         .find_map(|(_, _, message)| {
@@ -169,6 +177,7 @@ fn the_leader_backs_off_a_term_at_a_time() {
     let mut leader = Member::with(3, &terms, |_| {});
     let term = leader.elect();
     assert_eq!(leader.last(), 61);
+
     // The peer has 10 entries of term 1, then 40 entries of terms 2 and 3 that were never committed.
     leader.hear(2, term, rejected(60, id(3, 50)));
     let probes = leader.appends_to(2);
@@ -176,6 +185,7 @@ fn the_leader_backs_off_a_term_at_a_time() {
         probes.iter().map(|append| (append.prev, append.entries.len())).collect::<Vec<_>>(),
         [(id(1, 10), 0)]
     );
+
     leader.hear(2, term, held(10, 10));
     let sent = leader.appends_to(2);
     assert_eq!((sent[0].prev, sent[0].entries.len()), (id(1, 10), 51));
@@ -191,8 +201,10 @@ fn a_stale_rejection_changes_nothing() {
     leader.sync();
     leader.hear(2, term, held(6, 6));
     leader.take_sent();
+
     leader.hear(2, term, rejected(4, id(1, 1)));
     assert_eq!(leader.appends_to(2), []);
+
     leader.propose("y");
     assert_eq!(leader.appends_to(2)[0].prev.index, 6, "replication goes on where it was");
 }
@@ -203,6 +215,7 @@ fn heartbeat_detects_lost_appends() {
     let term = leader.lead();
     leader.propose("lost on the way");
     leader.take_sent();
+
     leader.ticks(5);
     let probes = leader.appends_to(2);
     assert_eq!(
@@ -210,6 +223,7 @@ fn heartbeat_detects_lost_appends() {
         (2, 0),
         "the heartbeat asks for the end of what was sent"
     );
+
     leader.hear(2, term, rejected(2, id(term, 1)));
     assert_eq!(leader.appends_to(2)[0].prev.index, 1);
     leader.hear(2, term, held(1, 1));
@@ -227,10 +241,13 @@ fn repeated_rejection_waits_for_the_next_heartbeat() {
     leader.hear(2, term, held(2, 2));
     leader.propose("y");
     leader.take_sent();
+
     leader.hear(2, term, rejected(3, id(0, 0)));
     assert_eq!(leader.appends_to(2)[0].prev.index, 2, "never before what it said was durable");
+
     leader.hear(2, term, rejected(2, id(0, 0)));
     assert_eq!(leader.appends_to(2), []);
+
     leader.ticks(5);
     assert_eq!(leader.appends_to(2).len(), 1);
 }
@@ -244,11 +261,14 @@ fn heartbeat_corrects_a_stale_probe_reply() {
     leader.propose("x");
     leader.propose("y");
     leader.take_sent();
+
     leader.hear(2, term, rejected(3, id(term, 1)));
     leader.hear(2, term, held(3, 1));
     leader.take_sent();
+
     leader.ticks(5);
     assert_eq!(leader.appends_to(2)[0].prev.index, 3);
+
     leader.hear(2, term, rejected(3, id(term, 1)));
     leader.hear(2, term, held(1, 1));
     assert_eq!(leader.appends_to(2).last().map(|append| append.entries.len()), Some(2));

@@ -49,9 +49,11 @@ fn entries_of_earlier_terms_are_not_committed_by_counting() {
     let term = s1.elect();
     assert_eq!(term, 4);
     s1.sync();
+
     s1.hear(2, term, accepted(2));
     s1.hear(3, term, accepted(2));
     assert_eq!(s1.node.commit(), 0, "index 2 is on three disks of five, and not committed");
+
     s1.hear(2, term, accepted(3));
     s1.hear(3, term, accepted(3));
     assert_eq!(s1.node.commit(), 3, "the no-op of term 4 takes all before it along");
@@ -107,8 +109,10 @@ fn configuration_is_active_while_in_the_log() {
     let new = Membership::of_voters([2, 3, 4].map(NodeId));
     let raft::Message::Append(mut change) = append(id(1, 1), &[2], 1) else { unreachable!() };
     change.entries[0].payload = raft::Payload::Membership(new.clone());
+
     member.hear(2, 2, raft::Message::Append(change));
     assert_eq!(*member.node.membership(), new, "before it is durable or committed");
+
     member.hear(3, 3, append(id(1, 1), &[3], 1));
     assert_eq!(*member.node.membership(), old, "and no longer once it is overwritten");
     member.sync();

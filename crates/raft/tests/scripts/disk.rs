@@ -4,7 +4,7 @@ use raft::{Message, RoleName, Term};
 
 use crate::member::{Member, accepted, append, heartbeat, held, id};
 
-/// A leader of three whose disk hangs while it writes a batch of two entries.
+/// Returns a leader of three whose disk hangs while it writes entry 2, and its term.
 fn stalled_leader() -> (Member, u64) {
     let mut leader = Member::of(3);
     let term = leader.lead();
@@ -35,6 +35,7 @@ fn wait_with_one(leader: &mut Member, ticks: u64, answer: Message) {
 fn heartbeats_keep_their_rhythm_while_no_sync_ever_completes() {
     let mut leader = Member::of(3);
     let term = leader.elect();
+
     let mut beats = Vec::new();
     for tick in 0..1_000u64 {
         leader.ticks(1);
@@ -44,6 +45,7 @@ fn heartbeats_keep_their_rhythm_while_no_sync_ever_completes() {
         leader.hear(2, term, held(0, 0));
         leader.propose("more for the disk");
     }
+
     assert!(leader.node.is_leader());
     assert_eq!(beats.len(), 200);
     assert!(beats.windows(2).all(|pair| pair[1] - pair[0] == 5));
@@ -129,9 +131,11 @@ fn stalled_node_campaigns_only_after_a_sync() {
     let (mut leader, term) = stalled_leader();
     wait(&mut leader, 210, accepted(2));
     assert_eq!((leader.role(), leader.node.term()), (RoleName::Follower, Term(term)));
+
     leader.take_sent();
     leader.ticks(1_000);
     assert_eq!(leader.take_sent(), []);
+
     leader.sync();
     leader.ticks(31);
     assert_eq!(leader.role(), RoleName::PreCandidate);
@@ -147,6 +151,7 @@ fn a_learner_ahead_of_the_leaders_disk_deposes_nobody() {
     let mut leader = Member::recover(membership, raft::HardState::default(), Vec::new(), |_| {});
     let term = leader.lead();
     leader.propose("x");
+
     for _ in 0..1_000 {
         leader.ticks(1);
         leader.hear(2, term, held(2, 1));
@@ -162,9 +167,11 @@ fn what_waits_for_a_hanging_disk_is_bounded() {
         member.hear(2, 1, heartbeat(id(0, 0), 0));
     }
     assert_eq!(member.take_sent(), []);
+
     member.sync();
     let answers = member.take_sent().len();
     assert!((1..=4_096).contains(&answers), "{answers}");
+
     member.hear(2, 1, heartbeat(id(0, 0), 0));
     assert_eq!(member.take_sent().len(), 1, "and the next question is answered as ever");
 }

@@ -157,8 +157,10 @@ fn whoever_hears_a_leader_encourages_nobody() {
     member.hear(2, 1, heartbeat(id(0, 0), 0));
     member.sync();
     member.take_sent();
+
     member.hear(3, 1, Message::PreVote { last: id(9, 9) });
     assert_eq!(member.take_sent(), [(3, 1, Message::PreVoteReply { granted: false, asked: Term(1) })]);
+
     member.ticks(15);
     member.take_sent();
     member.hear(3, 1, Message::PreVote { last: id(9, 9) });
@@ -197,11 +199,14 @@ fn stale_vote_is_ignored() {
         member.sync();
         member.take_sent();
     };
+
     campaign(1);
     campaign(2);
+
     member.hear(2, 1, granted());
     member.hear(3, 1, granted());
     assert_eq!(member.role(), RoleName::Candidate);
+
     member.hear(4, 2, granted());
     member.hear(5, 2, granted());
     assert!(member.node.is_leader());
@@ -214,14 +219,17 @@ fn late_vote_counts() {
     let mut member = Member::of(5);
     become_candidate_of_five(&mut member);
     member.hear(2, 1, granted());
+
     for _ in 0..3 {
         member.tick_until_it_sends();
         assert!(member.take_sent().iter().all(|(_, term, message)| *term == 1 && is_pre_vote(message)));
         assert_eq!(member.role(), RoleName::PreCandidate);
     }
+
     member.hear(3, 1, Message::RequestVoteReply { granted: false });
     member.hear(2, 1, granted());
     assert_eq!(member.role(), RoleName::PreCandidate, "two votes of five, one of them said twice");
+
     member.hear(4, 1, granted());
     assert!(member.node.is_leader());
 }
@@ -231,11 +239,13 @@ fn late_votes_are_forgotten_with_their_term() {
     let mut member = Member::of(5);
     become_candidate_of_five(&mut member);
     member.hear(2, 1, granted());
+
     member.tick_until_it_sends();
     member.hear(2, 1, pre_vote_yes(1));
     member.hear(3, 1, pre_vote_yes(1));
     member.sync();
     assert_eq!((member.role(), member.node.term()), (RoleName::Candidate, Term(2)));
+
     member.hear(4, 1, granted());
     member.hear(3, 2, granted());
     assert_eq!(
@@ -254,10 +264,12 @@ fn late_votes_make_nobody_leader_of_the_same_term_again() {
     member.hear(2, 1, granted());
     member.hear(3, 1, granted());
     assert!(member.node.is_leader());
+
     member.sync();
     while member.role() != RoleName::PreCandidate {
         member.ticks(1);
     }
+
     for voter in [2, 3, 4, 5] {
         member.hear(voter, 1, granted());
     }
@@ -327,6 +339,7 @@ fn election_timeout_backs_off() {
         let doubled = (15 << lost)..=(30 << lost);
         assert!(doubled.contains(&ticks), "after {lost} lost: {ticks}");
     }
+
     member.sync();
     let term = member.node.term().0;
     member.hear(3, term, heartbeat(id(0, 0), 0));
@@ -369,11 +382,14 @@ fn learner_campaigns_only_after_long_silence() {
     learner.hear(2, 1, append(id(0, 0), &[1], 0));
     learner.sync();
     learner.take_sent();
+
     learner.ticks(120);
     assert_eq!((learner.role(), learner.take_sent()), (RoleName::Follower, vec![]));
+
     learner.ticks(30);
     assert!(learner.take_sent().iter().all(|(_, _, message)| is_pre_vote(message)));
     assert_eq!(learner.role(), RoleName::PreCandidate);
+
     // The candidate's configuration, which may be newer than this one, decides whether the vote counts.
     learner.hear(3, 2, Message::RequestVote { last: id(1, 1) });
     learner.sync();
@@ -393,8 +409,10 @@ fn learner_resolves_a_stranded_configuration() {
     };
     let mut learner =
         Member::recover(membership, HardState { term: Term(2), vote: None }, log(&[1, 1, 2]), |_| {});
+
     learner.ticks(151);
     assert_eq!(learner.role(), RoleName::PreCandidate);
+
     for peer in [2, 3] {
         learner.hear(peer, 2, pre_vote_yes(2));
     }
@@ -403,12 +421,14 @@ fn learner_resolves_a_stranded_configuration() {
     assert!(!learner.node.is_leader(), "its own vote is none");
     learner.hear(3, 3, granted());
     assert!(learner.node.is_leader());
+
     learner.sync();
     learner.take_sent();
     for peer in [2, 3, 4] {
         learner.hear(peer, 3, accepted(4));
     }
     assert_eq!(learner.node.commit(), 4);
+
     learner.ticks(2);
     assert!(
         learner.take_sent().iter().any(|(_, _, message)| *message == Message::TimeoutNow),
@@ -425,13 +445,16 @@ fn votes_and_acknowledgements_of_a_learner_are_not_counted() {
         ..Membership::default()
     };
     let mut member = Member::recover(membership, HardState::default(), log(&[]), |_| {});
+
     member.tick_until_it_sends();
     member.hear(4, 0, pre_vote_yes(0));
     assert_eq!(member.role(), RoleName::PreCandidate);
+
     member.hear(2, 0, pre_vote_yes(0));
     member.sync();
     member.hear(4, 1, granted());
     assert_eq!(member.role(), RoleName::Candidate);
+
     member.hear(2, 1, granted());
     member.sync();
     member.hear(4, 1, accepted(1));
@@ -449,6 +472,7 @@ fn a_leader_that_hears_no_quorum_steps_down() {
         leader.hear(3, term, accepted(1));
         assert!(leader.node.is_leader(), "one of two peers is a quorum of three");
     }
+
     leader.ticks(30);
     assert!(leader.node.is_leader());
     leader.ticks(1);

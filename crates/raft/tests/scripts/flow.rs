@@ -51,13 +51,16 @@ fn inflight_bytes_per_peer_are_bounded() {
         (0..10).map(|_| leader.node.propose(command(1_000)).expect("the leader takes it").index).last();
     leader.collect_output();
     leader.take_sent();
+
     for _ in 0..10 {
         leader.node.propose(command(1_000)).expect("the leader takes it");
         leader.collect_output();
     }
     assert_eq!(leader.appends_to(2), [], "the first ten filled the window");
+
     leader.hear(2, term, held(last.unwrap(), 1));
     assert_eq!(leader.appends_to(2), [], "received is not durable");
+
     leader.hear(2, term, accepted(last.unwrap()));
     let sent: usize = leader.appends_to(2).iter().map(|append| append.entries.len()).sum();
     assert_eq!(sent, 10);
@@ -71,6 +74,7 @@ fn uncommitted_bytes_are_bounded() {
     let taken = (0..100).take_while(|_| leader.node.propose(command(1_000)).is_ok()).count();
     assert_eq!(taken, 4);
     assert_eq!(leader.node.propose(command(1)), Err(Refusal::Overloaded));
+
     leader.collect_output();
     leader.sync();
     leader.hear(2, term, accepted(3));
@@ -99,13 +103,15 @@ fn a_follower_names_the_leader_when_it_refuses_a_proposal() {
     assert_eq!(member.node.propose(command(1)), Err(Refusal::NotLeader(Some(raft::NodeId(2)))));
 }
 
-/// A leader of three that keeps only the necessary entries in memory, while member 3 lacks all entries.
+/// Returns a leader of three that keeps only the necessary entries in memory, and its term. Member 3 lacks
+/// all entries.
 fn with_a_laggard() -> (Member, u64) {
     let mut leader = Member::with(3, &[1; 20], |config| config.cache_max_bytes = 0);
     let term = leader.elect();
     leader.sync();
     leader.hear(2, term, accepted(21));
     assert_eq!(leader.apply_through, 21);
+
     leader.take_sent();
     leader.hear(3, term, rejected(20, id(0, 0)));
     assert_eq!(leader.appends_to(3)[0].prev.index, 0);
@@ -122,10 +128,12 @@ fn only_durable_entries_are_asked_of_the_disk() {
     let term = leader.elect();
     leader.sync();
     leader.hear(2, term, accepted(21));
+
     for _ in 0..5 {
         leader.propose("not synced yet");
     }
     assert!(!leader.writing.is_empty());
+
     leader.hear(3, term, rejected(20, id(0, 0)));
     leader.hear(3, term, held(0, 0));
     assert_eq!(leader.need.iter().map(|need| (need.first, need.last)).collect::<Vec<_>>(), [(1, 21)]);
@@ -136,8 +144,10 @@ fn lagging_peer_is_served_from_disk() {
     let (mut leader, term) = with_a_laggard();
     let need = leader.need[0];
     assert_eq!((need.peer.0, need.term.0, need.first, need.last), (3, term, 1, 21));
+
     leader.propose("meanwhile");
     assert_eq!(leader.need.len(), 1, "asked once");
+
     let entries: Vec<_> = (1..=8).map(|index| entry(1, index)).collect();
     leader.node.entries_read(EntriesRead { peer: need.peer, term: need.term, entries });
     leader.collect_output();
@@ -150,9 +160,11 @@ fn lagging_peer_is_served_from_disk() {
 fn what_was_read_for_an_earlier_leadership_is_dropped() {
     let (mut leader, term) = with_a_laggard();
     let need = leader.need[0];
+
     leader.ticks(31);
     let new_term = leader.elect();
     assert!(new_term > term);
+
     leader.hear(3, new_term, rejected(21, id(0, 0)));
     leader.hear(3, new_term, held(0, 0));
     leader.take_sent();
@@ -161,10 +173,12 @@ fn what_was_read_for_an_earlier_leadership_is_dropped() {
         (1, new_term),
         "the peer is where it was, and the entries are requested again"
     );
+
     let entries = vec![entry(1, 1)];
     leader.node.entries_read(EntriesRead { peer: need.peer, term: need.term, entries: entries.clone() });
     leader.collect_output();
     assert_eq!(leader.appends_to(3), [], "but in between another leader may have replaced what was read");
+
     leader.node.entries_read(EntriesRead { peer: need.peer, term: leader.need[1].term, entries });
     leader.collect_output();
     assert_eq!(leader.appends_to(3).len(), 1);
@@ -188,6 +202,7 @@ fn over_a_new_stream_nothing_is_sent_twice() {
     let term = leader.lead();
     let lost = leader.propose("sent into a stream that broke");
     leader.take_sent();
+
     leader.node.reconnected(NodeId(2));
     let written_meanwhile = leader.propose("written before the peer answered");
     let asked = leader.appends_to(2);
@@ -195,6 +210,7 @@ fn over_a_new_stream_nothing_is_sent_twice() {
         asked.iter().all(|append| append.entries.is_empty()),
         "first it is asked where to go on: {asked:?}"
     );
+
     leader.hear(2, term, rejected(asked[0].prev.index, id(term, lost - 1)));
     leader.hear(2, term, accepted(lost - 1));
     let sent: Vec<u64> = leader

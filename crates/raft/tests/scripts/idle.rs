@@ -4,7 +4,8 @@ use raft::RoleName;
 
 use crate::member::{Member, heartbeat, id};
 
-/// Sleeps as a driver does, and checks that nothing was due meanwhile. Returns the number of ticks that have passed.
+/// Sleeps as a driver does, and checks that nothing was due meanwhile. Returns the number of ticks that have
+/// passed.
 fn sleep(member: &mut Member) -> u64 {
     member.take_sent();
     let role = member.role();

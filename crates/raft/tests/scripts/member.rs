@@ -11,11 +11,13 @@ use raft::{
 /// The id of the member under test; its peers are 2, 3 and so on.
 pub const ME: u64 = 1;
 
+/// A Raft core, and the output that it has produced. Most fields collect their counterparts in `Output`.
 pub struct Member {
     pub node: Node,
     /// Batches started and not yet completed, oldest first.
     pub writing: VecDeque<(Seq, Batch)>,
     pub reads: Vec<ReadDone>,
+    /// All requests so far to read entries from the disk.
     pub need: Vec<NeedEntries>,
     pub apply_through: Index,
     /// The snapshot to be fetched, as of the last input.
@@ -40,6 +42,8 @@ impl Member {
         Member::recover(membership, HardState { term, vote: None }, log(terms), configure)
     }
 
+    /// A member that starts with this hard state and log on its disk. `membership` is the configuration
+    /// before the first entry.
     pub fn recover(
         membership: Membership,
         hard: HardState,
@@ -48,6 +52,7 @@ impl Member {
     ) -> Member {
         let mut config = Config::with_defaults(NodeId(ME), 7, 1);
         configure(&mut config);
+
         let terms = Terms::of(LogId::ZERO, log.iter().map(|entry| entry.id));
         let in_log = log.iter().filter_map(|entry| match &entry.payload {
             Payload::Membership(membership) => Some((entry.id.index, membership.clone())),
@@ -82,7 +87,7 @@ impl Member {
         }
     }
 
-    /// Collects the output of the last input.
+    /// Collects the output of the inputs since the last call. Needed after an input directly to `node`.
     pub fn collect_output(&mut self) {
         let out = self.node.output();
         self.writing.extend(out.persist);
@@ -97,6 +102,7 @@ impl Member {
         self.agreed = out.agreed;
     }
 
+    /// Delivers a message that member `from` has sent in `term`.
     pub fn hear(&mut self, from: u64, term: u64, message: Message) {
         self.node.receive(Envelope { from: NodeId(from), to: NodeId(ME), term: Term(term), message });
         self.collect_output();
@@ -120,7 +126,7 @@ impl Member {
             .expect("it never spoke")
     }
 
-    /// The disk completes all writes in progress and those that follow from them.
+    /// Completes all writes in progress, and those that follow from them.
     pub fn sync(&mut self) {
         while let Some((seq, _)) = self.writing.front() {
             let seq = *seq;
@@ -128,7 +134,7 @@ impl Member {
         }
     }
 
-    /// The disk completes this batch alone, perhaps ahead of earlier ones.
+    /// Completes this batch alone, perhaps ahead of earlier ones.
     pub fn sync_only(&mut self, seq: Seq) {
         self.writing.retain(|(writing, _)| *writing != seq);
         self.node.persisted(seq);
@@ -148,13 +154,14 @@ impl Member {
         id.index
     }
 
+    /// Installs a snapshot at `mark`. Returns false if the core has no use for it.
     pub fn install(&mut self, mark: LogId) -> bool {
         let installed = self.node.install(Snapshot { mark, generation: 1, membership: None });
         self.collect_output();
         installed
     }
 
-    /// Cuts the log as far as it is committed.
+    /// Cuts the log as far as it is committed. Returns the new mark.
     pub fn cut(&mut self) -> LogId {
         let index = self.node.commit();
         let mark = LogId::new(self.node.term_at(index).expect("committed"), index);
@@ -163,7 +170,7 @@ impl Member {
         mark
     }
 
-    /// Each of these peers reports that it has the whole log and every blob.
+    /// Lets each of these peers report that it has the whole log and every blob.
     pub fn all_hold(&mut self, peers: &[u64]) {
         let term = self.node.term().0;
         let last = self.last();
@@ -177,12 +184,12 @@ impl Member {
         self.collect_output();
     }
 
-    /// All messages sent since the last call: receiver, term, message.
+    /// Takes all messages sent since the last call, as `(receiver, term, message)`.
     pub fn take_sent(&mut self) -> Vec<(u64, u64, Message)> {
         self.sent.drain(..).map(|envelope| (envelope.to.0, envelope.term.0, envelope.message)).collect()
     }
 
-    /// The appends sent to one peer since the messages were last taken.
+    /// Takes all sent messages, and returns the appends to `peer`. Messages to other peers are discarded.
     pub fn appends_to(&mut self, peer: u64) -> Vec<Append> {
         let sent = self.take_sent().into_iter().filter(|(to, _, _)| *to == peer);
         sent.filter_map(
@@ -195,16 +202,18 @@ impl Member {
         self.node.status().role
     }
 
-    /// Wins the next election with the vote of member 2, on a disk that keeps up. Returns the term.
+    /// Wins the next election with the votes of members 2 and 3, on a disk that keeps up. Returns the term.
     pub fn elect(&mut self) -> u64 {
         while self.role() != RoleName::PreCandidate && self.role() != RoleName::Leader {
             self.ticks(1);
             self.sync();
         }
+
         let old_term = self.node.term().0;
         self.hear(2, old_term, Message::PreVoteReply { granted: true, asked: Term(old_term) });
         self.hear(3, old_term, Message::PreVoteReply { granted: true, asked: Term(old_term) });
         self.sync();
+
         let term = self.node.term().0;
         self.hear(2, term, Message::RequestVoteReply { granted: true });
         self.hear(3, term, Message::RequestVoteReply { granted: true });
@@ -222,6 +231,7 @@ impl Member {
         for peer in [2, 3] {
             self.hear(peer, term, accepted(last));
         }
+
         assert!(self.node.is_settled_leader());
         self.take_sent();
         term
@@ -289,15 +299,17 @@ pub fn accepted(index: Index) -> Message {
     held(index, index)
 }
 
+/// The answer of a peer that has the log up to `matched`, and on its disk up to `durable`.
 pub fn held(matched: Index, durable: Index) -> Message {
     answered(matched, durable, 0)
 }
 
+/// Like `held`, in answer to a heartbeat round.
 pub fn answered(matched: Index, durable: Index, round: u64) -> Message {
     Message::Accepted { matched, durable, round, report: report(DiskSpace::Enough, durable) }
 }
 
-/// The report of a healthy peer whose log ends here.
+/// The report of a peer in boot 1 that lacks no blob and whose log ends at `end`.
 pub fn report(disk_space: DiskSpace, end: Index) -> Report {
     Report { boot: 1, end, disk_space, complete_through: end, hash: None, garbage: false }
 }
@@ -306,6 +318,7 @@ pub fn rejected(prev: Index, hint: LogId) -> Message {
     Message::Rejected { prev, hint, round: 0, report: report(DiskSpace::Enough, u64::MAX) }
 }
 
+/// A granted vote.
 pub fn granted() -> Message {
     Message::RequestVoteReply { granted: true }
 }

@@ -6,6 +6,7 @@ use crate::member::{
     Member, accepted, append, append_membership, entry, granted, heartbeat, held, id, log, report, voters,
 };
 
+/// The answer of a peer that has the log up to `index` on its disk, and all blobs up to `complete_through`.
 fn complete_to(index: u64, complete_through: u64) -> Message {
     Message::Accepted {
         matched: index,
@@ -23,7 +24,7 @@ fn learner(id: u64, intent: Intent) -> Change {
     Change::AddLearner(NodeId(id), intent)
 }
 
-/// A leader of three with a fast disk and with member 4 as a learner; the change is committed.
+/// Returns a leader of three with a fast disk, and its term. Member 4 is a learner; that change is committed.
 fn with_learner(intent: Intent) -> (Member, u64) {
     let mut leader = Member::of(3);
     let term = leader.lead();
@@ -34,8 +35,8 @@ fn with_learner(intent: Intent) -> (Member, u64) {
     (leader, term)
 }
 
-/// Like `with_learner`, at the moment when 4 replaces 3 and both the old and the new voters count. No peer
-/// has the joint entry yet.
+/// Like `with_learner`, at the moment when 4 replaces 3 and both the old and the new voters count. Also
+/// returns the index of the joint entry, which no peer has yet.
 fn in_joint_phase() -> (Member, u64, u64) {
     let (mut leader, term) = with_learner(Intent::Replace(NodeId(3)));
     leader.all_hold(&[4]);
@@ -64,7 +65,9 @@ fn slow_learner_is_promoted_under_load() {
     const LAG_ENTRIES: u64 = 10;
     let (mut leader, term) = with_learner(Intent::Promote);
     let first = leader.last();
-    // A new leader accepts any learner that has its first entry.
+
+    // A new leader would promote any learner that has its no-op, so member 4 is silent for the first 100
+    // entries.
     for _ in 0..1_000 {
         let last = leader.propose("w");
         leader.sync();
@@ -95,9 +98,11 @@ fn promotion_waits_while_quorum_would_need_the_newcomer() {
             leader.sync();
         }
     };
+
     run_with_peers(&mut leader, &[2]);
     run_with_peers(&mut leader, &[2, 4]);
     assert_eq!(leader.node.membership().voters, voters(&[1, 2, 3]).voters);
+
     run_with_peers(&mut leader, &[2, 3, 4]);
     assert_eq!(*leader.node.membership(), voters(&[1, 2, 3, 4]), "all are up");
 }
@@ -133,6 +138,7 @@ fn a_leader_that_is_replaced_hands_over_first() {
     leader.hear(3, term, held(last, last - 1));
     assert!(!leader.node.membership().is_joint());
     assert!(matches!(leader.node.propose(b"x"[..].into()), Err(Refusal::NotLeader(Some(NodeId(2 | 3))))));
+
     leader.take_sent();
     leader.all_hold(&[2, 3]);
     assert!(
@@ -203,6 +209,7 @@ fn read_completes_when_the_last_peer_leaves() {
     let term = leader.elect();
     leader.sync();
     leader.all_hold(&[2]);
+
     let at = leader.change(Change::Remove(NodeId(2)));
     leader.node.set_complete_through(at);
     leader.read(1);
@@ -210,6 +217,7 @@ fn read_completes_when_the_last_peer_leaves() {
     leader.hear(2, term, crate::member::answered(at, at, 0));
     assert_eq!(*leader.node.membership(), voters(&[1]));
     assert_eq!(leader.reads.len(), 1);
+
     leader.read(2);
     assert_eq!(leader.reads.len(), 2);
 }
@@ -220,16 +228,19 @@ fn in_a_joint_phase_nobody_is_elected_by_one_half() {
     member.tick_until_it_sends();
     let asked: Vec<u64> = member.take_sent().iter().map(|(to, _, _)| *to).collect();
     assert_eq!(asked, [2, 3, 4, 5], "all of both halves are asked");
+
     for peer in [2, 4] {
         member.hear(peer, 0, Message::PreVoteReply { granted: true, asked: Term(0) });
     }
     assert_eq!(member.role(), RoleName::PreCandidate);
+
     member.hear(3, 0, Message::PreVoteReply { granted: true, asked: Term(0) });
     member.sync();
     for peer in [2, 4] {
         member.hear(peer, 1, granted());
     }
     assert_eq!(member.role(), RoleName::Candidate);
+
     member.hear(5, 1, granted());
     assert!(member.node.is_leader());
 }
@@ -243,10 +254,12 @@ fn joint_phase_ends_once_new_voters_have_the_blobs() {
         leader.hear(peer, term, complete_to(at, at - 1));
     }
     assert_eq!(leader.node.commit(), at);
+
     leader.node.set_complete_through(at);
     leader.collect_output();
     leader.hear(3, term, complete_to(at, at));
     assert!(leader.node.membership().is_joint(), "the one who leaves is not asked");
+
     leader.hear(4, term, complete_to(at, at));
     assert_eq!(*leader.node.membership(), voters(&[1, 2, 4]));
 }
@@ -258,15 +271,19 @@ fn changes_wait_for_the_noop_and_each_other() {
     leader.sync();
     let begin = |leader: &mut Member| leader.node.change(learner(9, Intent::Stay));
     assert_eq!(begin(&mut leader), Err(Refusal::Busy), "an earlier leader's change may still be in doubt");
+
     leader.all_hold(&[2]);
     leader.change(learner(4, Intent::Replace(NodeId(3))));
     assert_eq!(begin(&mut leader), Err(Refusal::Busy), "not committed");
+
     leader.sync();
     leader.all_hold(&[2, 4]);
     assert_eq!(begin(&mut leader), Err(Refusal::Busy), "joint");
+
     leader.sync();
     leader.all_hold(&[2, 3, 4]);
     assert_eq!(begin(&mut leader), Err(Refusal::Busy), "the final configuration is not committed");
+
     leader.sync();
     leader.all_hold(&[2, 4]);
     assert!(begin(&mut leader).is_ok());
@@ -288,6 +305,7 @@ fn what_makes_no_sense_is_refused_and_leaves_no_entry() {
         assert!(matches!(leader.node.change(change), Err(Refusal::Invalid(_))), "{change:?}");
     }
     assert_eq!(leader.last(), last);
+
     let mut alone = Member::of(1);
     alone.elect();
     alone.sync();
@@ -303,10 +321,13 @@ fn uncommitted_configuration_is_active_until_truncated() {
     let mut member = Member::recover(membership.clone(), HardState::default(), log(&[]), |_| {});
     member.hear(2, 1, append_membership(id(0, 0), 1, &joint(&[1, 2, 3], &[2, 3]), 0));
     assert_eq!(*member.node.membership(), joint(&[1, 2, 3], &[2, 3]));
+
     member.hear(2, 1, append_membership(id(1, 1), 1, &voters(&[1, 2, 3]), 1));
     assert_eq!((member.node.membership(), member.node.committed_membership().0), (&voters(&[1, 2, 3]), 1));
+
     member.hear(3, 2, append(id(1, 1), &[2], 1));
     assert_eq!(*member.node.membership(), joint(&[1, 2, 3], &[2, 3]), "the one before is back");
+
     member.sync();
     member.take_sent();
     member.tick_until_it_sends();
@@ -354,17 +375,20 @@ fn removed_leader_commits_its_removal_then_transfers() {
     leader.sync();
     leader.all_hold(&[2, 3]);
     assert_eq!(*leader.node.membership(), voters(&[2, 3]));
+
     leader.sync();
     let last = leader.last();
     leader.hear(2, term, accepted(last));
     assert_eq!(leader.node.commit(), last - 1, "its own disk is counted no more");
     leader.ticks(10);
     assert!(leader.node.is_leader());
+
     leader.hear(3, term, accepted(last));
     assert_eq!(leader.node.commit(), last);
     leader.take_sent();
     leader.ticks(1);
     assert!(leader.take_sent().iter().any(|(_, _, message)| *message == Message::TimeoutNow));
+
     leader.ticks(10_000);
     assert_eq!(
         (leader.role(), leader.take_sent()),
@@ -382,16 +406,19 @@ fn leaving_voter_campaigns_until_removal_commits() {
         |index, membership| raft::Entry { payload: raft::Payload::Membership(membership), ..entry(1, index) };
     let log = vec![config_entry(1, joint(&[2], &[1, 2])), config_entry(2, voters(&[2]))];
     let mut member = Member::recover(voters(&[1, 2]), HardState { term: Term(1), vote: None }, log, |_| {});
+
     member.tick_until_it_sends();
     assert_eq!(member.take_sent(), [(2, 1, Message::PreVote { last: id(1, 2) })]);
     member.sync();
     assert_eq!(member.role(), RoleName::PreCandidate, "its own vote is none");
+
     member.hear(2, 1, Message::PreVoteReply { granted: true, asked: Term(1) });
     member.sync();
     member.hear(2, 2, granted());
     assert!(member.node.is_leader());
     member.hear(2, 2, accepted(3));
     assert_eq!(member.node.commit(), 3);
+
     member.ticks(1_000);
     assert_eq!(
         (member.role(), member.node.term()),
@@ -400,10 +427,12 @@ fn leaving_voter_campaigns_until_removal_commits() {
     );
 }
 
-/// Member 3 is removed; the final configuration is committed without it.
+/// Returns a leader that has removed member 3, its term, and the index of the final configuration, which was
+/// committed without member 3.
 fn after_a_removal() -> (Member, u64, u64) {
     let mut leader = Member::of(3);
     let term = leader.lead();
+
     let at = leader.change(Change::Remove(NodeId(3)));
     leader.node.set_complete_through(at);
     leader.sync();
@@ -411,6 +440,7 @@ fn after_a_removal() -> (Member, u64, u64) {
     leader.sync();
     leader.all_hold(&[2]);
     assert_eq!((leader.node.membership(), leader.node.commit()), (&voters(&[1, 2]), leader.last()));
+
     leader.take_sent();
     let last = leader.last();
     (leader, term, last)
@@ -424,12 +454,14 @@ fn removed_member_is_notified() {
         leader.appends_to(3).iter().all(|append| append.prev.index <= last),
         "it is still asked where it is"
     );
+
     leader.hear(3, term, held(last, last));
     leader.take_sent();
     leader.all_hold(&[2]);
     leader.ticks(5);
     let sent = leader.appends_to(3).into_iter().map(|append| append.commit).max();
     assert!(sent.is_none_or(|commit| commit == last));
+
     leader.ticks(5);
     assert_eq!(leader.node.status().peers.len(), 1, "it knows, so it is a peer no more");
     leader.propose("not for it");

@@ -32,8 +32,10 @@ fn no_read_before_the_no_op_is_committed() {
         [],
         "its commit index may lack what an earlier leader acknowledged"
     );
+
     leader.hear(2, term, answered(2, 2, 0));
     assert!(leader.reads.is_empty());
+
     leader.hear(2, term, accepted(3));
     assert!(rounds(&leader.appends_to(3)).contains(&1));
     leader.hear(2, term, answered(3, 3, 1));
@@ -46,12 +48,15 @@ fn a_read_joins_no_round_that_was_already_asked() {
     let term = leader.lead();
     leader.read(1);
     leader.take_sent();
+
     leader.read(2);
     leader.read(3);
     assert_eq!(rounds(&leader.appends_to(2)), [], "while one round is open the next collects");
+
     leader.hear(2, term, answered(1, 1, 1));
     assert_eq!(leader.reads.iter().map(|read| read.token).collect::<Vec<_>>(), [1]);
     assert_eq!(rounds(&leader.appends_to(2)), [2]);
+
     leader.hear(2, term, answered(1, 1, 1));
     leader.hear(3, term, answered(1, 1, 1));
     assert_eq!(leader.reads.len(), 1);
@@ -89,6 +94,7 @@ fn a_leader_that_falls_refuses_its_reads() {
     leader.read(2);
     leader.hear(2, term, Message::ReadIndex { id: read_id(2, 5, 5) });
     leader.take_sent();
+
     leader.ticks(31);
     let refused: Vec<_> = leader.reads.iter().map(|read| (read.token, read.result)).collect();
     assert_eq!(refused, [(1, Err(Refusal::NotLeader(None))), (2, Err(Refusal::NotLeader(None)))]);
@@ -120,12 +126,15 @@ fn read_index_requests_are_limited_per_member() {
         leader.hear(3, term, Message::ReadIndex { id: read_id(3, 77, counter) });
     }
     leader.take_sent();
+
     let beyond = read_id(3, 77, u64::MAX);
     leader.hear(3, term, Message::ReadIndex { id: beyond });
     assert_eq!(leader.take_sent(), [(3, term, Message::ReadIndexReply { id: beyond, index: None })]);
+
     let other = read_id(2, 5, 5);
     leader.hear(2, term, Message::ReadIndex { id: other });
     assert_eq!(leader.take_sent(), []);
+
     leader.hear(2, term, answered(1, 1, 1));
     let round = leader.appends_to(2).last().expect("the next round").round;
     leader.hear(3, term, Message::ReadIndex { id: beyond });
@@ -147,6 +156,7 @@ fn read_requests_of_all_members_together_are_bounded() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(1);
+
     for sender in 0..(raft::PENDING_READS_TOTAL_MAX / raft::PENDING_READS_MAX) as u64 {
         for counter in 0..raft::PENDING_READS_MAX as u64 {
             leader.node.receive(raft::Envelope {
@@ -159,6 +169,7 @@ fn read_requests_of_all_members_together_are_bounded() {
     }
     leader.collect_output();
     leader.take_sent();
+
     let id = read_id(99, 1, 1);
     leader.hear(99, term, Message::ReadIndex { id });
     assert_eq!(leader.take_sent(), [(99, term, Message::ReadIndexReply { id, index: None })]);
@@ -171,6 +182,7 @@ fn a_question_of_an_earlier_term_or_to_a_follower_is_refused() {
     let id = read_id(3, 77, 4);
     leader.hear(3, term - 1, Message::ReadIndex { id });
     assert_eq!(leader.take_sent(), [(3, term, Message::ReadIndexReply { id, index: None })]);
+
     let mut follower = Member::with(3, &[1], |_| {});
     follower.hear(3, 1, Message::ReadIndex { id });
     assert_eq!(follower.take_sent(), [(3, 1, Message::ReadIndexReply { id, index: None })]);
@@ -184,7 +196,7 @@ fn follower() -> Member {
     member
 }
 
-/// The read request that the follower has just sent.
+/// Returns the id of the read request that the follower has just sent as its only message.
 fn take_read_request(member: &mut Member) -> raft::ReadId {
     let sent = member.take_sent();
     let [(2, 1, Message::ReadIndex { id })] = sent[..] else {
@@ -201,14 +213,17 @@ fn a_follower_asks_the_leader_once_for_all_reads_of_one_turn() {
     member.collect_output();
     let id = take_read_request(&mut member);
     assert_eq!((id.node, id.boot), (NodeId(1), 1));
+
     member.read(3);
     let later = take_read_request(&mut member);
     assert_ne!(id, later);
+
     member.hear(2, 1, Message::ReadIndexReply { id, index: Some(2) });
     assert_eq!(
         member.reads.iter().map(|read| (read.token, read.result)).collect::<Vec<_>>(),
         [(1, Ok(2)), (2, Ok(2))]
     );
+
     member.hear(2, 1, Message::ReadIndexReply { id, index: Some(2) });
     assert_eq!(member.reads.len(), 2, "a doubled answer answers nothing twice, and no later read");
 }
@@ -222,6 +237,7 @@ fn stale_and_foreign_answers_are_dropped() {
     member.hear(2, 0, Message::ReadIndexReply { id, index: Some(2) });
     member.hear(2, 1, Message::ReadIndexReply { id: raft::ReadId { boot: 9, ..id }, index: Some(2) });
     assert!(member.reads.is_empty(), "not from the leader, not in its term, not of this boot");
+
     member.hear(2, 2, Message::ReadIndexReply { id, index: Some(2) });
     assert_eq!(
         member.reads[0].result,

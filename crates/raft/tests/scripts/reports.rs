@@ -9,6 +9,7 @@ fn accepted_by_boot(boot: u64, index: u64, end: u64) -> Message {
     accepted_in_round(0, boot, index, end)
 }
 
+/// Like `accepted_by_boot`, in answer to a heartbeat round.
 fn accepted_in_round(round: u64, boot: u64, index: u64, end: u64) -> Message {
     Message::Accepted {
         matched: index,
@@ -18,7 +19,8 @@ fn accepted_in_round(round: u64, boot: u64, index: u64, end: u64) -> Message {
     }
 }
 
-/// A new boot gives the same answer twice: first unasked, and then in answer to the leader's probe.
+/// Restarts member 2 as `boot`, which gives the same answer twice: first unasked, and then in answer to the
+/// leader's probe.
 fn restart_peer(leader: &mut Member, term: u64, boot: u64, index: u64, end: u64) {
     leader.take_sent();
     leader.hear(2, term, accepted_by_boot(boot, index, end));
@@ -26,6 +28,7 @@ fn restart_peer(leader: &mut Member, term: u64, boot: u64, index: u64, end: u64)
     leader.hear(2, term, accepted_in_round(probe_round, boot, index, end));
 }
 
+/// Takes all sent messages, and returns `(receiver, durable)` of each `Forgot` among them.
 fn forgot_notices(leader: &mut Member) -> Vec<(u64, u64)> {
     let sent = leader.take_sent().into_iter();
     sent.filter_map(
@@ -34,8 +37,8 @@ fn forgot_notices(leader: &mut Member) -> Vec<(u64, u64)> {
     .collect()
 }
 
-/// A leader of three with three entries. Only member 2 has acknowledged them all, and it then restarts with
-/// only one.
+/// Returns a leader of three with three entries, and its term. Only member 2 has acknowledged them all, and
+/// it then restarts with only one.
 fn with_a_forgetful_peer() -> (Member, u64) {
     let mut leader = Member::of(3);
     let term = leader.lead();
@@ -44,6 +47,7 @@ fn with_a_forgetful_peer() -> (Member, u64) {
     leader.sync();
     leader.hear(2, term, accepted(3));
     assert_eq!(leader.node.commit(), 3);
+
     restart_peer(&mut leader, term, 2, 1, 1);
     (leader, term)
 }
@@ -52,11 +56,13 @@ fn with_a_forgetful_peer() -> (Member, u64) {
 fn peer_that_lost_acked_entries_is_notified_and_not_counted() {
     let (mut leader, term) = with_a_forgetful_peer();
     assert_eq!(forgot_notices(&mut leader), [(2, 3)]);
+
     let index = leader.propose("z");
     leader.sync();
     leader.hear(2, term, accepted_by_boot(2, index, index));
     assert_eq!(leader.node.commit(), 3, "also not with what it takes in now");
     assert_eq!(forgot_notices(&mut leader), [(2, 3)], "and it is notified again");
+
     leader.hear(3, term, accepted(index));
     assert_eq!(leader.node.commit(), index);
 }
@@ -65,6 +71,7 @@ fn peer_that_lost_acked_entries_is_notified_and_not_counted() {
 fn peer_that_lost_entries_counts_in_no_quorum() {
     let (mut leader, term) = with_a_forgetful_peer();
     leader.read(7);
+
     for _ in 0..31 {
         leader.hear(
             2,
@@ -102,6 +109,7 @@ fn a_peer_that_forgot_does_not_help_to_leave_a_joint_phase() {
     leader.all_hold(&[4]);
     let at = leader.last();
     leader.sync();
+
     let lacking = |index| Message::Accepted {
         matched: index,
         durable: index,
@@ -114,6 +122,7 @@ fn a_peer_that_forgot_does_not_help_to_leave_a_joint_phase() {
     leader.node.set_complete_through(at);
     leader.collect_output();
     assert!(leader.node.membership().is_joint());
+
     let answer_after_loss = |round| Message::Accepted {
         matched: 1,
         durable: 1,
@@ -125,6 +134,7 @@ fn a_peer_that_forgot_does_not_help_to_leave_a_joint_phase() {
     let probe_round = leader.appends_to(4).last().expect("it is asked at once").round;
     leader.hear(4, term, answer_after_loss(probe_round));
     assert!(leader.node.membership().is_joint(), "whatever it says that it has");
+
     leader.hear(2, term, accepted(at));
     assert!(!leader.node.membership().is_joint());
 }
@@ -136,9 +146,11 @@ fn a_peer_that_comes_back_with_all_it_acknowledged_is_fine() {
     leader.propose("x");
     leader.sync();
     leader.hear(2, term, accepted(2));
+
     leader.propose("y");
     restart_peer(&mut leader, term, 2, 0, 2);
     assert!(forgot_notices(&mut leader).is_empty());
+
     leader.sync();
     leader.hear(2, term, accepted_by_boot(2, 3, 3));
     assert_eq!(leader.node.commit(), 3);
@@ -166,10 +178,12 @@ fn late_report_of_an_earlier_boot_is_harmless() {
     restart_peer(&mut leader, term, 5, 2, 2);
     assert_eq!(leader.node.commit(), 2);
     leader.take_sent();
+
     // This answer was sent before the restart, in the same term, and arrives only now. The log was shorter
     // then.
     leader.hear(2, term, accepted_by_boot(4, 0, 0));
     assert!(leader.appends_to(2).last().is_some_and(|append| append.round > 0), "whoever is there is asked");
+
     leader.propose("y");
     leader.sync();
     leader.hear(2, term, accepted_by_boot(5, 3, 3));
@@ -183,6 +197,7 @@ fn probes_of_new_boots_are_rate_limited() {
     let term = leader.lead();
     leader.read(7);
     let open = leader.appends_to(2).last().expect("the read's round").round;
+
     let mut boot = 10;
     for _ in 0..3 {
         let mut probes = 0;
@@ -197,6 +212,7 @@ fn probes_of_new_boots_are_rate_limited() {
         leader.ticks(5);
         leader.take_sent();
     }
+
     leader.hear(
         3,
         term,
@@ -217,8 +233,10 @@ fn rate_limited_boot_is_probed_later() {
         leader.hear(2, term, accepted_by_boot(made_up, 1, 1));
     }
     leader.take_sent();
+
     leader.hear(2, term, accepted_by_boot(5, 1, 1));
     assert!(leader.appends_to(2).is_empty());
+
     leader.ticks(5);
     restart_peer(&mut leader, term, 5, 1, 1);
     leader.propose("x");
@@ -246,6 +264,7 @@ fn every_answer_carries_what_the_member_knows_of_itself() {
     member.node.set_complete_through(1);
     member.node.set_state_hash(hash);
     member.node.set_garbage(true);
+
     let own = Report {
         boot: 77,
         end: 2,
@@ -273,6 +292,7 @@ fn agreed_hash_is_sent_with_every_append() {
     leader.node.set_agreed(agreed);
     leader.propose("x");
     assert_eq!(leader.appends_to(2)[0].agreed, Some(agreed));
+
     leader.ticks(31);
     assert_eq!(leader.role(), RoleName::Follower);
     assert!(leader.elect() > term);

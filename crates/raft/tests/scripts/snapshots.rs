@@ -9,7 +9,8 @@ use crate::member::{
     voters,
 };
 
-/// A leader of three that has cut its log at 5. Member 3 has no entry after 1 and has reported that.
+/// Returns a leader of three that has cut its log at 5, its term and its mark. Member 3 has no entry after 1
+/// and has reported that.
 fn with_a_laggard() -> (Member, u64, LogId) {
     let mut leader = Member::of(3);
     let term = leader.lead();
@@ -18,12 +19,14 @@ fn with_a_laggard() -> (Member, u64, LogId) {
     }
     leader.sync();
     leader.hear(2, term, accepted(5));
+
     let mark = leader.cut();
     leader.hear(3, term, rejected(5, id(term, 1)));
     leader.take_sent();
     (leader, term, mark)
 }
 
+/// Like `Member::hear`, but leaves the output in the core, so that several inputs share one batch.
 fn receive(member: &mut Member, from: u64, term: u64, message: Message) {
     member.node.receive(Envelope { from: NodeId(from), to: NodeId(ME), term: Term(term), message });
 }
@@ -32,18 +35,22 @@ fn receive(member: &mut Member, from: u64, term: u64, message: Message) {
 fn snapshot_is_offered_with_each_heartbeat() {
     let (mut leader, term, mark) = with_a_laggard();
     assert!(leader.need_snapshot, "there is none yet");
+
     leader.node.snapshot_ready(mark);
     leader.collect_output();
     assert!(!leader.need_snapshot);
+
     leader.ticks(5);
     let heartbeats = leader.appends_to(3);
     assert_eq!(
         heartbeats.iter().map(|append| (append.prev, append.offer)).collect::<Vec<_>>(),
         [(mark, Some(mark))]
     );
+
     leader.hear(3, term, rejected(mark.index, id(term, 1)));
     leader.propose("not for one that lacks so much");
     assert_eq!(leader.appends_to(3), []);
+
     leader.hear(3, term, accepted(mark.index));
     assert_eq!(leader.appends_to(3)[0].entries.len(), 1, "with the snapshot in, entries flow again");
 }
@@ -74,11 +81,13 @@ fn silent_peer_stops_pinning_the_snapshot() {
         leader.hear(2, term, accepted(5));
     }
     assert_eq!(leader.node.offer_in_use(), None, "or the log would grow as long as it is away");
+
     leader.propose("y");
     leader.sync();
     leader.hear(2, term, accepted(6));
     leader.cut();
     assert!(!leader.need_snapshot, "nor is a state copied for nobody");
+
     leader.hear(3, term, rejected(5, id(term, 1)));
     assert!(leader.need_snapshot, "until it is back");
 }
@@ -102,6 +111,7 @@ fn entries_read_for_a_peer_before_the_cut_are_dropped() {
     leader.hear(3, term, rejected(20, id(0, 0)));
     leader.hear(3, term, held(0, 0));
     let need = leader.need[0];
+
     leader.cut();
     leader.take_sent();
     leader.node.entries_read(EntriesRead {
@@ -143,14 +153,17 @@ fn installed_snapshot_counts_only_once_durable() {
     member.hear(2, 2, heartbeat(id(2, 12), 12));
     member.sync();
     member.take_sent();
+
     assert!(member.install(id(2, 12)));
     assert_eq!(member.writing[0].1.install, Some(Install { mark: id(2, 12), generation: 1 }));
     member.hear(2, 2, heartbeat(id(2, 12), 12));
     assert_eq!(acknowledged(&member.take_sent()), Some((12, 0)), "the position counts as matched, no more");
     assert_eq!(member.apply_through, 0);
+
     member.sync();
     assert_eq!(acknowledged(&member.take_sent()), Some((12, 12)));
     assert_eq!((member.apply_through, member.node.commit(), member.node.mark()), (12, 12, id(2, 12)));
+
     member.hear(2, 2, append(id(2, 12), &[2], 13));
     member.sync();
     assert_eq!((acknowledged(&member.take_sent()), member.apply_through), (Some((13, 13)), 13));
@@ -162,6 +175,7 @@ fn a_snapshot_that_leads_nowhere_is_refused() {
     member.hear(2, 1, heartbeat(id(1, 3), 2));
     assert!(!member.install(id(1, 2)) && !member.install(id(1, 1)));
     assert!(member.writing.is_empty());
+
     let mut leader = Member::of(3);
     let term = leader.lead();
     assert!(!leader.install(id(term, 5)), "a leader has everything");
@@ -247,9 +261,11 @@ fn later_entries_override_the_snapshots_configuration() {
         assert!(member.node.install(Snapshot { mark, generation: 1, membership }));
         member.collect_output();
     };
+
     let mut member = with_log();
     install(&mut member, id(1, 3));
     assert_eq!((member.node.membership(), member.node.committed_membership().0), (&voters(&[1, 2, 4]), 2));
+
     let mut member = with_log();
     install(&mut member, id(1, 9));
     assert_eq!(*member.node.membership(), voters(&[1, 2, 3, 5]));
@@ -270,6 +286,7 @@ fn a_member_that_installs_a_snapshot_has_forgotten_nothing() {
         member.sync();
         sent
     };
+
     assert_eq!(end(), Some(3), "its disk still holds all it ever acknowledged");
     assert_eq!(end(), Some(10));
 }
@@ -284,9 +301,11 @@ fn fully_cut_log_hints_at_the_mark_and_continues() {
         _ => None,
     });
     assert_eq!(hint, Some(id(3, 50)));
+
     member.hear(2, 4, append(id(2, 40), &[2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 4], 51));
     member.sync();
     assert_eq!((member.node.status().last, acknowledged(&member.take_sent())), (id(4, 51), Some((51, 51))));
+
     member.hear(2, 4, append(id(1, 20), &[2, 2], 51));
     assert_eq!(acknowledged(&member.take_sent()), Some((51, 51)), "all before the mark is the leader's, too");
 }
@@ -319,10 +338,12 @@ fn a_candidate_may_install_and_still_win() {
     member.hear(2, 0, Message::PreVoteReply { granted: true, asked: Term(0) });
     member.sync();
     assert_eq!(member.role(), RoleName::Candidate);
+
     assert!(member.install(id(1, 7)));
     member.sync();
     member.hear(2, 1, granted());
     assert!(member.node.is_leader());
+
     member.sync();
     assert_eq!(member.last(), 8);
     member.hear(2, 1, rejected(7, id(0, 0)));

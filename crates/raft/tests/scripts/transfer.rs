@@ -4,6 +4,7 @@ use raft::{DiskSpace, Envelope, HardState, Intent, Membership, Message, NodeId, 
 
 use crate::member::{Member, accepted, append, heartbeat, held, id, report, voters};
 
+/// Takes all sent messages, and returns the receivers of `TimeoutNow`.
 fn asked_to_campaign(member: &mut Member) -> Vec<u64> {
     member
         .take_sent()
@@ -24,13 +25,16 @@ fn successor_campaigns_only_with_a_durable_log() {
         Err(Refusal::NotLeader(Some(NodeId(2)))),
         "or it would never have everything"
     );
+
     leader.collect_output();
     leader.hear(3, term, accepted(last));
     leader.hear(2, term, held(last, last - 1));
     leader.ticks(5);
     assert_eq!(asked_to_campaign(&mut leader), []);
+
     leader.hear(2, term, accepted(last));
     assert_eq!(asked_to_campaign(&mut leader), [2]);
+
     leader.ticks(5);
     assert_eq!(asked_to_campaign(&mut leader), [2], "the word may have been lost");
 }
@@ -41,11 +45,13 @@ fn transfer_times_out() {
     let term = leader.lead();
     leader.propose("x");
     leader.node.transfer(Some(NodeId(2))).unwrap();
+
     for _ in 0..30 {
         assert!(leader.node.propose(b"y"[..].into()).is_err());
         leader.ticks(1);
         leader.hear(3, term, accepted(2));
     }
+
     leader.ticks(1);
     assert_eq!(leader.propose("y"), 3);
     leader.take_sent();
@@ -53,8 +59,8 @@ fn transfer_times_out() {
     assert_eq!(asked_to_campaign(&mut leader), [], "and it stays given up");
 }
 
-/// The engine gives the core many inputs before it takes the output. Entries proposed after the transfer was given
-/// up would be missing on a successor that was asked to stand just before.
+/// The driver gives the core many inputs before it takes the output. Entries proposed after the transfer was
+/// given up would be missing on a successor that was asked to campaign just before.
 #[test]
 fn abandoned_transfer_sends_no_campaign() {
     let mut leader = Member::of(3);
@@ -66,6 +72,7 @@ fn abandoned_transfer_sends_no_campaign() {
         leader.hear(3, term, accepted(last));
     }
     leader.take_sent();
+
     let from = NodeId(2);
     let to = NodeId(1);
     leader.node.receive(Envelope { from, to, term: Term(term), message: accepted(last) });
@@ -83,6 +90,7 @@ fn transfer_picks_the_most_current_live_voter() {
     assert!(matches!(leader.node.transfer(Some(NodeId(6))), Err(Refusal::Invalid(_))), "a learner");
     assert!(matches!(leader.node.transfer(Some(NodeId(9))), Err(Refusal::Invalid(_))), "not a member");
     assert_eq!(leader.node.transfer(Some(NodeId(1))), Ok(NodeId(1)), "itself: it is done");
+
     leader.hear(5, term, accepted(1));
     for _ in 0..31 {
         leader.ticks(1);
@@ -106,12 +114,15 @@ fn voter_campaigns_at_once_on_request() {
     let mut member = Member::with(3, &[1], |_| {});
     member.hear(2, 1, heartbeat(id(1, 1), 1));
     member.take_sent();
+
     member.hear(2, 1, Message::TimeoutNow);
     assert_eq!(member.writing[0].1.hard, Some(HardState { term: Term(2), vote: Some(NodeId(1)) }));
     assert_eq!(member.take_sent(), [], "but no sooner than its vote is durable");
+
     member.sync();
     let request = Message::RequestVote { last: id(1, 1) };
     assert_eq!(member.take_sent(), [(2, 2, request.clone()), (3, 2, request)]);
+
     member.hear(2, 1, Message::TimeoutNow);
     assert_eq!(member.node.term(), Term(2), "a repeated request changes nothing");
 }
@@ -121,9 +132,11 @@ fn nobody_else_can_make_a_voter_stand() {
     let mut member = Member::with(3, &[1], |_| {});
     member.hear(2, 1, Message::TimeoutNow);
     assert_eq!(member.node.term(), Term(1), "not known to lead");
+
     member.hear(2, 1, heartbeat(id(1, 1), 1));
     member.hear(3, 1, Message::TimeoutNow);
     assert_eq!(member.node.term(), Term(1), "not the leader");
+
     member.hear(3, 2, heartbeat(id(1, 1), 1));
     member.sync();
     member.hear(2, 1, Message::TimeoutNow);
@@ -139,6 +152,7 @@ fn learner_and_stalled_voter_ignore_campaign_requests() {
         member.hear(2, 1, heartbeat(id(0, 0), 0));
     }
     learner.sync();
+
     for member in [&mut learner, &mut hanging] {
         member.hear(2, 1, Message::TimeoutNow);
         assert_eq!((member.role(), member.node.term()), (RoleName::Follower, Term(1)));
@@ -165,11 +179,13 @@ fn transfer_blocks_membership_changes() {
     leader.change(raft::Change::AddLearner(NodeId(4), Intent::Promote));
     leader.sync();
     leader.all_hold(&[2, 3]);
+
     leader.node.transfer(Some(NodeId(2))).unwrap();
     leader.collect_output();
     leader.take_sent();
     leader.all_hold(&[4]);
     assert_eq!(leader.last(), 2, "a promotion would be one entry more that the successor lacks");
+
     leader.ticks(30);
     leader.hear(3, term, accepted(2));
     leader.ticks(1);
@@ -183,6 +199,7 @@ fn stalled_leader_transfers_to_a_current_voter() {
     let term = leader.lead();
     leader.propose("x");
     leader.propose("y");
+
     for _ in 0..210 {
         leader.take_sent();
         leader.ticks(1);
@@ -190,6 +207,7 @@ fn stalled_leader_transfers_to_a_current_voter() {
         leader.hear(3, term, accepted(3));
     }
     assert_eq!(leader.role(), RoleName::Follower);
+
     leader.hear(3, term, Message::TimeoutNow);
     assert_eq!(
         (leader.node.term(), leader.role()),
@@ -204,6 +222,7 @@ fn stalled_leaders_last_message_goes_to_its_successor() {
     let term = leader.lead();
     leader.propose("x");
     leader.propose("y");
+
     while leader.node.is_leader() {
         leader.take_sent();
         leader.hear(2, term, held(3, 2));
@@ -218,6 +237,7 @@ fn stalled_leaders_last_message_goes_to_its_successor() {
 fn stalled_leader_refuses_proposals_during_transfer() {
     let mut leader = Member::of(3);
     let term = leader.lead();
+
     let mut refused_for = 0;
     while refused_for == 0 {
         let before = leader.last();
@@ -236,6 +256,7 @@ fn stalled_leader_refuses_proposals_during_transfer() {
         leader.hear(3, term, accepted(before));
         assert!(leader.node.is_leader(), "without a successor nobody would lead for an election timeout");
     }
+
     leader.take_sent();
     leader.all_hold(&[2, 3]);
     leader.ticks(1);
@@ -249,6 +270,7 @@ fn stalled_leader_stops_waiting_for_a_successor() {
     let term = leader.lead();
     leader.propose("x");
     leader.propose("y");
+
     for tick in 0..250 {
         assert!(leader.node.is_leader() || tick > 230, "it waits for an election timeout: {tick}");
         leader.ticks(1);
@@ -258,6 +280,7 @@ fn stalled_leader_stops_waiting_for_a_successor() {
     assert_eq!(leader.role(), RoleName::Follower);
 }
 
+/// The answer of a peer that has the log up to `index` on its disk, and reports this much free space.
 fn accepted_with_space(index: u64, disk_space: DiskSpace) -> Message {
     Message::Accepted { matched: index, durable: index, round: 0, report: report(disk_space, index) }
 }
@@ -271,6 +294,7 @@ fn leader_without_space_transfers_leadership() {
     leader.node.set_disk_space(DiskSpace::Low);
     leader.ticks(5);
     assert_eq!(asked_to_campaign(&mut leader), [], "nobody would do better");
+
     leader.hear(3, term, accepted_with_space(1, DiskSpace::Enough));
     leader.ticks(5);
     assert!(asked_to_campaign(&mut leader).iter().all(|successor| *successor == 3));
@@ -282,6 +306,7 @@ fn transfers_for_space_leave_time_to_delete() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.node.set_disk_space(DiskSpace::Low);
+
     let mut taken = 0;
     for _ in 0..1_000 {
         leader.ticks(1);
@@ -294,6 +319,7 @@ fn transfers_for_space_leave_time_to_delete() {
         );
         taken += u64::from(leader.node.propose(b"a delete"[..].into()).is_ok());
     }
+
     assert!(leader.node.is_leader());
     assert!(taken > 900, "{taken} of 1,000");
 }
