@@ -26,12 +26,12 @@ fn node() -> Fake {
     node
 }
 
-fn stored(node: &Fake) -> Vec<(String, Vec<u8>)> {
+fn stored_pictures(node: &Fake) -> Vec<(String, Vec<u8>)> {
     let data = node.state.data.lock().unwrap();
     data.iter().map(|(key, (_, value))| (String::from_utf8(key.clone()).unwrap(), value.clone())).collect()
 }
 
-fn spooled(user: &User) -> Vec<PathBuf> {
+fn spooled_files(user: &User) -> Vec<PathBuf> {
     let paths = fs::read_dir(user.home.join("spool")).unwrap().map(|file| file.unwrap().path());
     paths.filter(|path| path.extension().is_some()).collect()
 }
@@ -87,7 +87,7 @@ fn bad_runs_store_nothing() {
         let log = capture.stop();
         assert!(!log.contains("hunter2") && log.contains("admin:***@") == script.contains("admin"), "{log}");
     }
-    assert!(stored(&node).is_empty() && spooled(&user).is_empty());
+    assert!(stored_pictures(&node).is_empty() && spooled_files(&user).is_empty());
     let (_, stderr) = expect(user.run(&["capture", "c/", "--every", "1s", "--", "curl -u a:hunter2"]), 7);
     assert!(stderr.contains("cannot run 'curl ...'"), "{stderr}");
 }
@@ -108,7 +108,7 @@ fn hung_command_is_killed_with_its_children() {
     assert!(is_running());
     capture.stop();
     assert!(!is_running());
-    assert!(stored(&node).is_empty() && spooled(&user).is_empty());
+    assert!(stored_pictures(&node).is_empty() && spooled_files(&user).is_empty());
 }
 
 #[test]
@@ -122,15 +122,15 @@ fn repeated_upload_neither_duplicates_nor_replaces() {
         let capture = Capture::start(&user, &node, ONCE, "cat picture");
         node.wait_until_it_hangs();
         drop(capture);
-        let [file] = &spooled(&user)[..] else { panic!("one picture waits") };
+        let [file] = &spooled_files(&user)[..] else { panic!("one picture waits") };
         // As after a crash between the upload and the removal of the file.
         let resume = || {
             fs::write(file, &picture).unwrap();
             let capture = Capture::start(&user, &node, ONCE, "false");
-            until("the spool is empty", || spooled(&user).is_empty());
+            until("the spool is empty", || spooled_files(&user).is_empty());
             capture.wait_for("stored cam/");
             capture.stop();
-            stored(&node)
+            stored_pictures(&node)
         };
         let first = resume();
         let [(key, value)] = &first[..] else { panic!("one picture is stored") };
@@ -156,8 +156,8 @@ fn rejected_pictures_are_kept() {
         capture.wait_for(reason.as_str_name());
         capture.wait_for("stored cam/");
         drop(capture);
-        assert_eq!(stored(&node)[0].1, first_stored.as_bytes());
-        let is_kept = spooled(&user).iter().any(|file| fs::read(file).unwrap() == b"GIF81\n");
+        assert_eq!(stored_pictures(&node)[0].1, first_stored.as_bytes());
+        let is_kept = spooled_files(&user).iter().any(|file| fs::read(file).unwrap() == b"GIF81\n");
         assert!(is_kept || reason == Reason::Permission);
     }
 }
@@ -173,7 +173,7 @@ fn oversized_picture_is_passed_at_older_nodes() {
         Capture::start(&user, &node, &["--every", "200ms"], "echo >> runs; printf GIF8; wc -l < runs");
     capture.wait_for("tried again every hour");
     capture.wait_for("stored cam/");
-    assert_eq!(stored(&node)[0].1, b"GIF82\n");
+    assert_eq!(stored_pictures(&node)[0].1, b"GIF82\n");
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn stdin_is_named_by_its_time() {
     let (stdout, _) = expect(user.run_with_input(&args, b"\xff\xd8\xff"), 0);
     let key = object(stdout)["key"].as_str().unwrap().to_owned();
     assert_eq!(key.replace(|c: char| c.is_ascii_digit(), "0"), "cam/0000-00-00T00-00-00.000Z.jpg");
-    assert_eq!(stored(&node), [(key, b"\xff\xd8\xff".to_vec())]);
+    assert_eq!(stored_pictures(&node), [(key, b"\xff\xd8\xff".to_vec())]);
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn half_a_jpeg_is_stored_with_a_warning() {
         let capture = Capture::start(&user, &node, ONCE, "cat picture");
         capture.wait_for("stored cam/");
         assert_eq!(capture.stop().contains("without its end marker"), is_reported);
-        assert_eq!(stored(&node)[0].1, picture);
+        assert_eq!(stored_pictures(&node)[0].1, picture);
     }
 }
 
@@ -251,7 +251,7 @@ fn a_missing_bucket_is_named_once() {
     let user = User::new("capture-hint");
     let node = node();
     let capture = Capture::start(&user, &node, &["--every", "100ms"], "echo GIF89a");
-    until("three pictures are stored", || stored(&node).len() >= 3);
+    until("three pictures are stored", || stored_pictures(&node).len() >= 3);
     let log = capture.stop();
     assert_eq!(log.matches("rusty-kv bucket create cam").count(), 1, "{log}");
 }

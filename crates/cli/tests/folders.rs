@@ -13,7 +13,7 @@ const LARGE_BYTES: usize = 100_000;
 
 /// Makes these files in the user's home, each with its own path as its content. Those with `large` in their
 /// name do not fit into one message.
-fn fill(user: &User, files: &[&str]) {
+fn create_files(user: &User, files: &[&str]) {
     for file in files {
         let path = user.home.join(file);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -41,13 +41,13 @@ fn keys(node: &Fake) -> Vec<String> {
 }
 
 /// The calls since the last time.
-fn calls(node: &Fake) -> Vec<&'static str> {
+fn take_calls(node: &Fake) -> Vec<&'static str> {
     let mut calls = std::mem::take(&mut *node.state.calls.lock().unwrap());
     calls.sort_unstable();
     calls
 }
 
-fn names(folder: &Path) -> Vec<PathBuf> {
+fn file_names(folder: &Path) -> Vec<PathBuf> {
     let mut names: Vec<PathBuf> =
         fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into()).collect();
     names.sort();
@@ -57,7 +57,7 @@ fn names(folder: &Path) -> Vec<PathBuf> {
 #[test]
 fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
     let (user, node) = (User::new("upload-many"), Fake::start());
-    fill(&user, &["a.jpg", "photos/1.jpg", "photos/sea/large.jpg", "more/2.jpg"]);
+    create_files(&user, &["a.jpg", "photos/1.jpg", "photos/sea/large.jpg", "more/2.jpg"]);
     let args = ["upload", "a.jpg", "photos", "more/", "--to", "cams/x/"];
     let (stdout, stderr) = run(&user, &node, &args, 0);
     assert!(stdout.is_empty() && stderr.starts_with("stored 4 files (98 KiB) below cams/x/"), "{stderr}");
@@ -65,11 +65,11 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
     assert_eq!(keys(&node), stored);
     assert_eq!(node.value(b"cams/x/photos/sea/large.jpg").unwrap(), content("photos/sea/large.jpg"));
 
-    calls(&node);
+    take_calls(&node);
     let (_, stderr) = run(&user, &node, &args, 0);
     assert!(stderr.contains("stored 0 files") && stderr.contains("4 unchanged"), "{stderr}");
     // The buckets are listed for their rules, and for the hint about the web page.
-    assert_eq!(calls(&node), ["list", "list_buckets", "list_buckets"]);
+    assert_eq!(take_calls(&node), ["list", "list_buckets", "list_buckets"]);
 
     fs::write(user.home.join("a.jpg"), "A.jpg").unwrap();
     let (stdout, _) = run(&user, &node, &[&args[..], &["-o", "json"]].concat(), 0);
@@ -86,18 +86,21 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
 fn compares_values_without_hashes() {
     let (user, node) = (User::new("upload-old"), Fake::start());
     *node.state.clock.lock().unwrap() = None;
-    fill(&user, &["p/1", "p/2", "p/large"]);
+    create_files(&user, &["p/1", "p/2", "p/large"]);
     run(&user, &node, &["upload", "p", "--to", "x"], 0);
-    assert_eq!(calls(&node), ["list", "list_buckets", "set", "set", "upload"]);
+    assert_eq!(take_calls(&node), ["list", "list_buckets", "set", "set", "upload"]);
     run(&user, &node, &["upload", "p", "--to", "x"], 0);
-    assert_eq!(calls(&node), ["get", "get", "list", "list_buckets"]);
+    assert_eq!(take_calls(&node), ["get", "get", "list", "list_buckets"]);
 }
 
 #[test]
 fn an_election_in_the_middle_costs_no_file() {
     let (user, node) = (User::new("upload-election"), Fake::start());
     let files: Vec<String> = (0..40).map(|number| format!("p/{number}")).collect();
-    fill(&user, &files.iter().map(String::as_str).chain(["p/large1", "p/large2"]).collect::<Vec<_>>());
+    create_files(
+        &user,
+        &files.iter().map(String::as_str).chain(["p/large1", "p/large2"]).collect::<Vec<_>>(),
+    );
     node.order([Order::Obey, Order::Obey, Order::LoseAnswer]);
     node.order((0..30).map(|_| not_executed(Reason::NoLeader)));
     run(&user, &node, &["upload", "p/", "--to", "x"], 0);
@@ -107,7 +110,7 @@ fn an_election_in_the_middle_costs_no_file() {
 #[test]
 fn what_cannot_be_stored_is_named_and_the_rest_is_stored() {
     let (user, node) = (User::new("upload-some"), Fake::start());
-    fill(&user, &["p/a", "p/much-too-long-a-name", "out/secret"]);
+    create_files(&user, &["p/a", "p/much-too-long-a-name", "out/secret"]);
     symlink("../out", user.home.join("p/link")).unwrap();
     expect(user.shell(&node.addr, "mkfifo p/pipe"), 0);
     let prefix = "k".repeat(4_090);
@@ -124,7 +127,7 @@ fn what_cannot_be_stored_is_named_and_the_rest_is_stored() {
 #[test]
 fn a_key_that_is_there_can_be_left_alone() {
     let (user, node) = (User::new("upload-new"), Fake::start());
-    fill(&user, &["p/a", "p/b", "p/c"]);
+    create_files(&user, &["p/a", "p/b", "p/c"]);
     node.insert(b"x/a", b"other");
     node.insert(b"x/b", b"p/b");
     let (_, stderr) = run(&user, &node, &["upload", "p/", "--to", "x", "--if-absent"], 1);
@@ -136,7 +139,7 @@ fn a_key_that_is_there_can_be_left_alone() {
 #[test]
 fn interrupt_prints_a_summary() {
     let (user, node) = (User::new("upload-int"), Fake::start());
-    fill(&user, &["p/1", "p/2", "p/large"]);
+    create_files(&user, &["p/1", "p/2", "p/large"]);
     // The listing, two small files, and the large one.
     node.order([Order::Obey, Order::Obey, Order::Obey, Order::Hang]);
     let mut command = user.command(&["upload", "p/", "--to", "x", "--addr", &node.addr]);
@@ -158,7 +161,7 @@ fn everything_below_a_prefix_is_written_to_a_folder_and_only_there() {
         node.insert(format!("cams/{name}").as_bytes(), &value);
     }
     node.insert(b"camsite", b"not below it");
-    fill(&user, &["out/secret"]);
+    create_files(&user, &["out/secret"]);
     fs::create_dir(user.home.join("dir")).unwrap();
     symlink("../out", user.home.join("dir/link")).unwrap();
     let args = ["download", "cams/", "dir"];
@@ -167,17 +170,17 @@ fn everything_below_a_prefix_is_written_to_a_folder_and_only_there() {
         assert!(stderr.contains(&format!("cams/{name} ")), "{name}: {stderr}");
     }
     assert!(stderr.contains("wrote 3 files (98 KiB) to dir"), "{stderr}");
-    assert_eq!(names(&user.home.join("dir")), ["1.jpg", "a", "empty", "link", "sea"].map(PathBuf::from));
-    assert_eq!(names(&user.home.join("out")), [PathBuf::from("secret")]);
+    assert_eq!(file_names(&user.home.join("dir")), ["1.jpg", "a", "empty", "link", "sea"].map(PathBuf::from));
+    assert_eq!(file_names(&user.home.join("out")), [PathBuf::from("secret")]);
     assert_eq!(fs::read(user.home.join("dir/sea/large.jpg")).unwrap(), content("sea/large.jpg"));
     let time = fs::metadata(user.home.join("dir/a")).unwrap().modified().unwrap();
     let written = std::time::SystemTime::UNIX_EPOCH + std::time::Duration::from_millis(1_798_761_599_000);
     assert_eq!(time, written, "a file has the time of its value");
 
-    calls(&node);
+    take_calls(&node);
     let (_, stderr) = run(&user, &node, &args, 7);
     assert!(stderr.contains("wrote 0 files") && stderr.contains("3 unchanged"), "{stderr}");
-    assert_eq!(calls(&node), ["list"]);
+    assert_eq!(take_calls(&node), ["list"]);
     run(&user, &node, &["download", "nothing/", "new"], 1);
     assert!(!user.home.join("new").exists());
 }
@@ -199,7 +202,7 @@ fn one_value_goes_under_its_own_name_or_into_a_folder() {
 #[test]
 fn a_mirror_deletes_what_is_gone_but_never_everything_at_once() {
     let (user, node) = (User::new("mirror"), Fake::start());
-    fill(&user, &["dir/1", "dir/sea/2", "dir/sea/3"]);
+    create_files(&user, &["dir/1", "dir/sea/2", "dir/sea/3"]);
     node.insert(b"x/old", b"v");
     node.insert(b"xy", b"v");
     let sync = ["sync", "dir", "x", "--delete"];
@@ -224,7 +227,7 @@ fn a_mirror_deletes_what_is_gone_but_never_everything_at_once() {
 #[test]
 fn a_mirror_distrusts_unplugged_disks() {
     let (user, node) = (User::new("mirror-disks"), Fake::start());
-    fill(&user, &["dir/one/1", "dir/one/sub/2", "dir/two/3", "dir/two/day/4", "dir/moved/5"]);
+    create_files(&user, &["dir/one/1", "dir/one/sub/2", "dir/two/3", "dir/two/day/4", "dir/moved/5"]);
     let sync = ["sync", "dir", "x", "--delete"];
     run(&user, &node, &sync, 0);
     // Without the record of the first run.
@@ -246,7 +249,7 @@ fn a_mirror_distrusts_unplugged_disks() {
 #[test]
 fn a_mirror_follows_an_emptied_folder() {
     let (user, node) = (User::new("mirror-emptied"), Fake::start());
-    fill(&user, &["dir/may/1/a", "dir/june/1/b", "dir/june/2/c"]);
+    create_files(&user, &["dir/may/1/a", "dir/june/1/b", "dir/june/2/c"]);
     let sync = ["sync", "dir", "x", "--delete"];
     run(&user, &node, &sync[..3], 0);
     expect(user.shell(&node.addr, "rm dir/may/1/a dir/june/1/b"), 0);
@@ -323,7 +326,7 @@ fn missing_disks_never_pass_for_ordinary_folders() {
 #[test]
 fn a_mirror_is_exact() {
     let (user, node) = (User::new("mirror-exact"), Fake::start());
-    fill(&user, &["dir/was-file/1", "dir/was-folder", "dir/A", "dir/a"]);
+    create_files(&user, &["dir/was-file/1", "dir/was-folder", "dir/A", "dir/a"]);
     symlink("a", user.home.join("dir/link")).unwrap();
     for key in ["x/", "x/was-file", "x/was-file/", "x/was-folder/", "x/was-folder/2", "x/a//b", "x/link"] {
         node.insert(key.as_bytes(), b"");
@@ -335,7 +338,7 @@ fn a_mirror_is_exact() {
 #[test]
 fn local_paths_are_no_keys() {
     let (user, node) = (User::new("copy-local"), Fake::start());
-    fill(&user, &["photo.jpg"]);
+    create_files(&user, &["photo.jpg"]);
     for name in ["a/1", "./old", "../up/2"] {
         node.insert(name.as_bytes(), b"v");
     }
@@ -374,7 +377,7 @@ fn keys_are_copied_and_moved_inside_the_cluster() {
     }
     run(&user, &node, &["cp", "large", "b/"], 0);
     assert_eq!(node.value(b"b/large").unwrap(), content("large"));
-    assert!(!calls(&node).contains(&"download"), "no byte of it leaves the cluster");
+    assert!(!take_calls(&node).contains(&"download"), "no byte of it leaves the cluster");
     run(&user, &node, &["mv", "large", "small"], 0);
     let (_, stderr) = run(&user, &node, &["copy", "a/", "c"], 0);
     assert_eq!(stderr, "copied 2 keys from a/ to c/\n");
@@ -393,9 +396,9 @@ fn keys_are_copied_and_moved_inside_the_cluster() {
     // The source changes before it is copied, so the new value is copied.
     // The source, the target and the buckets are looked up first.
     node.order([Order::Obey, Order::Obey, Order::Obey, not_executed(Reason::Changed)]);
-    calls(&node);
+    take_calls(&node);
     run(&user, &node, &["move", "small", "end"], 0);
-    assert_eq!(calls(&node).iter().filter(|call| **call == "copy").count(), 2);
+    assert_eq!(take_calls(&node).iter().filter(|call| **call == "copy").count(), 2);
     assert_eq!(node.value(b"end").unwrap(), content("large"));
 }
 
@@ -416,7 +419,7 @@ fn delete_keeps_renamed_files_that_are_too_old() {
 #[test]
 fn delete_keeps_renamed_files_whose_upload_fails() {
     let (user, node) = (User::new("sync-rejected"), Fake::start());
-    fill(&user, &["dir/a", "dir/keep"]);
+    create_files(&user, &["dir/a", "dir/keep"]);
     let prefix = "k".repeat(4_090);
     run(&user, &node, &["sync", "dir", &prefix], 0);
     fs::rename(user.home.join("dir/a"), user.home.join("dir/too-long-for-a-key")).unwrap();

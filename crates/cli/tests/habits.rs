@@ -10,7 +10,7 @@ use crate::common::{User, expect, object};
 const TREE: [&str; 6] = ["a", "cams/back/1", "cams/front/1", "cams/front/2", "cams/note", "cams2/1"];
 
 /// A node whose values have 1,536 bytes each.
-fn tree() -> (User, Fake) {
+fn setup_tree() -> (User, Fake) {
     let node = Fake::start();
     for key in TREE {
         node.insert(key.as_bytes(), &[b'x'; 1536]);
@@ -20,7 +20,7 @@ fn tree() -> (User, Fake) {
 
 /// Runs `rusty-kv` with these words, and returns stdout.
 #[track_caller]
-fn piped(user: &User, node: &Fake, words: &str, code: i32) -> String {
+fn run_piped(user: &User, node: &Fake, words: &str, code: i32) -> String {
     let (stdout, _) = expect(user.shell(&node.addr, &format!("rusty-kv {words}")), code);
     String::from_utf8(stdout).unwrap()
 }
@@ -31,38 +31,38 @@ fn keys(node: &Fake) -> Vec<String> {
 
 #[test]
 fn rm_r_asks_and_spares_similar_names() {
-    let (user, node) = tree();
+    let (user, node) = setup_tree();
     for words in ["rm -r cams", "rm -rf cams/", "rm -r '' --yes", "rm -r cams --if-revision 1 --yes"] {
-        piped(&user, &node, words, 2);
+        run_piped(&user, &node, words, 2);
     }
-    piped(&user, &node, "rm -r cam --yes", 1);
-    piped(&user, &node, "rm -rf cam --yes", 0);
-    piped(&user, &node, "rm -r cams a --older-than 1y --yes", 0);
+    run_piped(&user, &node, "rm -r cam --yes", 1);
+    run_piped(&user, &node, "rm -rf cam --yes", 0);
+    run_piped(&user, &node, "rm -r cams a --older-than 1y --yes", 0);
     let asked = user.terminal(&node.addr, "rm -rf cams", "n\n", 0);
     assert!(asked.contains("4 keys begin with \"cams/\"; delete them?"), "{asked}");
     assert_eq!(keys(&node), TREE);
     user.terminal(&node.addr, "rm -r cams", "y\n", 0);
     assert_eq!(keys(&node), ["a", "cams2/1"]);
-    piped(&user, &node, "rm -R a cams2/ --yes", 0);
+    run_piped(&user, &node, "rm -R a cams2/ --yes", 0);
     assert!(keys(&node).is_empty());
 }
 
 #[test]
 fn cp_r_copies_a_folder() {
-    let (user, node) = tree();
+    let (user, node) = setup_tree();
     for words in ["cp -r cams/back x", "cp -r cams/back y/", "cp -r cams/back/ z/", "cp -r a b", "mv -r x w"]
     {
-        piped(&user, &node, words, 0);
+        run_piped(&user, &node, words, 0);
     }
-    piped(&user, &node, "cp -r cam v", 1);
-    piped(&user, &node, "cp -r cams cams/inner", 2);
+    run_piped(&user, &node, "cp -r cam v", 1);
+    run_piped(&user, &node, "cp -r cams cams/inner", 2);
     let new: Vec<String> = keys(&node).into_iter().filter(|key| !TREE.contains(&key.as_str())).collect();
     assert_eq!(new, ["b", "w/1", "y/back/1", "z/1"]);
 }
 
 #[test]
 fn depth_shows_folders_as_one_line() {
-    let (user, node) = tree();
+    let (user, node) = setup_tree();
     for (words, listed) in [
         ("ls --depth 1", "a\ncams/\ncams2/\n"),
         ("ls cams --depth 1", "cams/back/\ncams/front/\ncams/note\n"),
@@ -72,29 +72,29 @@ fn depth_shows_folders_as_one_line() {
         ("ls --depth 1 -0", "a\0cams/\0cams2/\0"),
         ("ls cam --depth 1 --json", "{\"prefix\":\"cams/\"}\n{\"prefix\":\"cams2/\"}\n"),
     ] {
-        assert_eq!(piped(&user, &node, words, 0), listed, "{words}");
+        assert_eq!(run_piped(&user, &node, words, 0), listed, "{words}");
     }
-    piped(&user, &node, "ls --depth 0", 2);
+    run_piped(&user, &node, "ls --depth 0", 2);
 }
 
 #[test]
 fn depth_skips_over_folders() {
-    let (user, node) = tree();
+    let (user, node) = setup_tree();
     for number in 0..2_000 {
         node.insert(format!("cams/front/{number}").as_bytes(), b"");
     }
-    assert_eq!(piped(&user, &node, "ls --depth 1", 0), "a\ncams/\ncams2/\n");
+    assert_eq!(run_piped(&user, &node, "ls --depth 1", 0), "a\ncams/\ncams2/\n");
     assert_eq!(*node.state.calls.lock().unwrap(), ["list"; 3]);
     // These come after the position that it skips to.
     for number in 0..300 {
         node.insert(&[&b"cams/\xff"[..], number.to_string().as_bytes()].concat(), b"");
     }
-    assert_eq!(piped(&user, &node, "ls --depth 1", 0), "a\ncams/\ncams2/\n");
+    assert_eq!(run_piped(&user, &node, "ls --depth 1", 0), "a\ncams/\ncams2/\n");
 }
 
 #[test]
 fn du_adds_up_folders() {
-    let (user, node) = tree();
+    let (user, node) = setup_tree();
     for (words, listed) in [
         ("du", "6144\t4\tcams/\n1536\t1\tcams2/\n9216\t6\t\n"),
         ("du cams", "1536\t1\tcams/back/\n3072\t2\tcams/front/\n6144\t4\tcams/\n"),
@@ -104,20 +104,20 @@ fn du_adds_up_folders() {
             "1536\t1\tcams/back/\n3072\t2\tcams/front/\n6144\t4\tcams/\n1536\t1\tcams2/\n7680\t5\tcam\n",
         ),
     ] {
-        assert_eq!(piped(&user, &node, words, 0), listed, "{words}");
+        assert_eq!(run_piped(&user, &node, words, 0), listed, "{words}");
     }
     assert_eq!(
-        object(piped(&user, &node, "du -s --json", 0).into()),
+        object(run_piped(&user, &node, "du -s --json", 0).into()),
         json!({"prefix": "", "keys": 6, "bytes": 9216})
     );
-    piped(&user, &node, "du nothing", 1);
-    assert!(piped(&user, &node, "du --help", 0).contains("--summarize"));
+    run_piped(&user, &node, "du nothing", 1);
+    assert!(run_piped(&user, &node, "du --help", 0).contains("--summarize"));
 }
 
 #[test]
 fn stat_finds_only_the_key_itself() {
-    let (user, node) = tree();
-    let stat = object(piped(&user, &node, "stat cams/note --json", 0).into());
+    let (user, node) = setup_tree();
+    let stat = object(run_piped(&user, &node, "stat cams/note --json", 0).into());
     assert_eq!(
         (&stat["size"], &stat["hash"]),
         (&json!(1536), &json!(blake3::hash(&[b'x'; 1536]).to_string()))
@@ -132,24 +132,27 @@ fn get_prefix_prints_keys_and_values() {
     for (key, value) in [("lamp/1", "on"), ("lamp/2", "\x1b[2J"), ("other", "x")] {
         node.insert(key.as_bytes(), value.as_bytes());
     }
-    assert_eq!(piped(&user, &node, "get lamp/ --prefix", 0), "lamp/1\non\nlamp/2\n\x1b[2J\n");
+    assert_eq!(run_piped(&user, &node, "get lamp/ --prefix", 0), "lamp/1\non\nlamp/2\n\x1b[2J\n");
     // This node has no watches, like one of the first release.
     let shown = user.terminal(&node.addr, "get --prefix lamp/", "", 0);
     assert!(shown.starts_with("lamp/1\non\nlamp/2\n(4 B, not shown)\nrusty-kv: warning: "), "{shown}");
-    assert_eq!(piped(&user, &node, "get o --prefix --json", 0), piped(&user, &node, "get other -o json", 0));
-    piped(&user, &node, "get nothing --prefix", 1);
+    assert_eq!(
+        run_piped(&user, &node, "get o --prefix --json", 0),
+        run_piped(&user, &node, "get other -o json", 0)
+    );
+    run_piped(&user, &node, "get nothing --prefix", 1);
 }
 
 #[test]
 fn sizes_have_units_only_on_a_terminal() {
-    let (user, node) = tree();
-    piped(&user, &node, "bucket add cams", 0);
+    let (user, node) = setup_tree();
+    run_piped(&user, &node, "bucket add cams", 0);
     let buckets = user.terminal(&node.addr, "bucket ls", "", 0);
     assert!(buckets.ends_with("cams  forever  none  refuse     4        6.0 KiB  off\n"), "{buckets}");
-    assert_eq!(piped(&user, &node, "bucket ls", 0), "cams\n");
-    assert!(object(piped(&user, &node, "bucket ls --json", 0).into()).get("bytes").is_none());
+    assert_eq!(run_piped(&user, &node, "bucket ls", 0), "cams\n");
+    assert!(object(run_piped(&user, &node, "bucket ls --json", 0).into()).get("bytes").is_none());
     assert!(user.terminal(&node.addr, "ls -lh a", "", 0).contains(" 1.5 KiB "));
-    assert!(piped(&user, &node, "ls -l a", 0).starts_with("        1536 "));
+    assert!(run_piped(&user, &node, "ls -l a", 0).starts_with("        1536 "));
 }
 
 #[test]
@@ -173,7 +176,7 @@ fn status_fits_a_terminal_and_is_sorted() {
     assert_eq!(names, ["pi1", "raspberrypi-cellar9", "raspberrypi-cellar10"]);
     assert!(shown.contains("down 10 min"), "{shown}");
 
-    let text = piped(&user, &node, "status", 0);
+    let text = run_piped(&user, &node, "status", 0);
     assert!(text.contains("HASH@INDEX") && text.contains(&advice), "{text}");
     assert!(text.find("\nraspberrypi-cellar10") < text.find("\nraspberrypi-cellar9"), "{text}");
 }
@@ -186,7 +189,7 @@ fn df_lists_every_member() {
     identity.full_in_s = Some(3 * 86_400);
     identity.health = Some(BoardHealth { disk_bytes: 4 << 30, ..BoardHealth::default() });
     drop(identity);
-    let text = piped(&user, &node, "df -h", 0);
+    let text = run_piped(&user, &node, "df -h", 0);
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines[..2], ["pi1\t4.0 GiB\t1.0 GiB\t3.0 GiB\t25%\t2.0 GiB\t3 days", "pi2\t-\t-\t-\t-\t-\t-"]);
 }

@@ -13,8 +13,8 @@ fn stderr_of(user: &User, node: &Fake, line: &str, code: i32) -> String {
 
 /// The command that a message ends with.
 #[track_caller]
-fn line_of<'a>(stderr: &'a str, before: &str) -> &'a str {
-    stderr.split_once(before).unwrap_or_else(|| panic!("no {before:?} in {stderr}")).1.trim()
+fn command_after<'a>(stderr: &'a str, lead_in: &str) -> &'a str {
+    stderr.split_once(lead_in).unwrap_or_else(|| panic!("no {lead_in:?} in {stderr}")).1.trim()
 }
 
 fn keys(node: &Fake) -> Vec<String> {
@@ -28,7 +28,7 @@ fn a_file_stored_under_the_name_of_a_folder_can_be_put_into_it() {
     fs::write(user.home.join("beach.jpg"), "image").unwrap();
     let said = stderr_of(&user, &node, "rusty-kv upload holiday/ beach.jpg", 0);
     assert_eq!(keys(&node), ["holiday/"], "as released");
-    stderr_of(&user, &node, line_of(&said, "instead:\n"), 0);
+    stderr_of(&user, &node, command_after(&said, "instead:\n"), 0);
     assert_eq!(keys(&node), ["holiday/beach.jpg"]);
     let quiet = stderr_of(&user, &node, "rusty-kv -q upload holiday/ beach.jpg", 0);
     assert_eq!(quiet, "");
@@ -48,7 +48,7 @@ fn swapped_arguments_get_a_hint() {
         ("rusty-kv upload sea trips", "if that is the destination: ", "trips/sea/1.jpg"),
     ] {
         let said = stderr_of(&user, &node, line, 7);
-        stderr_of(&user, &node, line_of(&said, hint), 0);
+        stderr_of(&user, &node, command_after(&said, hint), 0);
         assert!(node.value(stored.as_bytes()).is_some(), "{line}: {:?}", keys(&node));
     }
     let alone = stderr_of(&user, &node, "rusty-kv upload holiday/beach", 2);
@@ -57,7 +57,7 @@ fn swapped_arguments_get_a_hint() {
     // Without a folder of that name, and with one.
     for code in [7, 1] {
         let said = stderr_of(&user, &node, "rusty-kv download copy.jpg holiday/beach", code);
-        stderr_of(&user, &node, line_of(&said, "the key comes before the file: "), 0);
+        stderr_of(&user, &node, command_after(&said, "the key comes before the file: "), 0);
         assert_eq!(fs::read(user.home.join("copy.jpg")).unwrap(), b"image");
         fs::create_dir_all(user.home.join("holiday")).unwrap();
     }
@@ -70,7 +70,7 @@ fn a_folder_alone_is_stored_below_a_prefix_of_its_name() {
     fs::write(user.home.join("photos/1.jpg"), "image").unwrap();
     for line in ["rusty-kv upload photos", "rusty-kv upload photos/"] {
         let said = stderr_of(&user, &node, line, 2);
-        assert_eq!(line_of(&said, "give a destination: "), "rusty-kv upload photos/ --to photos/");
+        assert_eq!(command_after(&said, "give a destination: "), "rusty-kv upload photos/ --to photos/");
     }
     stderr_of(&user, &node, "rusty-kv upload photos/ --to photos/", 0);
     assert_eq!(keys(&node), ["photos/1.jpg"]);
@@ -88,7 +88,7 @@ fn a_folder_without_its_slash_is_found() {
 
     fs::write(user.home.join("beach.jpg"), "old").unwrap();
     let said = stderr_of(&user, &node, "rusty-kv download holiday/ beach.jpg", 7);
-    stderr_of(&user, &node, line_of(&said, "for this file alone: "), 0);
+    stderr_of(&user, &node, command_after(&said, "for this file alone: "), 0);
     assert_eq!(fs::read(user.home.join("beach.jpg")).unwrap(), b"image");
     let said = stderr_of(&user, &node, "rusty-kv download holiday/ sea.jpg", 0);
     assert!(said.contains("sea.jpg/sea.jpg is in this folder"), "{said}");
@@ -177,7 +177,7 @@ fn latest_is_explained_unless_it_is_a_key() {
     let (user, node) = (User::new("get-latest"), Fake::start());
     for verb in ["get", "download"] {
         let said = stderr_of(&user, &node, &format!("rusty-kv {verb} cams/front/latest"), 1);
-        assert_eq!(line_of(&said, "the recent ones: "), "rusty-kv list cams/front/ --newer-than 1h");
+        assert_eq!(command_after(&said, "the recent ones: "), "rusty-kv list cams/front/ --newer-than 1h");
     }
     assert!(!stderr_of(&user, &node, "rusty-kv get cams/the-latest", 1).contains("HTTP"));
     node.insert(b"cams/front/latest", b"image");
@@ -208,7 +208,7 @@ fn copy_with_a_local_name_suggests_download_or_upload() {
     node.insert(b"holiday/1.jpg", b"image");
     let said = stderr_of(&user, &node, "rusty-kv cp holiday/1.jpg out.jpg", 0);
     assert!(said.starts_with("copied holiday/1.jpg to the key out.jpg\n"), "{said}");
-    stderr_of(&user, &node, line_of(&said, "this machine: ").lines().next().unwrap(), 0);
+    stderr_of(&user, &node, command_after(&said, "this machine: ").lines().next().unwrap(), 0);
     assert_eq!(fs::read(user.home.join("out.jpg")).unwrap(), b"image");
     assert!(!stderr_of(&user, &node, "rusty-kv cp holiday/1.jpg holiday/2.jpg", 0).contains("download"));
 
@@ -217,7 +217,7 @@ fn copy_with_a_local_name_suggests_download_or_upload() {
         [("beach.jpg a/", "a/beach.jpg"), ("beach.jpg b/1.jpg", "b/1.jpg"), ("sea/ c/", "c/1.jpg")]
     {
         let said = stderr_of(&user, &node, &format!("rusty-kv cp {words}"), 1);
-        stderr_of(&user, &node, line_of(&said, "this machine: "), 0);
+        stderr_of(&user, &node, command_after(&said, "this machine: "), 0);
         assert!(node.value(key.as_bytes()).is_some(), "{words}: {:?}", keys(&node));
     }
     assert!(!stderr_of(&user, &node, "rusty-kv cp nothing.jpg a/", 1).contains("upload"));
@@ -238,7 +238,7 @@ fn upload_hint_keeps_the_destination() {
         ("*.JPG 3.JPG", 2, "1.JPG 2.JPG 3.JPG --to photos/"),
     ] {
         let said = stderr_of(&user, &node, &format!("rusty-kv upload {words}"), code);
-        assert_eq!(line_of(&said, "destination: "), format!("rusty-kv upload {meant}"));
+        assert_eq!(command_after(&said, "destination: "), format!("rusty-kv upload {meant}"));
     }
 }
 

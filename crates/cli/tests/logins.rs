@@ -21,7 +21,8 @@ fn nowhere() -> String {
 /// Stores a login as a node would grant it. Returns the file.
 fn log_in(user: &User, cluster: u8, name: &str) -> PathBuf {
     let cluster_id = [cluster; 16];
-    let (authority, key) = (Authority::make(cluster_id, name, NOW).unwrap(), KeyPair::make().unwrap());
+    let authority = Authority::make(cluster_id, name, NOW).unwrap();
+    let key = KeyPair::make().unwrap();
     let grant = Grant { role: Role::Write, prefix: Vec::new() };
     let leaf = authority
         .sign(
@@ -36,13 +37,13 @@ fn log_in(user: &User, cluster: u8, name: &str) -> PathBuf {
         authorities: vec![authority.cert_der().to_vec().into()],
         time_s: NOW.0,
     };
-    let answer = AdmitResponse {
+    let response = AdmitResponse {
         certificate: Some(certificate),
         cluster_id: cluster_id.to_vec().into(),
         cluster_name: name.into(),
         ..AdmitResponse::default()
     };
-    Logins::at(user.home.join(".config/rusty-kv/logins")).store(&Login::of(answer, &key).unwrap()).unwrap()
+    Logins::at(user.home.join(".config/rusty-kv/logins")).store(&Login::of(response, &key).unwrap()).unwrap()
 }
 
 #[test]

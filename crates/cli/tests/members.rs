@@ -17,7 +17,7 @@ fn changes(fake: &Fake) -> Vec<Change> {
     fake.state.changes.lock().unwrap().clone()
 }
 
-fn with_member(fake: &Fake, change: impl FnOnce(&mut Vec<Member>)) {
+fn edit_members(fake: &Fake, change: impl FnOnce(&mut Vec<Member>)) {
     change(&mut fake.state.identity.lock().unwrap().members);
 }
 
@@ -28,11 +28,11 @@ fn add_pi4(as_voter: bool) -> Change {
 #[test]
 fn a_pending_board_is_added_and_waited_for_until_it_votes() {
     let (user, leader) = (User::new("add"), leader());
-    leader.state.looks_to_catch_up.store(3, Ordering::Relaxed);
+    leader.state.polls_to_catch_up.store(3, Ordering::Relaxed);
     let (stdout, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "add", "pi4"]), 0);
     assert!(stdout.is_empty() && stderr.ends_with("pi4 is a voter\n"), "{stderr}");
     assert_eq!(changes(&leader), [add_pi4(true)]);
-    assert_eq!(leader.state.looks_to_catch_up.load(Ordering::Relaxed), 0);
+    assert_eq!(leader.state.polls_to_catch_up.load(Ordering::Relaxed), 0);
 
     // Scripts may repeat the command.
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "add", "4444"]), 0);
@@ -74,7 +74,7 @@ fn a_learner_is_added_at_once_and_promoted_later() {
 #[test]
 fn adding_a_learner_that_stays_promotes_it_and_one_on_its_way_is_waited_for() {
     let (user, leader) = (User::new("stays"), leader());
-    with_member(&leader, |members| {
+    edit_members(&leader, |members| {
         members.push(Member {
             intent: LearnerIntent::Stay.into(),
             ..member(NEW, "pi4", MemberKind::Learner, "")
@@ -104,7 +104,7 @@ fn no_wait_reports_next_step() {
 #[test]
 fn at_the_deadline_the_change_goes_on_without_us() {
     let (user, leader) = (User::new("deadline"), leader());
-    leader.state.looks_to_catch_up.store(1_000_000, Ordering::Relaxed);
+    leader.state.polls_to_catch_up.store(1_000_000, Ordering::Relaxed);
     let (_, stderr) =
         expect(user.run(&["--addr", &leader.addr, "--timeout", "2s", "member", "add", "pi4"]), 3);
     assert!(
@@ -219,7 +219,7 @@ fn wiped_board_replaces_itself_by_name() {
 #[test]
 fn only_voters_can_be_replaced() {
     let (user, leader) = (User::new("replace-learner"), leader());
-    with_member(&leader, |members| members[2] = member(PI3, "pi3", MemberKind::Learner, ""));
+    edit_members(&leader, |members| members[2] = member(PI3, "pi3", MemberKind::Learner, ""));
     for new in ["pi2", "pi4"] {
         let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "replace", "pi3", new]), 5);
         assert!(stderr.contains("pi3 is a learner"), "{stderr}");
@@ -264,7 +264,7 @@ fn suggests_replacing_a_dead_voter() {
         assert_eq!(typed, lines, "{text}");
     };
     list(&["rusty-kv member add 44440000"]);
-    with_member(&leader, |members| members[1].last_contact_ms = Some(60_000));
+    edit_members(&leader, |members| members[1].last_contact_ms = Some(60_000));
     list(&[
         "to replace pi2: rusty-kv member replace 22220000 44440000",
         "or, to add a voter once pi2 is back: rusty-kv member add 44440000",
@@ -294,7 +294,7 @@ fn an_unknown_name_is_answered_with_all_nodes() {
 #[test]
 fn a_learner_that_died_before_it_was_heard_is_called_by_its_id() {
     let (user, leader) = (User::new("nameless"), leader());
-    with_member(&leader, |members| {
+    edit_members(&leader, |members| {
         let learner = Member {
             intent: LearnerIntent::Promote.into(),
             last_contact_ms: None,
@@ -302,7 +302,7 @@ fn a_learner_that_died_before_it_was_heard_is_called_by_its_id() {
         };
         members.push(learner);
     });
-    leader.state.looks_to_catch_up.store(1_000, Ordering::Relaxed);
+    leader.state.polls_to_catch_up.store(1_000, Ordering::Relaxed);
     // Another node has seen it while it was pending.
     let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "status"]), 0);
     assert!(String::from_utf8(stdout).unwrap().contains("\npi4 becomes a voter"));
@@ -348,9 +348,9 @@ fn a_removal_that_weakens_the_cluster_wants_to_be_meant() {
 #[test]
 fn a_learner_and_one_of_four_voters_are_removed_without_a_question() {
     let (user, leader) = (User::new("spare"), leader());
-    with_member(&leader, |members| members.push(member(NEW, "pi4", MemberKind::Voter, "")));
+    edit_members(&leader, |members| members.push(member(NEW, "pi4", MemberKind::Voter, "")));
     expect(user.run(&["--addr", &leader.addr, "member", "remove", "pi4"]), 0);
-    with_member(&leader, |members| {
+    edit_members(&leader, |members| {
         members.push(Member {
             intent: LearnerIntent::Stay.into(),
             ..member(NEW, "pi4", MemberKind::Learner, "")
@@ -399,7 +399,7 @@ fn transfer_times_out() {
     let known = (0..5).map(|_| user.run(&args)).find(|output| output.status.code() != Some(4));
     let (_, stderr) = expect(known.expect("one run ends in a pause"), 3);
     assert!(stderr.contains("REASON_NOT_CAUGHT_UP") && stderr.contains("once it has caught up"), "{stderr}");
-    with_member(&leader, |members| members[2] = member(PI3, "pi3", MemberKind::Learner, ""));
+    edit_members(&leader, |members| members[2] = member(PI3, "pi3", MemberKind::Learner, ""));
     let (_, stderr) = expect(user.run(&args), 5);
     assert!(stderr.contains("pi3 is a learner and cannot lead"), "{stderr}");
 }
@@ -416,8 +416,8 @@ fn a_lead_given_away_to_nobody_is_missed() {
 #[test]
 fn transfer_needs_another_voter() {
     let (user, leader) = (User::new("alone"), leader());
-    with_member(&leader, |members| members.truncate(1));
-    with_member(&leader, |members| members.push(member(PI3, "pi3", MemberKind::Learner, "")));
+    edit_members(&leader, |members| members.truncate(1));
+    edit_members(&leader, |members| members.push(member(PI3, "pi3", MemberKind::Learner, "")));
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "leader", "transfer"]), 3);
     assert!(stderr.contains("there is no other voter"), "{stderr}");
     assert_eq!(leader.calls(), [""; 0], "nobody is asked for what cannot be");

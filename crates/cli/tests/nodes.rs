@@ -146,7 +146,7 @@ fn a_node_may_be_stopped_only_while_all_others_are_well() {
 fn status_reports_changes_and_faults() {
     let (user, leader) = (User::new("status"), leader());
     let follower = follower_of(&leader);
-    leader.state.looks_to_catch_up.store(1_000, Ordering::Relaxed);
+    leader.state.polls_to_catch_up.store(1_000, Ordering::Relaxed);
     {
         let mut identity = leader.state.identity.lock().unwrap();
         let learner = member(NEW, "pi4", MemberKind::Learner, "");

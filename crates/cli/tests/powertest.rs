@@ -14,26 +14,29 @@ const VALUES: usize = 64;
 fn run(user: &User, node: &Fake, values: usize, code: i32) -> String {
     let revisions = |part: &str| -> Vec<u64> {
         let data = node.state.data.lock().unwrap();
-        let named = data.iter().filter(|(key, _)| String::from_utf8_lossy(key).contains(part));
-        named.map(|(_, (meta, _))| meta.modify_revision).collect()
+        let entries = data.iter().filter(|(key, _)| String::from_utf8_lossy(key).contains(part));
+        entries.map(|(_, (meta, _))| meta.modify_revision).collect()
     };
-    let newest = || revisions("").into_iter().max().unwrap_or(0);
-    let written = |part, after| revisions(part).into_iter().filter(|revision| *revision > after).count();
-    let start = newest();
+    let newest_revision = || revisions("").into_iter().max().unwrap_or(0);
+    let count_written =
+        |part, after| revisions(part).into_iter().filter(|revision| *revision > after).count();
+    let start = newest_revision();
     let args = ["powertest", "run", "--ledger", "ledger", "--rate", "400", "--addr", &node.addr];
-    let running = user.spawn(&mut user.command(&args));
-    until("all values are written", || written("value-", start) >= values && written("image-", start) > 0);
-    // A write is in the ledger before the next one of its key begins.
-    let first_round = newest();
-    until("they are written again", || {
-        written("value-", first_round) >= values && written("image-", first_round) > 0
+    let child = user.spawn(&mut user.command(&args));
+    until("all values are written", || {
+        count_written("value-", start) >= values && count_written("image-", start) > 0
     });
-    expect(user.shell(&node.addr, &format!("kill {}", running.id())), 0);
-    expect(running.wait_with_output().unwrap(), code).1
+    // A write is in the ledger before the next one of its key begins.
+    let first_round = newest_revision();
+    until("they are written again", || {
+        count_written("value-", first_round) >= values && count_written("image-", first_round) > 0
+    });
+    expect(user.shell(&node.addr, &format!("kill {}", child.id())), 0);
+    expect(child.wait_with_output().unwrap(), code).1
 }
 
-fn verify(user: &User, node: &Fake, more: &[&str]) -> Output {
-    user.run(&[&["powertest", "verify", "ledger", "--addr", &node.addr], more].concat())
+fn verify(user: &User, node: &Fake, options: &[&str]) -> Output {
+    user.run(&[&["powertest", "verify", "ledger", "--addr", &node.addr], options].concat())
 }
 
 fn keys(node: &Fake) -> Vec<Vec<u8>> {

@@ -15,7 +15,7 @@ fn bytes(len: usize) -> Vec<u8> {
     (0..len as u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 13) as u8).collect()
 }
 
-fn big() -> Vec<u8> {
+fn large_value() -> Vec<u8> {
     bytes(1_000_000)
 }
 
@@ -213,7 +213,7 @@ fn absent_keys_and_false_conditions_are_no() {
     expect(run(&["delete", "k", "--if-revision", "99"]), 1);
     expect(run(&["rm", "k", "absent"]), 1);
     assert_eq!(node.value(b"k"), None, "the absent one does not keep the other from being deleted");
-    std::fs::write(user.home.join("big"), big()).unwrap();
+    std::fs::write(user.home.join("big"), large_value()).unwrap();
     expect(run(&["upload", "k", "big", "--if-absent"]), 0);
     expect(run(&["upload", "k", "big", "--if-absent"]), 1);
 }
@@ -221,12 +221,12 @@ fn absent_keys_and_false_conditions_are_no() {
 #[test]
 fn an_upload_follows_the_leader_from_a_file_and_from_stdin() {
     let (user, follower, leader) = (User::new("upload"), Fake::start(), Fake::start());
-    std::fs::write(user.home.join("photo"), big()).unwrap();
+    std::fs::write(user.home.join("photo"), large_value()).unwrap();
     follower.order([redirect(&leader), redirect(&leader)]);
     expect(user.run(&["--addr", &follower.addr, "upload", "file", "photo"]), 0);
-    expect(user.run_with_input(&["--addr", &follower.addr, "upload", "stdin", "-"], &big()), 0);
-    assert_eq!(leader.value(b"file").unwrap(), big());
-    assert_eq!(leader.value(b"stdin").unwrap(), big());
+    expect(user.run_with_input(&["--addr", &follower.addr, "upload", "stdin", "-"], &large_value()), 0);
+    assert_eq!(leader.value(b"file").unwrap(), large_value());
+    assert_eq!(leader.value(b"stdin").unwrap(), large_value());
 }
 
 #[test]
@@ -243,8 +243,8 @@ fn an_upload_goes_straight_to_a_leader_that_is_known() {
             ..Default::default()
         }];
     }
-    expect(user.run_with_input(&["--addr", &follower.addr, "upload", "k", "-"], &big()), 0);
-    assert_eq!((follower.calls(), leader.value(b"k").unwrap()), (vec!["list"], big()));
+    expect(user.run_with_input(&["--addr", &follower.addr, "upload", "k", "-"], &large_value()), 0);
+    assert_eq!((follower.calls(), leader.value(b"k").unwrap()), (vec!["list"], large_value()));
 }
 
 #[test]
@@ -305,23 +305,23 @@ fn an_upload_that_breaks_is_repeated_if_its_input_can_be_read_again() {
 #[test]
 fn a_download_that_breaks_goes_on_where_it_was_at_another_node() {
     let (user, node) = (User::new("resume"), Fake::start());
-    node.insert(b"k", &big());
+    node.insert(b"k", &large_value());
     let other = Fake::copy_of(&node);
     node.order([Order::Obey, Order::CutAfter(3), Order::CutAfter(4)]);
     other.order([Order::CutAfter(0)]);
     expect(user.run(&["--addr", &both(&node, &other), "download", "k", "photo"]), 0);
-    assert_eq!(std::fs::read(user.home.join("photo")).unwrap(), big());
+    assert_eq!(std::fs::read(user.home.join("photo")).unwrap(), large_value());
     assert_eq!((node.calls().len(), other.calls().len()), (3, 2), "each went on for the other");
 
     node.order([not_executed(Reason::NoLeader), Order::Obey, Order::CutAfter(5)]);
     let (stdout, _) = expect(user.run(&["--addr", &node.addr, "download", "k", "-"]), 0);
-    assert_eq!(stdout, big());
+    assert_eq!(stdout, large_value());
 }
 
 #[test]
 fn a_download_that_never_gets_on_is_not_executed() {
     let (user, node) = (User::new("stuck"), Fake::start());
-    node.insert(b"k", &big());
+    node.insert(b"k", &large_value());
     node.order([Order::Obey]);
     node.order((0..10_000).map(|_| Order::CutAfter(0)));
     expect(user.run(&["--addr", &node.addr, "--timeout", "1s", "download", "k", "photo"]), 3);
@@ -338,7 +338,7 @@ fn a_download_that_never_gets_on_is_not_executed() {
 fn a_download_of_an_image_that_no_board_has_says_for_which_boards_it_waits() {
     let (user, node) = (User::new("lost"), leader());
     let follower = follower_of(&node);
-    node.insert(b"k", &big());
+    node.insert(b"k", &large_value());
     node.order([Order::Obey]);
     for each in [&node, &follower] {
         each.order((0..10_000).map(|_| not_executed(Reason::BlobMissing)));
@@ -366,7 +366,7 @@ fn a_timeout_does_not_replace_an_earlier_reason() {
 #[test]
 fn wrong_bytes_never_get_the_name() {
     let (user, node) = (User::new("wrong"), Fake::start());
-    node.insert(b"k", &big());
+    node.insert(b"k", &large_value());
     let photo = user.home.join("photo");
     std::fs::write(&photo, "the old one").unwrap();
     // A file is fetched a second time; bytes already written to a stream cannot be taken back.
@@ -385,21 +385,21 @@ fn wrong_bytes_never_get_the_name() {
 #[test]
 fn bytes_that_were_wrong_once_are_fetched_again() {
     let (user, node) = (User::new("healed"), Fake::start());
-    node.insert(b"k", &big());
+    node.insert(b"k", &large_value());
     node.order([Order::Obey, Order::WrongByte]);
     expect(user.run(&["--addr", &node.addr, "download", "k", "photo"]), 0);
-    assert_eq!(std::fs::read(user.home.join("photo")).unwrap(), big());
+    assert_eq!(std::fs::read(user.home.join("photo")).unwrap(), large_value());
     assert_eq!(node.calls(), ["get", "download", "get", "download"]);
 }
 
 #[test]
 fn download_restarts_after_overwrite() {
     let (user, node) = (User::new("changed"), Fake::start());
-    node.insert(b"k", &big());
+    node.insert(b"k", &large_value());
     let changed = || Order::Answer(refusal(Outcome::NotExecuted, Reason::Changed, ""));
     node.order([Order::Obey, Order::CutAfter(2), changed()]);
     expect(user.run(&["--addr", &node.addr, "download", "k", "photo"]), 0);
-    assert_eq!(std::fs::read(user.home.join("photo")).unwrap(), big());
+    assert_eq!(std::fs::read(user.home.join("photo")).unwrap(), large_value());
     assert_eq!(node.calls(), ["get", "download", "download", "get", "download"]);
 
     // Bytes already written to a stream cannot be taken back.
@@ -495,12 +495,12 @@ fn json_has_revisions_and_any_value() {
     );
     node.insert(b"k", b"\xff");
     assert_eq!(run(&["get", "k"])["value_b64"], "/w==");
-    node.insert(b"k", &big());
+    node.insert(b"k", &large_value());
     let large = run(&["get", "k"]);
     use base64::Engine;
     assert_eq!(
         base64::engine::general_purpose::STANDARD.decode(large["value_b64"].as_str().unwrap()).unwrap(),
-        big()
+        large_value()
     );
     assert_eq!((&large["modify_revision"], &large["create_revision"]), (&3.into(), &1.into()));
     assert_eq!(run(&["download", "k", "f"])["file"], "f");

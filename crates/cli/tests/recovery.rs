@@ -10,7 +10,7 @@ use proto::v1::Role;
 use serde_json::Value;
 
 /// The client under its installed name, in a directory of its own.
-fn installed(user: &User) -> PathBuf {
+fn install_client(user: &User) -> PathBuf {
     let bin = user.home.join("bin");
     std::fs::create_dir_all(&bin).unwrap();
     let program = bin.join("rusty-kv");
@@ -20,7 +20,7 @@ fn installed(user: &User) -> PathBuf {
     program
 }
 
-fn script(dir: PathBuf, text: &str) {
+fn install_fake_daemon(dir: PathBuf, text: &str) {
     use std::os::unix::fs::PermissionsExt;
     std::fs::create_dir_all(&dir).unwrap();
     let file = dir.join("rusty-kvd");
@@ -33,24 +33,26 @@ fn survivor() -> Fake {
     let survivor = leader();
     let mut identity = survivor.state.identity.lock().unwrap();
     identity.set_role(Role::Candidate);
-    (identity.leader_id, identity.last_index, identity.applied_index) = (0, 40, 42);
+    identity.leader_id = 0;
+    identity.last_index = 40;
+    identity.applied_index = 42;
     drop(identity);
     survivor
 }
 
 /// A program that describes the data directory as `rusty-kvd` does for a stopped node, and does nothing else.
-fn describing(user: &User, description: &str) -> PathBuf {
-    let program = installed(user);
+fn install_with_description(user: &User, description: &str) -> PathBuf {
+    let program = install_client(user);
     let text = format!(
         "case \"$1\" in --describe-data) cat <<'END'\n{description}\nEND\n;; *) echo did: \"$@\";; esac"
     );
-    script(program.parent().unwrap().to_path_buf(), &text);
+    install_fake_daemon(program.parent().unwrap().to_path_buf(), &text);
     program
 }
 
 /// The data directory of pi2 in the cluster of [`survivor`], whose log ends at `last`. It remembers pi1 at
 /// `address`.
-fn own_directory(user: &User, last: u64, address: &str) -> String {
+fn create_data_dir(user: &User, last_index: u64, address: &str) -> String {
     let dir = user.home.join("my data");
     std::fs::create_dir_all(&dir).unwrap();
     std::fs::write(
@@ -58,19 +60,20 @@ fn own_directory(user: &User, last: u64, address: &str) -> String {
         format!("[00000000000000aa]\nname = \"pi1\"\naddresses = [\"{address}\"]\n"),
     )
     .unwrap();
-    let (dir, cluster) = (dir.display(), "ab".repeat(16));
+    let dir = dir.display();
+    let cluster = "ab".repeat(16);
     format!(
         "data_dir = '{dir}'\nnode_name = 'pi2'\nnode_id = '{PI2:016x}'\ncluster_name = 'attic'\ncluster_id = \
-         '{cluster}'\nlast_index = {last}"
+         '{cluster}'\nlast_index = {last_index}"
     )
 }
 
-fn recovers(program: &std::path::Path, user: &User, addr: &str, more: &[&str]) -> std::process::Output {
+fn run_recover(program: &std::path::Path, user: &User, addr: &str, options: &[&str]) -> std::process::Output {
     let args = ["--addr", addr, "cluster", "recover", "--accept-loss", "--data-dir", "my data"];
     let mut command = Command::new(program);
     command
         .args(args)
-        .args(more)
+        .args(options)
         .env_clear()
         .env("HOME", &user.home)
         .env("PATH", "/usr/bin:/bin")
@@ -81,37 +84,38 @@ fn recovers(program: &std::path::Path, user: &User, addr: &str, more: &[&str]) -
 #[test]
 fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
     let (user, survivor) = (User::new("here"), survivor());
-    let program = describing(&user, &own_directory(&user, 42, "127.0.0.1:1"));
-    let (stdout, stderr) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic"]), 0);
+    let program = install_with_description(&user, &create_data_dir(&user, 42, "127.0.0.1:1"));
+    let (stdout, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), 0);
     assert_eq!(String::from_utf8(stdout).unwrap(), "did: --recover-accept-loss attic --data-dir my data\n");
     assert!(stderr.contains("42, this machine (stopped)"), "{stderr}");
     assert!(stderr.contains("only these nodes hold is lost, acknowledged or not: pi3\n"), "{stderr}");
     assert!(stderr.contains("No reachable node holds more"), "{stderr}");
     assert!(stderr.contains("Revocations that this node has missed are lost"), "{stderr}");
 
-    let (stdout, _) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic", "-o", "json"]), 0);
+    let (stdout, _) =
+        expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic", "-o", "json"]), 0);
     let printed: Value = serde_json::from_slice(stdout.split(|byte| *byte == b'\n').next().unwrap()).unwrap();
     let here: Vec<&Value> =
         printed["nodes"].as_array().unwrap().iter().filter(|node| node["here"] == true).collect();
     assert!(here.len() == 1 && here[0]["name"] == "pi2" && here[0]["reaches"] == 42, "{printed}");
 
-    let (_, stderr) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "home"]), 2);
+    let (_, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "home"]), 2);
     assert!(stderr.contains("that is not the cluster's name (it is called attic)"), "{stderr}");
 
-    let (_, stderr) = expect(recovers(&program, &user, &survivor.addr, &[]), 2);
+    let (_, stderr) = expect(run_recover(&program, &user, &survivor.addr, &[]), 2);
     assert!(stderr.contains("LAST INDEX") && stderr.contains("add --yes"), "{stderr}");
 }
 
 #[test]
 fn a_node_that_holds_less_than_another_is_recovered_only_on_demand() {
     let (user, survivor) = (User::new("behind"), survivor());
-    let program = describing(&user, &own_directory(&user, 41, "127.0.0.1:1"));
-    let (stdout, stderr) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic"]), 5);
+    let program = install_with_description(&user, &create_data_dir(&user, 41, "127.0.0.1:1"));
+    let (stdout, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), 5);
     assert!(
         stdout.is_empty() && stderr.contains("pi1 has a longer log (42) than the node of this machine (41)"),
         "{stderr}"
     );
-    expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic", "--even-if-behind"]), 0);
+    expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic", "--even-if-behind"]), 0);
 }
 
 #[test]
@@ -119,10 +123,10 @@ fn addresses_given_by_hand_do_not_hide_a_majority_that_answers() {
     let (user, leader) = (User::new("hidden"), leader());
     // Another voter answers as well, but only the leader names its address.
     let _follower = follower_of(&leader);
-    let program = describing(&user, &own_directory(&user, 42, &leader.addr));
+    let program = install_with_description(&user, &create_data_dir(&user, 42, &leader.addr));
     let foreign = another_cluster("attic");
     for addr in ["127.0.0.1:1", &foreign.addr] {
-        let (_, stderr) = expect(recovers(&program, &user, addr, &["--yes", "attic"]), 5);
+        let (_, stderr) = expect(run_recover(&program, &user, addr, &["--yes", "attic"]), 5);
         assert!(stderr.contains("the cluster has a leader, pi1"), "{stderr}");
     }
 }
@@ -130,13 +134,13 @@ fn addresses_given_by_hand_do_not_hide_a_majority_that_answers() {
 #[test]
 fn running_node_and_missing_directory_fail_first() {
     let user = User::new("runs");
-    let program = describing(&user, "data_dir = '/d'\ntrouble = 'in_use'\nmessage = 'locked'");
-    let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 7);
+    let program = install_with_description(&user, "data_dir = '/d'\ntrouble = 'in_use'\nmessage = 'locked'");
+    let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 7);
     assert!(stderr.contains("there is no directory my data") && !stderr.contains("LAST INDEX"), "{stderr}");
-    let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &[]), 2);
+    let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &[]), 2);
     assert!(stderr.contains("there is no directory my data") && stderr.contains("--data-dir"), "{stderr}");
     std::fs::create_dir(user.home.join("my data")).unwrap();
-    let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 3);
+    let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 3);
     assert!(stderr.contains("/d is in use") && !stderr.contains("LAST INDEX"), "{stderr}");
 }
 
@@ -156,7 +160,7 @@ fn a_cluster_that_has_a_leader_is_not_recovered() {
 #[test]
 fn a_recovery_shows_what_is_left_and_hands_over_to_the_node() {
     let (user, survivor) = (User::new("recover"), survivor());
-    let program = installed(&user);
+    let program = install_client(&user);
     std::fs::create_dir(user.home.join("my data")).unwrap();
     let run = |name: &str, path: &str| {
         let args = [
@@ -197,7 +201,7 @@ fn a_recovery_shows_what_is_left_and_hands_over_to_the_node() {
     assert!(stderr.contains("type: rusty-kvd --recover-accept-loss home --data-dir 'my data'"), "{stderr}");
 
     let elsewhere = user.home.join("sbin");
-    script(elsewhere.clone(), "echo found in PATH: \"$@\"\nexit 65");
+    install_fake_daemon(elsewhere.clone(), "echo found in PATH: \"$@\"\nexit 65");
     let (stdout, stderr) = expect(run("home", elsewhere.to_str().unwrap()), 65);
     assert_eq!(
         String::from_utf8(stdout).unwrap(),
@@ -205,7 +209,7 @@ fn a_recovery_shows_what_is_left_and_hands_over_to_the_node() {
     );
     assert!(stderr.contains("exited with code 65"), "{stderr}");
 
-    script(program.parent().unwrap().to_path_buf(), "echo beside: $#");
+    install_fake_daemon(program.parent().unwrap().to_path_buf(), "echo beside: $#");
     let (stdout, _) = expect(run("home", elsewhere.to_str().unwrap()), 0);
     assert_eq!(String::from_utf8(stdout).unwrap(), "beside: 4\n");
 }

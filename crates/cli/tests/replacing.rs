@@ -59,14 +59,14 @@ impl Scene {
 }
 
 /// Each replaces `photos/anna/1.jpg`.
-const ASKING: [&str; 5] = [
+const ASKING_COMMANDS: [&str; 5] = [
     "mv photos/ben/ photos/anna/",
     "cp -r photos/ben photos/anna",
     "mv photos/ben/1.jpg photos/anna/1.jpg",
     "cp photos/ben/1.jpg photos/anna",
     "upload ben/ --to photos/anna/",
 ];
-const OTHERS: [&str; 4] = [
+const OTHER_COMMANDS: [&str; 4] = [
     "sync ben photos/anna/",
     "upload photos/anna/1.jpg ben/1.jpg",
     "upload photos/anna/1.jpg - < ben/1.jpg",
@@ -77,7 +77,7 @@ const OTHERS: [&str; 4] = [
 fn every_replacement_is_reported_with_its_remedy() {
     let undo = format!("to undo: rusty-kv trash restore photos/anna/1.jpg {SINCE} --overwrite");
     let no_trash = "cannot be undone; for the next time: rusty-kv bucket set photos --trash 7d\n";
-    for words in ASKING.iter().chain(&OTHERS) {
+    for words in ASKING_COMMANDS.iter().chain(&OTHER_COMMANDS) {
         for (trash_s, remedy) in [(60, &undo[..]), (0, no_trash)] {
             let scene = Scene::new(trash_s);
             let (stdout, said) = scene.run(&format!("rusty-kv {words}"), 0);
@@ -103,7 +103,7 @@ fn every_replacement_is_reported_with_its_remedy() {
 
 #[test]
 fn a_terminal_asks_only_where_there_is_no_trash() {
-    for words in ASKING {
+    for words in ASKING_COMMANDS {
         let scene = Scene::new(0);
         let before = scene.revisions();
         let shown = scene.user.terminal(&scene.node.addr, words, "n\n", 0);
@@ -119,7 +119,7 @@ fn a_terminal_asks_only_where_there_is_no_trash() {
 
 #[test]
 fn no_clobber_keeps_both_files() {
-    for words in ASKING {
+    for words in ASKING_COMMANDS {
         let scene = Scene::new(0);
         let (_, said) = scene.run(&format!("rusty-kv {words} --no-clobber"), 1);
         assert!(said.contains("photos/anna/1.jpg exists with a different value"), "{words}: {said}");
@@ -270,7 +270,7 @@ fn a_watch_excludes_too() {
 }
 
 /// Each stores a picture below `album/`.
-const STORING: [&str; 11] = [
+const STORING_COMMANDS: [&str; 11] = [
     "upload ben/ --to album/",
     "upload album/1 ben/1.jpg",
     "upload album/1.jpg - < ben/1.jpg",
@@ -287,7 +287,7 @@ const STORING: [&str; 11] = [
 #[test]
 fn pictures_outside_a_bucket_or_under_a_deleting_rule_get_a_hint() {
     let evicting = BucketRules { when_full: WhenFull::DeleteOldest.into(), ..Default::default() };
-    for words in STORING {
+    for words in STORING_COMMANDS {
         for (rules, expected) in [
             (None, [1, 0]),
             (Some(BucketRules { max_bytes: 1 << 20, ..Default::default() }), [0, 0]),

@@ -22,15 +22,15 @@ fn options(timeout: Duration) -> Options {
 }
 
 #[track_caller]
-fn inline(value: Option<Value>) -> Vec<u8> {
+fn inline_bytes(value: Option<Value>) -> Vec<u8> {
     let Some(Value::Inline(_, bytes)) = value else { panic!("{value:?}") };
     bytes.to_vec()
 }
 
 /// Checks repeatedly until the other side has caught up.
-async fn eventually(what: &str, holds: impl Fn() -> bool) {
+async fn eventually(what: &str, condition: impl Fn() -> bool) {
     for _ in 0..6_000 {
-        if holds() {
+        if condition() {
             return;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -51,7 +51,7 @@ async fn all_clones_share_one_stream_and_each_call_gets_its_own_answer() {
                 panic!("no condition")
             };
             assert_eq!(meta.size, number.to_string().len() as u64);
-            assert_eq!(inline(client.get(&key).await.unwrap()), number.to_string().into_bytes());
+            assert_eq!(inline_bytes(client.get(&key).await.unwrap()), number.to_string().into_bytes());
         });
     }
     calls.join_all().await;
@@ -91,8 +91,11 @@ async fn answers_may_come_in_any_order() {
         }
     };
     assert!(early.await.is_none(), "both are held back");
-    assert_eq!(inline(client.get(b"c").await.unwrap()), b"c");
-    assert_eq!((inline(a.await.unwrap()), inline(b.await.unwrap())), (b"a".to_vec(), b"b".to_vec()));
+    assert_eq!(inline_bytes(client.get(b"c").await.unwrap()), b"c");
+    assert_eq!(
+        (inline_bytes(a.await.unwrap()), inline_bytes(b.await.unwrap())),
+        (b"a".to_vec(), b"b".to_vec())
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -126,7 +129,7 @@ async fn a_caller_that_does_not_take_its_answer_holds_nobody_up() {
     for number in 0..2_000_u32 {
         client.set(&number.to_be_bytes(), "v", None).await.unwrap();
     }
-    assert_eq!(inline(idle.await.unwrap()), b"v");
+    assert_eq!(inline_bytes(idle.await.unwrap()), b"v");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -143,7 +146,7 @@ async fn when_a_stream_ends_its_calls_go_elsewhere() {
     node.wait_until_it_hangs();
     assert_eq!(client.delete(b"other", None).await.unwrap(), Deleted::Absent);
     assert!(matches!(write.await.unwrap().unwrap(), Written::Done(_)));
-    assert_eq!(inline(read.await.unwrap().unwrap()), b"there");
+    assert_eq!(inline_bytes(read.await.unwrap().unwrap()), b"there");
     assert_eq!((node.calls().len(), other.calls().len()), (3, 3), "each was made once more");
     let first = node.stamps();
     assert!(first.len() == 1 && other.stamps().contains(&first[0]), "under its own number");
@@ -157,7 +160,7 @@ async fn an_answer_to_no_call_ends_the_stream() {
     client.set(b"k", "v", None).await.unwrap();
     assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 2);
     node.order([Order::WrongTag]);
-    assert_eq!(inline(client.get(b"k").await.unwrap()), b"v", "a read is put again");
+    assert_eq!(inline_bytes(client.get(b"k").await.unwrap()), b"v", "a read is put again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -198,11 +201,11 @@ async fn what_a_node_at_its_limit_does_not_take_is_not_executed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_knows_no_stream_gets_unary_calls() {
     let node = Fake::start();
-    node.state.streams.store(false, Ordering::Relaxed);
+    node.state.supports_call_stream.store(false, Ordering::Relaxed);
     let client = client(&[&node], options(TIMEOUT)).await;
     client.set(b"k", "v", None).await.unwrap();
     node.order([not_executed(Reason::NoLeader)]);
-    assert_eq!(inline(client.get(b"k").await.unwrap()), b"v");
+    assert_eq!(inline_bytes(client.get(b"k").await.unwrap()), b"v");
     client.delete(b"k", None).await.unwrap();
     assert_eq!(node.calls(), ["set", "get", "get", "delete"]);
     assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 0);

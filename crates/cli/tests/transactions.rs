@@ -72,8 +72,8 @@ fn a_value_with_a_time_to_live_is_small_and_goes_to_the_leader() {
             .1;
     assert!(stderr.contains("code is left as it is: the key has revision 1"), "{stderr}");
     expect(user.run(&["--addr", &leader.addr, "set", "other", "1", "--ttl", "1500ms"]), 0);
-    let lives_s = leader.state.lives_s.lock().unwrap().clone();
-    assert_eq!(lives_s, [(b"code".to_vec(), 90), (b"other".to_vec(), 2)].into());
+    let ttls_s = leader.state.ttls_s.lock().unwrap().clone();
+    assert_eq!(ttls_s, [(b"code".to_vec(), 90), (b"other".to_vec(), 2)].into());
 
     std::fs::write(user.home.join("large"), vec![7; 65_537]).unwrap();
     let calls = node.calls().len();

@@ -16,7 +16,7 @@ struct Watch {
 }
 
 impl Watch {
-    fn says(&self, text: &str) {
+    fn wait_for(&self, text: &str) {
         until(text, || self.stderr.lock().unwrap().contains(text));
     }
 }
@@ -40,8 +40,8 @@ fn watch_under(wrapper: &[&str], user: &User, node: &Fake, options: &[&str]) -> 
     command.args(["sync", "dir", "x", "--watch", "--addr", &node.addr]).args(options);
     command.env_clear().env("HOME", &user.home).current_dir(&user.home);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let (lines, stderr) =
-        (BufReader::new(child.stderr.take().unwrap()).lines(), Arc::<Mutex<String>>::default());
+    let lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    let stderr = Arc::<Mutex<String>>::default();
     let watch = Watch { child, stderr: stderr.clone() };
     std::thread::spawn(move || {
         for line in lines.map(Result::unwrap) {
@@ -49,12 +49,12 @@ fn watch_under(wrapper: &[&str], user: &User, node: &Fake, options: &[&str]) -> 
             stderr.lock().unwrap().push_str(&line);
         }
     });
-    watch.says("watching dir");
+    watch.wait_for("watching dir");
     watch
 }
 
 /// Whether this machine lets the test use a wrapper.
-fn works(wrapper: &[&str]) -> bool {
+fn probe_wrapper(wrapper: &[&str]) -> bool {
     let output = Command::new(wrapper[0]).args(&wrapper[1..]).arg("true").output();
     let works = output.is_ok_and(|output| output.status.success());
     if !works {
@@ -63,16 +63,16 @@ fn works(wrapper: &[&str]) -> bool {
     works
 }
 
-fn end(user: &User, node: &Fake, mut watch: Watch) {
+fn stop(user: &User, node: &Fake, mut watch: Watch) {
     expect(user.shell(&node.addr, &format!("kill {}", watch.child.id())), 0);
     assert_eq!(watch.child.wait().unwrap().code(), Some(0), "this is its normal end");
 }
 
-fn stored(node: &Fake, key: &str) {
+fn wait_until_stored(node: &Fake, key: &str) {
     until(key, || node.value(key.as_bytes()).is_some());
 }
 
-fn deleted(node: &Fake, key: &str) {
+fn wait_until_deleted(node: &Fake, key: &str) {
     until(key, || node.value(key.as_bytes()).is_none());
 }
 
@@ -96,7 +96,7 @@ fn a_file_is_stored_once_its_writer_has_closed_it() {
     until("the closed file is stored", || node.value(b"x/growing.jpg").is_some());
     assert_eq!(node.value(b"x/growing.jpg").unwrap(), b"half and whole");
     assert_eq!(node.value(b"x/.new"), None, "only its last name counts");
-    end(&user, &node, child);
+    stop(&user, &node, child);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn an_outage_is_waited_for() {
         fs::write(user.home.join(format!("dir/{number}")), "v").unwrap();
     }
     until("all files are stored", || node.state.data.lock().unwrap().len() == 20);
-    end(&user, &node, child);
+    stop(&user, &node, child);
 }
 
 #[test]
@@ -124,11 +124,11 @@ fn a_mirror_follows_deletions_until_the_folder_is_empty() {
     fs::remove_file(dir.join("a")).unwrap();
     until("one is deleted", || node.value(b"x/a").is_none());
     fs::remove_file(dir.join("b")).unwrap();
-    child.says("1 key not deleted");
+    child.wait_for("1 key not deleted");
     assert!(node.value(b"x/b").is_some(), "an unplugged disk looks like that");
     fs::write(dir.join("c"), "v").unwrap();
-    deleted(&node, "x/b");
-    end(&user, &node, child);
+    wait_until_deleted(&node, "x/b");
+    stop(&user, &node, child);
 }
 
 #[test]
@@ -138,12 +138,12 @@ fn observed_deletions_may_empty_a_subfolder() {
     shell("mkdir dir; cd dir; mkdir a b c; touch -d yesterday keep a/1 b/1 c/1");
     let child = watch(&user, &node, &["--delete"]);
     // A scan that is still running would find the empty folder before the deletion is reported.
-    child.says("stored 4 files");
-    ["x/keep", "x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| stored(&node, key));
+    child.wait_for("stored 4 files");
+    ["x/keep", "x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| wait_until_stored(&node, key));
     shell("rm -r dir/a/1 dir/b; mv dir/c .");
-    ["x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| deleted(&node, key));
+    ["x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| wait_until_deleted(&node, key));
     assert!(!child.stderr.lock().unwrap().contains("not deleted"));
-    end(&user, &node, child);
+    stop(&user, &node, child);
 }
 
 #[test]
@@ -151,30 +151,30 @@ fn what_becomes_readable_is_watched() {
     let (user, node) = (User::new("watch-denied"), Fake::start());
     let unprivileged = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"];
     let wrapper = if rustix::process::geteuid().is_root() { &unprivileged[..] } else { &["env"] };
-    if !works(wrapper) {
+    if !probe_wrapper(wrapper) {
         return;
     }
     let child = watch_under(wrapper, &user, &node, &[]);
     expect(user.shell(&node.addr, "umask 777; mkdir dir/day; echo v > dir/private"), 0);
-    child.says("cannot read dir/day");
-    child.says("dir/private");
+    child.wait_for("cannot read dir/day");
+    child.wait_for("dir/private");
     for name in ["dir/day", "dir/private"] {
         fs::set_permissions(user.home.join(name), Permissions::from_mode(0o755)).unwrap();
     }
     // A scan may find the first file. Only a watch on the folder finds the later ones.
     for name in ["day/1", "day/2", "day/3"] {
         fs::write(user.home.join("dir").join(name), "v").unwrap();
-        stored(&node, &format!("x/{name}"));
+        wait_until_stored(&node, &format!("x/{name}"));
     }
-    stored(&node, "x/private");
-    end(&user, &node, child);
+    wait_until_stored(&node, "x/private");
+    stop(&user, &node, child);
 }
 
 #[test]
 fn disks_come_and_go_below_the_folder() {
     let (user, node) = (User::new("watch-mount"), Fake::start());
     let wrapper = ["unshare", "--map-root-user", "--mount"];
-    if !works(&wrapper) {
+    if !probe_wrapper(&wrapper) {
         return;
     }
     // The stray file lies in the mount point itself.
@@ -184,19 +184,19 @@ fn disks_come_and_go_below_the_folder() {
         let enter = format!("nsenter -t {} --user --mount --preserve-credentials --wd", child.child.id());
         expect(user.shell(&node.addr, &format!("{enter} sh -ec '{line}'")), 0);
     };
-    stored(&node, "x/disk/stray");
+    wait_until_stored(&node, "x/disk/stray");
     inside("mount -t tmpfs none dir/disk; touch -d yesterday dir/disk/1");
-    stored(&node, "x/disk/1");
+    wait_until_stored(&node, "x/disk/1");
     inside("touch -d yesterday dir/disk/2 dir/disk/3");
-    ["x/disk/2", "x/disk/3"].into_iter().for_each(|key| stored(&node, key));
+    ["x/disk/2", "x/disk/3"].into_iter().for_each(|key| wait_until_stored(&node, key));
     inside("rm dir/disk/3");
-    deleted(&node, "x/disk/3");
+    wait_until_deleted(&node, "x/disk/3");
     inside("umount --lazy dir/disk");
-    child.says("2 keys not deleted");
+    child.wait_for("2 keys not deleted");
     inside("touch -d yesterday dir/disk/4");
-    stored(&node, "x/disk/4");
+    wait_until_stored(&node, "x/disk/4");
     assert!(["x/disk/1", "x/disk/2", "x/disk/stray"].iter().all(|key| node.value(key.as_bytes()).is_some()));
-    end(&user, &node, child);
+    stop(&user, &node, child);
 }
 
 #[test]
@@ -204,11 +204,11 @@ fn watch_keeps_renamed_files_that_are_too_old() {
     let (user, node) = (User::new("watch-renamed"), Fake::start());
     fill_bucket(&user, &node);
     let child = watch(&user, &node, &["--delete"]);
-    child.says("stored 0 files");
+    child.wait_for("stored 0 files");
     expect(user.shell(&node.addr, "mv dir/old dir/new"), 0);
-    child.says("2 keys not deleted");
+    child.wait_for("2 keys not deleted");
     fs::remove_file(user.home.join("dir/gone")).unwrap();
-    deleted(&node, "x/gone");
+    wait_until_deleted(&node, "x/gone");
     assert!(node.value(b"x/old/1").is_some() && node.value(b"x/old/2").is_some());
-    end(&user, &node, child);
+    stop(&user, &node, child);
 }

@@ -14,9 +14,9 @@ pub fn leader() -> Fake {
     identity.name = "pi1".into();
     identity.leader_id = identity.node_id;
     identity.set_role(Role::Leader);
-    let own = member(identity.node_id, "pi1", MemberKind::Voter, &leader.addr);
+    let pi1 = member(identity.node_id, "pi1", MemberKind::Voter, &leader.addr);
     identity.members =
-        vec![own, member(PI2, "pi2", MemberKind::Voter, ""), member(PI3, "pi3", MemberKind::Voter, "")];
+        vec![pi1, member(PI2, "pi2", MemberKind::Voter, ""), member(PI3, "pi3", MemberKind::Voter, "")];
     identity.pending = vec![Pending {
         node_id: NEW,
         name: "pi4".into(),
@@ -31,13 +31,14 @@ pub fn leader() -> Fake {
 /// A follower of this leader that answers, with the id and name of pi2.
 pub fn follower_of(leader: &Fake) -> Fake {
     let follower = Fake::start();
-    let mut theirs = leader.state.identity.lock().unwrap();
-    theirs.members[1].addresses = vec![follower.addr.clone()];
-    let mut own = theirs.clone();
-    (own.node_id, own.name) = (PI2, "pi2".into());
-    own.set_role(Role::Follower);
-    *follower.state.identity.lock().unwrap() = own;
-    drop(theirs);
+    let mut leader_identity = leader.state.identity.lock().unwrap();
+    leader_identity.members[1].addresses = vec![follower.addr.clone()];
+    let mut identity = leader_identity.clone();
+    identity.node_id = PI2;
+    identity.name = "pi2".into();
+    identity.set_role(Role::Follower);
+    *follower.state.identity.lock().unwrap() = identity;
+    drop(leader_identity);
     follower
 }
 
@@ -45,7 +46,8 @@ pub fn follower_of(leader: &Fake) -> Fake {
 pub fn another_cluster(name: &str) -> Fake {
     let other = leader();
     let mut identity = other.state.identity.lock().unwrap();
-    (identity.cluster_name, identity.cluster_id) = (name.into(), vec![0xcd; 16].into());
+    identity.cluster_name = name.into();
+    identity.cluster_id = vec![0xcd; 16].into();
     drop(identity);
     other
 }

@@ -82,7 +82,7 @@ pub struct State {
     pub clock: Mutex<Option<v1::WallTime>>,
     pub written: Mutex<BTreeMap<Vec<u8>, v1::WallTime>>,
     /// The times to live that values were written with.
-    pub lives_s: Mutex<BTreeMap<Vec<u8>, u64>>,
+    pub ttls_s: Mutex<BTreeMap<Vec<u8>, u64>>,
     /// A value that is always refused for lack of space.
     pub never_fits: Mutex<Option<Vec<u8>>>,
     orders: Mutex<VecDeque<Order>>,
@@ -91,7 +91,7 @@ pub struct State {
     /// The sessions that the writes among them carried.
     pub stamps: Mutex<Vec<v1::Session>>,
     /// The result of each write, by session and serial number.
-    answers: Mutex<BTreeMap<(u64, u64), Done>>,
+    answers: Mutex<BTreeMap<(u64, u64), WriteAnswer>>,
     arrived: Sender<()>,
     /// The membership changes that were requested and not refused.
     pub changes: Mutex<Vec<v1::change_member_request::Change>>,
@@ -101,11 +101,11 @@ pub struct State {
     /// How many more values it copies before it refuses a second copy.
     pub copies_left: Mutex<Option<usize>>,
     /// Number of status requests after which a learner has caught up.
-    pub looks_to_catch_up: AtomicUsize,
+    pub polls_to_catch_up: AtomicUsize,
     /// The node that takes over when this one transfers the leadership.
     pub successor: Mutex<Option<Arc<State>>>,
     /// Whether it supports the stream of calls.
-    pub streams: AtomicBool,
+    pub supports_call_stream: AtomicBool,
     /// Streams of calls opened so far, and those open now.
     pub streams_opened: AtomicUsize,
     pub streams_open: AtomicUsize,
@@ -114,7 +114,7 @@ pub struct State {
 
 type Data = BTreeMap<Vec<u8>, (v1::Meta, Vec<u8>)>;
 
-type Done = (WriteResult, Option<v1::Meta>);
+type WriteAnswer = (WriteResult, Option<v1::Meta>);
 
 /// An error as a node sends it.
 pub fn refusal(outcome: Outcome, reason: Reason, leader: &str) -> Status {
@@ -155,7 +155,7 @@ impl Fake {
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
-        let entered = runtime.enter();
+        let runtime_guard = runtime.enter();
         let listener = tokio::net::TcpListener::from_std(listener).unwrap();
         let addr: SocketAddr = listener.local_addr().unwrap();
         let (sender, arrived) = channel();
@@ -172,7 +172,7 @@ impl Fake {
             alerts: Mutex::default(),
             clock: Mutex::new(Some(CLOCK)),
             written: Mutex::default(),
-            lives_s: Mutex::default(),
+            ttls_s: Mutex::default(),
             never_fits: Mutex::default(),
             orders: Mutex::default(),
             calls: Mutex::default(),
@@ -182,10 +182,10 @@ impl Fake {
             objects: Mutex::default(),
             trashes: Mutex::default(),
             copies_left: Mutex::default(),
-            looks_to_catch_up: AtomicUsize::new(1),
+            polls_to_catch_up: AtomicUsize::new(1),
             successor: Mutex::default(),
             arrived: sender,
-            streams: AtomicBool::new(true),
+            supports_call_stream: AtomicBool::new(true),
             streams_opened: AtomicUsize::new(0),
             streams_open: AtomicUsize::new(0),
             revision: Mutex::new(0),
@@ -201,7 +201,7 @@ impl Fake {
             .add_service(TrashServer::new(Service(state.clone())))
             .serve_with_incoming(TcpListenerStream::new(listener));
         runtime.spawn(server);
-        drop(entered);
+        drop(runtime_guard);
         Fake { addr: addr.to_string(), state, arrived, runtime: Some(runtime) }
     }
 
@@ -275,27 +275,27 @@ impl State {
         meta
     }
 
-    pub fn stamped(&self, stamp: Option<v1::Session>) -> v1::Session {
+    pub fn record_stamp(&self, stamp: Option<v1::Session>) -> v1::Session {
         let stamp = stamp.expect("every write carries a session");
         self.stamps.lock().unwrap().push(stamp);
         stamp
     }
 
     /// Executes a write, or repeats the earlier answer to it.
-    pub fn once(&self, stamp: v1::Session, execute: impl FnOnce() -> Done) -> Done {
+    pub fn execute_once(&self, stamp: v1::Session, execute: impl FnOnce() -> WriteAnswer) -> WriteAnswer {
         self.answers.lock().unwrap().entry((stamp.id, stamp.serial)).or_insert_with(execute).clone()
     }
 
-    pub fn put(&self, key: &[u8], value: &[u8], condition: &Option<v1::Condition>) -> Done {
-        if self.holds(key, condition) {
+    pub fn put(&self, key: &[u8], value: &[u8], condition: &Option<v1::Condition>) -> WriteAnswer {
+        if self.condition_holds(key, condition) {
             (WriteResult::Done, Some(self.write(key, value)))
         } else {
             (WriteResult::ConditionFalse, self.meta(key))
         }
     }
 
-    fn delete(&self, key: &[u8], condition: &Option<v1::Condition>) -> Done {
-        if !self.holds(key, condition) {
+    fn delete(&self, key: &[u8], condition: &Option<v1::Condition>) -> WriteAnswer {
+        if !self.condition_holds(key, condition) {
             (WriteResult::ConditionFalse, self.meta(key))
         } else if self.data.lock().unwrap().remove(key).is_some() {
             (WriteResult::Done, None)
@@ -308,7 +308,7 @@ impl State {
         self.data.lock().unwrap().get(key).map(|(meta, _)| meta.clone())
     }
 
-    fn holds(&self, key: &[u8], condition: &Option<v1::Condition>) -> bool {
+    fn condition_holds(&self, key: &[u8], condition: &Option<v1::Condition>) -> bool {
         use v1::condition::When;
         match condition.as_ref().and_then(|condition| condition.when) {
             None => true,
@@ -321,11 +321,11 @@ impl State {
 
     /// Records the call and carries out the orders that need nothing more.
     pub async fn enter(&self, call: &'static str) -> Result<Option<Order>, Status> {
-        let order = self.note(call);
+        let order = self.record_call(call);
         self.obey(order).await
     }
 
-    fn note(&self, call: &'static str) -> Option<Order> {
+    fn record_call(&self, call: &'static str) -> Option<Order> {
         self.calls.lock().unwrap().push(call);
         self.orders.lock().unwrap().pop_front()
     }
@@ -338,7 +338,7 @@ impl State {
         }
     }
 
-    fn must_lead(&self) -> Result<(), Status> {
+    fn check_is_leader(&self) -> Result<(), Status> {
         let identity = self.identity.lock().unwrap();
         let leader = identity.members.iter().find(|member| member.node_id == identity.leader_id);
         let address = leader.and_then(|leader| leader.addresses.first()).cloned().unwrap_or_default();
@@ -356,14 +356,18 @@ impl State {
 pub struct Service(pub Arc<State>);
 
 impl Service {
-    async fn set_as(&self, order: Option<Order>, request: v1::SetRequest) -> Result<v1::SetResponse, Status> {
-        let stamp = self.0.stamped(request.session);
+    async fn serve_set(
+        &self,
+        order: Option<Order>,
+        request: v1::SetRequest,
+    ) -> Result<v1::SetResponse, Status> {
+        let stamp = self.0.record_stamp(request.session);
         let order = self.0.obey(order).await?;
         if self.0.never_fits.lock().unwrap().as_deref() == Some(&request.value[..]) {
             return Err(refusal(Outcome::NotExecuted, Reason::NoRoom, ""));
         }
         let (result, meta) =
-            self.0.once(stamp, || self.0.put(&request.key, &request.value, &request.condition));
+            self.0.execute_once(stamp, || self.0.put(&request.key, &request.value, &request.condition));
         match order {
             Some(Order::Nonsense) => Ok(v1::SetResponse { result: 77, meta }),
             Some(Order::LoseAnswer) => Err(Status::unavailable("the connection broke")),
@@ -371,34 +375,38 @@ impl Service {
         }
     }
 
-    async fn get_as(&self, order: Option<Order>, request: v1::GetRequest) -> Result<v1::GetResponse, Status> {
+    async fn serve_get(
+        &self,
+        order: Option<Order>,
+        request: v1::GetRequest,
+    ) -> Result<v1::GetResponse, Status> {
         self.0.obey(order).await?;
-        let found = self.0.data.lock().unwrap().get(request.key.as_ref()).cloned();
-        Ok(found.map_or_else(v1::GetResponse::default, |(meta, value)| {
+        let entry = self.0.data.lock().unwrap().get(request.key.as_ref()).cloned();
+        Ok(entry.map_or_else(v1::GetResponse::default, |(meta, value)| {
             let value = if meta.hash.is_empty() { value } else { Vec::new() };
             v1::GetResponse { meta: Some(meta), value: value.into(), ..Default::default() }
         }))
     }
 
-    async fn delete_as(
+    async fn serve_delete(
         &self,
         order: Option<Order>,
         request: v1::DeleteRequest,
     ) -> Result<v1::DeleteResponse, Status> {
-        let stamp = self.0.stamped(request.session);
+        let stamp = self.0.record_stamp(request.session);
         let order = self.0.obey(order).await?;
-        let (result, meta) = self.0.once(stamp, || self.0.delete(&request.key, &request.condition));
+        let (result, meta) = self.0.execute_once(stamp, || self.0.delete(&request.key, &request.condition));
         match order {
             Some(Order::LoseAnswer) => Err(Status::unavailable("the connection broke")),
             _ => Ok(v1::DeleteResponse { result: result.into(), meta }),
         }
     }
 
-    async fn call_as(&self, order: Option<Order>, call: Call) -> Answer {
+    async fn serve_call(&self, order: Option<Order>, call: Call) -> Answer {
         let answer = match call {
-            Call::Set(request) => self.set_as(order, request).await.map(Answer::Set),
-            Call::Get(request) => self.get_as(order, request).await.map(Answer::Get),
-            Call::Delete(request) => self.delete_as(order, request).await.map(Answer::Delete),
+            Call::Set(request) => self.serve_set(order, request).await.map(Answer::Set),
+            Call::Get(request) => self.serve_get(order, request).await.map(Answer::Get),
+            Call::Delete(request) => self.serve_delete(order, request).await.map(Answer::Delete),
         };
         answer.unwrap_or_else(|status| Answer::Error(ErrorDetail::decode(status.details()).unwrap()))
     }
@@ -408,15 +416,15 @@ impl Service {
 impl Admin for Service {
     async fn status(&self, _: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
         let mut identity = self.0.identity.lock().unwrap();
-        let shown = identity.clone();
-        let left = self.0.looks_to_catch_up.load(Ordering::Relaxed);
-        let learners = identity.members.iter().any(|member| member.intent() > LearnerIntent::Stay);
-        if learners && left == 0 {
-            caught_up(&mut identity.members);
-        } else if learners {
-            self.0.looks_to_catch_up.store(left - 1, Ordering::Relaxed);
+        let status = identity.clone();
+        let polls_left = self.0.polls_to_catch_up.load(Ordering::Relaxed);
+        let is_catching_up = identity.members.iter().any(|member| member.intent() > LearnerIntent::Stay);
+        if is_catching_up && polls_left == 0 {
+            promote_learners(&mut identity.members);
+        } else if is_catching_up {
+            self.0.polls_to_catch_up.store(polls_left - 1, Ordering::Relaxed);
         }
-        Ok(Response::new(shown))
+        Ok(Response::new(status))
     }
 
     async fn change_member(
@@ -424,7 +432,7 @@ impl Admin for Service {
         request: Request<v1::ChangeMemberRequest>,
     ) -> Result<Response<v1::ChangeMemberResponse>, Status> {
         let order = self.0.enter("change_member").await?;
-        self.0.must_lead()?;
+        self.0.check_is_leader()?;
         let change = request.into_inner().change.unwrap();
         self.0.changes.lock().unwrap().push(change.clone());
         let stage = change_members(&mut self.0.identity.lock().unwrap().members, change);
@@ -439,24 +447,24 @@ impl Admin for Service {
         request: Request<v1::TransferLeaderRequest>,
     ) -> Result<Response<v1::TransferLeaderResponse>, Status> {
         let order = self.0.enter("transfer_leader").await?;
-        self.0.must_lead()?;
+        self.0.check_is_leader()?;
         let mut identity = self.0.identity.lock().unwrap();
-        let me = identity.node_id;
-        let asked = request.into_inner().node_id;
-        let other = identity.members.iter().map(|member| member.node_id).find(|id| *id != me).unwrap();
-        let to = if asked == 0 { other } else { asked };
-        identity.leader_id = to;
+        let own_id = identity.node_id;
+        let requested_id = request.into_inner().node_id;
+        let other_id = identity.members.iter().map(|member| member.node_id).find(|id| *id != own_id).unwrap();
+        let new_leader_id = if requested_id == 0 { other_id } else { requested_id };
+        identity.leader_id = new_leader_id;
         identity.set_role(Role::Follower);
         if let Some(successor) = &*self.0.successor.lock().unwrap() {
             let mut successor = successor.identity.lock().unwrap();
-            successor.leader_id = to;
+            successor.leader_id = new_leader_id;
             successor.term += 1;
             successor.set_role(Role::Leader);
         }
         if matches!(order, Some(Order::LoseAnswer)) {
             return Err(Status::unavailable("the connection broke"));
         }
-        Ok(Response::new(v1::TransferLeaderResponse { node_id: to }))
+        Ok(Response::new(v1::TransferLeaderResponse { node_id: new_leader_id }))
     }
 
     async fn compact(&self, _: Request<v1::CompactRequest>) -> Result<Response<v1::CompactResponse>, Status> {
@@ -509,31 +517,33 @@ fn change_members(members: &mut Vec<v1::Member>, change: v1::change_member_reque
     if intent == LearnerIntent::Stay { ChangeStage::Done } else { ChangeStage::CatchingUp }
 }
 
-fn caught_up(members: &mut Vec<v1::Member>) {
-    let gone: Vec<u64> = members.iter().map(|member| member.replaces).collect();
-    members.retain(|member| !gone.contains(&member.node_id));
+fn promote_learners(members: &mut Vec<v1::Member>) {
+    let replaced_ids: Vec<u64> = members.iter().map(|member| member.replaces).collect();
+    members.retain(|member| !replaced_ids.contains(&member.node_id));
     for member in members.iter_mut().filter(|member| member.intent() > LearnerIntent::Stay) {
         member.set_kind(MemberKind::Voter);
         member.set_intent(LearnerIntent::Unspecified);
-        (member.voter, member.replaces, member.lag) = (true, 0, Some(0));
+        member.voter = true;
+        member.replaces = 0;
+        member.lag = Some(0);
     }
 }
 
 #[tonic::async_trait]
 impl Kv for Service {
     async fn set(&self, request: Request<v1::SetRequest>) -> Result<Response<v1::SetResponse>, Status> {
-        self.set_as(self.0.note("set"), request.into_inner()).await.map(Response::new)
+        self.serve_set(self.0.record_call("set"), request.into_inner()).await.map(Response::new)
     }
 
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::GetResponse>, Status> {
-        self.get_as(self.0.note("get"), request.into_inner()).await.map(Response::new)
+        self.serve_get(self.0.record_call("get"), request.into_inner()).await.map(Response::new)
     }
 
     async fn delete(
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::DeleteResponse>, Status> {
-        self.delete_as(self.0.note("delete"), request.into_inner()).await.map(Response::new)
+        self.serve_delete(self.0.record_call("delete"), request.into_inner()).await.map(Response::new)
     }
 
     type CallsStream = ReceiverStream<Result<v1::CallResponse, Status>>;
@@ -542,12 +552,12 @@ impl Kv for Service {
         &self,
         request: Request<Streaming<v1::CallRequest>>,
     ) -> Result<Response<Self::CallsStream>, Status> {
-        if !self.0.streams.load(Ordering::Relaxed) {
+        if !self.0.supports_call_stream.load(Ordering::Relaxed) {
             return Err(Status::unimplemented("no such method"));
         }
         let (answers, stream) = tokio::sync::mpsc::channel(1);
         self.0.streams_opened.fetch_add(1, Ordering::Relaxed);
-        tokio::spawn(converse(self.clone(), request.into_inner(), answers));
+        tokio::spawn(serve_call_stream(self.clone(), request.into_inner(), answers));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 
@@ -568,7 +578,8 @@ impl Kv for Service {
     ) -> Result<Response<v1::UploadResponse>, Status> {
         let order = self.0.enter("upload").await?;
         let mut parts = request.into_inner();
-        let (mut header, mut bytes) = (None, Vec::new());
+        let mut header = None;
+        let mut bytes = Vec::new();
         while let Some(part) = parts.message().await? {
             match part.part.unwrap() {
                 UploadPart::Header(first) => header = Some(first),
@@ -584,9 +595,9 @@ impl Kv for Service {
                     }
                     let header = header.expect("the header comes first");
                     assert!(header.size.is_none_or(|size| size == bytes.len() as u64));
-                    let stamp = self.0.stamped(header.session);
+                    let stamp = self.0.record_stamp(header.session);
                     let (result, meta) =
-                        self.0.once(stamp, || self.0.put(&header.key, &bytes, &header.condition));
+                        self.0.execute_once(stamp, || self.0.put(&header.key, &bytes, &header.condition));
                     if matches!(order, Some(Order::LoseAnswer)) {
                         return Err(Status::unavailable("the connection broke"));
                     }
@@ -600,7 +611,7 @@ impl Kv for Service {
     async fn copy(&self, request: Request<v1::CopyRequest>) -> Result<Response<v1::CopyResponse>, Status> {
         let order = self.0.enter("copy").await?;
         let request = request.into_inner();
-        self.0.stamped(request.session);
+        self.0.record_stamp(request.session);
         if let Some(left) = self.0.copies_left.lock().unwrap().as_mut() {
             *left = left.checked_sub(1).ok_or_else(|| refusal(Outcome::Rejected, Reason::NoRoom, ""))?;
         }
@@ -642,7 +653,7 @@ impl Kv for Service {
 }
 
 /// Serves a stream of calls until the client ends it.
-async fn converse(service: Service, mut requests: Streaming<v1::CallRequest>, answers: Answers) {
+async fn serve_call_stream(service: Service, mut requests: Streaming<v1::CallRequest>, answers: Answers) {
     let state = service.0.clone();
     state.streams_open.fetch_add(1, Ordering::Relaxed);
     let held: Arc<Mutex<Vec<v1::CallResponse>>> = Arc::default();
@@ -650,7 +661,7 @@ async fn converse(service: Service, mut requests: Streaming<v1::CallRequest>, an
     while let Ok(Some(v1::CallRequest { tag, call })) = requests.message().await {
         let call = call.unwrap();
         // Calls get their orders as they arrive, whenever the orders are carried out.
-        let order = state.note(match call {
+        let order = state.record_call(match call {
             Call::Set(_) => "set",
             Call::Get(_) => "get",
             Call::Delete(_) => "delete",
@@ -670,15 +681,15 @@ async fn converse(service: Service, mut requests: Streaming<v1::CallRequest>, an
         in_flight.spawn(async move {
             let hold = matches!(order, Some(Order::HoldBack));
             let tag = if matches!(order, Some(Order::WrongTag)) { tag + 1_000 } else { tag };
-            let answer = v1::CallResponse { tag, answer: Some(service.call_as(order, call).await) };
+            let answer = v1::CallResponse { tag, answer: Some(service.serve_call(order, call).await) };
             if hold {
                 held.lock().unwrap().push(answer);
                 return;
             }
-            let _gone = answers.send(Ok(answer)).await;
-            let later = std::mem::take(&mut *held.lock().unwrap());
-            for answer in later {
-                let _gone = answers.send(Ok(answer)).await;
+            let _client_may_be_gone = answers.send(Ok(answer)).await;
+            let held_answers = std::mem::take(&mut *held.lock().unwrap());
+            for answer in held_answers {
+                let _client_may_be_gone = answers.send(Ok(answer)).await;
             }
         });
     }
@@ -691,10 +702,10 @@ type Answers = tokio::sync::mpsc::Sender<Result<v1::CallResponse, Status>>;
 fn stream<T: Send + 'static>(
     messages: Vec<Result<T, Status>>,
     order: Option<Order>,
-    heads: usize,
+    header_count: usize,
 ) -> ReceiverStream<Result<T, Status>> {
-    let count = if let Some(Order::CutAfter(count)) = order { count + heads } else { usize::MAX };
-    let cut = count < messages.len();
+    let count = if let Some(Order::CutAfter(count)) = order { count + header_count } else { usize::MAX };
+    let is_cut = count < messages.len();
     let (sender, receiver) = tokio::sync::mpsc::channel(4);
     tokio::spawn(async move {
         for message in messages.into_iter().take(count) {
@@ -702,8 +713,8 @@ fn stream<T: Send + 'static>(
                 return;
             }
         }
-        if cut {
-            let _gone = sender.send(Err(Status::unavailable("the connection broke"))).await;
+        if is_cut {
+            let _client_may_be_gone = sender.send(Err(Status::unavailable("the connection broke"))).await;
         }
     });
     ReceiverStream::new(receiver)

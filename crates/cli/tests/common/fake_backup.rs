@@ -45,7 +45,9 @@ impl backup_server::Backup for Service {
             } else {
                 record.value = value.clone().into();
             }
-            records.extend((key.starts_with(&prefix) && record.key > after).then_some(record));
+            if key.starts_with(&prefix) && record.key > after {
+                records.push(record);
+            }
         }
         Ok(Response::new(v1::ReadKeysResponse { records }))
     }

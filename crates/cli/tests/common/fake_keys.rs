@@ -11,11 +11,11 @@ use super::fake::{Order, Service, State};
 impl State {
     fn is_true(&self, condition: &v1::transact_request::Condition) -> bool {
         let data = self.data.lock().unwrap();
-        let found = data.get(condition.key.as_ref());
+        let entry = data.get(condition.key.as_ref());
         match condition.must.as_ref().expect("it says what must hold") {
-            Must::Absent(absent) => found.is_none() == *absent,
-            Must::Revision(revision) => found.is_some_and(|(meta, _)| meta.modify_revision == *revision),
-            Must::Value(value) => found.is_some_and(|(_, known)| known == value),
+            Must::Absent(absent) => entry.is_none() == *absent,
+            Must::Revision(revision) => entry.is_some_and(|(meta, _)| meta.modify_revision == *revision),
+            Must::Value(value) => entry.is_some_and(|(_, stored_value)| stored_value == value),
         }
     }
 }
@@ -33,34 +33,36 @@ impl Keys for Service {
         request: Request<v1::TransactRequest>,
     ) -> Result<Response<v1::TransactResponse>, Status> {
         let v1::TransactRequest { conditions, writes, session } = request.into_inner();
-        let stamp = self.0.stamped(session);
+        let stamp = self.0.record_stamp(session);
         let order = self.0.enter("transact").await?;
         // The answer is kept in the form of those to other writes: the index of the condition is the size.
-        let (result, meta) = self.0.once(stamp, || {
+        let (result, meta) = self.0.execute_once(stamp, || {
             let index = conditions.iter().position(|condition| !self.0.is_true(condition));
             if let Some(index) = index {
                 let meta = v1::Meta { size: index as u64, ..Default::default() };
                 return (WriteResult::ConditionFalse, Some(meta));
             }
-            let mut last = v1::Meta { modify_revision: 1, ..Default::default() };
+            let mut last_meta = v1::Meta { modify_revision: 1, ..Default::default() };
             for write in writes {
                 match write.value {
-                    Some(value) => last = self.0.put(&write.key, &value, &None).1.expect("it is written"),
+                    Some(value) => {
+                        last_meta = self.0.put(&write.key, &value, &None).1.expect("it is written")
+                    }
                     None => drop(self.0.data.lock().unwrap().remove(write.key.as_ref())),
                 }
                 if write.ttl_s > 0 {
-                    self.0.lives_s.lock().unwrap().insert(write.key.to_vec(), write.ttl_s);
+                    self.0.ttls_s.lock().unwrap().insert(write.key.to_vec(), write.ttl_s);
                 }
             }
-            (WriteResult::Done, Some(last))
+            (WriteResult::Done, Some(last_meta))
         });
         let meta = meta.expect("there always is one");
-        match order {
-            Some(Order::LoseAnswer) => Err(Status::unavailable("the connection broke")),
-            _ if result == WriteResult::Done => {
-                Ok(Response::new(v1::TransactResponse { revision: meta.modify_revision, false_condition: 0 }))
-            }
-            _ => Ok(Response::new(v1::TransactResponse { revision: 0, false_condition: meta.size as u32 })),
+        if matches!(order, Some(Order::LoseAnswer)) {
+            Err(Status::unavailable("the connection broke"))
+        } else if result == WriteResult::Done {
+            Ok(Response::new(v1::TransactResponse { revision: meta.modify_revision, false_condition: 0 }))
+        } else {
+            Ok(Response::new(v1::TransactResponse { revision: 0, false_condition: meta.size as u32 }))
         }
     }
 }

@@ -13,21 +13,22 @@ impl State {
     /// times nor hashes.
     pub fn items(&self, request: &v1::ListRequest) -> Vec<Item> {
         let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
-        let is_old = self.clock.lock().unwrap().is_none();
+        let is_old_version = self.clock.lock().unwrap().is_none();
         let written = self.written.lock().unwrap();
         let data = self.data.lock().unwrap();
-        let wanted =
+        let entries =
             data.iter().filter(|(key, _)| key.starts_with(&request.prefix) && key[..] > request.after[..]);
         let item = |(key, (meta, value)): (&Vec<u8>, &(v1::Meta, Vec<u8>))| Item {
             key: key.clone().into(),
             meta: Some(meta.clone()),
-            written: written.get(key).copied().filter(|_| !is_old),
-            hash: match request.hashes && !is_old {
-                true => blake3::hash(value).as_bytes().to_vec().into(),
-                false => Default::default(),
+            written: if is_old_version { None } else { written.get(key).copied() },
+            hash: if request.hashes && !is_old_version {
+                blake3::hash(value).as_bytes().to_vec().into()
+            } else {
+                Default::default()
             },
         };
-        wanted.take(limit).map(item).collect()
+        entries.take(limit).map(item).collect()
     }
 
     pub fn copy(&self, request: &v1::CopyRequest) -> Result<(WriteResult, Option<v1::Meta>), Status> {

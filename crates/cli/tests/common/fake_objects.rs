@@ -23,7 +23,7 @@ pub struct Objects {
     pub addresses: Vec<String>,
 }
 
-fn lost(order: Option<Order>) -> Result<(), Status> {
+fn lose_answer_if_ordered(order: Option<Order>) -> Result<(), Status> {
     match order {
         Some(Order::LoseAnswer) => Err(Status::unavailable("the connection broke")),
         _ => Ok(()),
@@ -41,7 +41,7 @@ impl objects_server::Objects for Service {
         let buckets = &mut self.0.objects.lock().unwrap().buckets;
         let created = !buckets.contains_key(&name);
         buckets.entry(name).or_default();
-        lost(order)?;
+        lose_answer_if_ordered(order)?;
         Ok(Response::new(v1::CreateBucketResponse { created, trash_s: 0 }))
     }
 
@@ -71,9 +71,9 @@ impl objects_server::Objects for Service {
         let order = self.0.enter("set_bucket").await?;
         let v1::SetBucketRequest { name, rules } = request.into_inner();
         let rules = rules.unwrap_or_default();
-        let old = self.0.objects.lock().unwrap().buckets.insert(name, rules);
-        lost(order)?;
-        Ok(Response::new(v1::SetBucketResponse { changed: old != Some(rules) }))
+        let old_rules = self.0.objects.lock().unwrap().buckets.insert(name, rules);
+        lose_answer_if_ordered(order)?;
+        Ok(Response::new(v1::SetBucketResponse { changed: old_rules != Some(rules) }))
     }
 
     async fn delete_bucket(
@@ -87,7 +87,7 @@ impl objects_server::Objects for Service {
             return Err(Status::invalid_argument(format!("the bucket {name} is not empty")));
         }
         let deleted = self.0.objects.lock().unwrap().buckets.remove(&name).is_some();
-        lost(order)?;
+        lose_answer_if_ordered(order)?;
         Ok(Response::new(v1::DeleteBucketResponse { deleted }))
     }
 
@@ -96,18 +96,18 @@ impl objects_server::Objects for Service {
         request: Request<v1::NewAccessKeyRequest>,
     ) -> Result<Response<v1::NewAccessKeyResponse>, Status> {
         let order = self.0.enter("new_access_key").await?;
-        let asked = request.into_inner();
+        let request = request.into_inner();
         let mut objects = self.0.objects.lock().unwrap();
         let key = v1::AccessKey {
             id: format!("RK{}", objects.keys.len()),
-            name: asked.name,
-            role: asked.role,
-            prefix: asked.prefix,
-            allow_http: asked.allow_http,
+            name: request.name,
+            role: request.role,
+            prefix: request.prefix,
+            allow_http: request.allow_http,
             created: Some(v1::WallTime { ms: 7, certain: false }),
         };
         objects.keys.push(key.clone());
-        lost(order)?;
+        lose_answer_if_ordered(order)?;
         Ok(Response::new(v1::NewAccessKeyResponse {
             key: Some(key),
             secret: "S3cret".into(),
@@ -135,7 +135,7 @@ impl objects_server::Objects for Service {
             key.iter().filter(|key| key.prefix.starts_with(b"cams/")).map(|key| &key.name[..]).collect();
         objects.rotation_requests.push(request.get_ref().request_id);
         objects.secret = format!("N3w{}", objects.rotation_requests.len());
-        lost(order)?;
+        lose_answer_if_ordered(order)?;
         Ok(Response::new(v1::RotateAccessKeyResponse {
             key,
             secret: objects.secret.clone(),
@@ -183,11 +183,11 @@ impl page_server::Page for Service {
         request: Request<v1::NewLinkRequest>,
     ) -> Result<Response<v1::NewLinkResponse>, Status> {
         self.0.enter("new_link").await?;
-        let asked = request.into_inner().key_id;
-        let id = if asked.is_empty() { "RKPAGE".into() } else { asked };
-        let links = self.0.objects.lock().unwrap().addresses.clone();
+        let requested_id = request.into_inner().key_id;
+        let id = if requested_id.is_empty() { "RKPAGE".into() } else { requested_id };
+        let addresses = self.0.objects.lock().unwrap().addresses.clone();
         Ok(Response::new(v1::NewLinkResponse {
-            links: links.iter().map(|address| format!("https://{address}/-/in#{id}")).collect(),
+            links: addresses.iter().map(|address| format!("https://{address}/-/in#{id}")).collect(),
             valid_s: 600,
             key: Some(v1::AccessKey { id, ..Default::default() }),
         }))

@@ -27,9 +27,9 @@ impl Trash for Service {
         &self,
         request: Request<v1::ListTrashEntriesRequest>,
     ) -> Result<Response<v1::ListTrashEntriesResponse>, Status> {
-        let asked = request.into_inner();
+        let request = request.into_inner();
         let mut entries = self.0.trashes.lock().unwrap().entries.clone();
-        entries.retain(|entry| entry.key.starts_with(&asked.prefix) && entry.id > asked.after_id);
+        entries.retain(|entry| entry.key.starts_with(&request.prefix) && entry.id > request.after_id);
         Ok(Response::new(v1::ListTrashEntriesResponse { entries, now: *self.0.clock.lock().unwrap() }))
     }
 
@@ -38,13 +38,13 @@ impl Trash for Service {
         request: Request<v1::RestoreTrashEntriesRequest>,
     ) -> Result<Response<v1::RestoreTrashEntriesResponse>, Status> {
         self.0.enter("restore").await?;
-        let asked = request.into_inner();
-        self.0.objects.lock().unwrap().buckets.entry(asked.bucket).or_default();
+        let request = request.into_inner();
+        self.0.objects.lock().unwrap().buckets.entry(request.bucket).or_default();
         let Trashes { entries, room, .. } = &mut *self.0.trashes.lock().unwrap();
         if *room == Some(0) {
             return Err(refusal(Outcome::Rejected, Reason::NoRoom, ""));
         }
-        let results = entries.iter_mut().filter(|entry| asked.ids.contains(&entry.id)).map(|entry| {
+        let results = entries.iter_mut().filter(|entry| request.ids.contains(&entry.id)).map(|entry| {
             if *room == Some(0) {
                 return v1::RestoredEntry { failure: "no space".into(), no_room: true, ..Default::default() };
             }

@@ -39,9 +39,9 @@ impl User {
     /// Runs a line of shell in which `rusty-kv` asks the node at `addr`.
     pub fn shell(&self, addr: &str, line: &str) -> Output {
         let client = env!("CARGO_BIN_EXE_rusty-kv");
-        let lines = format!("rusty-kv() {{ '{client}' --addr {addr} \"$@\"; }}\n{line}");
+        let script = format!("rusty-kv() {{ '{client}' --addr {addr} \"$@\"; }}\n{line}");
         let mut command = Command::new("bash");
-        command.args(["-c", &lines]).env("HOME", &self.home).current_dir(&self.home).stdin(Stdio::null());
+        command.args(["-c", &script]).env("HOME", &self.home).current_dir(&self.home).stdin(Stdio::null());
         command.env_remove("SUDO_USER").output().unwrap()
     }
 
@@ -68,7 +68,7 @@ impl User {
     pub fn run_with_input(&self, args: &[&str], input: &[u8]) -> Output {
         let mut child = self.spawn(self.command(args).stdin(Stdio::piped()));
         // A client that needs no input may end before it has read all of it.
-        let _all_taken = child.stdin.take().unwrap().write_all(input);
+        let _pipe_may_be_closed = child.stdin.take().unwrap().write_all(input);
         child.wait_with_output().unwrap()
     }
 
@@ -96,10 +96,10 @@ pub fn fill_bucket(user: &User, node: &fake::Fake) {
 
 /// Waits until something is so. The limit only ends a test that fails.
 #[track_caller]
-pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !is_so() {
-        assert!(begun.elapsed() < Duration::from_secs(60), "{what}");
+pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let started_at = Instant::now();
+    while !condition() {
+        assert!(started_at.elapsed() < Duration::from_secs(60), "{what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
