@@ -1,4 +1,4 @@
-//! Finds the one cluster that a command is meant for.
+//! Finds the cluster that a command is meant for, chooses a login, and connects.
 
 use std::time::{Duration, Instant};
 
@@ -9,12 +9,12 @@ use crate::{local_node::socket, settings::Settings};
 
 const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Connects to this cluster. Fails if the given addresses lead to several clusters.
+/// Connects to the cluster that the settings select. Fails if the given addresses lead to several clusters.
 pub async fn connect(settings: &Settings) -> Result<Client, Error> {
     connect_with(settings, true).await
 }
 
-/// `may_remember`: whether the cluster's addresses may be written to the cache.
+/// Like `connect`, but writes the cluster's addresses to the cache only if `may_remember` is true.
 pub async fn connect_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
     let started = Instant::now();
     let mut client = connect_unchecked_with(settings, may_remember).await?;
@@ -27,13 +27,14 @@ pub async fn connect_with(settings: &Settings, may_remember: bool) -> Result<Cli
     Ok(client)
 }
 
-/// Looking for the cluster counts towards the command's time, but there is always some left for a last attempt.
+/// Returns the rest of the command's timeout. Finding the cluster counts towards it, but some time is always
+/// left for a last attempt.
 fn time_left(settings: &Settings, started: Instant) -> Duration {
     settings.options().timeout.saturating_sub(started.elapsed()).max(LAST_ATTEMPT_TIMEOUT)
 }
 
-/// The name of the cluster with this id, if it was used before. After a recovery, a cluster has the same name
-/// as its logins but another id.
+/// Looks up the name of the cluster with this id in the address cache. This finds the logins of a recovered
+/// cluster, which keeps its name but gets a new id.
 fn remembered_name(id: &str) -> Option<String> {
     let known = AddressCache::of_user()?.load();
     known
@@ -42,11 +43,13 @@ fn remembered_name(id: &str) -> Option<String> {
         .map(|cluster| cluster.name)
 }
 
-/// The same, but given addresses are not asked yet which cluster they belong to.
+/// Like `connect`, but does not check that the given addresses all belong to one cluster.
 pub async fn connect_unchecked(settings: &Settings) -> Result<Client, Error> {
     connect_unchecked_with(settings, true).await
 }
 
+/// Chooses a login, and connects. In order of preference, that is the login in the settings, one of the
+/// user's saved logins, or one from this board's node.
 async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
     let started = Instant::now();
     let mut options = settings.options();
@@ -54,6 +57,7 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
     let mut peers = settings.peers.clone();
     let wanted = settings.cluster.as_deref();
     let mut fallback_login = None;
+
     // A user who names the socket of a node means that node, even if there are logins to other clusters.
     let is_node_named = peers.is_none() && settings.cluster.is_none() && socket::is_named();
     options.login = match (&settings.login, Logins::of_user()) {
@@ -80,6 +84,7 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
         }
         (given, _) => given.clone(),
     };
+
     if options.login.is_none()
         && peers.is_none()
         && let Some(socket) = socket::present()
@@ -102,9 +107,11 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
             Err(_) => {}
         }
     }
+
     // With a login, the client talks only to nodes that prove their identity, even while none of the login's
     // clusters is in reach: anybody could run the open cluster that is found instead.
     options.login = options.login.or(fallback_login);
+
     options.timeout = time_left(settings, started);
     let targets = peers.map_or(Targets::Find, Targets::Given);
     let mut client = Client::connect(targets, options).await?;

@@ -1,4 +1,4 @@
-//! What commands say about the disks when these are nearly full.
+//! Remarks and errors about nearly full disks.
 
 use std::time::Duration;
 
@@ -10,12 +10,13 @@ use crate::{
     terminal::{escape::escape, program::program, quote::quote, text::size},
 };
 
-/// A disk is nearly full below this share of its low mark. Eviction keeps a camera's card at 150 to 200 percent.
+/// A disk is nearly full if its free space is below this percentage of its low mark, at which new data is
+/// refused. Eviction keeps a camera's card at 150 to 200 percent.
 const NEARLY_FULL_PERCENT: u64 = 250;
-/// Longest wait for the nodes. The work is done, and their answers only add a remark.
+/// Time limit for asking the nodes. It is short, because the work is done, and the answers only add a remark.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The least free space among the members that are nearly full, if any is.
+/// Returns the least free space among the members that are nearly full, or `None` if no responding member is.
 pub async fn free_bytes_if_nearly_full(client: &Client) -> Option<u64> {
     let survey = client.survey(SURVEY_TIMEOUT).await;
     let statuses = survey.answers.iter().map(|(_, status)| status);
@@ -27,7 +28,8 @@ fn is_nearly_full(status: &StatusResponse) -> bool {
     status.free_bytes < status.low_mark_bytes.saturating_mul(NEARLY_FULL_PERCENT) / 100
 }
 
-/// What becomes of the files below `prefix` that have just entered the trash of `bucket`, on a nearly full disk.
+/// Explains what a nearly full disk means for the files below `prefix`, which have just entered the trash of
+/// `bucket`.
 pub fn trash_remark(bucket: &Bucket, buckets: &[Bucket], prefix: &[u8], free_bytes: u64) -> String {
     let outlook = if deletes_oldest(bucket) {
         "they will not last there: new data purges them by age, together with the bucket's oldest files"
@@ -45,10 +47,10 @@ pub fn trash_remark(bucket: &Bucket, buckets: &[Bucket], prefix: &[u8], free_byt
     )
 }
 
-/// The error of a command that has stopped halfway, and can be repeated. `progress` says how far it got.
+/// Extends the error of a repeatable command that has stopped halfway. `progress` says how far it got.
 pub fn stopped_halfway_error(mut error: Error, progress: &str) -> Error {
     error.message = format!("{} ({progress} before)", error.message);
-    // A node that refuses a second copy says itself how to make space.
+    // When a node refuses a second copy of a value, its message already says how to make space.
     if error.kind == Kind::Rejected && error.reason == Reason::NoRoom {
         error.next = "then run the same command again for the rest".into();
     }

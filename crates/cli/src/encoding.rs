@@ -1,18 +1,20 @@
-//! Text as editors, word processors and PowerShell save it. Pure.
+//! Handles text as editors, word processors and PowerShell save it: with byte order marks, as UTF-16, or with
+//! typographic characters. Does no I/O.
 
-/// The text without a byte order mark, and as UTF-8 if it was UTF-16. Other bytes stay as they are. An error
-/// says what is wrong with the file.
+/// Strips a byte order mark, and converts UTF-16 to UTF-8. Other bytes stay as they are. The error is a
+/// phrase to put after the file's name.
 pub fn decode(bytes: Vec<u8>) -> Result<Vec<u8>, &'static str> {
     let (units, is_little_endian) = match &bytes[..] {
         [0xef, 0xbb, 0xbf, rest @ ..] => return Ok(rest.into()),
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err("is saved as UTF-32"),
         [0xff, 0xfe, rest @ ..] => (rest, true),
         [0xfe, 0xff, rest @ ..] => (rest, false),
-        // Without a mark, the first characters give it away: they are ASCII in every file that is read here.
+        // Without a mark, the first two characters reveal UTF-16: they are ASCII in every expected input.
         all @ [1..=0x7f, 0, 1..=0x7f, 0, ..] => (all, true),
         all @ [0, 1..=0x7f, 0, 1..=0x7f, ..] => (all, false),
         _ => return Ok(bytes),
     };
+
     let unit = if is_little_endian { u16::from_le_bytes } else { u16::from_be_bytes };
     let (pairs, rest) = units.as_chunks::<2>();
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
@@ -20,7 +22,8 @@ pub fn decode(bytes: Vec<u8>) -> Result<Vec<u8>, &'static str> {
     text.map(String::into_bytes).ok_or("begins as UTF-16, but is cut off or goes on in another encoding")
 }
 
-/// What to call a character that looks like a plain quote or space, or like nothing.
+/// Describes a character that is invisible, or can be mistaken for a plain quote or space. Returns `None` for
+/// any other character.
 pub fn lookalike(c: char) -> Option<&'static str> {
     match c {
         '\u{2018}'..='\u{201f}' | '«' | '»' | '‹' | '›' => Some("a curly quote"),
@@ -53,6 +56,7 @@ mod tests {
                 assert_eq!(decode(saved).unwrap(), text.as_bytes());
             }
         }
+
         assert!(decode(b"\xff\xfea\0b".into()).unwrap_err().contains("cut off"));
         assert!(decode(b"\xff\xfe\0\0a\0\0\0".into()).unwrap_err().contains("UTF-32"));
         assert_eq!(decode(b"set \xff \0".into()).unwrap(), b"set \xff \0");

@@ -1,4 +1,4 @@
-//! The patterns of `--exclude`, which work like rsync's. Pure.
+//! The patterns of `--exclude`, which work like rsync's. Does no I/O.
 //!
 //! They apply to a name below the prefix, so a file and its key are always both excluded, or neither.
 
@@ -14,13 +14,17 @@ const OPTIONS: MatchOptions = MatchOptions {
     require_literal_leading_dot: false,
 };
 
+/// One pattern. It matches at any depth, unless it begins with `/` or `./`.
 #[derive(Clone, Debug)]
 pub struct Pattern {
+    /// The pattern as the user typed it.
     typed: String,
     glob: glob::Pattern,
+    /// Whether the pattern ends in a slash, and so matches only folders.
     is_for_folders: bool,
 }
 
+/// All patterns of a command. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Exclude(Arc<[Pattern]>);
 
@@ -32,6 +36,7 @@ impl FromStr for Pattern {
         if path.is_empty() {
             return Err("it names no file".into());
         }
+
         let glob = match path.strip_prefix('/').or(path.strip_prefix("./")) {
             Some(from_top) => from_top.into(),
             None => format!("**/{path}"),
@@ -46,12 +51,13 @@ impl Exclude {
         Exclude(patterns.into())
     }
 
-    /// For a suggested command, which would otherwise delete the excluded keys. Each option follows a space.
+    /// Formats the patterns as options, each with a leading space. A suggested command needs them, because it
+    /// would otherwise delete the excluded keys.
     pub fn options(&self) -> String {
         self.0.iter().flat_map(|pattern| [" --exclude=".into(), quote(&pattern.typed)]).collect()
     }
 
-    /// Whether a pattern matches this name, or a folder around it. The name of a folder ends in a slash.
+    /// Returns whether a pattern matches this name or a folder above it. A folder's name must end in a slash.
     pub fn has(&self, name: &[u8]) -> bool {
         self.0.iter().any(|pattern| {
             let name = String::from_utf8_lossy(name);
@@ -81,6 +87,7 @@ mod tests {
             excluded.iter().for_each(|name| assert!(exclude.has(name.as_bytes()), "{pattern} {name}"));
             others.iter().for_each(|name| assert!(!exclude.has(name.as_bytes()), "{pattern} {name}"));
         }
+
         assert!(Exclude::new(&["*.tmp".parse().unwrap()]).has(b"\xff.tmp"));
         assert!(["", "/", "[a", "a**"].iter().all(|text| text.parse::<Pattern>().is_err()));
     }

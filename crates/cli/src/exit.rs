@@ -2,26 +2,32 @@
 
 use client::{Error, Kind, Reason, explain::next_step};
 
+/// The outcome of a command, which determines its exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
     Done,
     /// The key is absent, or a condition is false.
     No,
     Usage,
+    /// The request had no effect, so it is safe to retry.
     NotExecuted,
+    /// A write may or may not take effect.
     Unknown,
+    /// The request was refused, and a retry would be too.
     Rejected,
+    /// The bytes read are not those that were stored.
     Verification,
+    /// A local file or stream failed.
     File,
-    /// `status --check`, and `alerts` and `doctor` if something needs attention.
+    /// `status --check`, `alerts` or `doctor` found something that needs attention.
     Degraded,
-    /// `can-stop`
+    /// `can-stop` cannot confirm that it is safe to stop the node.
     MustNotStop,
-    /// `status --check`, and `alerts` and `doctor` if something is broken.
+    /// `status --check`, `alerts` or `doctor` found something broken.
     Unavailable,
     /// Ctrl+C, with the code that shells report for it.
     Interrupted,
-    /// The code of the program that did the work.
+    /// A code that is used as it is: that of a child process, or one of `lock`'s own.
     Passed(u8),
 }
 
@@ -59,7 +65,8 @@ impl From<Kind> for Exit {
     }
 }
 
-/// A rejection that this program decides itself, with the advice that the same one by a node would have.
+/// Builds the error for a request that this program rejects itself. It has the same advice as if a node had
+/// rejected the request.
 pub fn rejected(message: impl Into<String>, reason: Reason) -> Error {
     Error::new(Kind::Rejected, message, next_step(Kind::Rejected, reason)).because(reason)
 }

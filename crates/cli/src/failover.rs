@@ -1,16 +1,18 @@
-//! The name and the address that the boards share, in words. Pure.
+//! Describes the address and the name that the boards share, by which cameras reach the cluster even if a
+//! board fails. Does no I/O.
 
 use client::view::ClusterView;
 use proto::failover::Failover;
 
 use crate::{json_output::FailoverStatus, terminal::text::clean};
 
-/// One line for the address and one for the name, as far as they are set.
+/// Returns one line for the shared address and one for the shared name, each only if it is set.
 pub fn describe(shared: &FailoverStatus) -> Vec<String> {
     let list = |boards: &[String]| match boards {
         [] => "no board that answers".to_owned(),
         boards => boards.join(", "),
     };
+
     let address = shared
         .address
         .iter()
@@ -22,7 +24,7 @@ pub fn describe(shared: &FailoverStatus) -> Vec<String> {
     address.chain(name).collect()
 }
 
-/// A warning if cameras could not reach the cluster at its shared address now.
+/// Returns a warning if no responding board holds the shared address, so that cameras could not reach it.
 pub fn no_holder_warning(view: &ClusterView) -> Option<String> {
     let address = FailoverStatus::of(view).filter(|shared| shared.holders.is_empty())?.address?;
     Some(format!(
@@ -31,11 +33,12 @@ pub fn no_holder_warning(view: &ClusterView) -> Option<String> {
     ))
 }
 
+/// Collects the failover state that the responding members report.
 pub fn failover(view: &ClusterView) -> Failover<'_> {
     Failover::of(view.members.iter().filter_map(|member| member.status.as_ref()))
 }
 
-/// A warning if no other board could take the cameras over from this one.
+/// Returns a warning if no other board could take the shared address over from `node_id`.
 pub fn no_standby_warning(view: &ClusterView, node_id: u64) -> Option<String> {
     let failover = failover(view);
     let address = failover.address()?;
@@ -48,7 +51,7 @@ pub fn no_standby_warning(view: &ClusterView, node_id: u64) -> Option<String> {
     )))
 }
 
-/// The lines of `status`.
+/// Returns the lines about failover for `status`, or an empty string if nothing is shared.
 pub fn status_lines(view: &ClusterView) -> String {
     let Some(shared) = FailoverStatus::of(view) else { return String::new() };
     let mut text: String = describe(&shared).iter().map(|line| format!("{}\n", clean(line))).collect();

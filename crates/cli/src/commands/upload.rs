@@ -84,6 +84,7 @@ impl Upload {
 pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let paths: Vec<PathBuf> =
         args.words.iter().map(|word| OsString::from_vec(word.0.clone()).into()).collect();
+
     if let Some(to) = &args.to {
         local_path::warn_of_destination(&to.0, console);
         if !args.is_stdin_only() {
@@ -94,6 +95,8 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
         }
         return capture::upload_stdin(to.0.clone(), settings, console).await;
     }
+
+    // Without --to, the operands are a key and a file.
     let [key, file] = &args.words[..] else {
         return Err(wildcard::no_prefix_error(&paths.iter().map(PathBuf::as_path).collect::<Vec<_>>()));
     };
@@ -101,16 +104,20 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     wildcard::check(&key.0, path)?;
     let source = if file.0 == b"-" { stdin()? } else { open_single_file(&paths[0], path)? };
     local_path::warn_of_destination(&key.0, console);
+
     let client = connect(settings).await?;
     let value = match source {
         Source::File(path) if file.0 != b"-" => Ready::with_mtime(&path).await?,
         source => Ready::of(source).await?,
     };
-    // A revision is that of this very key, and what is no regular file has no name worth keeping.
+
+    // With a name, the target may be a folder to store the file in. That does not apply to --if-revision,
+    // which refers to the exact key, nor to a pipe or device, whose name is not worth keeping.
     let is_named_file = file.0 != b"-" && path.is_file() && args.condition.if_revision.is_none();
     let name = if is_named_file { path.file_name().map(|name| name.as_bytes()) } else { None };
     let target = TargetKey::find(&client, &key.0, name).await?;
     let exit = store(&target, value, args.condition.condition(), &client, console).await?;
+
     if exit == Exit::Done && target.key.ends_with(b"/") {
         console.message(&no_folder_hint(&paths[0], path));
     } else if exit == Exit::Done && (bucket_hint::is_media(&file.0) || bucket_hint::is_media(&target.key)) {
@@ -119,7 +126,8 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     Ok(exit)
 }
 
-/// The file to store. A folder, or a file that comes first, shows that another form of the command was meant.
+/// Returns the source for `upload KEY FILE`. If `file` is a folder, or the operands seem to be swapped, the
+/// error suggests the command that was probably meant.
 fn open_single_file(key: &Path, file: &Path) -> Result<Source, Error> {
     if file.is_dir() {
         let message = format!("cannot read {}: it is a directory", file.display());
@@ -132,6 +140,7 @@ fn open_single_file(key: &Path, file: &Path) -> Result<Source, Error> {
         let next = format!("to store what is in it: {}", wildcard::upload_contents_command(file, prefix));
         return Err(Error::new(Kind::File, message, next));
     }
+
     if !file.exists() && !file.is_symlink() && key.exists() {
         let message = format!("cannot read {}: there is no such file", file.display());
         let prefix = file.to_string_lossy();
@@ -145,8 +154,8 @@ fn open_single_file(key: &Path, file: &Path) -> Result<Source, Error> {
     Ok(Source::File(file.to_path_buf()))
 }
 
-/// Said after a file was stored under a key that looks like a folder. Keys of this kind are allowed, because
-/// S3 clients create them, but people rarely mean one.
+/// Returns the hint for a file that was stored under a key with a trailing slash. Such keys are allowed,
+/// because S3 clients create them, but people rarely mean one.
 fn no_folder_hint(key: &Path, file: &Path) -> String {
     let prefix = key.to_string_lossy();
     let name = quote(&prefix);
@@ -161,6 +170,7 @@ fn no_folder_hint(key: &Path, file: &Path) -> String {
     )
 }
 
+/// Uploads files and folders below `prefix`, for `upload --to`.
 async fn upload_many(
     paths: &[PathBuf],
     prefix: Vec<u8>,
@@ -175,11 +185,13 @@ async fn upload_many(
         let message = "stdin cannot be uploaded together with files";
         return Err(Error::new(Kind::Usage, message, "upload it separately: rusty-kv upload KEY -"));
     }
+
     let exclude = Exclude::new(&args.exclude);
     let walk = || Walk::through(paths, &exclude);
     let roots = UploadRoots::pin(paths, &exclude);
     let files = walk()?;
     let client = with_transfer_timeout(connect(settings).await?);
+
     let is_only_new = args.condition.if_absent;
     if !(is_only_new || args.yes || args.dry_run)
         && must_ask(&client, &prefix).await?
@@ -187,10 +199,12 @@ async fn upload_many(
     {
         return Ok(Exit::Done);
     }
+
     let bar = FilesBar::new(console);
     if bar.is_shown() {
         count(walk()?, bar.clone());
     }
+
     let mut report = TransferReport::default();
     let sender = FileSender {
         client: &client,
@@ -207,6 +221,7 @@ async fn upload_many(
     };
     let result = unless_interrupted(sender.send(files, &mut report)).await?;
     bar.clear();
+
     let has_media = report.has_media;
     let changes = std::mem::take(&mut report.changes);
     let exit = conclude(result, report, &TransferAction::stored(&prefix, args.dry_run), console);
@@ -217,7 +232,7 @@ async fn upload_many(
     exit
 }
 
-/// The keys that have other contents than their files.
+/// Finds the existing keys whose contents differ from their files, and which the upload would replace.
 async fn would_replace(
     client: &Client,
     prefix: &[u8],
@@ -227,6 +242,7 @@ async fn would_replace(
     let mut lookup = RemoteLookup::new(client.clone(), prefix);
     let mut changes = ChangedKeys::default();
     let spinner = Spinner::new(console);
+
     for entry in files {
         let WalkEntry::File(file) = entry else { continue };
         let Some(existing) = lookup.find(&[prefix, &file.name].concat()).await? else { continue };

@@ -1,4 +1,4 @@
-//! `wait`: replaces a loop with sleeps.
+//! `wait`: blocks until the cluster is ready or healthy, so that scripts need no polling loop.
 
 use std::time::Duration;
 
@@ -41,6 +41,7 @@ pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<
     let timeout = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
     let deadline = Instant::now() + timeout;
     let mut client = connect_until(settings, deadline).await?;
+
     let result = if args.healthy { "healthy" } else { "ready" };
     if args.healthy {
         wait_until_healthy(&client, deadline, timeout).await?;
@@ -49,12 +50,13 @@ pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<
         client.options.timeout = time_until(deadline);
         client.get(&key).await?;
     }
+
     let printed = console.json(&json!({"result": result}));
     console.message(&format!("the cluster is {result}"));
     console.answer(Exit::Done, printed)
 }
 
-/// Tries until the deadline, because nodes that are still booting are not in sight yet.
+/// Connects, retrying until the deadline, because nodes that are still booting cannot be found yet.
 async fn connect_until(settings: &Settings, deadline: Instant) -> Result<Client, Error> {
     loop {
         let settings = Settings { timeout: Some(time_until(deadline)), ..settings.clone() };
@@ -67,8 +69,8 @@ async fn connect_until(settings: &Settings, deadline: Instant) -> Result<Client,
     }
 }
 
-/// On a board, the open cluster of the board's own node is meant, unless the user names another one. This
-/// holds whatever other clusters are in sight, and also if no node announces itself.
+/// Points the settings at the cluster of this board's node, if that cluster is open and the user has chosen
+/// none by an option or a login. This works even if other clusters are in sight, or no node announces itself.
 async fn prefer_own_cluster(settings: Settings) -> Settings {
     let has_logged_in = || Logins::of_user().is_some_and(|logins| !logins.load().is_empty());
     let is_cluster_chosen =
@@ -77,12 +79,14 @@ async fn prefer_own_cluster(settings: Settings) -> Settings {
     if is_cluster_chosen {
         return settings;
     }
+
     match admission::local_status(&socket, settings.options().timeout).await {
         Ok(own) if !own.closed && !own.cluster_id.is_empty() => to_own_cluster(&settings, &own),
         _ => settings,
     }
 }
 
+/// Polls the members until the cluster is healthy or `deadline` passes. `timeout` is only for the message.
 async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duration) -> Result<(), Error> {
     loop {
         let survey = client.survey(time_until(deadline).min(SURVEY_TIMEOUT)).await;
@@ -91,6 +95,7 @@ async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duratio
             // Waiting does not help a user who is not admitted.
             return Err(no_answer_error);
         }
+
         let why = match ClusterView::of(&survey).verdict {
             Verdict::Healthy { .. } => return Ok(()),
             Verdict::Degraded { why, .. } | Verdict::Unavailable { why } => why.join("; "),
@@ -99,6 +104,7 @@ async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duratio
             let message = format!("the cluster is not healthy after {} s: {why}", timeout.as_secs_f32());
             return Err(Error::new(Kind::NotExecuted, message, "`rusty-kv status` shows every member"));
         }
+
         sleep(POLL_INTERVAL.min(time_until(deadline))).await;
     }
 }

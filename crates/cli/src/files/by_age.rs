@@ -1,7 +1,8 @@
-//! Sorts the files for a delete-oldest bucket by age, and picks those to skip (`eviction`).
+//! Sorts the files for a delete-oldest bucket by age, and picks those to skip because they would evict newer
+//! ones. The `eviction` module makes that decision.
 //!
-//! A file's age is its modification time, or the time when it came to this machine if that one cannot be true. A stored key has the age of its file here, if it has one, and otherwise
-//! that of its write.
+//! A file is dated by its modification time or, if that is implausible, by its arrival on this machine. A
+//! stored key is dated like its local file if it has one, and otherwise by its write.
 
 use std::{
     collections::BTreeSet,
@@ -20,24 +21,26 @@ use crate::files::{
 };
 use client::{Client, Error, Item, WallTime};
 
-/// Files that are put in order at a time. Each takes about 120 bytes of memory, and its name.
+/// Maximum number of files that are sorted at a time. Each takes about 120 bytes of memory, plus its name.
 const FILES_MAX: usize = 200_000;
-/// Folders in which the files of stored keys are looked for.
+/// Maximum number of folders that are searched for the local files of stored keys.
 const ROOTS_MAX: usize = 16;
 /// For a watch, a file this young is new, so that not every picture causes a listing of the bucket.
 const RECENT: Duration = Duration::from_secs(600);
 
-/// 1990. An earlier modification time is that of a device without a clock.
+/// The start of 1990. An earlier modification time comes from a device without a clock.
 const MODIFIED_MIN_MS: u64 = 631_152_000_000;
 
-/// A file, and what is stored under its key.
+/// A file to upload, and the item that is stored under its key, if any.
 pub type Candidate = (LocalFile, Option<Item>);
 
+/// Holds back the files for delete-oldest buckets, and releases them oldest first.
 pub struct AgeSorter<'a> {
     prefix: &'a [u8],
     is_watching: bool,
     evicting: EvictingBuckets<'a>,
     held: Vec<PackedCandidate>,
+    /// The local folders that correspond to `prefix`.
     roots: BTreeSet<PathBuf>,
 }
 
@@ -45,7 +48,7 @@ pub struct AgeSorter<'a> {
 struct PackedCandidate {
     incoming: IncomingFile,
     name: Box<[u8]>,
-    /// The path is this, which the files of a walk share, followed by `name[path_rest_at..]`.
+    /// The start of the path, which consecutive files share. The rest is `name[path_rest_at..]`.
     path_start: Arc<[u8]>,
     path_rest_at: usize,
     size: u64,
@@ -54,6 +57,7 @@ struct PackedCandidate {
 }
 
 impl PackedCandidate {
+    /// Packs a candidate. It shares the start of its path with `previous`, if that is the same.
     fn new(
         incoming: IncomingFile,
         (file, existing): Candidate,
@@ -63,6 +67,7 @@ impl PackedCandidate {
         let (start, path_rest_at) =
             path.strip_suffix(&file.name[..]).map_or((path, file.name.len()), |start| (start, 0));
         let shared = previous.map(|previous| &previous.path_start).filter(|shared| shared[..] == *start);
+
         PackedCandidate {
             incoming,
             name: file.name[..].into(),
@@ -70,7 +75,7 @@ impl PackedCandidate {
             path_rest_at,
             size: file.size,
             modified: file.modified,
-            // A listed key would keep its whole page in memory.
+            // Copy the key, which would otherwise keep its whole page of the listing in memory.
             existing: existing
                 .map(|existing| Box::new(Item { key: Bytes::copy_from_slice(&existing.key), ..existing })),
         }
@@ -94,19 +99,22 @@ impl<'a> AgeSorter<'a> {
         Ok(AgeSorter { prefix, is_watching, evicting, held: Vec::new(), roots: BTreeSet::new() })
     }
 
-    /// Holds the file back if it would make such a bucket grow, and otherwise returns it.
+    /// Holds the file back if it would make a delete-oldest bucket grow. Otherwise returns it for sending.
     pub fn hold(&mut self, (file, existing): Candidate) -> Option<Candidate> {
         let Some(bucket) = self.evicting.bucket_of(&[self.prefix, &file.name].concat(), file.size) else {
             return Some((file, existing));
         };
+
         if self.roots.len() < ROOTS_MAX {
             let depth = file.name.split(|byte| *byte == b'/').count();
             self.roots.extend(file.path.ancestors().nth(depth).map(PathBuf::from));
         }
+
         let bytes = file.size.saturating_sub(existing.as_ref().map_or(0, |existing| existing.meta.size));
         if bytes == 0 {
             return Some((file, existing));
         }
+
         let time_ms = file_time_ms(&file.path, file.modified);
         let is_new = self.is_watching && time_ms >= millis(SystemTime::now() - RECENT);
         let time_ms = if is_new { NEW } else { time_ms };
@@ -124,17 +132,19 @@ impl<'a> AgeSorter<'a> {
         // A stable sort would need a second buffer.
         let age = |held: &PackedCandidate| (held.incoming.file.time_ms, held.modified);
         self.held.sort_unstable_by(|a, b| age(a).cmp(&age(b)).then_with(|| a.name.cmp(&b.name)));
+
         let incoming: Vec<IncomingFile> = self.held.iter().map(|held| held.incoming).collect();
         if incoming.iter().any(|one| one.file.time_ms != NEW) {
             // The buckets have filled since the walk began.
             self.evicting.refresh().await?;
         }
+
         let skipped =
             self.evicting.skipped(&incoming, self.prefix, |item, now| self.key_time_ms(item, now)).await?;
         Ok(self.held.drain(..).map(PackedCandidate::into_candidate).zip(skipped))
     }
 
-    /// By the clock of this machine. `node_now`: what the clock of the listing node says.
+    /// Dates a stored key by the clock of this machine. `node_now` is the time on the node that listed it.
     fn key_time_ms(&self, item: &Item, node_now: Option<WallTime>) -> u64 {
         let local = item.key.strip_prefix(self.prefix).and_then(|name| {
             self.roots.iter().map(|root| root.join(OsStr::from_bytes(name))).find_map(|path| {
@@ -142,11 +152,14 @@ impl<'a> AgeSorter<'a> {
                 Some(file_time_ms(&path, file.modified().ok()?))
             })
         });
+
         match (local, item.written.zip(node_now)) {
             (Some(time_ms), _) => time_ms,
             (None, Some((written, now))) if written.ms.min(now.ms) >= rules::board::CLOCK_SET_FROM_MS => {
+                // The clocks may differ, so only the value's age is taken from the node.
                 millis(SystemTime::now()).saturating_sub(now.ms.saturating_sub(written.ms))
             }
+            // A board's clock was not set, so the age is unknown.
             (None, Some(_)) => NEW,
             // Only the first release wrote values without a timestamp.
             (None, None) => 0,
@@ -154,6 +167,8 @@ impl<'a> AgeSorter<'a> {
     }
 }
 
+/// Dates a file by its modification time. If that is before 1990 or in the future, uses the inode's change
+/// time, which approximates when the file arrived.
 fn file_time_ms(path: &Path, modified: SystemTime) -> u64 {
     let modified_ms = millis(modified);
     let now_ms = millis(SystemTime::now());
@@ -198,10 +213,12 @@ mod tests {
                 modified: SystemTime::now(),
             },
         );
+
         let mut held = Vec::new();
         for file in &files {
             held.push(PackedCandidate::new(incoming, (file.clone(), None), held.last()));
         }
+
         assert!(Arc::ptr_eq(&held[0].path_start, &held[1].path_start));
         assert_eq!(held.into_iter().map(|held| held.into_candidate().0).collect::<Vec<_>>(), files);
     }

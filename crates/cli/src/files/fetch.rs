@@ -4,7 +4,7 @@
 //! - Nothing is written outside of the folder ([`Folder`]).
 //! - A file that has the same bytes already is not fetched. So the same command resumes after an
 //!   interruption.
-//! - Keys that cannot be files are named, and the others are fetched.
+//! - Keys that cannot be files are reported, and the others are still fetched.
 //! - All files are on the disk before the command says that it is done.
 
 use std::path::{Path, PathBuf};
@@ -33,13 +33,14 @@ use transfer::{
 
 /// Maximum number of files in flight. The small ones share one connection.
 const FILES_MAX: usize = 64;
-/// Files above 64 KiB that are fetched at a time: enough for a Wi-Fi, and few enough for a slow card to
-/// write.
+/// Maximum number of files above 64 KiB in flight: enough to fill a Wi-Fi link, and few enough for a slow
+/// card to write.
 const LARGE_MAX: usize = 8;
-/// Files that are read at a time to compare them with what is there.
+/// Maximum number of local files that are read at a time to compare them with their stored values.
 const COMPARED_MAX: usize = 4;
 
-/// The downloads in flight. A caller that aborts them must wait until they are removed.
+/// The downloads in flight. A caller that aborts them must wait for them to end, so that their half-written
+/// files are removed.
 pub type FetchTasks = JoinSet<FetchResult>;
 
 pub struct FetchResult {
@@ -56,33 +57,36 @@ enum FetchOutcome {
     /// The file has other contents, and stays.
     Kept,
     Unchanged,
-    /// It is not there any more.
+    /// The key was deleted after it was listed.
     Gone,
 }
 
-/// What all files in flight share.
+/// The state that all downloads share.
 struct FetchContext {
     keeps_existing: bool,
     /// Permits for large files.
     large: Semaphore,
     /// Permits for files that are read to compare them.
     comparisons: Semaphore,
-    /// Says what is waited for. The first time is enough: other files wait for the same boards.
+    /// Tells the user which boards a download waits for. It prints only once, because other files wait for
+    /// the same boards.
     notify: Box<dyn Fn(&str) + Send + Sync>,
 }
 
-/// Where files come from and go to, and where progress is reported.
+/// Downloads the keys below `prefix` into the folder at `path`.
 pub struct FolderFetcher<'a> {
     pub source: &'a ReadSource,
     pub prefix: &'a [u8],
     pub path: &'a Path,
+    /// Whether to leave local files with other contents alone, instead of replacing them.
     pub keeps_existing: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
 
 impl FolderFetcher<'_> {
-    /// Fetches these keys, which come page by page. An error concerns all that are not written yet.
+    /// Downloads the keys of the first `page`, and then the rest of `listing`. Failures of single files go to
+    /// `report`; a returned error concerns all files that are not written yet.
     pub async fn fetch(
         &self,
         mut page: Vec<Item>,
@@ -101,6 +105,7 @@ impl FolderFetcher<'_> {
             notify: self.notify_once(),
         });
         let mut mapper = PathMapper::new(folder.clone());
+
         loop {
             for item in page {
                 let path = match mapper.map(&item.key[self.prefix.len()..], item.meta.size) {
@@ -112,6 +117,7 @@ impl FolderFetcher<'_> {
                         continue;
                     }
                 };
+
                 while tasks.len() >= FILES_MAX {
                     self.record_result(tasks, &folder, report).await?;
                 }
@@ -125,17 +131,21 @@ impl FolderFetcher<'_> {
                     FetchResult { item, path, result }
                 });
             }
+
             let Some(next) = listing.next_page().await? else { break };
             page = next;
         }
+
         while !tasks.is_empty() {
             self.record_result(tasks, &folder, report).await?;
         }
+
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
         synced.map_err(|error| folder_error("sync", error))?;
         pinned.check()
     }
 
+    /// Waits for one download to end, and reports its result. Fails if its error would hit other files too.
     async fn record_result(
         &self,
         tasks: &mut FetchTasks,
@@ -147,6 +157,7 @@ impl FolderFetcher<'_> {
         let path = self.path.join(path);
         let shown_path = escape(path.as_os_str().as_encoded_bytes());
         let replaced = matches!(result, Ok(FetchOutcome::Replaced));
+
         let outcome = match result {
             Ok(FetchOutcome::Replaced) => {
                 report.done.add(item.meta.size);
@@ -180,15 +191,17 @@ impl FolderFetcher<'_> {
                 return Ok(());
             }
         };
+
         let line = json_output::File { replaced, ..json_output::file(&item.key, &path, outcome) };
         report.record_print_result(self.console.json(&line));
         Ok(())
     }
 
+    /// Returns a callback that prints only the first message that it gets.
     fn notify_once(&self) -> Box<dyn Fn(&str) + Send + Sync> {
         let bar = self.bar.clone();
         let once = Once::new();
-        // The tasks may outlive what this borrows.
+        // The callback needs its own console, because the tasks may outlive the borrowed one.
         let console = Console::new(self.console.format, self.console.quiet);
         Box::new(move |text| {
             once.call_once(|| bar.print_above(|| console.message(&format!("rusty-kv: {text}"))));
@@ -201,6 +214,7 @@ impl FolderFetcher<'_> {
     }
 }
 
+/// Downloads one key to `path` in `folder`, unless the file there has the same bytes or must be kept.
 async fn fetch_file(
     source: &ReadSource,
     folder: &Arc<Folder>,
@@ -219,6 +233,7 @@ async fn fetch_file(
         let compared = spawn_blocking(move || existing(&local_folder, &local_path, size, stored_hash));
         compared.await.expect("reading a file does not panic")
     };
+
     let outcome = match comparison.await {
         Ok(ExistingFile::Same) => return Ok(FetchOutcome::Unchanged),
         Ok(ExistingFile::Different) if context.keeps_existing => return Ok(FetchOutcome::Kept),
@@ -229,6 +244,7 @@ async fn fetch_file(
             return Err(Error::new(Kind::File, message, ""));
         }
     };
+
     let _permit =
         if is_large { Some(context.large.acquire().await.expect("nobody closes it")) } else { None };
     let mut sink = folder.sink(path, item.written).await?.with_mtime();

@@ -1,10 +1,12 @@
-//! Many files at once, between folders of this machine and the cluster.
+//! Transfers many files at once between local folders and the cluster.
 //!
-//! - `walk`: which files there are here; `remote_lookup`: which keys there are in the cluster;
-//! - `roots`: whether the folders are still there;
-//! - `names`: which file a key becomes, and which key a file;
+//! A file's *name* is its key without the command's prefix, and may contain slashes.
+//!
+//! - `walk`: lists local files; `remote_lookup`: finds their keys in the cluster;
+//! - `roots`: checks that the source folders are still in place;
+//! - `names`: maps keys to paths, and paths to keys;
 //! - `send`: uploads files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
-//! - `source`: whether keys are read from the cluster or from this board;
+//! - `source`: reads keys from the cluster, or from this board alone;
 //! - `unstored`: files that were not uploaded, whose old keys `prune` must keep;
 //! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
 //! - `watch`: stores files as they appear; `mounts`: which disks are mounted;
@@ -36,13 +38,13 @@ use walk::{Walk, WalkEntry};
 /// Appended to the summary when a command stops early.
 const RESUME_HINT: &str = "run the same command again to resume";
 
-/// Gives every request the timeout of a large transfer, because an election must not stop them all.
+/// Gives every request the timeout of a large transfer, so that an election does not fail them all.
 pub fn with_transfer_timeout(mut client: Client) -> Client {
     client.options.timeout = client.options.stall;
     client
 }
 
-/// Counts the files for the bar, beside the work on them.
+/// Counts the files and their bytes in the background, and then sets the progress bar's totals.
 pub fn count(files: Walk, bar: FilesBar) {
     spawn_blocking(move || {
         let sizes = files
@@ -53,7 +55,8 @@ pub fn count(files: Walk, bar: FilesBar) {
     });
 }
 
-/// Prints the summary. `ended` is `None` if the command was interrupted.
+/// Prints the summary of a transfer, and returns the command's outcome. `result` is `None` if the command was
+/// interrupted.
 pub fn conclude(
     result: Option<Result<(), Error>>,
     mut report: TransferReport,

@@ -19,20 +19,22 @@ use crate::{
 use client::{Client, Error};
 pub use transfer::failure::is_fatal;
 
-/// Damage ranks above "not executed", because a retry does not fix it.
+/// The failures by severity. Damage ranks above "not executed", because a retry does not fix it.
 const WORST_FIRST: [Exit; 7] =
     [Exit::Unknown, Exit::Verification, Exit::NotExecuted, Exit::Rejected, Exit::File, Exit::Usage, Exit::No];
 
+/// Collects the outcomes of all files in a transfer.
 #[derive(Default)]
 pub struct TransferReport {
+    /// Files that were transferred, or would be in a dry run.
     pub done: FileTotals,
-    /// They were there with the same bytes.
+    /// Files that the destination already had with the same bytes.
     pub unchanged: FileTotals,
-    /// They were there with other bytes, which had to stay.
+    /// Files that the destination has with other bytes, which had to stay.
     pub kept: u64,
-    /// They were skipped because they would evict newer files.
+    /// Files that were skipped because they would evict newer ones.
     pub too_old: u64,
-    /// The last of these keys, as an example.
+    /// The key of the last file that was too old, as an example.
     too_old_last: Vec<u8>,
     /// Whether a picture or a video is among the files that an upload has stored or found unchanged.
     pub has_media: bool,
@@ -44,20 +46,22 @@ pub struct TransferReport {
     pub vanished: u64,
     vanished_first: Option<PathBuf>,
     pub changes: UndoableChanges,
+    /// Links, devices and pipes, which are not uploaded.
     skipped: u64,
-    /// The first that was skipped, as an example.
+    /// The first skipped path, as an example.
     skipped_first: Option<PathBuf>,
+    /// The worst outcome so far; `None` while all is well.
     exit: Option<Exit>,
-    /// A result that could not be written to stdout.
+    /// The first error from writing a result to stdout.
     print_error: Option<Error>,
 }
 
-/// The keys that have really lost their contents, so none after a dry run.
+/// The keys that have lost their contents, for the advice on undoing that. Empty after a dry run.
 #[derive(Default)]
 pub struct UndoableChanges {
     pub replaced: ChangedKeys,
     pub deleted: ChangedKeys,
-    /// Keys with other contents whose write is in flight, if its response does not say what it replaced.
+    /// Keys whose contents a write in flight will replace. Needed where the response does not say so.
     pub replacing: HashSet<bytes::Bytes>,
 }
 
@@ -71,7 +75,7 @@ pub struct FileTotals {
 pub enum TransferAction<'a> {
     /// Stored below this prefix.
     Stored(&'a [u8]),
-    /// The same, in a dry run.
+    /// Would be stored below this prefix, in a dry run.
     WouldStore(&'a [u8]),
     /// Written to this folder.
     Fetched(&'a Path),
@@ -98,6 +102,7 @@ impl FileTotals {
 }
 
 impl TransferReport {
+    /// Counts a link, device or pipe. This does not affect the exit code.
     pub fn skip(&mut self, path: PathBuf) {
         self.skipped += 1;
         self.skipped_first.get_or_insert(path);
@@ -118,18 +123,20 @@ impl TransferReport {
         ));
     }
 
+    /// Counts a file whose destination keeps its other contents.
     pub fn keep(&mut self) {
         self.kept += 1;
         self.ends_with(Exit::No);
     }
 
+    /// Counts a file that was skipped because it would evict newer ones.
     pub fn skip_old(&mut self, key: &[u8]) {
         self.too_old += 1;
         self.too_old_last = key.to_vec();
         self.ends_with(Exit::No);
     }
 
-    /// One warning for all that were skipped, which may be years of pictures.
+    /// Prints a single warning for all files that were too old, because they may be years of pictures.
     pub fn warn_of_old(&self, console: &Console) {
         console.warn(&format!(
             "skipped {}, such as {}: the bucket is full, and delete-oldest would delete newer ones\n  {}",
@@ -144,20 +151,21 @@ impl TransferReport {
         self.ends_with(Exit::from(error.kind));
     }
 
-    /// Records whether a result could be printed. The files are stored all the same.
+    /// Remembers the first failure to print a result. Such a failure does not stop the transfer.
     pub fn record_print_result(&mut self, printed: Result<(), Error>) {
         if let Err(error) = printed {
             self.print_error.get_or_insert(error);
         }
     }
 
-    /// The worst of what happened decides.
+    /// Sets the exit code, unless a worse one is already recorded.
     pub fn ends_with(&mut self, exit: Exit) {
         let rank = |exit: &Exit| WORST_FIRST.iter().position(|bad| bad == exit).unwrap_or(WORST_FIRST.len());
         self.exit = self.exit.into_iter().chain([exit]).min_by_key(rank);
     }
 
-    /// The result of work that an error has ended early. Something worse may have happened before.
+    /// Returns the outcome of a transfer that `error` has ended early. If something worse happened before,
+    /// prints the error, and returns the worse exit code instead.
     pub fn ended_by(&mut self, error: Error, console: &Console) -> Result<Exit, Error> {
         self.ends_with(Exit::from(error.kind));
         match self.exit {
@@ -169,6 +177,7 @@ impl TransferReport {
         }
     }
 
+    /// Returns the outcome of a finished transfer. A failure to print counts only if all else went well.
     pub fn exit(&mut self) -> Result<Exit, Error> {
         match (self.exit, self.print_error.take()) {
             (Some(exit), _) => Ok(exit),
@@ -182,7 +191,7 @@ impl TransferReport {
         self.done.files + self.unchanged.files + others == 0
     }
 
-    /// The summary in one sentence.
+    /// Returns the summary as one sentence.
     pub fn summary(&self, action: &TransferAction) -> String {
         let done = format!("{} ({})", counted(self.done.files, "file"), size(self.done.bytes));
         let mut text = match action {
@@ -192,6 +201,7 @@ impl TransferReport {
             }
             TransferAction::Fetched(folder) => format!("wrote {done} to {}", folder.display()),
         };
+
         let mut add = |count: u64, what: &str| {
             if count > 0 {
                 text.push_str(&format!("; {count} {what}"));
@@ -230,6 +240,7 @@ mod tests {
         let mut report = TransferReport::default();
         report.done.add(2 << 20);
         assert_eq!(report.summary(&TransferAction::Stored(b"cams/")), "stored 1 file (2 MiB) below cams/");
+
         report.done.add(1 << 20);
         report.unchanged.add(7);
         report.skip("photos/link".into());
@@ -254,6 +265,7 @@ mod tests {
         assert_eq!(exit(&[Kind::File, Kind::Rejected, Kind::File]), Exit::Rejected);
         assert_eq!(exit(&[Kind::Unknown, Kind::File]), Exit::Unknown);
         assert_eq!(exit(&[Kind::NotExecuted, Kind::Verification, Kind::NotExecuted]), Exit::Verification);
+
         let mut kept = TransferReport::default();
         kept.keep();
         assert_eq!(kept.exit().unwrap(), Exit::No);

@@ -1,4 +1,5 @@
-//! The folders that an upload reads. A file may vanish from them, but they must stay.
+//! Checks that the source folders of an upload stay in place. Single files may vanish, but a folder that is
+//! unplugged, unmounted or renamed fails the upload.
 
 use std::{
     collections::BTreeSet,
@@ -12,15 +13,15 @@ use transfer::folder_identity::PinnedFolder;
 use super::walk::own_name;
 use crate::exclude::Exclude;
 
-/// Folders that are kept open. Further ones are checked only by their paths and their disks.
+/// Maximum number of folders that are kept open. Further ones are checked only by their paths and disks.
 const HANDLES_MAX: usize = 64;
 
 #[derive(Default)]
 pub struct UploadRoots(Vec<PinnedFolder>);
 
 impl UploadRoots {
-    /// Pins each named folder with the disks below it, and the folder of each named file. The walk reports those
-    /// that cannot be opened.
+    /// Records the identity of each named folder with the disks below it, and of the folder of each named
+    /// file. Paths that cannot be opened are left for the walk to report.
     pub fn pin(named: &[PathBuf], exclude: &Exclude) -> UploadRoots {
         let mut roots = UploadRoots::default();
         let mut parents = BTreeSet::new();
@@ -33,6 +34,7 @@ impl UploadRoots {
             let is_used = |disk: &Path| !exclude.has(name.join(disk).join("").as_os_str().as_bytes());
             roots.add(folder.with_disks_below(is_used));
         }
+
         for folder in parents.iter().flat_map(|parent| PinnedFolder::open(parent)) {
             roots.add(folder);
         }
@@ -43,6 +45,7 @@ impl UploadRoots {
         self.0.push(if self.0.len() < HANDLES_MAX { folder } else { folder.without_handle() });
     }
 
+    /// Fails if a pinned folder or disk is no longer in its place.
     pub fn check(&self) -> Result<(), Error> {
         self.0.iter().try_for_each(PinnedFolder::check)
     }
@@ -61,6 +64,7 @@ mod tests {
         folders.iter().for_each(|folder| fs::create_dir(folder).unwrap());
         let files = Vec::from_iter(folders.iter().map(|folder| folder.join("a.jpg")));
         let roots = UploadRoots::pin(&files, &Exclude::default());
+
         let away = scratch.path().join("away");
         for folder in folders {
             assert_eq!(roots.check(), Ok(()));

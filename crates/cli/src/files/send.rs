@@ -1,13 +1,14 @@
 //! Stores many files, several at a time.
 //!
 //! Promises:
-//! - What is there with the same bytes is not sent, unless the cluster has lost it. So the same command
-//!   resumes after an interruption.
+//! - A file that is already stored with the same bytes is not sent, unless the cluster has lost them. So the
+//!   same command resumes after an interruption.
 //! - One bad file does not keep the others from being stored. If an error affects all of them, no further one
 //!   is started, and the files in flight are finished.
-//! - A bucket that deletes its oldest files gets them in the order of their age, and none that would evict newer
-//!   ones (`by_age`).
-//! - It fails if a source folder goes away. A single file that vanishes is counted.
+//! - A bucket that deletes its oldest files gets them in the order of their age, and by default none that
+//!   would evict newer ones (`by_age`).
+//! - Except in a watch, the upload fails if a source folder goes away. A single file that vanishes is only
+//!   counted.
 //! - Memory use is bounded, however many files there are.
 
 use std::collections::HashSet;
@@ -45,42 +46,44 @@ use proto::v1::Reason;
 
 /// Maximum number of files in flight. The small ones share one connection and one sync of each card's log.
 const FILES_MAX: usize = 128;
-/// Files above 64 KiB that are sent at a time. A node takes eight. Each waits for the cards to sync it, and
-/// they sync several in hardly more time than one.
+/// Maximum number of files above 64 KiB that are sent at a time. A node accepts eight. Each waits for the
+/// cards to sync it, and they sync several in hardly more time than one.
 const LARGE_MAX: usize = 8;
-/// Further large files that are opened and hashed meanwhile, so that the next one can begin at once.
+/// How many further large files are opened and hashed meanwhile, so that the next one can begin at once.
 const LARGE_READY_MAX: usize = 4;
-/// Files that are read at a time to compare them with what is there.
+/// Maximum number of files that are read at a time to compare them with their stored values.
 const COMPARED_MAX: usize = 4;
-/// Files that the walk may be ahead.
+/// Maximum number of entries that the walk may queue ahead.
 const WALK_QUEUE_MAX: usize = 1_024;
-/// A file that changes while it is read, or is still locked, is read again after a pause.
+/// The number of attempts to read a file, which may be changing or still be locked.
 const READ_TRIES: u32 = 3;
 const READ_PAUSE: Duration = Duration::from_millis(300);
-/// How often a file waits its turn at nodes that are busy with the uploads of others.
+/// The number of attempts to send a file to nodes that are busy with the uploads of others.
 const BUSY_TRIES: u32 = 20;
-/// How often a file is offered to full disks if its bucket evicts. One try lasts two seconds, and an eviction longer.
+/// The number of attempts to send a file to full disks, if its bucket evicts. One attempt lasts two seconds,
+/// and an eviction takes longer.
 const FULL_TRIES: u32 = 8;
 /// Time limit for asking the nodes which values are lost.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Where files go, and where progress is reported.
+/// Uploads local files to keys below `prefix`.
 pub struct FileSender<'a> {
     pub client: &'a Client,
     pub prefix: &'a [u8],
-    /// Leave keys alone that are there with other bytes.
+    /// Whether to leave existing keys with other bytes alone.
     pub is_only_new: bool,
-    /// Store old files even if a bucket then deletes newer ones.
+    /// Whether to store old files even if a bucket then deletes newer ones.
     pub evicts_newer: bool,
-    /// Files are stored as they appear, so each one is reported, and not only all together.
+    /// Whether files are stored as they appear. Each one then gets a message of its own.
     pub is_watching: bool,
-    /// Only say what would be stored.
+    /// Whether to only print what would be stored.
     pub is_dry_run: bool,
     /// Records the files that are not stored, if keys will be deleted afterwards.
     pub unstored: Option<&'a UnstoredFiles>,
     /// Records which files vanish, if keys will be deleted after a single run.
     pub inventory: Option<&'a Inventory>,
-    /// `None` for a watch, which passes over vanished files, and waits for a folder that is away.
+    /// The source folders, which must stay in place. `None` for a watch, which ignores vanished files, and
+    /// waits for a folder that is away.
     pub roots: Option<&'a UploadRoots>,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
@@ -92,9 +95,13 @@ struct Uploads {
     tasks: JoinSet<SendResult>,
 }
 
+/// The state that all uploads share.
 struct UploadLimits {
+    /// Permits to send a large file.
     large: Semaphore,
+    /// Permits to have a large file open, from hashing it until it is sent.
     large_ready: Semaphore,
+    /// Permits to read a file in order to compare it.
     comparisons: Semaphore,
     /// Hashes of values of which the cluster has no intact copy.
     lost: OnceCell<HashSet<Vec<u8>>>,
@@ -108,12 +115,13 @@ enum SendOutcome {
     Unchanged,
     /// The key has other bytes, and stays as it is.
     Kept,
-    /// It would evict newer files.
+    /// The file was skipped, because it would evict newer ones.
     TooOld,
-    /// It is not there any more.
+    /// The file vanished after the walk had listed it.
     Gone,
 }
 
+/// The upload of one file.
 struct SendTask {
     client: Client,
     limits: Arc<UploadLimits>,
@@ -125,16 +133,19 @@ struct SendTask {
     when_full: WhenFull,
 }
 
+/// How an upload reacts to full disks.
 #[derive(Clone, Copy, PartialEq)]
 enum WhenFull {
     Fail,
+    /// Retry, because the file's bucket makes space by deleting its oldest files.
     AwaitEviction,
 }
 
 type SendResult = (Bytes, LocalFile, Result<SendOutcome, Error>);
 
 impl FileSender<'_> {
-    /// Stores these files. An error concerns all that are not stored yet.
+    /// Stores these files. Failures of single files go to `report`; a returned error concerns all files that
+    /// are not stored yet.
     pub async fn send(
         &self,
         mut files: impl Iterator<Item = WalkEntry> + Send + 'static,
@@ -142,6 +153,7 @@ impl FileSender<'_> {
     ) -> Result<(), Error> {
         let (sender, mut queue) = mpsc::channel(WALK_QUEUE_MAX);
         spawn_blocking(move || files.try_for_each(|entry| sender.blocking_send(entry)).is_ok());
+
         let mut uploads = Uploads {
             limits: Arc::new(UploadLimits {
                 large: Semaphore::new(LARGE_MAX),
@@ -151,18 +163,23 @@ impl FileSender<'_> {
             }),
             tasks: JoinSet::new(),
         };
+
         let skipped_before = report.too_old;
         let mut result = self.start_all(&mut queue, &mut uploads, report).await;
+        // The uploads in flight are finished even after an error. The first error is kept.
         while let Some(joined) = uploads.tasks.join_next().await {
             let file_result = self.record_result(joined.expect("an upload does not panic"), report);
             result = result.and(file_result);
         }
+
         if report.too_old > skipped_before {
             self.bar.print_above(|| report.warn_of_old(self.console));
         }
         result.and_then(|()| self.roots.map_or(Ok(()), UploadRoots::check))
     }
 
+    /// Starts an upload for each file in the queue. Files that make a delete-oldest bucket grow are held back
+    /// first, to be sorted by age.
     async fn start_all(
         &self,
         queue: &mut mpsc::Receiver<WalkEntry>,
@@ -171,6 +188,7 @@ impl FileSender<'_> {
     ) -> Result<(), Error> {
         let mut lookup = RemoteLookup::new(self.client.clone(), self.prefix);
         let mut by_age = None;
+
         while let Some(entry) = queue.recv().await {
             let Some(file) = self.accept_entry(entry, report)? else { continue };
             let existing = lookup.find(&self.key_of(&file)).await?;
@@ -179,6 +197,7 @@ impl FileSender<'_> {
                 self.start((file, existing), WhenFull::Fail, uploads, report).await?;
                 continue;
             }
+
             let by_age = match &mut by_age {
                 Some(by_age) => by_age,
                 None => by_age.insert(AgeSorter::new(self.client, self.prefix, self.is_watching).await?),
@@ -189,12 +208,15 @@ impl FileSender<'_> {
                 None => {}
             }
         }
+
         match &mut by_age {
             Some(by_age) => self.start_held(by_age, uploads, report).await,
             None => Ok(()),
         }
     }
 
+    /// Starts the uploads that were held back, oldest first. Skips files that would evict newer ones, unless
+    /// `self.evicts_newer` allows that.
     async fn start_held(
         &self,
         by_age: &mut AgeSorter<'_>,
@@ -207,7 +229,9 @@ impl FileSender<'_> {
                 self.record_result((self.key_of(&file), file, Ok(SendOutcome::TooOld)), report)?;
                 continue;
             }
-            // Waiting tasks get their permits in any order, and the bucket would evict a new file that came early.
+
+            // Start a large file only when a permit is free. Waiting tasks get theirs in any order, and the
+            // bucket would evict a new file that came early.
             while file.size > INLINE_VALUE_BYTES as u64
                 && uploads.tasks.len() >= LARGE_MAX
                 && let Some(joined) = uploads.tasks.join_next().await
@@ -219,7 +243,7 @@ impl FileSender<'_> {
         Ok(())
     }
 
-    /// Returns once there is a free slot for the next file.
+    /// Spawns one upload, and reports those that have finished. Returns once the next file has a free slot.
     async fn start(
         &self,
         (file, existing): Candidate,
@@ -239,6 +263,7 @@ impl FileSender<'_> {
             when_full,
         };
         tasks.spawn(task.run(self.bar.clone()));
+
         let mut done = if tasks.len() < FILES_MAX { tasks.try_join_next() } else { tasks.join_next().await };
         while let Some(joined) = done {
             self.record_result(joined.expect("an upload does not panic"), report)?;
@@ -251,6 +276,7 @@ impl FileSender<'_> {
         [self.prefix, &file.name].concat().into()
     }
 
+    /// Returns the entry's file. Any other kind of entry is recorded, and yields `None`.
     fn accept_entry(
         &self,
         entry: WalkEntry,
@@ -270,6 +296,7 @@ impl FileSender<'_> {
         Ok(None)
     }
 
+    /// Records a vanished file or folder, and fails if a source folder is gone. Does nothing in a watch.
     fn record_vanished(
         &self,
         name: &[u8],
@@ -282,10 +309,11 @@ impl FileSender<'_> {
             inventory.mark_vanished(name, size);
         }
         report.add_vanished(&[self.prefix, name].concat(), path, self.console);
-        // A card with a loose contact may be back by the end of the run.
+        // Check at once, because a card with a loose contact may be back by the end of the run.
         roots.check()
     }
 
+    /// Records and prints the result for one file. Fails only if the whole upload must stop.
     fn record_result(
         &self,
         (key, file, result): SendResult,
@@ -309,6 +337,7 @@ impl FileSender<'_> {
         {
             report.has_media = bucket_hint::is_media(&key);
         }
+
         let replaced = matches!(result, Ok(SendOutcome::Replaced));
         let outcome = match result {
             Ok(SendOutcome::Stored | SendOutcome::Replaced) => {
@@ -351,6 +380,7 @@ impl FileSender<'_> {
                 return Ok(());
             }
         };
+
         let line = json_output::file(&key, &file.path, outcome);
         report.record_print_result(self.console.json(&json_output::File {
             replaced,
@@ -374,6 +404,7 @@ impl SendTask {
         (self.key, self.file, result)
     }
 
+    /// Stores the file unless its key is up to date or must be kept, and retries after temporary errors.
     async fn send(&self, share: &mut FileShare) -> Result<SendOutcome, Error> {
         let mut condition = self.is_only_new.then_some(Condition::Absent);
         let mut outcome = SendOutcome::Stored;
@@ -382,6 +413,7 @@ impl SendTask {
                 if !self.is_lost(existing).await {
                     return Ok(SendOutcome::Unchanged);
                 }
+                // Repair the lost value, unless the key has been written since it was listed.
                 condition = Some(Condition::Revision(existing.meta.modify_revision));
             } else if self.is_only_new {
                 return Ok(SendOutcome::Kept);
@@ -392,6 +424,7 @@ impl SendTask {
         if self.is_dry_run {
             return Ok(outcome);
         }
+
         let mut read_tries = 1;
         let mut busy_tries = 1;
         let mut full_tries = 1;
@@ -401,6 +434,7 @@ impl SendTask {
                 Ok(Written::ConditionFalse(_)) => return Ok(SendOutcome::Kept),
                 Err(error) => error,
             };
+
             share.moved(0);
             if error.kind == Kind::File && is_gone(&self.file.path) {
                 return Ok(SendOutcome::Gone);
@@ -422,6 +456,7 @@ impl SendTask {
         }
     }
 
+    /// Makes one attempt to read and store the file.
     async fn put(&self, condition: Option<Condition>, share: &mut FileShare) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
         let _ready_permit = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
@@ -430,7 +465,8 @@ impl SendTask {
         self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
     }
 
-    /// The nodes are asked once, and only if some file seems to be there already.
+    /// Returns whether the cluster has no intact copy of this value. The nodes are asked only on the first
+    /// call for any of the files.
     async fn is_lost(&self, existing: &Item) -> bool {
         let lost = self.limits.lost.get_or_init(async || {
             let survey = self.client.survey(SURVEY_TIMEOUT).await;

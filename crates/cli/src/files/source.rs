@@ -21,17 +21,19 @@ use client::{Client, Error, Item, Kind, Listing, Meta, Progress, Sink, Snapshot}
 #[expect(clippy::large_enum_variant, reason = "a command has one, and a copy for each file in flight")]
 pub enum ReadSource {
     Cluster(Client),
+    /// A snapshot of this board's node, which may lack the latest writes.
     Board(Arc<Snapshot>),
 }
 
-/// The keys below a prefix, with their hashes.
+/// A paged listing of the keys below a prefix, with their hashes.
 pub enum KeyListing {
     Cluster(Box<Listing>),
     Board { snapshot: Arc<Snapshot>, prefix: Vec<u8>, after: Bytes },
 }
 
 impl ReadSource {
-    /// For a stale read, also warns as of when the data is.
+    /// Connects to the cluster. With `is_stale`, opens a snapshot of this board's node instead, and warns how
+    /// old its data is.
     pub async fn open(is_stale: bool, settings: &Settings, console: &Console) -> Result<ReadSource, Error> {
         if !is_stale {
             return connect(settings).await.map(ReadSource::Cluster);
@@ -41,6 +43,7 @@ impl ReadSource {
             let next = "run it as root on that board, without --addr, RUSTY_KV_ADDR or `addr` in client.toml";
             return Err(Error::new(Kind::Usage, message, next));
         }
+
         let snapshot = Snapshot::stale(&socket::path(None)?, settings.options()).await?;
         let head = &snapshot.head;
         console.warn(&format!(
@@ -59,7 +62,7 @@ impl ReadSource {
         }
     }
 
-    /// `None` for a stale read, which must not wait for the cluster.
+    /// Returns the cluster's client, or `None` for a stale read, which must not wait for the cluster.
     pub fn cluster(&self) -> Option<&Client> {
         if let ReadSource::Cluster(client) = self { Some(client) } else { None }
     }
@@ -75,7 +78,7 @@ impl ReadSource {
         }
     }
 
-    /// Writes a value as it arrives, with a progress bar.
+    /// Like `download`, but with a progress bar of its own.
     pub async fn fetch(
         &self,
         key: &[u8],
@@ -87,7 +90,8 @@ impl ReadSource {
         self.download(key, sink, &mut |done, total| bar.moved(done, total), &notify).await
     }
 
-    /// See [`lost_blobs::download`].
+    /// Streams a key's value to `sink`. Returns `None` if the key is absent. For `notify`, see
+    /// [`lost_blobs::download`].
     pub async fn download(
         &self,
         key: &[u8],
@@ -103,7 +107,7 @@ impl ReadSource {
 }
 
 impl KeyListing {
-    /// At least one key; `None` at the end.
+    /// Returns the next page, which has at least one key, or `None` at the end.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Item>>, Error> {
         match self {
             KeyListing::Cluster(listing) => listing.next_page().await,

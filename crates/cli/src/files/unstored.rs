@@ -1,7 +1,8 @@
-//! Local files that `sync` skipped or failed to upload.
+//! Tracks the local files that `sync` skipped or failed to upload.
 //!
-//! Such a file may be the renamed file of a key, which is then the cluster's only copy. So `--delete` keeps every
-//! key that has the size or the file name of one. If a folder cannot be read, it keeps all keys.
+//! Such a file may be a key's *successor*: the key's file under a new name. The key is then the cluster's
+//! only copy, so `--delete` keeps every key that has the size or the file name of an unstored file. If a
+//! folder other than `lost+found` cannot be read, it keeps all keys.
 
 use std::collections::BTreeSet;
 use std::fs::{read_dir, symlink_metadata};
@@ -12,7 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use super::{names::last_part, walk::LocalFile};
 
-/// Two for each file. Beyond this, all keys are kept.
+/// Maximum number of index entries, of which a file takes two. Beyond it, all keys are kept.
 const ENTRIES_MAX: usize = 400_000;
 
 #[derive(Default)]
@@ -30,16 +31,18 @@ struct Index {
 /// Paths, each with the number in its [`MatchRule`]. The two entries of a file share their path.
 type Entries = BTreeSet<(u64, Arc<Path>)>;
 
-/// The keys that a path may succeed.
+/// Selects the keys of which a path may be the successor.
 #[derive(Clone, Copy)]
 enum MatchRule {
     Size(u64),
     /// The hash of a file name. A collision only keeps one more key.
     Name(u64),
+    /// Any key, because the path could not be read.
     All,
 }
 
 impl Index {
+    /// Returns the set for this kind of rule, and the number under which the rule's paths are filed in it.
     fn entries(&mut self, rule: MatchRule) -> (&mut Entries, u64) {
         match rule {
             MatchRule::Size(size) => (&mut self.by_size, size),
@@ -59,20 +62,21 @@ impl UnstoredFiles {
 
     /// Records a path whose contents are unknown.
     pub fn add_unreadable(&self, path: &Path) {
-        // Every ext4 disk has one that only root can read.
+        // Every ext4 disk has a lost+found that only root can read.
         if !path.ends_with("lost+found") {
             self.insert(MatchRule::All, path.into());
         }
     }
 
-    /// Forgets a file that is stored now.
+    /// Forgets a file that is now stored or gone.
     pub fn remove(&self, file: &LocalFile) {
         for rule in rules_for(&file.name, file.size) {
             self.forget(rule, &file.path);
         }
     }
 
-    /// An unstored path that may be, or contain, the successor of this key. Blocks on the file system.
+    /// Returns an unstored path that may be, or contain, the successor of this key. Checks each candidate on
+    /// the file system, which blocks, and forgets those that no longer match.
     pub fn successor_of(&self, key: &[u8], size: u64) -> Option<PathBuf> {
         for rule in rules_for(key, size).into_iter().chain([MatchRule::All]) {
             while let Some(path) = self.first(rule) {
@@ -85,12 +89,14 @@ impl UnstoredFiles {
         self.0.lock().unwrap().overflow.clone()
     }
 
-    /// The same, even if the path has vanished since. Only a watch learns where it went.
+    /// Like `successor_of`, but also returns a file that has vanished since it was recorded. A single run
+    /// needs this, because only a watch learns where the file went.
     pub fn recorded_successor_of(&self, key: &[u8], size: u64) -> Option<PathBuf> {
         let recorded = rules_for(key, size).into_iter().find_map(|rule| self.first(rule));
         recorded.or_else(|| self.successor_of(key, size))
     }
 
+    /// Returns the first path that is recorded under this rule.
     fn first(&self, rule: MatchRule) -> Option<PathBuf> {
         let mut index = self.0.lock().unwrap();
         let (entries, number) = index.entries(rule);
@@ -121,7 +127,8 @@ fn rules_for(name: &[u8], size: u64) -> [MatchRule; 2] {
     [MatchRule::Size(size), MatchRule::Name(hasher.finish())]
 }
 
-/// During a watch, a path can be deleted, rewritten or made readable after it was recorded.
+/// Returns whether the rule still fits the path. During a watch, a path can be deleted, rewritten or made
+/// readable after it was recorded.
 fn still_applies(rule: MatchRule, path: &Path) -> bool {
     match (symlink_metadata(path), rule) {
         (Err(error), _) => !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
@@ -146,10 +153,13 @@ mod tests {
             [("old/1.jpg", 9), ("old/2.jpg", 3), ("old/2.jpg", 9)]
                 .map(|(key, size)| unstored.successor_of(key.as_bytes(), size).is_some())
         };
+
         unstored.add(&file);
         assert_eq!(held(), [true, true, false]);
+
         unstored.remove(&file);
         assert_eq!(held(), [false; 3]);
+
         unstored.add(&file);
         std::fs::remove_file(&file.path).unwrap();
         assert_eq!(unstored.recorded_successor_of(b"old/2.jpg", 3), Some(file.path.clone()));
@@ -163,10 +173,13 @@ mod tests {
         let link = dir.path().join("link");
         std::os::unix::fs::symlink("link", &link).unwrap();
         let unstored = UnstoredFiles::default();
+
         unstored.add_unreadable(&link.join("lost+found"));
         assert_eq!(unstored.successor_of(b"old/1.jpg", 9), None);
+
         unstored.add_unreadable(&link.join("new"));
         assert_eq!(unstored.successor_of(b"old/1.jpg", 9), Some(link.join("new")));
+
         std::fs::remove_file(&link).unwrap();
         std::fs::create_dir_all(link.join("new")).unwrap();
         assert_eq!(unstored.successor_of(b"old/1.jpg", 9), None);

@@ -1,10 +1,10 @@
-//! Walks through files and folders of this machine, in the byte order of the keys that they get.
+//! Walks through local files and folders, in the byte order of the keys that they get. A *named* path is one
+//! that the user gave, as opposed to one found in a folder.
 //!
 //! Promises:
-//! - A link is followed only if it was named, not if it lies in a folder. So a walk ends, and stays in the
-//!   folders that were named.
-//! - What cannot be read or vanishes meanwhile is reported, and the rest is still found.
-//! - What is excluded is not looked at, so an excluded folder need not be readable.
+//! - Only named links are followed. So a walk ends, and stays in the named folders.
+//! - An entry that cannot be read or vanishes meanwhile is reported, and the walk goes on.
+//! - Excluded entries are not opened, so an excluded folder need not be readable.
 //! - Memory use grows with the names in the largest folder, not with the number of files.
 
 use std::collections::BTreeMap;
@@ -41,10 +41,11 @@ pub enum WalkEntry {
     },
 }
 
+/// A depth-first iterator over files. It blocks on the file system.
 pub struct Walk {
-    /// What was named and cannot be read.
+    /// The named paths that cannot be read, and have yet to be reported.
     failed: Vec<(PathBuf, io::Error)>,
-    /// The folders on the way to the present one, each with what is left of it.
+    /// The stack of folders that lead to the current one, which is last.
     folders: Vec<Folder>,
     /// The path and the name of the folder to begin with, until it is read.
     top: Option<(PathBuf, Vec<u8>)>,
@@ -52,21 +53,23 @@ pub struct Walk {
     exclude: Exclude,
 }
 
+/// A folder that the walk has entered.
 struct Folder {
     path: PathBuf,
-    /// What the names of its files begin with.
+    /// The prefix of its files' names.
     name: Vec<u8>,
     remaining: Steps,
 }
 
 type Steps = Box<dyn Iterator<Item = Step> + Send>;
 
+/// A named path or a folder's entry that the walk has yet to visit.
 struct Step {
     name: OsString,
     entry_kind: EntryKind,
-    /// `None` if it lies in its folder.
+    /// The entry's path, or `None` if that is `name` within the current folder.
     path: Option<PathBuf>,
-    /// It was named, so it is followed if it is a link, and must be there.
+    /// Whether the user named the entry. If so, a link is followed, and a missing entry is an error.
     is_named: bool,
 }
 
@@ -78,8 +81,8 @@ enum EntryKind {
 }
 
 impl Walk {
-    /// Walks through these files and folders, each under its own name. Of a folder with a slash at its end,
-    /// only what is in it is found. An error if two have the same name.
+    /// Walks through these files and folders, each under its own name. A folder with a trailing slash stands
+    /// for its contents. Fails if two different paths would get the same name.
     pub fn through(named: &[PathBuf], exclude: &Exclude) -> Result<Walk, Error> {
         // The names in one folder cannot collide, so they need not be compared.
         if let [only] = named
@@ -87,6 +90,7 @@ impl Walk {
         {
             return Ok(Walk::within(only, Vec::new(), exclude));
         }
+
         let mut failed = Vec::new();
         let mut steps: BTreeMap<OsString, Step> = BTreeMap::new();
         for path in named {
@@ -104,6 +108,7 @@ impl Walk {
                 }
             }
         }
+
         let mut steps: Vec<Step> = steps.into_values().collect();
         steps.sort_by_cached_key(|step| step.name_below(b""));
         let remaining = Box::new(steps.into_iter());
@@ -116,7 +121,7 @@ impl Walk {
         })
     }
 
-    /// Walks through what is in a folder. `name` is what the names of its files begin with.
+    /// Walks through the contents of a folder. `name` is the prefix of its files' names.
     pub fn within(path: &Path, name: Vec<u8>, exclude: &Exclude) -> Walk {
         Walk {
             failed: Vec::new(),
@@ -127,11 +132,13 @@ impl Walk {
         }
     }
 
-    /// For an estimate, which then takes no memory: files come in any order, and a read error may go unreported.
+    /// Turns sorting off, so that no folder's listing is kept in memory. Files then come in any order, and a
+    /// read error may go unreported.
     pub fn unordered(self) -> Walk {
         Walk { is_ordered: false, ..self }
     }
 
+    /// Opens a folder, and makes it the current one.
     fn enter(&mut self, path: &Path, name: Vec<u8>) -> io::Result<()> {
         let steps = read_dir(path)?.map(Step::of);
         let remaining =
@@ -152,7 +159,7 @@ impl Step {
         Ok(Step { name: entry.file_name(), entry_kind, path: None, is_named: false })
     }
 
-    /// That of a folder ends in a slash.
+    /// Returns the entry's name with the prefix `folder`. The name of a subfolder ends in a slash.
     fn name_below(&self, folder: &[u8]) -> Vec<u8> {
         let slash: &[u8] = if self.entry_kind == EntryKind::Folder { b"/" } else { b"" };
         [folder, self.name.as_bytes(), slash].concat()
@@ -171,16 +178,19 @@ impl Iterator for Walk {
         if let Some((path, error)) = self.failed.pop() {
             return Some(WalkEntry::Failed(path, error));
         }
+
         loop {
             let folder = self.folders.last_mut()?;
             let Some(step) = folder.remaining.next() else {
                 self.folders.pop();
                 continue;
             };
+
             let name = step.name_below(&folder.name);
             if self.exclude.has(&name) {
                 continue;
             }
+
             let path = step.path.unwrap_or_else(|| folder.path.join(&step.name));
             let result = match step.entry_kind {
                 EntryKind::Other => return Some(WalkEntry::Skipped(path)),
@@ -198,6 +208,7 @@ impl Iterator for Walk {
                     })
                 }
             };
+
             match result {
                 Ok(None) => {}
                 Ok(entry) => return entry,
@@ -210,12 +221,13 @@ impl Iterator for Walk {
     }
 }
 
-/// What a named path stands for: itself, or what is in it.
+/// Returns the steps for a named path: one for the path itself, or one per entry if its contents are meant.
 fn steps_for_path(path: &Path) -> io::Result<Vec<Step>> {
     let meta = metadata(path)?;
     if !meta.is_dir() && !meta.is_file() {
         return Err(io::Error::new(ErrorKind::InvalidInput, "it is neither a file nor a folder"));
     }
+
     let entry_kind = if meta.is_dir() { EntryKind::Folder } else { EntryKind::File };
     match own_name(path) {
         Some(name) => {
@@ -228,14 +240,15 @@ fn steps_for_path(path: &Path) -> io::Result<Vec<Step>> {
     }
 }
 
-/// The name that a file or a folder keeps; `None` if what is in the folder was meant.
+/// Returns the name under which a named path is stored, or `None` if the path stands for a folder's contents.
 pub fn own_name(path: &Path) -> Option<&OsStr> {
     let text = path.as_os_str().as_bytes();
     let means_contents = text.ends_with(b"/") || text.ends_with(b"/.");
     if means_contents { None } else { path.file_name() }
 }
 
-/// Sorts the entries of a folder as their keys will be. There may be a million, so their names share one buffer.
+/// Sorts the entries of a folder in the order of their keys. There may be a million, so their names share one
+/// buffer.
 fn in_order(steps: impl Iterator<Item = io::Result<Step>>) -> io::Result<Steps> {
     let mut names = Vec::new();
     let mut entries = Vec::new();
@@ -246,8 +259,11 @@ fn in_order(steps: impl Iterator<Item = io::Result<Step>>) -> io::Result<Steps> 
         names.extend(step.name_below(b""));
         names.push(0);
     }
-    // No name contains a zero, so a comparison is decided by the end of the shorter name.
+
+    // The slices run on into later names. That is harmless: no name contains a zero, so a comparison is
+    // decided at the latest where the shorter name ends.
     entries.sort_unstable_by_key(|(start, _)| &names[*start as usize..]);
+
     Ok(Box::new(entries.into_iter().map(move |(start, entry_kind)| {
         let name = CStr::from_bytes_until_nul(&names[start as usize..]).expect("a zero follows").to_bytes();
         let name = OsStr::from_bytes(name.strip_suffix(b"/").unwrap_or(name)).into();
@@ -273,7 +289,7 @@ mod tests {
     struct Scratch(tempfile::TempDir);
 
     impl Scratch {
-        /// A directory with these files, each of which contains its own name.
+        /// Creates a directory with these files, each of which contains its own name.
         fn with(files: &[&str]) -> Scratch {
             let dir = tempfile::tempdir().unwrap();
             for file in files {
@@ -291,6 +307,7 @@ mod tests {
         }
     }
 
+    /// Returns a line for each entry of the walk, and checks that each file's path leads to its contents.
     fn names(walk: Walk) -> Vec<String> {
         walk.map(|visited| match visited {
             WalkEntry::File(file) => {
@@ -311,6 +328,7 @@ mod tests {
         let found = names(Walk::within(scratch.0.path(), b"x/".to_vec(), &Exclude::default()));
         assert_eq!(found, ["x/B", "x/B\x01", "x/a-1", "x/a.jpg", "x/a/b", "x/a/c/d", "x/a0"]);
         assert!(found.is_sorted());
+
         let mut unordered =
             names(Walk::within(scratch.0.path(), b"x/".to_vec(), &Exclude::default()).unordered());
         unordered.sort();

@@ -37,11 +37,14 @@ pub async fn run(command: TokenCommand, settings: &Settings, console: &Console) 
     }
 }
 
+/// Creates a token, and prints the command that uses it, or with `--cloud-init` a `user-data` file.
 async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    // In the request, 0 means forever, so a given time must not be rounded down to it.
     let ttl_s = args.ttl.map_or(0, |ttl| ttl.as_secs().max(1));
     if args.first_boot.cloud_init {
         return new_for_cloud_init(args.first_boot, ttl_s, settings, console).await;
     }
+
     let role = match (args.client, args.role) {
         (false, _) => v1::ClientRole::Unspecified,
         (true, Role::Read) => v1::ClientRole::Read,
@@ -54,6 +57,7 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
         ttl_s,
         uses: args.uses.unwrap_or(0),
     };
+
     let client = connect(settings).await?;
     let response = match &args.name {
         None => client.new_token(request).await?,
@@ -64,11 +68,13 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
             _ => error,
         })?,
     };
+
     let id = id_of(&response.token);
     if console.is_json() {
         console.object(&json!({"token": response.token, "id": id})).map_err(with_revoke_hint(&id))?;
         return Ok(Exit::Done);
     }
+
     let line = if args.client {
         format!("rusty-kv login {}\n", response.token)
     } else {
@@ -79,7 +85,8 @@ async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<E
     Ok(Exit::Done)
 }
 
-/// Prints the `user-data` file. The token is made last, so that a mistake leaves none behind.
+/// Prints a cloud-init `user-data` file with a single-use token, for the card of a new board. The token is
+/// created after all checks, so that a mistake leaves none behind.
 async fn new_for_cloud_init(
     args: CloudInit,
     ttl_s: u64,
@@ -89,21 +96,25 @@ async fn new_for_cloud_init(
     let url = args.repo.expect("--cloud-init requires it");
     let repository = AptRepository::find(&url, args.repo_key.as_deref(), Path::new(repository::SOURCES))?;
     let first_boot = FirstBoot { repository, hostname: args.hostname, members: args.join_addr };
+
     let client = connect(settings).await?;
     let Some(cluster_name) = client.options.login.as_ref().map(|login| login.cluster_name.clone()) else {
         let next = "run this with sudo and without --addr on a board, after `sudo rusty-kv cluster create`";
         return Err(Error::new(Kind::Rejected, "this needs a login to a closed cluster", next));
     };
+
     let token = client.new_token(v1::NewTokenRequest { ttl_s, uses: 1, ..Default::default() }).await?.token;
     let id = id_of(&token);
     let user_data =
         first_boot.user_data(&Admission { cluster_name: &cluster_name, token: &token, token_id: &id, ttl_s });
+
     if console.is_json() {
         console
             .object(&json!({"token": token, "id": id, "user_data": user_data}))
             .map_err(with_revoke_hint(&id))?;
         return Ok(Exit::Done);
     }
+
     console.data(user_data.as_bytes()).map_err(with_revoke_hint(&id))?;
     console.message(
         "append this to the file user-data on the card's boot partition, before its first boot; replacing \
@@ -120,7 +131,8 @@ async fn new_for_cloud_init(
     Ok(Exit::Done)
 }
 
-/// A part of the output may have reached a card or a file, so the user must learn how to revoke the token.
+/// Returns a mapper for output errors that advises how to revoke the token, because a part of the output may
+/// have reached a card or a file.
 fn with_revoke_hint(id: &str) -> impl Fn(Error) -> Error {
     move |error| Error {
         next: format!("the token was created; `rusty-kv token revoke {id}` revokes it"),
@@ -128,14 +140,14 @@ fn with_revoke_hint(id: &str) -> impl Fn(Error) -> Error {
     }
 }
 
-/// The command with which another board joins. On a terminal it begins with `sudo`, because people copy it to
-/// a board where they are not root. Programs get it without, as they always have.
+/// Returns the command with which another board joins. On a terminal it begins with `sudo`, because people
+/// copy it to a board where they are not root. Scripts rely on the form without `sudo`.
 pub fn join_line(token: &str, console: &Console) -> String {
     let sudo = if console.is_for_humans() { "sudo " } else { "" };
     format!("{sudo}rusty-kv cluster join {token}\n")
 }
 
-/// The id by which a token is shown and revoked.
+/// Returns the id by which a token is shown and revoked, or an empty string if the token is malformed.
 pub fn id_of(token: &str) -> String {
     token.parse().map(|token: Token| hex::encode(token.id)).unwrap_or_default()
 }
@@ -145,6 +157,7 @@ async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     if response.tokens.is_empty() && console.is_for_humans() {
         console.message("there are no tokens; `rusty-kv token new` creates one");
     }
+
     for token in response.tokens {
         let role = json_output::client_role(token.role());
         let id = hex::encode(&token.id);
@@ -157,6 +170,7 @@ async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
             console.object(&object)?;
             continue;
         }
+
         let left = token
             .left_s
             .map_or("forever".to_owned(), |left| format!("{} left", age(left.saturating_mul(1_000))));
@@ -175,6 +189,7 @@ async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     Ok(Exit::Done)
 }
 
+/// Revokes a token, and tells the user that the boards or logins that it has admitted keep their access.
 async fn revoke(args: RevokeToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let invalid_id = || {
         Error::new(
@@ -187,10 +202,12 @@ async fn revoke(args: RevokeToken, settings: &Settings, console: &Console) -> Re
         return Err(invalid_id());
     }
     let id = u64::from_str_radix(&args.id, 16).map_err(|_| invalid_id())?;
+
     let client = connect(settings).await?;
     let tokens = client.list_tokens().await?.tokens;
     let admits_boards = |token: &v1::TokenInfo| token.role() == v1::ClientRole::Unspecified;
     let is_for_boards = tokens.iter().any(|token| token.id[..] == id.to_be_bytes() && admits_boards(token));
+
     let existed = client.revoke_token(id).await?;
     console.message(if existed { "revoked" } else { "there is no such token" });
     if is_for_boards {
@@ -201,14 +218,18 @@ async fn revoke(args: RevokeToken, settings: &Settings, console: &Console) -> Re
     Ok(if existed { Exit::Done } else { Exit::No })
 }
 
+/// Describes the logins that stay valid although their token is revoked. `existed` says whether the cluster
+/// still had the token. Returns `None` if it did not, and no valid login is known to come from it.
 async fn remaining_logins_message(client: &Client, token_id: u64, existed: bool) -> Option<String> {
     let Ok(logins) = client.list_logins().await else {
         return existed
             .then(|| "logins that were made with it stay valid; `rusty-kv login revoke` ends one".into());
     };
+
     let valid = || logins.iter().filter(|login| login.revoked.is_none());
     let from_token: Vec<_> = valid().filter(|login| login.token_id[..] == token_id.to_be_bytes()).collect();
     let untraced: Vec<_> = valid().filter(|login| login.token_id.is_empty()).collect();
+
     let text = match (&from_token[..], &untraced[..]) {
         ([], _) if !existed => return None,
         ([], []) => return Some("no listed login was made with it".into()),

@@ -60,6 +60,7 @@ pub struct EmptyTrash {
     pub yes: bool,
 }
 
+/// The value of `--since`: an age, or a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Since {
     Ago(Duration),
@@ -68,7 +69,8 @@ pub enum Since {
 }
 
 impl Since {
-    /// `now_ms`: by a board's clock, like the times in a trash.
+    /// Returns the time in milliseconds since 1970. `now_ms` must come from a board's clock, like the times
+    /// in a trash.
     pub fn ms(self, now_ms: u64) -> u64 {
         match self {
             Since::Ago(age) => now_ms.saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),

@@ -1,4 +1,7 @@
-//! Chooses the entry of a key that `trash restore` brings back. Pure.
+//! Chooses the entry of a key that `trash restore` brings back. Does no I/O.
+//!
+//! An entry is *hidden* if its contents are live, under its own key or another one. A *gap* is a run of
+//! versions that were purged from the trash for lack of space.
 
 use proto::v1::{TrashEntry, WallTime};
 use rules::trash::{EntryChoice, EntryState, last_lost};
@@ -8,31 +11,35 @@ use super::entries::{deleted_ms, written_ms};
 /// A time on the command line may have whole seconds, and then stands for all of that second.
 const SECOND_MS: u64 = 1_000;
 
-/// Which contents a key gets back.
+/// Selects which version a key gets back. Times are in milliseconds since 1970.
 #[derive(Clone, Copy, Debug)]
 pub enum VersionSelector {
+    /// The last contents that the key has lost. This is the default.
     Last,
+    /// The first contents that the key has lost since this time, for `--since`.
     FirstSince(u64),
-    /// As `FirstSince`, even if they are live under another name.
+    /// Like `FirstSince`, but hidden entries count too, which undoes moves. For `--since` with `--overwrite`.
     AsAt(u64),
 }
 
-/// The choice among the entries of one key so far.
+/// The best choice among the entries of one key that have been considered so far.
 #[derive(Debug, Default)]
 pub struct VersionChoice {
     entry: Option<TrashEntry>,
+    /// Whether the choice is settled, so that later entries are ignored.
     is_final: bool,
     /// The end of the last gap between the wanted time and the chosen entry.
     gap_until: Option<WallTime>,
 }
 
 impl VersionChoice {
-    /// The entry has `gap_until` only if a purged version would have been chosen instead.
+    /// Returns the entry to restore, if any. Its `gap_until` is set only if a purged version would have been
+    /// chosen instead.
     pub fn chosen(self) -> Option<TrashEntry> {
         self.entry.map(|entry| TrashEntry { gap_until: self.gap_until, ..entry })
     }
 
-    /// Entries come oldest first.
+    /// Updates the choice with the key's next entry. Entries must come oldest first.
     pub fn consider(&mut self, entry: TrashEntry, selector: VersionSelector) {
         if self.is_final {
             return;
@@ -40,6 +47,7 @@ impl VersionChoice {
         if let VersionSelector::FirstSince(ms) | VersionSelector::AsAt(ms) = selector {
             self.gap_until = entry.gap_until.filter(|until| until.ms >= ms).or(self.gap_until);
         }
+
         let state = EntryState { is_hidden: entry.hidden, is_restored: entry.restored };
         match selector {
             VersionSelector::Last => match last_lost(state) {
@@ -48,8 +56,10 @@ impl VersionChoice {
                 EntryChoice::AsBefore => {}
             },
             VersionSelector::FirstSince(ms) | VersionSelector::AsAt(ms) if deleted_ms(&entry) < ms => {}
+            // If an earlier run has restored this entry, the next version must not come back as well.
             VersionSelector::FirstSince(_) if entry.hidden => self.is_final = entry.restored,
-            // Such as an upload under a temporary name. The key had nothing then.
+            // The file was written after that time and then moved away, like an upload under a temporary
+            // name. The key had no value at that time.
             VersionSelector::AsAt(ms)
                 if entry.hidden && entry.moved && written_ms(&entry) >= ms + SECOND_MS => {}
             VersionSelector::FirstSince(_) | VersionSelector::AsAt(_) => {
@@ -64,7 +74,8 @@ impl VersionChoice {
 mod tests {
     use super::*;
 
-    /// Entry `n` was written at second `2n - 1` and deleted at second `2n`. `h`: hidden, `m`: moved, `r`: restored.
+    /// Returns the number of the chosen entry, from 1. Entry `n` was written at second `2n - 1` and deleted
+    /// at second `2n`. Its flags are `h` for hidden, `m` for moved, and `r` for restored.
     fn chosen(entries: &[&str], wanted: VersionSelector) -> Option<u64> {
         let mut choice = VersionChoice::default();
         for (id, flags) in (1..).zip(entries) {

@@ -1,4 +1,4 @@
-//! What a restore would do, for `--dry-run`. It only reads, so it is safe with nodes of any version.
+//! Simulates a restore, for `--dry-run`. It only reads, so it is safe with nodes of any version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,14 +8,16 @@ use proto::v1::{Bucket, RestoredEntry, TrashEntry};
 use super::entries::{bucket_name, written_ms};
 use crate::files::{eviction::max_bytes, remote_lookup::RemoteLookup};
 
-/// Files that are remembered. A further one that was moved before its deletion counts under each of its names.
+/// Maximum number of restored files to remember. Beyond it, a file that was moved before its deletion is
+/// counted under each of its names.
 const REMEMBERED_MAX: usize = 1_000_000;
 const DOES_NOT_FIT: &str = "the bucket would be larger than its rules allow";
 
+/// Tracks the effects that the restore would have had so far.
 pub struct DryRun {
-    /// What each bucket with a `--max` may still grow by. Negative if it is too large already.
+    /// The bytes by which each bucket with a `--max` may still grow. Negative if it is too large already.
     room_bytes: BTreeMap<String, i128>,
-    /// The [`identity`] of the files that would be back.
+    /// The [`identity`] of each file that would have been restored.
     restored: BTreeSet<(u64, u64)>,
     overwrite: bool,
 }
@@ -27,7 +29,7 @@ impl DryRun {
             let Some(max_bytes) = max_bytes(bucket) else { continue };
             let mut usage = bucket.usage.unwrap_or_default();
             if usage.counting {
-                // The user may not be allowed to list all of it.
+                // The user may not be allowed to list the whole bucket.
                 usage.bytes = listed_bytes(client, &bucket.name).await.unwrap_or(usage.bytes);
             }
             room_bytes.insert(bucket.name.clone(), i128::from(max_bytes) - i128::from(usage.bytes));
@@ -35,12 +37,13 @@ impl DryRun {
         DryRun { room_bytes, restored: BTreeSet::new(), overwrite }
     }
 
-    /// Whether a move has made this entry, and its file would be back under its last name by now.
+    /// Returns whether the entry would be hidden by now: a move created it, and its file would have been
+    /// restored under its last name.
     pub fn hides(&self, entry: &TrashEntry) -> bool {
         entry.moved && self.restored.contains(&identity(entry))
     }
 
-    /// The result for each entry. They are of one bucket, and in the order of their keys.
+    /// Predicts the result of restoring each entry. They must belong to one bucket, and be sorted by key.
     pub async fn restore(
         &mut self,
         client: &Client,
@@ -59,6 +62,7 @@ impl DryRun {
                 }
                 *room_bytes -= growth_bytes;
             }
+
             if !entry.moved && entry.written.is_some() && self.restored.len() < REMEMBERED_MAX {
                 self.restored.insert(identity(entry));
             }
@@ -68,7 +72,8 @@ impl DryRun {
     }
 }
 
-/// For a bucket that has just got its first rules, and whose size the cluster has yet to count.
+/// Measures a bucket by listing it. This is needed just after it has got its first rules, while the cluster
+/// is still counting its size.
 async fn listed_bytes(client: &Client, bucket: &str) -> Result<u64, Error> {
     let prefix = format!("{bucket}/");
     let mut listing = client.list(prefix.as_bytes(), b"", None);
@@ -79,12 +84,13 @@ async fn listed_bytes(client: &Client, bucket: &str) -> Result<u64, Error> {
     Ok(bytes)
 }
 
-/// A listing has no hashes, but a move keeps a file's time of writing and its size.
+/// Identifies a file by its write time and size, which a move keeps. A listing has no hashes.
 fn identity(entry: &TrashEntry) -> (u64, u64) {
     (written_ms(entry), entry.size)
 }
 
-/// What the keys of these sorted entries begin with. The user may not be allowed to list more than that.
+/// Returns the longest prefix that the keys of these sorted entries share. The user may not be allowed to
+/// list a shorter one.
 fn common_prefix(batch: &[TrashEntry]) -> &[u8] {
     let (Some(first), Some(last)) = (batch.first(), batch.last()) else { return &[] };
     let length = first.key.iter().zip(&last.key).take_while(|(a, b)| a == b).count();

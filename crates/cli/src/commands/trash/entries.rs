@@ -1,4 +1,4 @@
-//! Reads the entries that a name on the command line stands for, a page at a time.
+//! Lists the trash entries that match a name on the command line, a page at a time.
 
 use std::collections::VecDeque;
 
@@ -11,20 +11,22 @@ use crate::{
 };
 use client::{Client, Error};
 
-/// By key, and the oldest of each key first.
+/// A cursor over trash entries. They are sorted by key, and the oldest entry of each key comes first.
 pub struct TrashListing<'a> {
     client: &'a Client,
     prefix: Vec<u8>,
-    /// The prefix is a whole key, and longer ones do not count.
+    /// Whether `prefix` is a whole key, so that longer keys do not match.
     is_key: bool,
     page: VecDeque<TrashEntry>,
+    /// The last entry fetched, after which the next page begins.
     last: Option<TrashEntry>,
-    /// By a board's clock.
+    /// The time of the latest page, by a board's clock.
     pub now_ms: u64,
 }
 
 impl<'a> TrashListing<'a> {
-    /// The name is a folder or a key if there is one, so that it does not take its neighbours along.
+    /// Lists the entries for `name`. It means a key if the trash has that key, otherwise a folder if the
+    /// trash has that folder, and only then a prefix. So `cams/front` does not take `cams/front2` along.
     pub async fn named(client: &'a Client, name: Vec<u8>) -> Result<TrashListing<'a>, Error> {
         let mut entries = TrashListing {
             client,
@@ -38,6 +40,7 @@ impl<'a> TrashListing<'a> {
         if entries.prefix.is_empty() || entries.prefix.ends_with(b"/") {
             return Ok(entries);
         }
+
         entries.is_key = entries.page.front().is_some_and(|first| first.key == entries.prefix);
         let mut folder = TrashListing { prefix: as_folder(entries.prefix.clone()), ..entries.restarted() };
         if !entries.is_key && !entries.page.is_empty() {
@@ -46,7 +49,7 @@ impl<'a> TrashListing<'a> {
         Ok(if folder.page.is_empty() { entries } else { folder })
     }
 
-    /// From the beginning, as they are now.
+    /// Returns a new listing of the same keys, which fetches the entries afresh from the beginning.
     pub fn restarted(&self) -> TrashListing<'a> {
         TrashListing { prefix: self.prefix.clone(), page: VecDeque::new(), last: None, ..*self }
     }
@@ -66,13 +69,13 @@ impl<'a> TrashListing<'a> {
         Ok(())
     }
 
-    /// Whether the name stands for any keys of this bucket.
+    /// Returns whether the listing can include keys of this bucket.
     pub fn covers(&self, bucket: &str) -> bool {
         let folder = as_folder(bucket.into());
         self.prefix.starts_with(&folder) || folder.starts_with(&self.prefix)
     }
 
-    /// For messages.
+    /// Describes what is listed, for messages, such as "the trash of photos/".
     pub fn scope(&self) -> String {
         match escape(&self.prefix) {
             all if all.is_empty() => "all trashes".into(),
@@ -81,7 +84,7 @@ impl<'a> TrashListing<'a> {
         }
     }
 
-    /// Says that there are none, and why if the bucket has no trash.
+    /// Returns the message for a listing without matches. If the bucket has no trash, the message says so.
     pub async fn empty_message(&self, has_since: bool) -> String {
         let buckets = buckets_for_hint(self.client).await.unwrap_or_default();
         match bucket_of(&buckets, &as_folder(self.prefix.clone())).filter(|bucket| bucket.trash_s == 0) {

@@ -1,4 +1,4 @@
-//! What `trash` prints with `-o json`. Fields are only ever added.
+//! The objects that `trash` prints with `-o json`. Fields are only ever added.
 
 use proto::v1;
 use serde::Serialize;
@@ -6,21 +6,22 @@ use serde_json::{Map, Value};
 
 use crate::{json_output::bytes, terminal::text::timestamp};
 
-/// Contents that a key has lost.
+/// A line of `trash list`: contents that a key has lost.
 #[derive(Serialize)]
 pub struct TrashEntry {
     /// `key`, or `key_b64`.
     #[serde(flatten)]
     pub key: Map<String, Value>,
     pub size: u64,
-    /// When they were deleted or replaced, by a board's clock.
+    /// When the contents were deleted or replaced, by a board's clock.
     pub deleted: String,
-    /// The login or the access key, for people.
+    /// The login or access key that made the change, as text for display.
     pub by: String,
-    /// The same contents are live, so only `--all` shows the entry.
+    /// True if the same contents are live, so that only `--all` shows the entry.
     pub hidden: bool,
 }
 
+/// A line of `trash restore`: the result for one key.
 #[derive(Serialize)]
 pub struct RestoredFile {
     /// `restored`, `unchanged`, `failed`, or `dry_run`. A dry run has `failed` for a file that would not fit.

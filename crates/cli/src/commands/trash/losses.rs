@@ -1,4 +1,4 @@
-//! Says what a restore cannot bring back: purged files, purged versions, and the rules of a deleted bucket.
+//! Warns of what a restore cannot bring back: purged files and versions, and the rules of a deleted bucket.
 
 use proto::v1::{BucketRules, BucketTrash, PurgedFiles};
 use rules::cli_values::lost_rules_advice;
@@ -10,17 +10,18 @@ use crate::terminal::{
     text::{clean, counted, timestamp},
 };
 
-/// Keys with a gap that the warning names.
+/// Maximum number of keys that the warning about gaps names.
 const NAMED_MAX: usize = 3;
 
-/// A warning if the trash has lost files for space that may have been deleted after `since_ms`.
+/// Returns a warning if files that may have been deleted after `since_ms` were purged for lack of space.
 pub fn purged_warning(trash: &BucketTrash, since_ms: u64, now_ms: u64) -> Option<String> {
-    // What was evicted before this would have left the trash by now in any case.
+    // Files that were evicted before this time would have expired by now in any case.
     let kept_since_ms = now_ms.saturating_sub(trash.keep_s.saturating_mul(1_000));
     let evicted = trash.evicted.filter(|evicted| last_ms(evicted) >= kept_since_ms);
     let losses = trash.purged.iter().chain(&evicted).filter(|loss| last_ms(loss) >= since_ms);
     let latest_ms = losses.clone().map(last_ms).max()?;
     let files = losses.map(|loss| loss.files).fold(0, u64::saturating_add);
+
     Some(format!(
         "rusty-kv: warning: space was short, so the trash of {} has purged {} so far, the last at {}\n  if \
          you miss a file, only a backup may have it",
@@ -38,6 +39,7 @@ fn last_ms(loss: &PurgedFiles) -> u64 {
 #[derive(Default)]
 pub struct VersionGaps {
     keys: u64,
+    /// One line for each of the first `NAMED_MAX` keys.
     lines: Vec<String>,
 }
 
@@ -53,11 +55,13 @@ impl VersionGaps {
         if self.keys == 0 {
             return None;
         }
+
         let mut lines = self.lines.clone();
         let others = self.keys - lines.len() as u64;
         if others > 0 {
             lines.push(format!("and {others} more"));
         }
+
         Some(format!(
             "rusty-kv: warning: versions from that time were purged for space, so a later version is \
              chosen for {}\n  {}",
@@ -67,7 +71,8 @@ impl VersionGaps {
     }
 }
 
-/// Says that a bucket is created again without rules, and how to set them. `last_rules` is `None` if they are unknown.
+/// Returns the warning that a deleted bucket is recreated without rules, with advice on setting them.
+/// `last_rules` is `None` if its former rules are unknown.
 pub fn created_warning(bucket: &str, last_rules: Option<BucketRules>, is_dry_run: bool) -> String {
     let name = quote(&clean(bucket));
     let advice = lost_rules_advice(&name, last_rules.map(retention_of));

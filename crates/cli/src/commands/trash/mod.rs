@@ -1,4 +1,7 @@
-//! `trash list|restore|empty`: what users have deleted or replaced in buckets.
+//! `trash list|restore|empty`: manages the values that users have deleted or replaced in buckets.
+//!
+//! Each such value is an *entry* in its bucket's trash. An entry is *hidden* if the same contents are live,
+//! for example because the file was only moved, or has been restored.
 
 mod args;
 mod choice;
@@ -28,7 +31,7 @@ use crate::{
 };
 use client::{Client, Error};
 
-/// Lines that are aligned and printed together on a terminal.
+/// Maximum number of lines that are aligned and printed together on a terminal.
 const ALIGNED_LINES_MAX: usize = 1_000;
 
 pub async fn run(command: Trash, settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -44,6 +47,7 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
     let mut entries =
         TrashListing::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
     let since_ms = args.since.map_or(0, |since| since.ms(entries.now_ms));
+
     let is_table = console.is_for_humans();
     let mut lines = vec![Vec::from(["KEY", "SIZE", "DELETED", "BY"].map(String::from))];
     let mut widths = Vec::new();
@@ -54,6 +58,7 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
         if entry.hidden && !args.all || deleted_ms(&entry) < since_ms {
             continue;
         }
+
         is_empty = false;
         let row = [
             console.key(&entry.key),
@@ -73,6 +78,7 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
             console.data((row.join("\t") + "\n").as_bytes())?;
         }
     }
+
     if is_empty {
         console.message(&entries.empty_message(args.since.is_some()).await);
     } else if is_table {
@@ -81,16 +87,18 @@ async fn list(client: &Client, args: ListTrash, console: &Console) -> Result<Exi
     Ok(Exit::Done)
 }
 
-/// Some entries of a trash, counted.
+/// The totals of a trash listing.
 #[derive(Default)]
 pub struct TrashTotals {
-    /// Without the hidden ones, whose contents are live.
+    /// The number and size of the counted entries. Hidden ones are left out, because their contents are live.
     pub total: KeyTotals,
     hidden: u64,
+    /// The highest id listed, or `None` if there were no entries. Later deletions get higher ids.
     last_id: Option<u64>,
 }
 
 impl TrashTotals {
+    /// Reads the listing to its end. `is_counted` selects the entries for `total`.
     async fn of(
         mut entries: TrashListing<'_>,
         is_counted: impl Fn(&TrashEntry) -> bool,
@@ -107,27 +115,32 @@ impl TrashTotals {
         Ok(totals)
     }
 
+    /// Formats the total, such as "3 files (2 MiB)".
     pub fn files(&self) -> String {
         format!("{} ({})", counted(self.total.keys, "file"), size(self.total.bytes))
     }
 }
 
-/// What the trash of a bucket loses at once if it gets this time.
+/// Counts the files that a bucket's trash would lose at once if it kept entries for only `keep_s`. 0 turns
+/// the trash off.
 pub async fn purged_by(client: &Client, bucket: &str, keep_s: u64) -> Result<TrashTotals, Error> {
     if !trashes(client).await.iter().any(|trash| trash.bucket == bucket && trash.keep_s > keep_s) {
         return Ok(TrashTotals::default());
     }
+
     let entries = TrashListing::named(client, format!("{bucket}/").into()).await?;
     let until_ms = entries.now_ms.saturating_sub(keep_s.saturating_mul(1_000));
     TrashTotals::of(entries, |entry| keep_s == 0 || deleted_ms(entry) <= until_ms).await
 }
 
-/// Only what was counted is purged, not what enters the trash meanwhile.
+/// Counts the matching entries, asks for confirmation, and purges them. Entries that enter the trash after
+/// the count are kept.
 async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<Exit, Error> {
     let listing = TrashListing::named(client, args.prefix.map(|prefix| prefix.0).unwrap_or_default()).await?;
     let mut entries = listing.restarted();
     let scope = listing.scope();
     let totals = TrashTotals::of(listing, |_| true).await?;
+
     let mut warning = format!("{} in {scope} will be deleted for good", totals.files());
     if totals.hidden > 0 {
         warning.push_str(", along with the hidden entries of files that still exist, such as moved ones");
@@ -140,6 +153,8 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
         console.message("nothing was deleted");
         return Ok(Exit::Done);
     }
+
+    // Purge in batches, each of which belongs to one bucket.
     let mut bucket = String::new();
     let mut ids = Vec::new();
     loop {
@@ -148,26 +163,29 @@ async fn empty(client: &Client, args: EmptyTrash, console: &Console) -> Result<E
         if !ids.is_empty() && (!is_same_bucket || ids.len() == rules::TRASH_PURGED_MAX) {
             client.purge_trash_entries(&bucket, std::mem::take(&mut ids)).await?;
         }
+
         let Some(entry) = entry else { break };
         bucket = bucket_name(&entry);
         if totals.last_id.is_some_and(|last_id| entry.id <= last_id) {
             ids.push(entry.id);
         }
     }
+
     console.json(&json!({"result": "done", "files": totals.total.keys, "bytes": totals.total.bytes}))?;
     console.message(&format!("deleted {} from {scope}", totals.files()));
     Ok(Exit::Done)
 }
 
-/// For remarks, so none if the cluster is too old or does not respond.
+/// Lists the trashes for optional remarks. Returns none if no bucket has its trash turned on, or if the
+/// cluster is too old or does not respond.
 pub async fn trashes(client: &Client) -> Vec<BucketTrash> {
-    // An older node would be asked again until the timeout.
+    // Check the buckets first: on a node too old for trashes, the call would be retried until the timeout.
     let has_trash =
         buckets_for_hint(client).await.unwrap_or_default().iter().any(|bucket| bucket.trash_s > 0);
     if has_trash { client.list_trashes().await.unwrap_or_default() } else { Vec::new() }
 }
 
-/// A line for `du` and `df`, unless the trash is empty.
+/// Returns a line about the trash's size for `du` and `df`, or `None` if it holds no files.
 pub fn remark(trash: &BucketTrash) -> Option<String> {
     let name = escape(trash.bucket.as_bytes());
     let files = counted(trash.files, "file");

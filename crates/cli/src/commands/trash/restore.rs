@@ -1,8 +1,10 @@
-//! `trash restore`: chooses one entry of each key, and has it restored.
+//! `trash restore`: chooses one entry of each key, and asks the cluster to restore it.
 //!
+//! Promises:
 //! - Memory does not grow with the number of entries, except up to a limit in a dry run.
-//! - A second run, also after an interruption, restores nothing twice, and undoes nothing that the first has done.
-//! - What was moved and then deleted comes back under its last name only.
+//! - A second run, also after an interruption, restores nothing twice, and undoes nothing that the first has
+//!   done.
+//! - A file that was moved and then deleted comes back under its last name only.
 
 use std::collections::BTreeMap;
 
@@ -33,12 +35,13 @@ use client::{Client, Error, Kind};
 
 const RAISE_MAX_HINT: &str = "raise its limit with `rusty-kv bucket set BUCKET --max SIZE`";
 
+/// Sends the chosen entries to the cluster in batches, and reports the results.
 struct TrashRestorer<'a> {
     client: &'a Client,
     args: &'a RestoreTrash,
     console: &'a Console,
     spinner: Spinner,
-    /// Takes the place of the nodes in a dry run.
+    /// Simulates the nodes' responses in a dry run; `None` in a real one.
     dry_run: Option<DryRun>,
     eviction_guard: EvictionGuard,
     /// The buckets that a restore would create again, with their last rules if these are known.
@@ -51,6 +54,7 @@ struct TrashRestorer<'a> {
 #[derive(Default)]
 struct TrashRestoreTally {
     restored: u64,
+    /// How many of the restored files got a free name, because their key has other contents.
     renamed: u64,
     unchanged: u64,
     failed: u64,
@@ -66,15 +70,18 @@ pub async fn restore(client: &Client, args: RestoreTrash, console: &Console) -> 
         Some(ms) if args.overwrite => VersionSelector::AsAt(ms),
         Some(ms) => VersionSelector::FirstSince(ms),
     };
+
     let mut restorer = TrashRestorer::new(client, &args, console).await?;
     let result = restorer.run(entries, selector).await;
     let TrashRestorer { spinner, tally, .. } = restorer;
     drop(spinner);
-    // Read only now, because files may have been purged during the restore.
+
+    // Fetch the trashes only now, because files may have been purged during the restore.
     let trashes = trashes_for_hint(client).await;
     let covered = trashes.iter().filter(|trash| scope.covers(&trash.bucket));
     let purged = covered.filter_map(|trash| purged_warning(trash, since_ms.unwrap_or(0), scope.now_ms));
     purged.chain(tally.gaps.warning()).for_each(|warning| console.warn(&warning));
+
     let pass_summary = match result {
         Ok(pass_summary) => pass_summary,
         Err(error) if args.dry_run => return Err(error),
@@ -102,11 +109,13 @@ impl TrashRestoreTally {
         summary
     }
 
+    /// Prints the summary. Files that could not be restored are an error, but only a warning in a dry run.
     fn report(&self, is_dry_run: bool, console: &Console) -> Result<Exit, Error> {
         console.message(&self.summary(if is_dry_run { "would restore" } else { "restored" }));
         if self.failed == 0 {
             return Ok(Exit::Done);
         }
+
         let files = counted(self.failed, "file");
         if is_dry_run {
             console.warn(&format!(
@@ -121,9 +130,12 @@ impl TrashRestoreTally {
     }
 }
 
+/// The kinds of entries that a pass has seen, whether or not it chose them.
 #[derive(Default)]
 struct PassSummary {
+    /// Whether a move created any entry, so that a second pass is needed.
     has_moved: bool,
+    /// Whether any entry had been restored before, and its contents are still live.
     has_restored: bool,
 }
 
@@ -132,6 +144,7 @@ impl<'a> TrashRestorer<'a> {
         let buckets = buckets(client).await?;
         let mut trashes = client.list_trashes().await?;
         trashes.retain(|trash| buckets.iter().all(|bucket| bucket.name != trash.bucket));
+
         Ok(TrashRestorer {
             client,
             args,
@@ -153,8 +166,10 @@ impl<'a> TrashRestorer<'a> {
         })
     }
 
-    /// Leaves the entries that moves created to a second pass, because the first changes which are hidden:
-    /// restoring a file under its last name hides them, and overwriting that file reveals them.
+    /// Restores the selected entries, and returns the summary of the first pass.
+    ///
+    /// Entries that moves created are left to a second pass, because the first changes which of them are
+    /// hidden: restoring a file under its last name hides them, and overwriting that file reveals them.
     async fn run(
         &mut self,
         entries: TrashListing<'_>,
@@ -179,14 +194,17 @@ impl<'a> TrashRestorer<'a> {
         let mut pass_summary = PassSummary::default();
         let mut key = None;
         let mut choice = VersionChoice::default();
+
         loop {
             let entry = entries.next().await?;
+            // The choice for a key is complete when the next key begins, or the listing ends.
             if entry.as_ref().map(|entry| &entry.key) != key.as_ref()
                 && let Some(chosen) = std::mem::take(&mut choice).chosen()
                 && chosen.moved == is_move_pass
             {
                 self.push(chosen).await?;
             }
+
             let Some(mut entry) = entry else { break };
             entry.hidden |= self.dry_run.as_ref().is_some_and(|dry_run| dry_run.hides(&entry));
             pass_summary.has_moved |= entry.moved;
@@ -197,12 +215,14 @@ impl<'a> TrashRestorer<'a> {
         self.flush().await.map(|()| pass_summary)
     }
 
+    /// Adds an entry to the batch, which is flushed first if it is full or belongs to another bucket.
     async fn push(&mut self, entry: TrashEntry) -> Result<(), Error> {
         let is_other_bucket =
             self.batch.first().is_some_and(|first| bucket_name(first) != bucket_name(&entry));
         if is_other_bucket || self.batch.len() == rules::TRASH_RESTORED_MAX {
             self.flush().await?;
         }
+
         if let Err(no_space) = self.eviction_guard.take(entry.size) {
             self.flush().await?;
             return Err(no_space);
@@ -211,13 +231,15 @@ impl<'a> TrashRestorer<'a> {
         Ok(())
     }
 
-    /// Entries that found no space are sent again. The node then restores more of them, or says why it cannot.
+    /// Sends the batch, and reports its results. Entries that found no space are sent again: the node then
+    /// restores more of them, or says why it cannot.
     async fn flush(&mut self) -> Result<(), Error> {
         while let Some(bucket) = self.batch.first().map(bucket_name) {
             let batch = std::mem::take(&mut self.batch);
             let results = self.send(&bucket, &batch).await;
             self.report_created(&bucket, results.as_deref().unwrap_or_default()).await;
             let results = results?;
+
             let has_progress = results.iter().take(batch.len()).any(|result| !result.no_room);
             for (entry, result) in batch.into_iter().zip(results) {
                 if result.no_room && has_progress {
@@ -252,10 +274,12 @@ impl<'a> TrashRestorer<'a> {
         }
     }
 
+    /// Counts and prints the outcome for one entry.
     fn report(&mut self, entry: &TrashEntry, outcome: RestoredEntry) -> Result<(), Error> {
         let console = self.console;
         let key = escape(&entry.key);
         let is_renamed = outcome.failure.is_empty() && outcome.key != entry.key;
+
         let result = if !outcome.failure.is_empty() {
             self.tally.failed += 1;
             self.spinner.print_above(|| {
@@ -278,10 +302,12 @@ impl<'a> TrashRestorer<'a> {
             }
             "restored"
         };
+
         let gap_until_ms = entry.gap_until.map(|until| until.ms);
         if let Some(until_ms) = gap_until_ms {
             self.tally.gaps.add(&entry.key, until_ms);
         }
+
         let gap_until = gap_until_ms.map(timestamp);
         let name = if is_renamed { json_output::bytes("as", &outcome.key) } else { Default::default() };
         let key = json_output::bytes("key", &entry.key);

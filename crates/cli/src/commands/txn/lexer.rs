@@ -1,28 +1,29 @@
-//! Splits a text into lines of words, which are quoted as in a POSIX shell. Nothing is expanded: `$HOME` and `*`
-//! stand for themselves.
+//! Splits a text into lines of words, which are quoted as in a POSIX shell. Nothing is expanded: `$HOME` and
+//! `*` stand for themselves.
 //!
-//! Line ends of Windows and of old Macs count as line ends. What an editor may have put in place of a quote, a
-//! space or a letter is an error unless it is quoted, because it would silently name another key.
+//! The line ends of Windows and of old Macs are accepted. A *lookalike* is a character that an editor may
+//! have put in place of a plain quote or space, or an invisible one. Lookalikes must be quoted, and letters
+//! in legacy encodings single-quoted, because they would otherwise silently name another key.
 
 use std::fmt;
 
 use crate::encoding::lookalike;
 
-/// The words of one line, which may be longer than a line of the text.
+/// A logical line. Quotes and backslashes can continue it over several lines of the text.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Line {
-    /// Where it begins, from 1.
+    /// The line of the text on which it begins, counted from 1.
     pub number: usize,
     pub words: Vec<Vec<u8>>,
 }
 
-/// Why a text cannot be split, and the line where that begins.
+/// The reason why a text cannot be split, with the number of the line where the problem begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LexError {
     OpenQuote(usize),
     CarriageReturn(usize),
     Lookalike(usize, char),
-    /// A letter or a quote of Windows-1252 or Latin-1.
+    /// A byte that is not UTF-8, probably a letter or a quote of Windows-1252 or Latin-1.
     Encoding(usize, u8),
 }
 
@@ -42,7 +43,7 @@ impl fmt::Display for LexError {
 }
 
 impl LexError {
-    /// What to do about it.
+    /// Tells the user how to fix the error.
     pub fn advice(self) -> &'static str {
         match self {
             LexError::OpenQuote(_) => {
@@ -60,20 +61,24 @@ impl LexError {
     }
 }
 
-/// The lines that have words. A `#` at the beginning of a word starts a comment. If the text cannot be split
-/// to its end, these are the lines before that.
+/// Returns the lines that have words. A `#` at the beginning of a word starts a comment. After an error,
+/// returns the complete lines before it, along with the error.
 pub fn lines(text: &[u8]) -> (Vec<Line>, Option<LexError>) {
     let mut lines = Vec::new();
     let mut lex_error = split(text, &mut lines).err();
-    // Only now, because a file with Unix line ends may have any bytes between quotes.
+
+    // Convert line ends only on demand, because a file with Unix line ends may have any bytes between quotes.
     if let Some(LexError::CarriageReturn(_)) = lex_error {
         lines.clear();
         lex_error = split(&with_unix_line_ends(text), &mut lines).err();
     }
+
     lines.retain(|line| !line.words.is_empty());
     (lines, lex_error)
 }
 
+/// Strips the carriage returns from the end of each line. In a text without any line feed, they become line
+/// feeds instead.
 fn with_unix_line_ends(text: &[u8]) -> Vec<u8> {
     let end = if text.contains(&b'\n') { b'\n' } else { b'\r' };
     let lines = text.split(|byte| *byte == end);
@@ -82,10 +87,13 @@ fn with_unix_line_ends(text: &[u8]) -> Vec<u8> {
     trimmed.collect::<Vec<_>>().join(&b'\n')
 }
 
+/// Appends the text's lines to `lines`, including empty ones, up to the first error.
 fn split(text: &[u8], lines: &mut Vec<Line>) -> Result<(), LexError> {
     let mut lexer = Lexer { rest: text, number: 1 };
     let mut line = Line { number: 1, words: Vec::new() };
+    // `None` between words. An empty word, as from `''`, is `Some`.
     let mut word: Option<Vec<u8>> = None;
+
     while let Some(byte) = lexer.next() {
         match byte {
             b' ' | b'\t' | b'\n' => {
@@ -102,7 +110,7 @@ fn split(text: &[u8], lines: &mut Vec<Line>) -> Result<(), LexError> {
                 lexer.rest = &lexer.rest[end..];
             }
             b'\\' => match lexer.next() {
-                // The line goes on in the next one.
+                // A line continuation.
                 Some(b'\n') => {}
                 Some(b'\r') => return Err(LexError::CarriageReturn(lexer.number)),
                 Some(byte) => lexer.read_char(byte, word.get_or_insert_default()).map(drop)?,
@@ -114,7 +122,7 @@ fn split(text: &[u8], lines: &mut Vec<Line>) -> Result<(), LexError> {
                 match lexer.read_char(byte, word.get_or_insert_default())? {
                     // An apostrophe, as in O’Brien.
                     Some('’') if is_inside_word => {}
-                    // A file that is no text at all is better described by its first word.
+                    // For a binary file, the parser's error about the first word is more helpful.
                     Some(c) if c.is_control() && line.words.is_empty() => {}
                     Some(c) if lookalike(c).is_some() => return Err(LexError::Lookalike(lexer.number, c)),
                     _ => {}
@@ -122,14 +130,16 @@ fn split(text: &[u8], lines: &mut Vec<Line>) -> Result<(), LexError> {
             }
         }
     }
+
     line.words.extend(word);
     lines.push(line);
     Ok(())
 }
 
+/// A cursor over the text that counts lines.
 struct Lexer<'a> {
     rest: &'a [u8],
-    /// The line of the next byte.
+    /// The line number of the next byte.
     number: usize,
 }
 
@@ -141,22 +151,25 @@ impl Lexer<'_> {
         Some(*first)
     }
 
-    /// Appends the character that begins with `first`, and returns it unless it is a byte of binary data.
+    /// Appends the UTF-8 character that begins with `first` to `word`, and returns it. The bytes 0xfe and
+    /// 0xff are accepted as binary data, and yield `None`.
     fn read_char(&mut self, first: u8, word: &mut Vec<u8>) -> Result<Option<char>, LexError> {
         let start = word.len();
         word.push(first);
+        // The leading ones of its first byte give the length of a multi-byte character.
         let tail_len = (first.leading_ones() as usize).saturating_sub(1).min(self.rest.len());
         word.extend(&self.rest[..tail_len]);
         if let Ok(text) = str::from_utf8(&word[start..]) {
             self.rest = &self.rest[tail_len..];
             return Ok(text.chars().next());
         }
+
         word.truncate(start + 1);
-        // Text hardly ever has the last two bytes, and binary keys often do.
+        // Text in a legacy encoding hardly ever has 0xfe or 0xff, but binary keys often do.
         if first < 0xfe { Err(LexError::Encoding(self.number, first)) } else { Ok(None) }
     }
 
-    /// Appends everything up to the closing quote.
+    /// Appends everything up to the closing quote to `word`. Between single quotes, any bytes are allowed.
     fn read_quoted(&mut self, quote: u8, word: &mut Vec<u8>) -> Result<(), LexError> {
         let unclosed_error = LexError::OpenQuote(self.number);
         loop {
@@ -207,6 +220,7 @@ mod tests {
             let script = [&b"printf '%s\\0' "[..], text].concat();
             let shell = Command::new("sh").arg("-c").arg(OsStr::from_bytes(&script)).output().unwrap();
             assert!(shell.status.success(), "{}", text.escape_ascii());
+
             let mut read: Vec<Vec<u8>> = shell.stdout.split(|byte| *byte == 0).map(<[u8]>::to_vec).collect();
             assert_eq!(read.pop(), Some(Vec::new()));
             assert_eq!(words(text), read, "{}", text.escape_ascii());
@@ -237,6 +251,7 @@ mod tests {
             assert_eq!(lines(saved.as_bytes()), lines(clean.as_bytes()), "{end:?}");
             assert_eq!(lines(saved.trim_end().as_bytes()), lines(clean.as_bytes()), "{end:?}");
         }
+
         assert_eq!(words(b"a\nb\r\nc\r"), [b"a", b"b", b"c"]);
         assert_eq!(words(b"'a\r\nb'\n"), [b"a\r\nb"]);
         assert_eq!(lines(b"a\nb\rc\n").1, Some(LexError::CarriageReturn(2)));
@@ -253,9 +268,11 @@ mod tests {
             let plain = c.to_string().into_bytes();
             assert_eq!(words(format!("'{c}' \"{c}\" \\{c}").as_bytes()), [&plain[..]; 3]);
         }
+
         assert_eq!(lines("set a\u{a0} b".as_bytes()).1, Some(LexError::Lookalike(1, '\u{a0}')));
         assert_eq!(lines(b"if an\0na absent").1, Some(LexError::Lookalike(1, '\0')));
         assert_eq!(words("O’Brien".as_bytes()), ["O’Brien".as_bytes()]);
+
         assert_eq!(lines(b"if \x93anna\x94 absent").1, Some(LexError::Encoding(1, 0x93)));
         assert_eq!(lines(b"# K\xf6ln\nset \"K\xf6ln\" 1").1, Some(LexError::Encoding(2, 0xf6)));
         assert_eq!(words(b"'K\xf6ln'"), [b"K\xf6ln"]);

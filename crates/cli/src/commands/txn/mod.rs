@@ -19,7 +19,7 @@ use crate::{
 };
 use client::{Error, Kind, Transacted, standard};
 
-/// Longest text: more than the largest transaction has with all its quotes and some comments.
+/// Maximum size of the input. It leaves room for the largest transaction, with its quotes and some comments.
 const TEXT_MAX_BYTES: u64 = 8 << 20;
 
 #[derive(clap::Args)]
@@ -37,13 +37,15 @@ pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Ex
             "rusty-kv: warning: line {line} is not UTF-8; its quoted bytes are used as they are"
         ));
     }
+
     match connect(settings).await?.transact(&steps.transaction).await? {
         Transacted::Done { revision } => {
             let printed = console.json(&json!({"result": "done", "revision": revision}));
-            // A key to delete may not have been there.
+            // The message counts steps and not changed keys, because a deleted key may not have existed.
             let sets = counted(steps.sets, "set");
             let deletes = counted(steps.deletes, "delete");
             console.message(&format!("committed: {sets}, {deletes}; revision {revision}"));
+
             let not_printed =
                 |error: Error| Error { message: format!("all is written, but {}", error.message), ..error };
             printed.map(|()| Exit::Done).map_err(not_printed)
@@ -58,9 +60,11 @@ pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Ex
     }
 }
 
+/// Reads the transaction's text from a file, or from stdin for `-`. UTF-16 is converted to UTF-8.
 async fn read(path: &Path) -> Result<Vec<u8>, Error> {
     let is_stdin = path == Path::new("-");
     let name = if is_stdin { "stdin".into() } else { path.display().to_string() };
+
     let text = async {
         let file = if is_stdin { File::from_std(standard::stdin()?) } else { File::open(path).await? };
         let mut text = Vec::new();
@@ -68,6 +72,7 @@ async fn read(path: &Path) -> Result<Vec<u8>, Error> {
         Ok(text)
     };
     let text = text.await.map_err(|error| Error::file(format!("cannot read {name}"), error))?;
+
     if text.len() as u64 > TEXT_MAX_BYTES {
         let message = format!("{name} is too long for a transaction");
         let next = "a transaction must have at most 128 lines, and 1 MiB of keys and values";

@@ -1,4 +1,4 @@
-//! The lines of a transaction: what must hold, and what then changes.
+//! Parses the text of a transaction. Each line is one step: the conditions come first, and then the writes.
 
 use std::collections::BTreeMap;
 
@@ -6,26 +6,26 @@ use super::lexer::{Line, lines};
 use crate::{exit::rejected, terminal::escape::escape};
 use client::{Check, Error, INLINE_VALUE_BYTES, KEY_BYTES, Kind, Reason, Transaction};
 
-/// Lines of one transaction, without comments.
+/// Maximum number of lines in a transaction, not counting comments and empty lines.
 const LINES_MAX: usize = 128;
-/// Keys and values of one transaction together.
+/// Maximum total size of a transaction's keys and values.
 const BYTES_MAX: usize = 1 << 20;
 
 const GRAMMAR: &str = "a line must be `if KEY absent`, `if KEY revision N`, `if KEY value VALUE`, `set KEY \
                        VALUE` or `delete KEY`; quote words with blanks";
 
-/// Characters of a wrong word that an error repeats.
+/// Maximum number of characters of an invalid word that an error shows.
 const SHOWN_MAX: usize = 64;
 
-/// A transaction, and what its lines say.
+/// A transaction, with the details that messages about it need.
 #[derive(Debug)]
 pub struct ParsedTransaction {
     pub transaction: Transaction,
-    /// The lines of the conditions, and their keys.
+    /// The line number and key of each condition, in the transaction's order.
     pub conditions: Vec<(usize, Vec<u8>)>,
     pub sets: u64,
     pub deletes: u64,
-    /// The first line with a word that looks like text in another encoding than UTF-8.
+    /// The number of the first line with a word that looks like text in an encoding other than UTF-8.
     pub not_utf8: Option<usize>,
 }
 
@@ -36,6 +36,7 @@ impl ParsedTransaction {
             let message = format!("the transaction has {} lines; at most {LINES_MAX}", lines.len());
             return Err(Error::new(Kind::Rejected, message, "split it into several"));
         }
+
         let not_utf8 = lines.iter().find(|line| line.words.iter().any(|word| is_legacy_text(word)));
         let not_utf8 = not_utf8.map(|line| line.number);
         let mut steps = ParsedTransaction {
@@ -45,6 +46,7 @@ impl ParsedTransaction {
             deletes: 0,
             not_utf8,
         };
+
         let mut write_lines = BTreeMap::new();
         let mut bytes = 0;
         for Line { number, words } in lines {
@@ -56,6 +58,7 @@ impl ParsedTransaction {
                 [b"if", _, b"value", value] | [b"set", _, value] => value,
                 _ => b"",
             };
+
             let transaction = std::mem::take(&mut steps.transaction);
             steps.transaction = match words[..] {
                 [b"if", ..] if !write_lines.is_empty() => {
@@ -76,6 +79,7 @@ impl ParsedTransaction {
                 [word, ..] => return Err(line_error(&format!("\"{}\" is not a valid step", excerpt(word)))),
                 [] => unreachable!("a line has words"),
             };
+
             check_sizes(number, key, value)?;
             bytes += key.len() + value.len();
             if words[0] == b"if" {
@@ -88,6 +92,8 @@ impl ParsedTransaction {
                 steps.deletes += 1;
             }
         }
+
+        // The lexer's error comes only now, so that a mistake in an earlier line is reported first.
         if let Some(lex_error) = lex_error {
             return Err(Error::new(Kind::Usage, lex_error.to_string(), lex_error.advice()));
         }
@@ -103,11 +109,12 @@ impl ParsedTransaction {
     }
 }
 
+/// Returns whether a word looks like text in an encoding such as Latin-1, rather than UTF-8 or binary data.
 fn is_legacy_text(word: &[u8]) -> bool {
     str::from_utf8(word).is_err() && word.iter().all(|byte| (b' '..0xfe).contains(byte))
 }
 
-/// What an error shows of a word: a file that is no transaction may be one word of some megabytes.
+/// Escapes and shortens a word for an error message. The wrong file may consist of one word of megabytes.
 fn excerpt(word: &[u8]) -> String {
     let text = escape(word);
     match text.char_indices().nth(SHOWN_MAX) {
@@ -116,6 +123,7 @@ fn excerpt(word: &[u8]) -> String {
     }
 }
 
+/// Checks the sizes of the key and the value in line `number`.
 fn check_sizes(number: usize, key: &[u8], value: &[u8]) -> Result<(), Error> {
     if !(1..=KEY_BYTES).contains(&key.len()) {
         return Err(rejected(format!("line {number}: the key has {} bytes", key.len()), Reason::KeySize));
@@ -138,6 +146,7 @@ mod tests {
             b"# pay\nif anna value 10\nif 'b o b' absent\n\nif c revision 7\nset anna 7\nset 'b o b' ''\n\
                      delete c\n";
         let steps = ParsedTransaction::parse(text).unwrap();
+
         let expected = Transaction::new()
             .require(b"anna", Check::Value(b"10"[..].into()))
             .require(b"b o b", Check::Absent)
@@ -177,8 +186,10 @@ mod tests {
             let error = ParsedTransaction::parse(text.as_bytes()).unwrap_err();
             assert_eq!((error.kind, &error.message[..]), (kind, message));
         }
+
         let zeros = ParsedTransaction::parse(&vec![0; 300_000]).unwrap_err();
         assert_eq!(zeros.message, format!("line 1: \"{}...\" is not a valid step", "\\x00".repeat(16)));
+
         let large: String = (0..17).map(|key| format!("set {key} {}\n", &long[2..])).collect();
         assert_eq!(ParsedTransaction::parse(large.as_bytes()).unwrap_err().reason, Reason::ValueSize);
     }

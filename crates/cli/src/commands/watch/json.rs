@@ -1,4 +1,4 @@
-//! What `watch` prints with `-o json`. Fields are only ever added.
+//! The objects that `watch` prints with `-o json`. Fields are only ever added.
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use crate::{json_output::bytes, terminal::text::timestamp};
 use client::watch::{KeyChanged, What};
 
-/// A change of a key. Those of one revision happened at once.
+/// A change of a key. Changes with the same revision happened atomically.
 #[derive(Serialize)]
 pub struct KeyChange {
     /// `put` or `delete`.
@@ -14,10 +14,10 @@ pub struct KeyChange {
     #[serde(flatten)]
     pub key: Map<String, Value>,
     pub revision: u64,
-    /// Of the value; only with `put`.
+    /// The size of the value; only with `put`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<u64>,
-    /// As in a listing; only with `put`.
+    /// When the value was written; only with `put`, and if that time is certain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
     /// `value` or `value_b64`; only with `--values`, and up to 64 KiB.
@@ -39,11 +39,13 @@ pub fn key_change(kind: &'static str, change: &KeyChanged, has_values: bool) -> 
     KeyChange { r#type: kind, key: bytes("key", &change.key), revision: change.revision, size, time, value }
 }
 
+/// Returns the event that ends the initial listing of `--from 0`.
 pub fn current(revision: Option<u64>) -> Value {
     json!({"type": "current", "revision": revision})
 }
 
-/// The error of a watch that missed changes. Beside the usual fields it has the revision to begin at.
+/// Returns the error of a watch that missed changes. Besides the usual fields, it has the revision to pass to
+/// `--from`.
 pub fn too_old(begin_after: u64, message: &str) -> Value {
     json!({"error": {"kind": "too_old", "message": message, "next": "", "begin_after": begin_after}})
 }

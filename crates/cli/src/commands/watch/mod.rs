@@ -39,15 +39,16 @@ use client::{
     watch::{KeyChanged, Watched, What},
 };
 
+/// Pause before another attempt while the cluster is unavailable.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Pause between two questions whether the cluster has a majority. A watch itself shows that only after 10 to
-/// 20 s, because a node keeps its streams while it looks for a leader.
+/// Pause between two checks that the cluster has a quorum. The watch itself shows a loss only after 10 to 20
+/// s, because a node keeps its streams open while it looks for a leader.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-/// Time for the answer: enough for the election of another leader.
+/// Time limit for one such check: long enough to elect another leader.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
-/// How often to look whether anybody still reads stdout.
+/// How often to check whether stdout still has a reader.
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Changes whose command has not run yet. When there are more, the watch waits.
+/// Maximum number of changes whose command has not run yet. Beyond it, the watch waits.
 const COMMANDS_WAITING_MAX: usize = 65_536;
 
 #[derive(clap::Args)]
@@ -69,7 +70,7 @@ pub struct Watch {
     pub exec: Option<OsString>,
 }
 
-/// A command that runs once for each change, one after the other.
+/// Runs the `--exec` command once for each change, in order, on a separate thread.
 struct CommandRunner {
     changes: mpsc::Sender<KeyChanged>,
     worker: JoinHandle<()>,
@@ -83,7 +84,8 @@ pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Resul
             () = reader_gone() => Ok(Exit::Done),
         }
     };
-    // Ctrl+C is the normal end of it.
+
+    // Ctrl+C, which yields `None`, is the normal way to end a watch.
     let result = unless_interrupted(work).await?;
     if let Some(commands) = commands {
         match result {
@@ -94,6 +96,7 @@ pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Resul
     result.unwrap_or(Ok(Exit::Done))
 }
 
+/// Connects and prints changes, while probing the cluster to report outages.
 async fn follow(
     args: &Watch,
     commands: Option<&CommandRunner>,
@@ -110,7 +113,7 @@ async fn follow(
     }
 }
 
-/// Periodically lists one key, which only succeeds with a majority.
+/// Reports outages by periodically listing one key, which succeeds only with a quorum.
 async fn probe_quorum(client: &Client, prefix: &[u8], outages: &OutageReporter<'_>) -> Infallible {
     let mut client = client.clone();
     client.options.timeout = PROBE_TIMEOUT;
@@ -118,7 +121,7 @@ async fn probe_quorum(client: &Client, prefix: &[u8], outages: &OutageReporter<'
         sleep(PROBE_INTERVAL).await;
         match client.list(prefix, b"", Some(1)).next_page().await {
             Ok(_) => outages.report_available(),
-            // A busy node is there.
+            // An overloaded node is not an outage.
             Err(error) if error.kind == Kind::NotExecuted && error.reason != Reason::Overloaded => {
                 outages.report_unavailable(&error);
             }
@@ -127,7 +130,7 @@ async fn probe_quorum(client: &Client, prefix: &[u8], outages: &OutageReporter<'
     }
 }
 
-/// Prints the events of a watch.
+/// Prints the events of a watch, and queues each change for the `--exec` command.
 async fn print_changes(
     mut watch: client::watch::Watch,
     has_values: bool,
@@ -144,6 +147,7 @@ async fn print_changes(
             }
         };
         outages.report_available();
+
         match event {
             Watched::Changes(changes) => {
                 let mut lines = Vec::new();
@@ -185,7 +189,7 @@ struct OutageReporter<'a> {
 impl OutageReporter<'_> {
     /// Pauses if waiting may help; otherwise returns the error.
     async fn pause_or_fail(&self, error: Error) -> Result<(), Error> {
-        // Busy: some members are of a version that cannot do this. That may last for weeks.
+        // `Busy` means that some members are too old to support watches. That may last for weeks.
         if error.kind != Kind::NotExecuted || error.reason == Reason::Busy {
             return Err(error);
         }
@@ -211,6 +215,7 @@ fn kind(change: &KeyChanged) -> &'static str {
     if let What::Put { .. } = change.what { "put" } else { "delete" }
 }
 
+/// Formats a change as JSON or text, and appends it to `lines`.
 fn append_change(change: &KeyChanged, has_values: bool, console: &Console, lines: &mut Vec<u8>) {
     if console.is_json() {
         let change = json::key_change(kind(change), change, has_values);
@@ -227,6 +232,8 @@ fn append_change(change: &KeyChanged, has_values: bool, console: &Console, lines
     lines.push(b'\n');
 }
 
+/// Tells the user that the watch has missed changes, and how to restart it. `begin_after` is 0 if that
+/// happened during the initial listing.
 fn report_too_old(begin_after: u64, console: &Console) -> Exit {
     let message = match begin_after {
         0 => "too much has changed while the keys were listed; begin again: --from 0".into(),
@@ -235,6 +242,7 @@ fn report_too_old(begin_after: u64, console: &Console) -> Exit {
              revision {begin_after}, and --from 0 begins with the keys as they are"
         ),
     };
+
     if console.is_json() {
         console.warn(&json::too_old(begin_after, &message).to_string());
         return Exit::No;
@@ -242,8 +250,8 @@ fn report_too_old(begin_after: u64, console: &Console) -> Exit {
     console.no("too_old", &message)
 }
 
-/// Returns when the reader of stdout has gone. While nothing changes, nothing is written, so no error would
-/// show it.
+/// Returns once the reader of stdout has closed it. An idle watch writes nothing, so no write error would
+/// reveal that.
 async fn reader_gone() {
     let is_gone = || {
         let stdout = stdio::stdout();
@@ -257,7 +265,7 @@ async fn reader_gone() {
     }
 }
 
-/// A command only gets the key, and large values would take memory while it waits.
+/// Drops the value from a change. The command does not get it, and it would take memory in the queue.
 fn without_value(mut change: KeyChanged) -> KeyChanged {
     if let What::Put { value, .. } = &mut change.what {
         *value = None;
@@ -266,7 +274,8 @@ fn without_value(mut change: KeyChanged) -> KeyChanged {
 }
 
 impl CommandRunner {
-    /// `is_json`: stdout is for JSON only, so what the commands print goes to stderr.
+    /// Starts the worker for the shell command `line`. With `is_json`, stdout is reserved for JSON, so the
+    /// command's output goes to stderr.
     fn start(line: OsString, is_json: bool) -> CommandRunner {
         let (changes, mut waiting) = mpsc::channel(COMMANDS_WAITING_MAX);
         let worker = spawn_blocking(move || {
@@ -280,11 +289,13 @@ impl CommandRunner {
         CommandRunner { changes, worker }
     }
 
+    /// Waits until the command has run for all queued changes.
     async fn finish(self) {
         drop(self.changes);
         let _join_result = self.worker.await;
     }
 
+    /// Warns of the changes that are still queued, without waiting for them.
     fn abandon(self, console: &Console) {
         let waiting = (self.changes.max_capacity() - self.changes.capacity()) as u64;
         if waiting > 0 {
@@ -293,7 +304,8 @@ impl CommandRunner {
     }
 }
 
-/// The key is in the environment only, where a shell does not take any of it for a command.
+/// Runs the shell command for one change. The key is passed only in the environment, so that the shell does
+/// not interpret any part of it as code.
 fn run(line: &OsStr, change: &KeyChanged, is_json: bool) -> Result<(), String> {
     let mut command = Command::new("sh");
     command.arg("-c").arg(line).stdin(Stdio::null());
@@ -302,6 +314,7 @@ fn run(line: &OsStr, change: &KeyChanged, is_json: bool) -> Result<(), String> {
     if is_json {
         command.stdout(std::io::stderr());
     }
+
     let status = command.status().map_err(|error| error.to_string())?;
     if status.success() { Ok(()) } else { Err(status.to_string()) }
 }
@@ -339,6 +352,7 @@ mod tests {
             &mut lines,
         );
         assert_eq!(lines, b"delete a\\x0aput b\n");
+
         lines.clear();
         append_change(
             &deleted(b"a b"),

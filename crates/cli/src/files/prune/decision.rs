@@ -8,18 +8,19 @@ use std::path::{Path, PathBuf};
 
 use crate::files::names::{LocalTarget, target_of};
 
-/// The folder that is mirrored. Paths are relative to it, and it may change between two calls.
+/// Answers questions about the synced folder, the *top*. Paths are relative to it, and its contents may
+/// change between two calls.
 pub trait FolderFacts {
     fn entry(&mut self, path: &Path) -> PathKind;
     /// Whether there is a file in this folder, at any depth.
     fn has_files(&mut self, folder: &Path) -> bool;
-    /// Whether an earlier run saw this empty folder with files, on its parent's device. Never true for the top.
+    /// Whether an earlier run saw this empty folder with files, on its parent's device. False for the top.
     fn was_ordinary(&mut self, folder: &Path) -> bool;
-    /// The mount point at or above a missing path whose disk may be missing, or another one.
+    /// Returns a mount point at or above a missing path whose disk may be unplugged or swapped, if any.
     fn unreliable_mount(&mut self, missing: &Path) -> Option<PathBuf>;
 }
 
-/// What is at a path. Links are followed.
+/// The kind of entry at a path. Links are followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathKind {
     File,
@@ -29,16 +30,19 @@ pub enum PathKind {
     Unreadable,
 }
 
+/// The verdict on a key. Only `Delete` removes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PruneAction {
+    /// The key's file exists, or the folder changed during the decision.
     Keep,
     Delete,
-    /// The file was not found, but may exist, because of what is at this path.
+    /// The file was not found, but may still exist. The path is the one that raises the doubt.
     Hold(PathBuf, HoldReason),
     /// The file may have moved to this path, which was not uploaded.
     Renamed(PathBuf),
 }
 
+/// The reason why a path may be hiding files that still exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HoldReason {
     Empty,
@@ -47,17 +51,17 @@ pub enum HoldReason {
     Unreadable,
 }
 
-/// What is known of a deletion apart from the state of the folder.
+/// Evidence that a file was deleted, apart from the state of its folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeletionEvidence {
     None,
     /// The kernel has reported that this very file was deleted.
     Observed,
-    /// The user has confirmed that what is missing is gone.
+    /// The user has confirmed with `--yes` that the missing files are really gone.
     Confirmed,
 }
 
-/// `name` is the key without the prefix.
+/// Decides whether to keep, delete or hold back a key. `name` is the key without the prefix.
 pub fn decide(source: &mut impl FolderFacts, name: &[u8], evidence: DeletionEvidence) -> PruneAction {
     let missing = match first_missing(source, name) {
         Ok(missing) => missing,
@@ -66,6 +70,8 @@ pub fn decide(source: &mut impl FolderFacts, name: &[u8], evidence: DeletionEvid
         }
         Err(verdict) => return verdict,
     };
+
+    // An observed deletion explains an empty subfolder, so then only an empty top is suspicious.
     let top = Path::new("");
     let folder = if evidence == DeletionEvidence::Observed { top } else { missing.parent().unwrap_or(top) };
     if evidence == DeletionEvidence::None
@@ -76,7 +82,8 @@ pub fn decide(source: &mut impl FolderFacts, name: &[u8], evidence: DeletionEvid
     if evidence != DeletionEvidence::Confirmed && looks_unplugged(source, folder) {
         return PruneAction::Hold(folder.into(), HoldReason::Empty);
     }
-    // The files that were just found may be those of a disk that has come back since the first lookup.
+
+    // Look again: the files that were just found may be on a disk that has come back since the first lookup.
     match first_missing(source, name) {
         Ok(again) if again == missing => PruneAction::Delete,
         Ok(_) => PruneAction::Keep,
@@ -84,21 +91,24 @@ pub fn decide(source: &mut impl FolderFacts, name: &[u8], evidence: DeletionEvid
     }
 }
 
-/// Whether the folder is empty, and it or an empty folder around it may be a mount point.
+/// Returns whether the folder is empty, and it or an empty folder above it may be a mount point.
 fn looks_unplugged(source: &mut impl FolderFacts, folder: &Path) -> bool {
     !source.has_files(folder)
         && (!source.was_ordinary(folder)
             || folder.parent().is_none_or(|parent| looks_unplugged(source, parent)))
 }
 
-/// The first part of the key's path that is missing, or is a file instead of a folder or the reverse. The
-/// empty path if no file can have this name.
+/// Returns the key's path through the first component that is missing, or is a file instead of a folder or
+/// the reverse. The path is empty if no file can have this name.
+///
+/// `Err` carries a verdict: `Keep` if the whole path exists, or `Hold` if it cannot be followed.
 fn first_missing(source: &mut impl FolderFacts, name: &[u8]) -> Result<PathBuf, PruneAction> {
     let (target, target_kind) = match target_of(name) {
         Ok(LocalTarget::File(path)) => (path, PathKind::File),
         Ok(LocalTarget::Folder(path)) => (path, PathKind::Folder),
         Err(_) => return Ok(PathBuf::new()),
     };
+
     let mut path = PathBuf::new();
     for part in &target {
         path.push(part);

@@ -1,7 +1,9 @@
-//! The files that one run of `sync --delete` has seen, in 12 bytes each, to tell which ones vanish during the run.
+//! Records the files that one run of `sync --delete` has seen, in 12 bytes each, to tell which ones vanish
+//! during the run.
 //!
-//! A vanished file may have been renamed to a place that the upload had already passed, so its key stays. If it was not
-//! uploaded, the key of an even earlier name may be the cluster's only copy. So keys with its size or file name stay too.
+//! A vanished file may have been renamed to a place that the upload had already passed, so its key stays. If
+//! the file was not uploaded, the key of an even earlier name may be the cluster's only copy. So keys with
+//! its size or file name stay too.
 
 use std::{collections::BTreeSet, sync::Mutex};
 
@@ -13,25 +15,27 @@ use crate::{
     folders::folders_of,
 };
 
+/// The files seen before and during the upload, each with how far the upload got with it.
 pub struct Inventory(Mutex<InventoryEntries>);
 
 #[derive(Default)]
 struct InventoryEntries {
-    /// Those from before the upload, sorted by their ids.
+    /// The files that existed before the upload, sorted by id.
     initial: Vec<InventoryEntry>,
-    /// Those that only the upload has found, and the folders that it has missed.
+    /// The files that only the upload has seen, and the folders that vanished before it could read them.
     later: Vec<InventoryEntry>,
 }
 
-/// What the inventory knows after the upload. It is asked only about keys whose files are missing.
+/// The finished inventory. It must be asked only about keys whose files are missing: if it knows such a file,
+/// the file has vanished during the run.
 pub struct VanishedFiles {
-    /// Sorted by their ids.
+    /// All entries, sorted by id.
     entries: Vec<InventoryEntry>,
     unsent_names: BTreeSet<Fingerprint>,
     unsent_sizes: BTreeSet<Fingerprint>,
 }
 
-/// Stands for a file name or a size. A collision only keeps a key until the next run.
+/// A short hash of a file name or a size. A collision only keeps a key until the next run.
 type Fingerprint = [u8; 3];
 
 /// The size of a file that vanished before it could be measured.
@@ -43,6 +47,7 @@ struct InventoryEntry {
     state: UploadState,
 }
 
+/// Identifies a file by two short hashes: of the last part of its name, and of the whole name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct FileId {
     file_name: Fingerprint,
@@ -52,12 +57,14 @@ struct FileId {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum UploadState {
     NotReached,
-    /// It is stored, or `UnstoredFiles` has it.
+    /// The file is stored, or recorded in `UnstoredFiles`.
     Handled,
+    /// The upload found the file or folder missing, and has reported that.
     ReportedVanished,
 }
 
 impl Inventory {
+    /// Records the files that exist before the upload begins.
     pub fn take(walk: impl Iterator<Item = WalkEntry>) -> Inventory {
         let mut files = InventoryEntries::default();
         for visited in walk {
@@ -65,6 +72,7 @@ impl Inventory {
                 files.initial.push(InventoryEntry::new(&file.name, file.size, UploadState::NotReached));
             }
         }
+
         files.initial.sort_unstable_by_key(|entry| entry.id);
         // A walk can list a name twice if its file is replaced meanwhile.
         files.initial.dedup_by_key(|entry| entry.id);
@@ -75,7 +83,8 @@ impl Inventory {
         self.update(InventoryEntry::new(&file.name, file.size, UploadState::Handled));
     }
 
-    /// The name of a folder ends in a slash.
+    /// Records that the upload found a file or folder missing. A folder's name ends in a slash. `size` is
+    /// `None` if it is unknown.
     pub fn mark_vanished(&self, name: &[u8], size: Option<u64>) {
         self.update(InventoryEntry::new(name, size.unwrap_or(UNKNOWN_SIZE), UploadState::ReportedVanished));
     }
@@ -99,19 +108,20 @@ impl Inventory {
 }
 
 impl VanishedFiles {
-    /// Whether this key may be the only copy of a vanished file.
+    /// Returns whether this key must be kept, because it may be the only copy of a vanished file.
     pub fn spares(&self, name: &[u8], size: u64) -> bool {
         self.state_of(name).is_some()
             || self.unsent_names.contains(&FileId::of(name).file_name)
             || self.unsent_sizes.contains(&digest(&size.to_le_bytes()))
     }
 
-    /// Whether the key's own file has vanished, and the upload has not said so.
+    /// Returns whether the key's own file has vanished without the upload reporting it.
     pub fn is_unreported(&self, name: &[u8]) -> bool {
         self.state_of(name).is_some_and(|state| state != UploadState::ReportedVanished)
     }
 
-    /// A vanished folder stands for all that was in it.
+    /// Returns the state of a vanished folder above this file, or else that of the file. `None` if the run
+    /// has seen neither.
     fn state_of(&self, name: &[u8]) -> Option<UploadState> {
         let mut paths = folders_of(name, b"").chain([name]);
         let index = paths.find_map(|path| position(&self.entries, FileId::of(path)))?;

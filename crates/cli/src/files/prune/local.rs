@@ -1,4 +1,4 @@
-//! The facts for the decision, from the file system.
+//! Implements `FolderFacts` on the real file system, for the decision whether a key may be deleted.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
@@ -11,17 +11,19 @@ use std::sync::Mutex;
 use super::decision::{FolderFacts, PathKind};
 use crate::files::mounts::{MountTable, MountTracker};
 
-/// File managers and tools leave these in folders that are otherwise empty.
+/// Files that do not count as contents. File managers and tools leave them in otherwise empty folders.
 const CLUTTER: [&str; 6] = [".DS_Store", ".directory", ".gitkeep", ".keep", "Thumbs.db", "desktop.ini"];
 
-/// Serves one page of keys, and must be newer than that page.
+/// A view of the synced folder for one page of keys. It caches lookups, so it must be created after that page
+/// was listed.
 pub struct LocalFolder<'a> {
     top: &'a Path,
     mounts: &'a Mutex<MountTracker>,
+    /// The empty folders that earlier runs saw with files, and not as mount points.
     ordinary: &'a BTreeSet<PathBuf>,
-    /// The opposite is never cached, because a disk can be unplugged at any time.
+    /// The folders found empty. The opposite is never cached, because a disk can be unplugged at any time.
     empty: HashSet<PathBuf>,
-    /// The names in folders that ignore case.
+    /// The cached listings of folders that seem to ignore case; `None` if a folder cannot be read.
     names: HashMap<PathBuf, Option<HashSet<OsString>>>,
 }
 
@@ -34,14 +36,18 @@ impl<'a> LocalFolder<'a> {
         LocalFolder { top, mounts, ordinary, empty: HashSet::new(), names: HashMap::new() }
     }
 
-    /// FAT and SMB still find `A.JPG` after it was renamed to `a.jpg`, which is another key.
+    /// Returns whether the entry at `path` really has a name in another case. FAT and SMB still find `A.JPG`
+    /// after it was renamed to `a.jpg`, which is another key.
     fn is_spelled_otherwise(&mut self, path: &Path) -> bool {
         let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else { return false };
+
+        // List the folder only if it seems to ignore case: the name is also found with its case flipped.
         let flip = |byte: &u8| if byte.is_ascii_alphabetic() { byte ^ 0x20 } else { *byte };
         let flipped: Vec<u8> = name.as_bytes().iter().map(flip).collect();
         if flipped == name.as_bytes() || symlink_metadata(folder.join(OsStr::from_bytes(&flipped))).is_err() {
             return false;
         }
+
         let list = || read_dir(folder).ok()?.map(|entry| Some(entry.ok()?.file_name())).collect();
         let names = self.names.entry(folder.into()).or_insert_with(list);
         names.as_ref().is_some_and(|names| {
@@ -57,6 +63,7 @@ impl FolderFacts for LocalFolder<'_> {
             Ok(meta) if meta.is_symlink() => metadata(&path).map_err(|error| (error, PathKind::DanglingLink)),
             meta => meta.map_err(|error| (error, PathKind::Missing)),
         };
+
         match meta {
             Ok(_) if self.is_spelled_otherwise(&path) => PathKind::Missing,
             Ok(meta) if meta.is_dir() => PathKind::Folder,
@@ -86,7 +93,7 @@ impl FolderFacts for LocalFolder<'_> {
     }
 }
 
-/// Whether there is a regular file at any depth. Links are not followed.
+/// Returns whether the folder has a regular file at any depth, apart from `CLUTTER`. Links are not followed.
 pub fn has_files(folder: &Path) -> bool {
     let mut folders = vec![folder.to_path_buf()];
     while let Some(folder) = folders.pop() {

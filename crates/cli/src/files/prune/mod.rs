@@ -1,12 +1,13 @@
 //! Deletes keys whose files are not in the folder any more.
 //!
 //! Promises:
-//! - A key is deleted only if its file is certainly missing. Where the folder looks like an unplugged disk, or
-//!   cannot be read, the keys are held back and counted; the other keys are still deleted.
-//! - Keys that were held back for an empty folder stay so while the command runs, even if files appear in it:
-//!   a camera goes on writing to the mount point.
+//! - A key is deleted only if its file is certainly missing. Where the folder looks like an unplugged disk,
+//!   or cannot be read, the keys are held back and counted; the other keys are still deleted.
+//! - Keys that were held back for an empty folder remain held while the command runs, even if files appear in
+//!   it: a camera goes on writing to the mount point.
 //! - A key stays if its file may have been renamed to one that was not uploaded ([`UnstoredFiles`]).
-//! - Except in a watch, a key stays if it may be the only copy of a file that has vanished during the run ([`Inventory`]).
+//! - Except in a watch, a key stays if it may be the only copy of a file that has vanished during the run
+//!   ([`Inventory`]).
 //! - A key that was written after it was listed stays, and so does one that is excluded.
 
 mod decision;
@@ -43,44 +44,47 @@ pub use inventory::{Inventory, VanishedFiles};
 use local::LocalFolder;
 pub use local::has_files;
 
+/// Maximum number of deletes in flight.
 const DELETES_MAX: usize = 64;
 /// Maximum number of folders in a message.
 const NAMED_MAX: usize = 5;
 
-/// A delete that has ended.
+/// The result of a delete, and the key that it was for.
 type DeleteResult = (Result<Deleted, Error>, Item);
 
-/// What is mirrored, and where progress is reported.
+/// Deletes the keys below `prefix` that have no file in `folder`.
 pub struct KeyPruner<'a> {
     pub client: &'a Client,
     pub folder: &'a Path,
     pub prefix: &'a [u8],
     pub history: &'a Arc<SyncHistory>,
     pub exclude: &'a Exclude,
+    /// Whether to print a message for each deleted key, as a watch does.
     pub reports_each: bool,
-    /// Only say what would be deleted.
+    /// Whether to only print what would be deleted.
     pub is_dry_run: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
 
-/// What the command has seen of the disks and files since its start.
+/// The command's observations of disks and files since its start.
 pub struct SyncHistory {
     pub mounts: Mutex<MountTracker>,
     pub unstored: UnstoredFiles,
-    /// The empty folders that earlier runs saw to be ordinary.
+    /// The empty folders that earlier runs saw to be ordinary: they had files, and were not mount points.
     ordinary: Mutex<BTreeSet<PathBuf>>,
-    /// The folders that were found empty, each with the newest revision among the keys that were held back.
+    /// The folders that were found empty, each with the newest revision among the keys held back for it.
     emptied: Mutex<BTreeMap<PathBuf, u64>>,
 }
 
-/// The keys that were held back.
+/// Counts the keys that were held back: their files were not found, but may still exist.
 #[derive(Default)]
 pub struct WithheldKeys {
-    /// How many, for each path and reason.
+    /// The number of keys for each doubtful path and reason.
     counts: BTreeMap<(PathBuf, HoldReason), u64>,
-    /// How many more may have been renamed to a file that is not stored, and one such file.
+    /// The number of further keys whose files may have been renamed to one that is not stored.
     pub renamed: u64,
+    /// One of those unstored files, as an example.
     successor: Option<PathBuf>,
 }
 
@@ -96,7 +100,8 @@ impl KeyPruner<'_> {
         self.run(within, evidence, None, withheld, report).await.map(drop)
     }
 
-    /// Returns how many keys were spared for vanished files. A watch has none of these.
+    /// Lists the keys at and below `within`, and deletes those whose files are certainly missing. Returns how
+    /// many were spared because of `vanished` files. A watch passes `None` for these.
     async fn run(
         &self,
         within: &[u8],
@@ -110,25 +115,30 @@ impl KeyPruner<'_> {
         let start = [self.prefix, within].concat();
         let mut listing = self.client.list(&start, b"", None);
         let mut deletes = JoinSet::new();
+
         while let Some(mut page) = listing.next_page().await? {
-            // The name of `within` may be the beginning of other names, too.
+            // The listing also has siblings whose names merely begin with `within`. An observed deletion
+            // applies only to the exact key, and not to keys below it.
             page.retain(|item| match item.key.get(start.len()) {
                 None => true,
                 Some(next) => evidence != DeletionEvidence::Observed && (within.is_empty() || *next == b'/'),
             });
             page.retain(|item| !self.exclude.has(&item.key[self.prefix.len()..]));
             report.changes.deleted.listed_at(listing.now());
+
             let folder = self.folder.to_path_buf();
             let prefix_len = self.prefix.len();
             let history = self.history.clone();
             let decisions =
                 spawn_blocking(move || history.decide_page(&folder, prefix_len, page, evidence, is_watching))
                     .await;
+
             for (item, verdict) in decisions.expect("looking at files does not panic") {
                 let name = &item.key[self.prefix.len()..];
                 if verdict != PruneAction::Keep && vanished.is_some_and(|files| files.is_unreported(name)) {
                     report.add_vanished(&item.key, self.folder.join(OsStr::from_bytes(name)), self.console);
                 }
+
                 match verdict {
                     PruneAction::Keep => {}
                     PruneAction::Delete
@@ -157,13 +167,14 @@ impl KeyPruner<'_> {
                 }
             }
         }
+
         while !deletes.is_empty() {
             self.record_result(deletes.join_next().await, report)?;
         }
         Ok(spared)
     }
 
-    /// Prunes the whole folder. Fails if keys were held back.
+    /// Prunes the whole folder. Fails if keys were held back. `vanished` is `None` in a watch.
     pub async fn prune_all(
         &self,
         evidence: DeletionEvidence,
@@ -172,6 +183,7 @@ impl KeyPruner<'_> {
     ) -> Result<(), Error> {
         let mut withheld = WithheldKeys::default();
         let spared = self.run(b"", evidence, vanished, &mut withheld, report).await?;
+
         // Not a failure: files vanish from a camera's folder during every run, and there is nothing to fix.
         if spared > 0 {
             let keys = counted(spared, "key");
@@ -183,6 +195,7 @@ impl KeyPruner<'_> {
         withheld.refusal(self.folder, self.prefix, self.exclude).map_or(Ok(()), Err)
     }
 
+    /// Counts and prints a key that was deleted, or would be in a dry run.
     fn report_deleted(&self, key: &[u8], report: &mut TransferReport) {
         report.deleted += 1;
         if self.is_dry_run {
@@ -193,11 +206,13 @@ impl KeyPruner<'_> {
         if self.reports_each {
             self.bar.print_above(|| self.console.message(&format!("deleted {}", escape(key))));
         }
+
         let line =
             json_output::Write { dry_run: self.is_dry_run, ..json_output::write(key, "deleted", None) };
         report.record_print_result(self.console.json(&line));
     }
 
+    /// Reports a finished delete. Fails only if its error would hit the other keys too.
     fn record_result(
         &self,
         joined: Option<Result<DeleteResult, JoinError>>,
@@ -228,8 +243,8 @@ impl SyncHistory {
         })
     }
 
-    /// Records for later runs which subfolders are ordinary, and learns it from earlier ones. Even a run that deletes
-    /// nothing must do so before it uploads, because a folder may have become a mount point.
+    /// Records for later runs which subfolders are ordinary, and learns that from earlier ones. Even a run
+    /// that deletes nothing must call this before it uploads, because a folder may have become a mount point.
     pub async fn survey(self: &Arc<Self>, folder: &Path) {
         let history = self.clone();
         let folder = folder.to_path_buf();
@@ -243,6 +258,7 @@ impl SyncHistory {
         surveyed.await.expect("looking at files does not panic");
     }
 
+    /// Decides on each key of a page, from the folder's state and this history. Blocks on the file system.
     fn decide_page(
         &self,
         folder: &Path,
@@ -253,6 +269,7 @@ impl SyncHistory {
     ) -> Vec<(Item, PruneAction)> {
         let ordinary = self.ordinary.lock().unwrap();
         let mut source = LocalFolder::new(folder, &self.mounts, &ordinary);
+
         let decide_key = |item: Item| {
             let name = &item.key[prefix_len..];
             let mut verdict = decide(&mut source, name, evidence);
@@ -263,6 +280,7 @@ impl SyncHistory {
                     verdict,
                 );
             }
+
             if verdict == PruneAction::Delete {
                 let successor = if is_watching {
                     self.unstored.successor_of(name, item.meta.size)
@@ -276,7 +294,8 @@ impl SyncHistory {
         page.into_iter().map(decide_key).collect()
     }
 
-    /// Remembers an empty folder, and holds back what was held back for one before.
+    /// Makes the hold for an empty folder last, even if files appear in it. Records each such hold, and turns
+    /// `Delete` into `Hold` for a key below that folder, unless the key is newer than all that were held.
     fn apply_emptied_folders(&self, path: &Path, revision: u64, verdict: PruneAction) -> PruneAction {
         let mut emptied = self.emptied.lock().unwrap();
         match &verdict {
@@ -298,11 +317,12 @@ impl SyncHistory {
 }
 
 impl WithheldKeys {
+    /// Returns the number of keys held back for doubtful paths, which excludes `renamed`.
     pub fn keys(&self) -> u64 {
         self.counts.values().sum()
     }
 
-    /// Says how many keys were held back, why, and how to go on. `None` if there are none.
+    /// Returns an error that says how many keys were held back, why, and how to go on. `None` if none were.
     pub fn refusal(&self, folder: &Path, prefix: &[u8], exclude: &Exclude) -> Option<Error> {
         match (self.unplugged_error(folder, prefix, exclude), self.unstored_error()) {
             (Some(one), Some(other)) => Some(Error::new(
@@ -339,6 +359,8 @@ impl WithheldKeys {
         if self.counts.len() > NAMED_MAX {
             reasons.push(format!("and {} more", self.counts.len() - NAMED_MAX));
         }
+
+        // Not even --yes deletes the keys of an unreadable folder.
         let readable = self.counts.iter().filter(|((_, reason), _)| *reason != HoldReason::Unreadable);
         let next = match readable.map(|(_, keys)| keys).sum() {
             0 => "check the disk and the permissions; keys stay while their files cannot be looked up".into(),
@@ -351,6 +373,7 @@ impl WithheldKeys {
                 exclude.options()
             ),
         };
+
         let keys = counted(self.keys(), "key");
         let reasons = reasons.join(", ");
         let message = format!("{keys} not deleted, because an unplugged disk looks like this: {reasons}");

@@ -1,5 +1,5 @@
-//! Checks the decision against seeded folders in which it is known what the user deleted, and what only lies
-//! on a disk that is away. Planted bugs show that the checks can fail.
+//! Property tests for the prune decision. Each seed gives a simulated folder in which it is known which files
+//! the user deleted, and which only lie on an unplugged disk. Planted bugs show that the checks can fail.
 
 use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt as _;
@@ -52,21 +52,26 @@ enum Bug {
     ForgetsEarlierRuns,
 }
 
+/// A simulated synced folder, a part of which lies on a disk that can be unplugged.
 #[derive(Debug)]
 struct World {
-    /// What really exists, with all disks plugged in.
+    /// The files that really exist, with the disk plugged in.
     files: BTreeSet<PathBuf>,
     folders: BTreeSet<PathBuf>,
+    /// The keys in the cluster: the files as they were before the user's changes.
     keys: BTreeSet<PathBuf>,
-    /// Whether an earlier run has left its record.
+    /// Whether an earlier run has recorded the ordinary folders.
     is_recorded: bool,
+    /// The disk's mount point.
     disk: PathBuf,
     outage: Outage,
     is_away: bool,
-    /// The disk comes or goes after this many further calls.
+    /// The disk is plugged in or unplugged after this many further lookups; `None` for never.
     changes_in: Option<usize>,
     bug: Option<Bug>,
+    /// The stale cache of `Bug::RemembersThatThereWereFiles`.
     had_files: BTreeSet<PathBuf>,
+    /// The stale cache of `Bug::DoesNotLookAgain`.
     was_missing: BTreeSet<PathBuf>,
 }
 
@@ -79,6 +84,8 @@ impl World {
         let keys: BTreeSet<PathBuf> = (0..12).map(&mut path).collect();
         let mut folders: BTreeSet<PathBuf> =
             keys.iter().flat_map(|key| key.ancestors().skip(1)).map(PathBuf::from).collect();
+
+        // The user deletes a folder, replaces a file with a folder, or deletes a file.
         let mut files = keys.clone();
         for _ in 0..random.usize(..5) {
             let Some(file) = random.choice(&files).cloned() else { break };
@@ -96,6 +103,7 @@ impl World {
                 _ => drop(files.take(&file)),
             }
         }
+
         let disk = random.choice(&folders).cloned().expect("the top is never removed");
         // If the top itself is missing or cannot be read, the command does not get this far.
         let outage = OUTAGES[random.usize(..if disk.parent().is_none() { 3 } else { OUTAGES.len() })];
@@ -119,17 +127,20 @@ impl World {
         }
     }
 
+    /// Counts one lookup, and plugs or unplugs the disk when that is due.
     fn tick(&mut self) {
         self.is_away ^= self.changes_in == Some(0);
         self.changes_in = self.changes_in.and_then(|calls| calls.checked_sub(1));
     }
 
+    /// Returns what the file system shows at `path` now, which can mislead while the disk is away.
     fn visible(&self, path: &Path) -> PathKind {
         let real = match (self.files.contains(path), self.folders.contains(path)) {
             (true, _) => PathKind::File,
             (_, true) => PathKind::Folder,
             _ => PathKind::Missing,
         };
+
         if !self.is_away || !path.starts_with(&self.disk) {
             return real;
         }
@@ -143,10 +154,12 @@ impl World {
         }
     }
 
+    /// Runs the decision for a key, with the planted bug if there is one.
     fn verdict(&mut self, key: &Path, evidence: DeletionEvidence) -> PruneAction {
         let evidence =
             if self.bug == Some(Bug::IgnoresConfirmation) { DeletionEvidence::None } else { evidence };
         self.was_missing.clear();
+
         match (decide(self, key.as_os_str().as_bytes(), evidence), self.bug) {
             (_, Some(Bug::KeepsWhatBecameAFolder)) if self.folders.contains(key) => PruneAction::Keep,
             (PruneAction::Delete, Some(Bug::DistrustsMissingFolders))
@@ -185,6 +198,7 @@ impl FolderFacts for World {
         let has = |all: &BTreeSet<PathBuf>, kind| {
             all.iter().any(|path| path != folder && path.starts_with(folder) && self.visible(path) == kind)
         };
+
         let has_files = has(&self.files, PathKind::File)
             || self.is_away && self.outage == Outage::StrayFile && self.disk.starts_with(folder)
             || self.bug == Some(Bug::CountsFoldersAsFiles) && has(&self.folders, PathKind::Folder)
@@ -195,7 +209,7 @@ impl FolderFacts for World {
         has_files
     }
 
-    /// Folders on the disk count too, as if it were replaced by one with the same folders.
+    /// Also counts the folders on the disk as ordinary, as if it were replaced by one with the same folders.
     fn was_ordinary(&mut self, folder: &Path) -> bool {
         let had_files = self.keys.iter().any(|key| key.starts_with(folder) && !key.starts_with(&self.disk));
         let is_ordinary = folder != self.disk && (had_files || folder.starts_with(&self.disk));
@@ -214,16 +228,18 @@ impl FolderFacts for World {
     }
 }
 
-/// The first property that does not hold for this seed.
+/// Describes the first property that is violated for this seed, or returns `None` if all hold.
 fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
     let mut random = Rng::with_seed(seed);
     let mut world = World::new(&mut random, bug);
     let evidence = if random.usize(..4) == 0 { DeletionEvidence::Confirmed } else { DeletionEvidence::None };
     let was_away = world.is_away;
     let is_steady = world.changes_in.is_none();
+
     for key in world.keys.clone() {
         let verdict = world.verdict(&key, evidence);
         let is_deleted = verdict == PruneAction::Delete;
+
         let exists = world.files.contains(&key);
         let is_affected = (was_away || !is_steady) && key.starts_with(&world.disk);
         let is_unreadable = is_affected && world.outage == Outage::Unreadable;
@@ -234,6 +250,7 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
         let is_known_ordinary = world.is_recorded
             && !key.starts_with(&world.disk)
             && world.files.iter().any(|file| !file.starts_with(&world.disk));
+
         let property = match evidence {
             _ if exists && !is_affected && verdict != PruneAction::Keep => {
                 "a file that is there keeps its key"
