@@ -16,7 +16,7 @@ use crate::common::{
     object, until,
 };
 
-/// A node with a synchronized clock, so that pictures do not wait for one.
+/// Starts a node with a synchronized clock, so that pictures do not wait for one.
 fn node() -> Fake {
     let node = Fake::start();
     let mut status = node.state.identity.lock().unwrap();
@@ -26,23 +26,27 @@ fn node() -> Fake {
     node
 }
 
+/// Returns the node's keys and values, sorted by key.
 fn stored_pictures(node: &Fake) -> Vec<(String, Vec<u8>)> {
     let data = node.state.data.lock().unwrap();
     data.iter().map(|(key, (_, value))| (String::from_utf8(key.clone()).unwrap(), value.clone())).collect()
 }
 
+/// Returns the pictures that wait in the spool, the local folder that holds them until they are uploaded.
 fn spooled_files(user: &User) -> Vec<PathBuf> {
     let paths = fs::read_dir(user.home.join("spool")).unwrap().map(|file| file.unwrap().path());
     paths.filter(|path| path.extension().is_some()).collect()
 }
 
-/// Is killed when it is dropped.
+/// A running `rusty-kv capture`, which is killed when it is dropped.
 struct Capture {
     child: Child,
+    /// The file that receives the process's stderr.
     log: PathBuf,
 }
 
 impl Capture {
+    /// Starts capturing to the prefix `cam`. The shell `script` plays the camera: its stdout is the picture.
     fn start(user: &User, node: &Fake, options: &[&str], script: &str) -> Capture {
         Capture::start_for("cam", user, node, options, script)
     }
@@ -54,10 +58,12 @@ impl Capture {
         Capture { child: command.spawn().unwrap(), log }
     }
 
+    /// Waits until the log contains `text`.
     fn wait_for(&self, text: &str) {
         until(text, || fs::read_to_string(&self.log).unwrap().contains(text));
     }
 
+    /// Sends SIGTERM, checks that the process exits successfully, and returns its log.
     fn stop(mut self) -> String {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         assert!(self.child.wait().unwrap().success());
@@ -71,6 +77,7 @@ impl Drop for Capture {
     }
 }
 
+/// Options with an interval so long that a test sees only the first picture.
 const ONCE: &[&str] = &["--every", "1h"];
 
 #[test]
@@ -88,6 +95,7 @@ fn bad_runs_store_nothing() {
         assert!(!log.contains("hunter2") && log.contains("admin:***@") == script.contains("admin"), "{log}");
     }
     assert!(stored_pictures(&node).is_empty() && spooled_files(&user).is_empty());
+
     let (_, stderr) = expect(user.run(&["capture", "c/", "--every", "1s", "--", "curl -u a:hunter2"]), 7);
     assert!(stderr.contains("cannot run 'curl ...'"), "{stderr}");
 }
@@ -98,6 +106,7 @@ fn hung_command_is_killed_with_its_children() {
     let script = "printf GIF8; sleep 600 & echo $! > new; mv new pid; wait";
     let pid = user.home.join("pid");
     let is_running = || Path::new("/proc").join(fs::read_to_string(&pid).unwrap().trim()).exists();
+
     let capture = Capture::start(&user, &node, &["--every", "100ms", "--kill-after", "300ms"], script);
     capture.wait_for("did not finish within 300 ms");
     capture.stop();
@@ -117,13 +126,15 @@ fn repeated_upload_neither_duplicates_nor_replaces() {
         let (user, node) = (User::new("capture-once"), node());
         let picture = [&b"GIF8"[..], &vec![1; size]].concat();
         fs::write(user.home.join("picture"), &picture).unwrap();
+
         // The first call only checks the connection.
         node.order([Order::Obey, Order::Hang]);
         let capture = Capture::start(&user, &node, ONCE, "cat picture");
         node.wait_until_it_hangs();
         drop(capture);
         let [file] = &spooled_files(&user)[..] else { panic!("one picture waits") };
-        // As after a crash between the upload and the removal of the file.
+
+        // Put the file back and restart, as after a crash between the upload and the removal of the file.
         let resume = || {
             fs::write(file, &picture).unwrap();
             let capture = Capture::start(&user, &node, ONCE, "false");
@@ -137,6 +148,7 @@ fn repeated_upload_neither_duplicates_nor_replaces() {
         assert!(key.starts_with("cam/2") && key.ends_with("Z.gif") && *value == picture, "{key}");
         assert_eq!(resume(), first);
 
+        // If another value has taken the key, the picture gets a numbered name.
         let other = vec![2; picture.len()];
         node.insert(key.as_bytes(), &other);
         let both = [(key.replace(".gif", "-2.gif"), picture.clone()), (key.clone(), other)];
@@ -148,14 +160,17 @@ fn repeated_upload_neither_duplicates_nor_replaces() {
 #[test]
 fn rejected_pictures_are_kept() {
     let script = "echo >> runs; printf GIF8; wc -l < runs";
-    // One that is too large does not hold up the next. A missing permission may be granted later.
+    // A picture that is too large does not hold up the next. One that lacks permission is retried first,
+    // because the permission may be granted later.
     for (reason, first_stored) in [(Reason::ValueSize, "GIF82\n"), (Reason::Permission, "GIF81\n")] {
         let (user, node) = (User::new("capture-rejected"), node());
         node.order([Order::Obey, Order::Answer(refusal(Outcome::Rejected, reason, ""))]);
+
         let capture = Capture::start(&user, &node, &["--every", "200ms"], script);
         capture.wait_for(reason.as_str_name());
         capture.wait_for("stored cam/");
         drop(capture);
+
         assert_eq!(stored_pictures(&node)[0].1, first_stored.as_bytes());
         let is_kept = spooled_files(&user).iter().any(|file| fs::read(file).unwrap() == b"GIF81\n");
         assert!(is_kept || reason == Reason::Permission);
@@ -169,6 +184,7 @@ fn oversized_picture_is_passed_at_older_nodes() {
     let rules = BucketRules { max_bytes: 5, ..BucketRules::default() };
     node.state.objects.lock().unwrap().buckets.insert("cam".into(), rules);
     *node.state.never_fits.lock().unwrap() = Some(b"GIF81\n".to_vec());
+
     let capture =
         Capture::start(&user, &node, &["--every", "200ms"], "echo >> runs; printf GIF8; wc -l < runs");
     capture.wait_for("tried again every hour");
@@ -207,6 +223,7 @@ fn spool_that_cannot_be_created_stops_no_picture() {
     let capture = Capture::start(&user, &node, &["--every", "200ms"], "printf GIF8");
     capture.wait_for("cannot use the spool");
     capture.wait_for("stored cam/");
+
     fs::remove_file(user.home.join("spool")).unwrap();
     capture.wait_for("the spool spool works again");
 }
@@ -234,14 +251,17 @@ fn service_removes_comments_after_values() {
         (r#"COMMAND="curl -u \"a:b\" # c""#, ""),
         ("COMMAND=curl -u 'a: #b'", ""),
     ];
+
     let user = User::new("capture-unit");
     fs::write(user.home.join("given"), lines.map(|(value, comment)| format!("{value}{comment}\n")).concat())
         .unwrap();
+
     let unit = include_str!("../../../systemd/rusty-kv-capture@.service").replace("\\\n", " ");
     let line = unit.lines().find_map(|line| line.strip_prefix("ExecStartPre=+")).unwrap();
     let line = line.replace(r"\\", r"\").replace("/etc/rusty-kv/capture/%i.conf", "given");
     let line = line.replace("/run/rusty-kv-capture-%i.conf", "copy");
     assert!(Command::new("sh").args(["-c", &line]).current_dir(&user.home).status().unwrap().success());
+
     let copy = fs::read_to_string(user.home.join("copy")).unwrap();
     assert_eq!(copy.lines().collect::<Vec<_>>(), lines.map(|(value, _)| value));
 }

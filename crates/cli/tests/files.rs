@@ -15,6 +15,7 @@ fn what_is_named_after_stdout_is_written_where_stdout_is() {
     let (user, node) = (User::new("dev-stdout"), Fake::start());
     node.insert(b"k", b"hello\n");
     node.insert(b"large", &LARGE);
+
     for path in ["/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"] {
         let downloads = format!("rusty-kv -q download k {path}; rusty-kv -q download large {path}");
         expect(user.shell(&node.addr, &format!("{{ echo before; {downloads}; echo after; }} > log")), 0);
@@ -22,6 +23,7 @@ fn what_is_named_after_stdout_is_written_where_stdout_is() {
         assert!(log.starts_with(b"before\nhello\nnnn") && log.ends_with(b"nafter\n"), "{path}");
         assert_eq!(log.len(), LARGE.len() + "before\nhello\nafter\n".len(), "{path}");
     }
+
     expect(user.shell(&node.addr, "rusty-kv -q download k /dev/stderr 2>log"), 0);
     expect(user.shell(&node.addr, "rusty-kv -q download k /dev/fd/5 5>five"), 0);
     assert_eq!(fs::read(user.home.join("log")).unwrap(), b"hello\n");
@@ -35,6 +37,7 @@ fn pipe_gets_all_bytes_or_an_error() {
     let line = "mkfifo pipe; cat pipe > copy & rusty-kv download large pipe && wait";
     expect(user.shell(&node.addr, line), 0);
     assert_eq!(fs::read(user.home.join("copy")).unwrap(), LARGE);
+
     let (_, stderr) = expect(user.shell(&node.addr, "head -c 1 pipe & rusty-kv download large pipe"), 7);
     assert!(stderr.contains("cannot write pipe"), "{stderr}");
 }
@@ -51,9 +54,11 @@ fn a_file_keeps_all_but_its_bytes() {
     fs::hard_link(file("named-twice"), file("other-name")).unwrap();
     std::os::unix::fs::symlink("plain", file("link")).unwrap();
     std::os::unix::fs::symlink("not-yet", file("to-nothing")).unwrap();
+
     for name in ["link", "named-twice", "to-nothing"] {
         expect(user.run(&["--addr", &node.addr, "download", "k", name]), 0);
     }
+
     for name in ["plain", "link", "named-twice", "other-name", "to-nothing", "not-yet"] {
         assert_eq!(fs::read(file(name)).unwrap(), b"new", "{name}");
     }
@@ -70,6 +75,7 @@ fn the_next_download_removes_what_a_killed_one_left() {
         let entries = fs::read_dir(user.home.join("out")).unwrap();
         entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect::<Vec<_>>()
     };
+
     fs::create_dir(user.home.join("out")).unwrap();
     let args = ["--addr", &node.addr, "download", "large", "out/photo"];
     let begin = || {
@@ -79,14 +85,18 @@ fn the_next_download_removes_what_a_killed_one_left() {
         node.wait_until_it_hangs();
         child
     };
+
+    // A killed download leaves its temporary file behind.
     let mut killed = begin();
     killed.kill().unwrap();
     killed.wait().unwrap();
     assert_eq!(names().len(), 1);
+
     let mut running = begin();
     assert_eq!(names().len(), 1, "the first one's is gone");
     expect(user.run(&args), 0);
     assert_eq!(names().len(), 2, "the one that runs keeps its own");
+
     running.kill().unwrap();
     running.wait().unwrap();
     expect(user.run(&args), 0);
@@ -99,6 +109,7 @@ fn a_file_that_is_rewritten_in_place_is_not_stored() {
     let (user, node) = (User::new("rewritten"), Fake::start());
     let path = user.home.join("photo");
     fs::write(&path, &LARGE[..]).unwrap();
+
     let mut child = user.command(&["--addr", &node.addr, "upload", "photo", "photo"]);
     let mut child = child.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut file = fs::OpenOptions::new().write(true).open(&path).unwrap();
@@ -108,6 +119,7 @@ fn a_file_that_is_rewritten_in_place_is_not_stored() {
         std::io::Seek::rewind(&mut file).unwrap();
         file.write_all(&vec![letter; LARGE.len()]).unwrap();
     }
+
     let (_, stderr) = expect(child.wait_with_output().unwrap(), 7);
     assert!(stderr.contains("photo changed while it was read"), "{stderr}");
     assert_eq!(node.value(b"photo"), None);

@@ -1,4 +1,5 @@
-//! Many files at once: what is stored, what is written, what is left alone, and what is said.
+//! `upload`, `download`, `sync`, `copy` and `move` with many files at once. A *mirror* in these tests is
+//! `sync --delete`, which must not mistake an unplugged disk for deleted files.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -11,8 +12,7 @@ use serde_json::{Value, json};
 
 const LARGE_BYTES: usize = 100_000;
 
-/// Makes these files in the user's home, each with its own path as its content. Those with `large` in their
-/// name do not fit into one message.
+/// Creates these files in the user's home, each filled by `content`.
 fn create_files(user: &User, files: &[&str]) {
     for file in files {
         let path = user.home.join(file);
@@ -21,6 +21,8 @@ fn create_files(user: &User, files: &[&str]) {
     }
 }
 
+/// Returns a test file's content: its own path. If the path contains `large`, the content is padded so that
+/// it does not fit into one message.
 fn content(file: &str) -> Vec<u8> {
     let mut bytes = file.as_bytes().to_vec();
     if file.contains("large") {
@@ -29,7 +31,7 @@ fn content(file: &str) -> Vec<u8> {
     bytes
 }
 
-/// Runs a command at the node, and returns stdout and stderr.
+/// Runs `rusty-kv` against the node, checks the exit code, and returns stdout and stderr.
 fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (String, String) {
     let (stdout, stderr) = expect(user.run(&[words, &["--addr", &node.addr]].concat()), code);
     (String::from_utf8(stdout).unwrap(), stderr)
@@ -40,7 +42,7 @@ fn keys(node: &Fake) -> Vec<String> {
     data.keys().map(|key| String::from_utf8_lossy(key).into_owned()).collect()
 }
 
-/// The calls since the last time.
+/// Returns the node's recorded calls, sorted by name, and clears the record.
 fn take_calls(node: &Fake) -> Vec<&'static str> {
     let mut calls = std::mem::take(&mut *node.state.calls.lock().unwrap());
     calls.sort_unstable();
@@ -58,6 +60,7 @@ fn file_names(folder: &Path) -> Vec<PathBuf> {
 fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
     let (user, node) = (User::new("upload-many"), Fake::start());
     create_files(&user, &["a.jpg", "photos/1.jpg", "photos/sea/large.jpg", "more/2.jpg"]);
+
     let args = ["upload", "a.jpg", "photos", "more/", "--to", "cams/x/"];
     let (stdout, stderr) = run(&user, &node, &args, 0);
     assert!(stdout.is_empty() && stderr.starts_with("stored 4 files (98 KiB) below cams/x/"), "{stderr}");
@@ -114,6 +117,7 @@ fn what_cannot_be_stored_is_named_and_the_rest_is_stored() {
     symlink("../out", user.home.join("p/link")).unwrap();
     expect(user.shell(&node.addr, "mkfifo p/pipe"), 0);
     let prefix = "k".repeat(4_090);
+
     let (_, stderr) = run(&user, &node, &["upload", "p/", "missing", "--to", &prefix], 5);
     assert_eq!(keys(&node), [format!("{prefix}/a")]);
     assert!(stderr.contains("rusty-kv: cannot read missing: No such file"), "{stderr}");
@@ -140,7 +144,8 @@ fn a_key_that_is_there_can_be_left_alone() {
 fn interrupt_prints_a_summary() {
     let (user, node) = (User::new("upload-int"), Fake::start());
     create_files(&user, &["p/1", "p/2", "p/large"]);
-    // The listing, two small files, and the large one.
+
+    // The listings of buckets and keys are answered, and so are two of the three files.
     node.order([Order::Obey, Order::Obey, Order::Obey, Order::Hang]);
     let mut command = user.command(&["upload", "p/", "--to", "x", "--addr", &node.addr]);
     let child = user.spawn(&mut command);
@@ -148,6 +153,7 @@ fn interrupt_prints_a_summary() {
     while keys(&node).len() < 2 {
         std::thread::sleep(std::time::Duration::from_millis(10));
     }
+
     expect(user.shell(&node.addr, &format!("sleep 0.3; kill -INT {}", child.id())), 0);
     let (_, stderr) = expect(child.wait_with_output().unwrap(), 130);
     assert!(stderr.contains("interrupted: stored ") && stderr.contains("again to resume"), "{stderr}");
@@ -164,6 +170,7 @@ fn everything_below_a_prefix_is_written_to_a_folder_and_only_there() {
     create_files(&user, &["out/secret"]);
     fs::create_dir(user.home.join("dir")).unwrap();
     symlink("../out", user.home.join("dir/link")).unwrap();
+
     let args = ["download", "cams/", "dir"];
     let (_, stderr) = run(&user, &node, &args, 7);
     for name in ["a/b", "../escaped", "x//y", "/abs", "link/in"] {
@@ -181,6 +188,7 @@ fn everything_below_a_prefix_is_written_to_a_folder_and_only_there() {
     let (_, stderr) = run(&user, &node, &args, 7);
     assert!(stderr.contains("wrote 0 files") && stderr.contains("3 unchanged"), "{stderr}");
     assert_eq!(take_calls(&node), ["list"]);
+
     run(&user, &node, &["download", "nothing/", "new"], 1);
     assert!(!user.home.join("new").exists());
 }
@@ -205,10 +213,12 @@ fn a_mirror_deletes_what_is_gone_but_never_everything_at_once() {
     create_files(&user, &["dir/1", "dir/sea/2", "dir/sea/3"]);
     node.insert(b"x/old", b"v");
     node.insert(b"xy", b"v");
+
     let sync = ["sync", "dir", "x", "--delete"];
     let (_, stderr) = run(&user, &node, &sync, 0);
     assert!(stderr.contains("stored 3 files") && stderr.contains("; 1 deleted"), "{stderr}");
     assert_eq!(keys(&node), ["x/1", "x/sea/2", "x/sea/3", "xy"]);
+
     fs::remove_file(user.home.join("dir/sea/2")).unwrap();
     run(&user, &node, &sync[..3], 0);
     assert_eq!(keys(&node).len(), 4, "without --delete");
@@ -230,7 +240,8 @@ fn a_mirror_distrusts_unplugged_disks() {
     create_files(&user, &["dir/one/1", "dir/one/sub/2", "dir/two/3", "dir/two/day/4", "dir/moved/5"]);
     let sync = ["sync", "dir", "x", "--delete"];
     run(&user, &node, &sync, 0);
-    // Without the record of the first run.
+
+    // Without the record of the first run, an emptied folder looks like an unplugged disk.
     fs::remove_dir_all(user.home.join(".local/state/rusty-kv/sync")).unwrap();
     let unplug = "cd dir; rm -r one/1 one/sub/2 two/day moved; touch one/.DS_Store; ln -s /nowhere moved";
     expect(user.shell(&node.addr, unplug), 0);
@@ -241,6 +252,8 @@ fn a_mirror_distrusts_unplugged_disks() {
     {
         assert!(stderr.contains(part), "{stderr}");
     }
+
+    // The command that the message suggests deletes the keys after all.
     let line = &stderr[stderr.find("rusty-kv sync").unwrap()..];
     expect(user.shell(&node.addr, line), 0);
     assert_eq!(keys(&node), ["x/one/.DS_Store", "x/two/3"]);
@@ -252,9 +265,11 @@ fn a_mirror_follows_an_emptied_folder() {
     create_files(&user, &["dir/may/1/a", "dir/june/1/b", "dir/june/2/c"]);
     let sync = ["sync", "dir", "x", "--delete"];
     run(&user, &node, &sync[..3], 0);
+
     expect(user.shell(&node.addr, "rm dir/may/1/a dir/june/1/b"), 0);
     run(&user, &node, &sync, 0);
     assert_eq!(keys(&node), ["x/june/2/c"]);
+
     fs::remove_file(user.home.join("dir/june/2/c")).unwrap();
     run(&user, &node, &sync, 7);
     assert_eq!(keys(&node), ["x/june/2/c"], "the source has no file at all");
@@ -267,6 +282,7 @@ fn one_of_two_disks_is_unplugged() {
     if !user.shell(&node.addr, &format!("{unshare} true")).status.success() {
         return crate::common::report_skipped(&format!("`{unshare}` does not work here"));
     }
+
     let script = r#"
         mirror() { code=0; rusty-kv sync dir x --delete || code=$?; [ $code = $1 ]; }
         plug() { mount -t tmpfs none dir/$1; mkdir dir/$1/day; touch dir/$1/day/$2; }
@@ -288,6 +304,7 @@ fn one_of_two_disks_is_unplugged() {
         mount --bind -o ro .local .local
         mirror 7
     "#;
+
     fs::write(user.home.join("script"), script).unwrap();
     expect(user.shell(&node.addr, &format!("export -f rusty-kv; {unshare} bash -ex script")), 0);
     let kept = ["bound/4", "kept/7", "later/5", "later/day/6", "one/day/1", "two/day/2", "two/stray"];
@@ -301,6 +318,7 @@ fn missing_disks_never_pass_for_ordinary_folders() {
     if !user.shell(&node.addr, &format!("{unshare} true")).status.success() {
         return crate::common::report_skipped(&format!("`{unshare}` does not work here"));
     }
+
     let script = r#"
         plug() { mount -t tmpfs none dir/$1; mkdir dir/$1/day; }
         mkdir -p dir/{stray,swapped,around/disk,moved}; touch dir/{top,around/old,moved/1}
@@ -316,6 +334,7 @@ fn missing_disks_never_pass_for_ordinary_folders() {
         rm dir/moved/1; plug moved; touch dir/moved/1; rusty-kv sync dir/moved x/moved; umount dir/moved
         ! rusty-kv sync dir x --delete
     "#;
+
     fs::write(user.home.join("script"), script).unwrap();
     expect(user.shell(&node.addr, &format!("export -f rusty-kv; {unshare} bash -ex script")), 0);
     for name in ["stray/day/1", "swapped/day/1", "around/disk/day/1", "moved/1"] {
@@ -342,6 +361,7 @@ fn local_paths_are_no_keys() {
     for name in ["a/1", "./old", "../up/2"] {
         node.insert(name.as_bytes(), b"v");
     }
+
     let before = keys(&node);
     for (words, line) in [
         (["mv", "a/1", "./1"], "rusty-kv download a/1 ./1 && rusty-kv delete a/1"),
@@ -354,11 +374,13 @@ fn local_paths_are_no_keys() {
         assert!(stderr.contains(line), "{stderr}");
     }
     assert_eq!(keys(&node), before);
+
     for words in [["mv", "./old", ".old"], ["mv", "../up/", "up/"]] {
         let (_, stderr) = run(&user, &node, &words, 2);
         expect(user.shell(&node.addr, &stderr[stderr.find("rusty-kv move").unwrap()..]), 0);
     }
     assert_eq!(keys(&node), [".old", "a/1", "up/2"]);
+
     let absolute = user.home.join("1");
     assert!(run(&user, &node, &["cp", "a/1", absolute.to_str().unwrap()], 0).1.contains("this machine"));
     assert!(!run(&user, &node, &["cp", "a/1", "/no such folder/1"], 0).1.contains("this machine"));
@@ -375,10 +397,12 @@ fn keys_are_copied_and_moved_inside_the_cluster() {
     for name in ["a/1", "a/sea/2", "large"] {
         node.insert(name.as_bytes(), &content(name));
     }
+
     run(&user, &node, &["cp", "large", "b/"], 0);
     assert_eq!(node.value(b"b/large").unwrap(), content("large"));
     assert!(!take_calls(&node).contains(&"download"), "no byte of it leaves the cluster");
     run(&user, &node, &["mv", "large", "small"], 0);
+
     let (_, stderr) = run(&user, &node, &["copy", "a/", "c"], 0);
     assert_eq!(stderr, "copied 2 keys from a/ to c/\n");
     assert_eq!(keys(&node), ["a/1", "a/sea/2", "b/large", "c/1", "c/sea/2", "small"]);
@@ -388,11 +412,13 @@ fn keys_are_copied_and_moved_inside_the_cluster() {
     let (_, stderr) = run(&user, &node, &["copy", "d", "e"], 1);
     assert!(stderr.contains("there is no key d; d/ means the keys below it"), "{stderr}");
     run(&user, &node, &["copy", "d/", "d/e/"], 2);
+
     // With a `d/e/e/`, some keys of `d/e/` would replace others that are still to be moved.
     let before = keys(&node);
     run(&user, &node, &["move", "d/e/", "d/"], 2);
     assert_eq!(keys(&node), before);
     run(&user, &node, &["copy", "small", "small"], 2);
+
     // The source changes before it is copied, so the new value is copied.
     // The source, the target and the buckets are looked up first.
     node.order([Order::Obey, Order::Obey, Order::Obey, not_executed(Reason::Changed)]);
@@ -407,11 +433,13 @@ fn delete_keeps_renamed_files_that_are_too_old() {
     let (user, node) = (User::new("sync-renamed"), Fake::start());
     fill_bucket(&user, &node);
     expect(user.shell(&node.addr, "mv dir/old dir/new; mv dir/new/2 dir/new/two; rm dir/gone"), 0);
+
     let sync = ["sync", "dir", "x", "--delete", "--yes"];
     let output = user.run(&[&sync[..], &["--addr", &node.addr]].concat());
     assert_eq!(keys(&node), ["x/keep", "x/old/1", "x/old/2"]);
     let (_, stderr) = expect(output, 7);
     assert!(stderr.contains("skipped 2 old files") && stderr.contains("2 keys not deleted"), "{stderr}");
+
     run(&user, &node, &[&sync[..], &["--evict-newer"]].concat(), 0);
     assert_eq!(keys(&node), ["x/keep", "x/new/1", "x/new/two"]);
 }
@@ -436,8 +464,10 @@ fn a_download_names_a_disk_that_is_not_mounted() {
     if !user.shell(&node.addr, &format!("{unshare} test -f /etc/fstab")).status.success() {
         return crate::common::report_skipped("there can be no private /etc/fstab here");
     }
+
     node.insert(b"x/1", b"v");
     expect(user.shell(&node.addr, "mkdir usb; echo LABEL=usb $PWD/usb ext4 nofail 0 2 > fstab"), 0);
+
     for (source, code) in [("x/", 7), ("x/1", 0)] {
         let script = format!("mount --bind fstab /etc/fstab; rusty-kv download {source} usb");
         let line = format!("export -f rusty-kv; {unshare} bash -ec '{script}'");

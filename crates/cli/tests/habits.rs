@@ -1,4 +1,4 @@
-//! What people type because other programs take it, and what a terminal shows.
+//! Commands and options that people know from other programs, and the output on a terminal.
 
 use proto::v1::{Alert, BoardHealth, ListAlertsResponse};
 use serde_json::json;
@@ -9,7 +9,7 @@ use crate::common::{User, expect, object};
 
 const TREE: [&str; 6] = ["a", "cams/back/1", "cams/front/1", "cams/front/2", "cams/note", "cams2/1"];
 
-/// A node whose values have 1,536 bytes each.
+/// Returns a user, and a node that holds the keys of `TREE` with 1,536 bytes each.
 fn setup_tree() -> (User, Fake) {
     let node = Fake::start();
     for key in TREE {
@@ -18,7 +18,7 @@ fn setup_tree() -> (User, Fake) {
     (User::new("habits"), node)
 }
 
-/// Runs `rusty-kv` with these words, and returns stdout.
+/// Runs `rusty-kv` with these words and no terminal, checks the exit code, and returns stdout.
 #[track_caller]
 fn run_piped(user: &User, node: &Fake, words: &str, code: i32) -> String {
     let (stdout, _) = expect(user.shell(&node.addr, &format!("rusty-kv {words}")), code);
@@ -38,9 +38,11 @@ fn rm_r_asks_and_spares_similar_names() {
     run_piped(&user, &node, "rm -r cam --yes", 1);
     run_piped(&user, &node, "rm -rf cam --yes", 0);
     run_piped(&user, &node, "rm -r cams a --older-than 1y --yes", 0);
+
     let asked = user.terminal(&node.addr, "rm -rf cams", "n\n", 0);
     assert!(asked.contains("4 keys begin with \"cams/\"; delete them?"), "{asked}");
     assert_eq!(keys(&node), TREE);
+
     user.terminal(&node.addr, "rm -r cams", "y\n", 0);
     assert_eq!(keys(&node), ["a", "cams2/1"]);
     run_piped(&user, &node, "rm -R a cams2/ --yes", 0);
@@ -56,6 +58,7 @@ fn cp_r_copies_a_folder() {
     }
     run_piped(&user, &node, "cp -r cam v", 1);
     run_piped(&user, &node, "cp -r cams cams/inner", 2);
+
     let new: Vec<String> = keys(&node).into_iter().filter(|key| !TREE.contains(&key.as_str())).collect();
     assert_eq!(new, ["b", "w/1", "y/back/1", "z/1"]);
 }
@@ -85,7 +88,8 @@ fn depth_skips_over_folders() {
     }
     assert_eq!(run_piped(&user, &node, "ls --depth 1", 0), "a\ncams/\ncams2/\n");
     assert_eq!(*node.state.calls.lock().unwrap(), ["list"; 3]);
-    // These come after the position that it skips to.
+
+    // The listing skips to `cams/\xff`, and these keys sort after that.
     for number in 0..300 {
         node.insert(&[&b"cams/\xff"[..], number.to_string().as_bytes()].concat(), b"");
     }
@@ -106,6 +110,7 @@ fn du_adds_up_folders() {
     ] {
         assert_eq!(run_piped(&user, &node, words, 0), listed, "{words}");
     }
+
     assert_eq!(
         object(run_piped(&user, &node, "du -s --json", 0).into()),
         json!({"prefix": "", "keys": 6, "bytes": 9216})
@@ -132,7 +137,9 @@ fn get_prefix_prints_keys_and_values() {
     for (key, value) in [("lamp/1", "on"), ("lamp/2", "\x1b[2J"), ("other", "x")] {
         node.insert(key.as_bytes(), value.as_bytes());
     }
+
     assert_eq!(run_piped(&user, &node, "get lamp/ --prefix", 0), "lamp/1\non\nlamp/2\n\x1b[2J\n");
+
     // This node has no watches, like one of the first release.
     let shown = user.terminal(&node.addr, "get --prefix lamp/", "", 0);
     assert!(shown.starts_with("lamp/1\non\nlamp/2\n(4 B, not shown)\nrusty-kv: warning: "), "{shown}");
@@ -189,6 +196,7 @@ fn df_lists_every_member() {
     identity.full_in_s = Some(3 * 86_400);
     identity.health = Some(BoardHealth { disk_bytes: 4 << 30, ..BoardHealth::default() });
     drop(identity);
+
     let text = run_piped(&user, &node, "df -h", 0);
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines[..2], ["pi1\t4.0 GiB\t1.0 GiB\t3.0 GiB\t25%\t2.0 GiB\t3 days", "pi2\t-\t-\t-\t-\t-\t-"]);
@@ -223,6 +231,7 @@ fn doctor_examines_the_directory_of_the_socket() {
     node.insert(b"a", b"v");
     std::fs::create_dir(user.home.join("data")).unwrap();
     std::fs::write(user.home.join("data/LOCK"), "").unwrap();
+
     // The node is stopped.
     let shown = user.terminal(&node.addr, "doctor --socket data/control.sock", "", 11);
     let dir = user.home.canonicalize().unwrap().join("data");

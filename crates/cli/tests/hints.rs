@@ -1,17 +1,17 @@
-//! What people type by mistake, and whether the suggested command can be typed instead.
+//! Hints for mistyped commands, and whether a suggested command works as it is printed.
 
 use std::fs;
 
 use crate::common::fake::Fake;
 use crate::common::{User, expect};
 
-/// Runs a line of shell, and returns stderr.
+/// Runs a line of shell, checks the exit code, and returns stderr.
 #[track_caller]
 fn stderr_of(user: &User, node: &Fake, line: &str, code: i32) -> String {
     expect(user.shell(&node.addr, line), code).1
 }
 
-/// The command that a message ends with.
+/// Returns the rest of `stderr` after `lead_in`, which is where a hint puts the command that it suggests.
 #[track_caller]
 fn command_after<'a>(stderr: &'a str, lead_in: &str) -> &'a str {
     stderr.split_once(lead_in).unwrap_or_else(|| panic!("no {lead_in:?} in {stderr}")).1.trim()
@@ -26,10 +26,12 @@ fn keys(node: &Fake) -> Vec<String> {
 fn a_file_stored_under_the_name_of_a_folder_can_be_put_into_it() {
     let (user, node) = (User::new("folder-key"), Fake::start());
     fs::write(user.home.join("beach.jpg"), "image").unwrap();
+
     let said = stderr_of(&user, &node, "rusty-kv upload holiday/ beach.jpg", 0);
     assert_eq!(keys(&node), ["holiday/"], "as released");
     stderr_of(&user, &node, command_after(&said, "instead:\n"), 0);
     assert_eq!(keys(&node), ["holiday/beach.jpg"]);
+
     let quiet = stderr_of(&user, &node, "rusty-kv -q upload holiday/ beach.jpg", 0);
     assert_eq!(quiet, "");
     let stdin = stderr_of(&user, &node, "rusty-kv upload holiday/ - < beach.jpg", 0);
@@ -42,6 +44,7 @@ fn swapped_arguments_get_a_hint() {
     fs::write(user.home.join("beach.jpg"), "image").unwrap();
     fs::create_dir(user.home.join("sea")).unwrap();
     fs::write(user.home.join("sea/1.jpg"), "image").unwrap();
+
     for (line, hint, stored) in [
         ("rusty-kv upload beach.jpg holiday/beach", "the key comes before the file: ", "holiday/beach"),
         ("rusty-kv upload beach.jpg summer/", "if that is the destination: ", "summer/beach.jpg"),
@@ -51,10 +54,11 @@ fn swapped_arguments_get_a_hint() {
         stderr_of(&user, &node, command_after(&said, hint), 0);
         assert!(node.value(stored.as_bytes()).is_some(), "{line}: {:?}", keys(&node));
     }
+
     let alone = stderr_of(&user, &node, "rusty-kv upload holiday/beach", 2);
     assert!(alone.contains("if that is the key: rusty-kv upload holiday/beach FILE"), "{alone}");
 
-    // Without a folder of that name, and with one.
+    // First without a local folder `holiday`, then with one.
     for code in [7, 1] {
         let said = stderr_of(&user, &node, "rusty-kv download copy.jpg holiday/beach", code);
         stderr_of(&user, &node, command_after(&said, "the key comes before the file: "), 0);
@@ -82,6 +86,7 @@ fn a_folder_without_its_slash_is_found() {
     for key in [&b"holiday/beach.jpg"[..], b"holiday/sea.jpg", b"plain"] {
         node.insert(key, b"image");
     }
+
     let said = stderr_of(&user, &node, "rusty-kv download holiday pics", 1);
     stderr_of(&user, &node, said.split('`').nth(1).unwrap(), 0);
     assert!(user.home.join("pics/sea.jpg").is_file());
@@ -121,6 +126,7 @@ fn an_access_key_is_known_by_its_name_if_no_other_one_has_it() {
     for name in ["phone", "front", "front"] {
         stderr_of(&user, &node, &format!("rusty-kv -o json key new {name} --role read"), 0);
     }
+
     let (link, _) = expect(user.shell(&node.addr, "rusty-kv page --key phone"), 0);
     assert_eq!(link, b"https://pi1:50080/-/in#RK0\n");
     let several = stderr_of(&user, &node, "rusty-kv page --key front", 5);
@@ -152,6 +158,7 @@ fn a_url_or_an_absolute_destination_is_kept_with_a_warning() {
     fs::create_dir(user.home.join("sea")).unwrap();
     fs::write(user.home.join("sea/1.jpg"), "image").unwrap();
     node.insert(b"old", b"image");
+
     for start in ["s3://", "/"] {
         for (words, key) in [
             ("upload sea/1.jpg --to @a/", "a/1.jpg"),
@@ -166,6 +173,7 @@ fn a_url_or_an_absolute_destination_is_kept_with_a_warning() {
             assert!(keys(&node).contains(&format!("{start}holiday/{key}")), "{line}");
         }
     }
+
     for line in ["rusty-kv set /config/lamp on", "rusty-kv -q copy old /new", "rusty-kv copy old holiday/new"]
     {
         assert!(!stderr_of(&user, &node, line, 0).contains("warning"), "{line}");
@@ -206,6 +214,7 @@ fn copy_with_a_local_name_suggests_download_or_upload() {
     let user = User::new("copy-local");
     let node = Fake::start();
     node.insert(b"holiday/1.jpg", b"image");
+
     let said = stderr_of(&user, &node, "rusty-kv cp holiday/1.jpg out.jpg", 0);
     assert!(said.starts_with("copied holiday/1.jpg to the key out.jpg\n"), "{said}");
     stderr_of(&user, &node, command_after(&said, "this machine: ").lines().next().unwrap(), 0);
@@ -228,6 +237,7 @@ fn upload_hint_keeps_the_destination() {
     let user = User::new("upload-destination");
     let node = Fake::start();
     stderr_of(&user, &node, "touch 1.JPG 2.JPG; mkdir a b c", 0);
+
     for (words, code, meant) in [
         ("*.JPG holiday/", 2, "1.JPG 2.JPG --to holiday/"),
         ("*.JPG holiday", 2, "1.JPG 2.JPG --to holiday"),
@@ -247,7 +257,7 @@ fn suggested_command_keeps_sudo() {
     let user = User::new("sudo-hint");
     let node = Fake::start();
     let said = stderr_of(&user, &node, "touch 1.jpg; SUDO_USER=pi rusty-kv upload 1.jpg", 2);
-    // For another user, this was `sudo -u`, which a plain `sudo` would not repeat.
+    // If the test does not run as root, `SUDO_USER` means `sudo -u`, which a plain `sudo` would not repeat.
     let is_root = rustix::process::geteuid().is_root();
     assert_eq!(said.contains(": sudo rusty-kv upload"), is_root, "{said}");
 }

@@ -1,4 +1,5 @@
-//! Logins as files, and tokens as they are given to commands. No cluster answers.
+//! How login files and tokens are read. No cluster answers, so exit code 3 shows that the login or token was
+//! accepted and the client tried to connect.
 
 use std::fs::{self, Permissions};
 use std::net::TcpListener;
@@ -13,12 +14,13 @@ use trust::{Authority, Grant, KeyPair, Principal, Role, Subject, Token, UnixSecs
 const NOW: UnixSecs = UnixSecs(1_700_000_000);
 const YEAR_S: u64 = 365 * 86_400;
 
-/// An address at which nothing listens.
+/// Returns an address at which nothing listens.
 fn nowhere() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
-/// Stores a login as a node would grant it. Returns the file.
+/// Stores a login as a node would grant it, and returns the file's path. The cluster is called `name`, and
+/// its id is the byte `cluster`, repeated.
 fn log_in(user: &User, cluster: u8, name: &str) -> PathBuf {
     let cluster_id = [cluster; 16];
     let authority = Authority::make(cluster_id, name, NOW).unwrap();
@@ -32,6 +34,7 @@ fn log_in(user: &User, cluster: u8, name: &str) -> PathBuf {
             YEAR_S,
         )
         .unwrap();
+
     let certificate = Certificate {
         leaf: leaf.into(),
         authorities: vec![authority.cert_der().to_vec().into()],
@@ -74,6 +77,7 @@ fn a_damaged_login_is_named_with_the_way_out_and_is_in_the_way_of_no_other() {
     let get = |cluster: &[&str]| {
         user.run(&[&["get", "k", "--timeout", "300ms", "--addr", &nowhere], cluster].concat())
     };
+
     let key = intact.lines().find(|line| line.starts_with("key = ")).unwrap();
     for damaged in ["", "no login", &intact[..intact.len() / 2], &intact.replace(key, "key = \"AAAA\"")] {
         fs::write(&home, damaged).unwrap();
@@ -87,6 +91,7 @@ fn a_damaged_login_is_named_with_the_way_out_and_is_in_the_way_of_no_other() {
         }
         expect(get(&["--cluster", "shed"]), 3);
     }
+
     fs::remove_file(&home).unwrap();
     expect(get(&[]), 3);
     assert!(shed.exists());
@@ -99,6 +104,7 @@ fn a_token_may_come_on_stdin_alone_or_in_the_line_it_was_printed_in() {
     let login = |input: &str| {
         user.run_with_input(&["login", "-", "--timeout", "300ms", "--addr", &nowhere], input.as_bytes())
     };
+
     let token = Token::make([7; 32]).unwrap().to_string();
     let utf16: String = token.chars().chain(['\r', '\n']).flat_map(|c| [c, '\0']).collect();
     let saved = [format!("\u{feff}{token}\r\n"), format!("\r\n“{token}”\u{a0}"), utf16];
@@ -109,6 +115,7 @@ fn a_token_may_come_on_stdin_alone_or_in_the_line_it_was_printed_in() {
         let (_, stderr) = expect(login(&input), 3);
         assert!(stderr.contains(&nowhere), "it was read, and nobody answers: {stderr}");
     }
+
     let half = &token[..token.len() - 7];
     for (input, why) in
         [("", "no token came on stdin"), ("\n", "no token came on stdin"), (half, "copied in full")]
@@ -116,6 +123,7 @@ fn a_token_may_come_on_stdin_alone_or_in_the_line_it_was_printed_in() {
         let (_, stderr) = expect(login(input), 2);
         assert!(stderr.contains(why), "{stderr}");
     }
+
     let socket = ["cluster", "join", "-", "--socket", "none.sock"];
     expect(user.run_with_input(&socket, half.as_bytes()), 2);
     expect(user.run_with_input(&socket, token.as_bytes()), 3);

@@ -1,5 +1,5 @@
-//! Tests the client against nodes that the tests simulate. All tests are one program, because compiling these
-//! nodes for each file takes longer than all tests.
+//! Tests the client against fake nodes. All tests form one program, because compiling the fake node for each
+//! file would take longer than running all tests.
 
 mod access;
 mod ages;

@@ -13,6 +13,7 @@ use proto::v1::{
 };
 use serde_json::json;
 
+/// Returns the membership changes that the node has accepted.
 fn changes(fake: &Fake) -> Vec<Change> {
     fake.state.changes.lock().unwrap().clone()
 }
@@ -21,6 +22,7 @@ fn edit_members(fake: &Fake, change: impl FnOnce(&mut Vec<Member>)) {
     change(&mut fake.state.identity.lock().unwrap().members);
 }
 
+/// Returns the change that the client sends to add the pending board.
 fn add_pi4(as_voter: bool) -> Change {
     Change::Add(AddMember { node_id: NEW, as_voter, address: "10.0.0.4:50051".into() })
 }
@@ -57,15 +59,18 @@ fn a_learner_is_added_at_once_and_promoted_later() {
     };
     let id = format!("{NEW:016x}");
     let change_json = |change: &str, result: &str| json!({"change": change, "result": result, "node_id": id, "name": "pi4"});
+
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "promote", "pi4"]), 5);
     assert!(
         stderr.contains("pi4 is not a member yet") && stderr.contains("rusty-kv member add pi4"),
         "{stderr}"
     );
+
     assert_eq!(run(&["add", "pi4", "--learner"]), change_json("add", "done"));
     assert_eq!(run(&["add", "pi4", "--learner"]), change_json("add", "unchanged"));
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "add", "pi4", "--learner"]), 0);
     assert_eq!(stderr, "pi4 is a learner already\n");
+
     assert_eq!(run(&["promote", "pi4"]), change_json("promote", "done"));
     assert_eq!(run(&["promote", "pi4"]), change_json("promote", "unchanged"));
     assert_eq!(changes(&leader), [add_pi4(false), Change::Promote(PromoteMember { node_id: NEW })]);
@@ -80,6 +85,7 @@ fn adding_a_learner_that_stays_promotes_it_and_one_on_its_way_is_waited_for() {
             ..member(NEW, "pi4", MemberKind::Learner, "")
         });
     });
+
     expect(user.run(&["--addr", &leader.addr, "member", "add", "4444", "--no-wait"]), 0);
     expect(user.run(&["--addr", &leader.addr, "member", "add", "4444"]), 0);
     assert_eq!(changes(&leader), [Change::Promote(PromoteMember { node_id: NEW })]);
@@ -91,6 +97,7 @@ fn no_wait_reports_next_step() {
     let (stdout, _) =
         expect(user.run(&["--addr", &leader.addr, "-o", "json", "member", "add", "pi4", "--no-wait"]), 0);
     assert_eq!(object(stdout)["result"], "under_way");
+
     let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "-o", "json", "member", "list"]), 0);
     let list = object(stdout);
     assert_eq!(list["members"].as_array().unwrap().len(), 4);
@@ -153,6 +160,7 @@ fn refusals_end_as_the_node_means_them() {
         let (_, stderr) = expect(user.run(&add), 5);
         assert!(stderr.contains(reason.as_str_name()) && stderr.contains(hint), "{stderr}");
     }
+
     let began = Instant::now();
     leader.order((0..1_000).map(|_| not_executed(Reason::Busy)));
     let (_, stderr) = expect(user.run(&add), 3);
@@ -177,6 +185,7 @@ fn who_is_meant_must_be_clear() {
         stderr.contains("\"pi2\" may be any of pi2 (44440000, pending), pi2 (22220000, voter)"),
         "{stderr}"
     );
+
     for (verb, code) in [
         (&["member", "add", "pi9"][..], 1),
         (&["member", "promote", "pi9"], 1),
@@ -200,6 +209,7 @@ fn wiped_board_replaces_itself_by_name() {
     let replace = |old: &str, new: &str, code| {
         expect(user.run(&["--addr", &leader.addr, "member", "replace", old, new]), code).1
     };
+
     let stderr = replace("pi2", "pi2", 0);
     assert!(stderr.contains("is the replacement for pi2"), "{stderr}");
     let address = "10.0.0.4:50051".to_string();
@@ -238,12 +248,14 @@ fn removed_board_must_be_wiped() {
         ..Pending::default()
     };
     leader.state.identity.lock().unwrap().pending.push(ghost);
+
     let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "member", "list"]), 0);
     let text = String::from_utf8(stdout).unwrap();
     assert!(text.contains("outside: pi4 (3333000000000001) at : was removed\npending"), "{text}");
     assert_eq!(text.matches("member add").count(), 1, "{text}");
     let status = String::from_utf8(user.run(&["--addr", &leader.addr, "status"]).stdout).unwrap();
     assert!(status.contains("outside: pi4 (33330000) at : was removed\npending"), "{status}");
+
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "add", "3333000000000001"]), 5);
     assert!(
         stderr.contains("was removed from this cluster") && stderr.contains("wipe its board"),
@@ -263,14 +275,18 @@ fn suggests_replacing_a_dead_voter() {
             text.lines().filter(|line| line.contains("rusty-kv member")).map(str::trim).collect();
         assert_eq!(typed, lines, "{text}");
     };
+
     list(&["rusty-kv member add 44440000"]);
+
     edit_members(&leader, |members| members[1].last_contact_ms = Some(60_000));
     list(&[
         "to replace pi2: rusty-kv member replace 22220000 44440000",
         "or, to add a voter once pi2 is back: rusty-kv member add 44440000",
     ]);
+
     leader.state.identity.lock().unwrap().pending[0].earlier_id = PI3;
     list(&["rusty-kv member replace 33330000 44440000"]);
+
     // The pending board has the name of the old one.
     let mut identity = leader.state.identity.lock().unwrap();
     (identity.pending[0].earlier_id, identity.pending[0].name) = (0, "pi2".into());
@@ -303,9 +319,11 @@ fn a_learner_that_died_before_it_was_heard_is_called_by_its_id() {
         members.push(learner);
     });
     leader.state.polls_to_catch_up.store(1_000, Ordering::Relaxed);
-    // Another node has seen it while it was pending.
+
+    // The learner's name is known only as long as it is still listed as pending.
     let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "status"]), 0);
     assert!(String::from_utf8(stdout).unwrap().contains("\npi4 becomes a voter"));
+
     leader.state.identity.lock().unwrap().pending.clear();
     for verb in ["status", "list"] {
         let args: &[&str] = if verb == "list" { &["member", "list"] } else { &["status"] };
@@ -316,6 +334,7 @@ fn a_learner_that_died_before_it_was_heard_is_called_by_its_id() {
             "{text}"
         );
     }
+
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "remove", "4444"]), 0);
     assert!(stderr.contains("44440000 is not a member"), "{stderr}");
 }
@@ -326,12 +345,14 @@ fn a_removal_that_weakens_the_cluster_wants_to_be_meant() {
     let remove = |args: &[&str], code| {
         expect(user.run(&[&["--addr", &leader.addr, "member", "remove"], args].concat()), code).1
     };
+
     let stderr = remove(&["pi3"], 2);
     assert!(
         stderr.contains("pi3 is one of 3 voters, and the 2 left can lose 0") && stderr.contains("--yes"),
         "{stderr}"
     );
     assert_eq!(changes(&leader), []);
+
     assert!(remove(&["pi3", "--yes"], 0).contains("pi3 is not a member"));
     assert!(remove(&["pi3"], 1).contains("no node is called \"pi3\"; there are: pi1"));
     assert!(remove(&[""], 1).contains("no node is called \"\""));
@@ -339,6 +360,7 @@ fn a_removal_that_weakens_the_cluster_wants_to_be_meant() {
         remove(&[&format!("{PI3:016x}")], 0)
             .contains("3333000000000000 is already removed; the members are pi1")
     );
+
     remove(&["2222", "--yes"], 0);
     let stderr = remove(&["pi1", "--yes"], 5);
     assert!(stderr.contains("pi1 is the only voter") && stderr.contains("add another voter"), "{stderr}");
@@ -350,6 +372,7 @@ fn a_learner_and_one_of_four_voters_are_removed_without_a_question() {
     let (user, leader) = (User::new("spare"), leader());
     edit_members(&leader, |members| members.push(member(NEW, "pi4", MemberKind::Voter, "")));
     expect(user.run(&["--addr", &leader.addr, "member", "remove", "pi4"]), 0);
+
     edit_members(&leader, |members| {
         members.push(Member {
             intent: LearnerIntent::Stay.into(),
@@ -365,9 +388,11 @@ fn the_lead_is_handed_over_and_the_new_leader_is_waited_for() {
     let (user, leader) = (User::new("transfer"), leader());
     let follower = follower_of(&leader);
     *leader.state.successor.lock().unwrap() = Some(follower.state.clone());
+
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "leader", "transfer", "pi1"]), 0);
     assert_eq!(stderr, "pi1 leads already\n");
     assert_eq!(leader.calls(), [""; 0]);
+
     let (_, stderr) = expect(user.run(&["--addr", &follower.addr, "leader", "transfer", "2222"]), 0);
     assert_eq!(stderr, "pi2 leads now\n");
     assert_eq!((follower.calls().len(), leader.calls().len()), (1, 1));
@@ -380,6 +405,7 @@ fn the_lead_goes_to_the_best_fit_also_if_the_answer_is_lost() {
         let follower = follower_of(&leader);
         *leader.state.successor.lock().unwrap() = Some(follower.state.clone());
         leader.order(orders);
+
         let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "-o", "json", "leader", "transfer"]), 0);
         assert_eq!(
             object(stdout),
@@ -395,10 +421,12 @@ fn transfer_times_out() {
     let _follower = follower_of(&leader);
     let args = ["--addr", &leader.addr, "--timeout", "2s", "leader", "transfer", "pi3"];
     leader.order((0..1_000).map(|_| not_executed(Reason::NotCaughtUp)));
+
     // If the deadline falls within an attempt rather than a pause, the outcome is rightly unknown.
     let known = (0..5).map(|_| user.run(&args)).find(|output| output.status.code() != Some(4));
     let (_, stderr) = expect(known.expect("one run ends in a pause"), 3);
     assert!(stderr.contains("REASON_NOT_CAUGHT_UP") && stderr.contains("once it has caught up"), "{stderr}");
+
     edit_members(&leader, |members| members[2] = member(PI3, "pi3", MemberKind::Learner, ""));
     let (_, stderr) = expect(user.run(&args), 5);
     assert!(stderr.contains("pi3 is a learner and cannot lead"), "{stderr}");

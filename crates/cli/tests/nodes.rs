@@ -1,5 +1,5 @@
-//! What is asked of each node: its state, its log, its images, and whether it may be stopped. And which cluster
-//! is meant if there are two.
+//! Commands that ask each node (`status`, `compact`, `scrub` and `can-stop`), and the choice between two
+//! clusters.
 
 use std::sync::atomic::Ordering;
 
@@ -40,6 +40,7 @@ fn two_clusters_behind_one_list_of_addresses_are_refused_by_every_command() {
             }
         }
         assert_eq!((leader.calls(), other.calls()), (vec![], vec![]));
+
         let (stdout, _) = expect(user.run(&["--addr", &both, "status"]), 0);
         assert!(String::from_utf8(stdout).unwrap().contains("warning: 2 clusters are in sight"));
 
@@ -65,6 +66,7 @@ fn a_member_whose_address_only_the_leader_knows_is_asked_too() {
     (own.node_id, own.name) = (PI3, "pi3".into());
     own.set_role(Role::Follower);
     *third.state.identity.lock().unwrap() = own;
+
     let status = object(user.run(&["--addr", &follower.addr, "-o", "json", "status"]).stdout);
     let members = status["members"].as_array().unwrap();
     let reachable: Vec<&Value> = members.iter().map(|member| &member["reachable"]).collect();
@@ -84,6 +86,7 @@ fn a_node_without_a_cluster_has_no_log_to_cut() {
 fn every_node_that_answers_cuts_its_log() {
     let (user, leader) = (User::new("compact"), leader());
     let follower = follower_of(&leader);
+
     let (stdout, stderr) = expect(user.run(&["--addr", &leader.addr, "compact"]), 0);
     assert!(stdout.is_empty(), "stdout is for data");
     for part in [
@@ -93,6 +96,7 @@ fn every_node_that_answers_cuts_its_log() {
     ] {
         assert!(stderr.contains(part), "{part}: {stderr}");
     }
+
     expect(user.run(&["--addr", &leader.addr, "compact", "--node", "pi2"]), 0);
     assert_eq!((leader.calls().len(), follower.calls().len()), (1, 2));
 
@@ -109,7 +113,7 @@ fn every_node_that_answers_cuts_its_log() {
 fn boards_that_cannot_verify_their_images_are_named() {
     let (user, leader) = (User::new("scrub"), leader());
     let _follower = follower_of(&leader);
-    // The simulated nodes are as old as the first release.
+    // Like the first release, the fake nodes cannot scrub.
     let (stdout, stderr) = expect(user.run(&["--addr", &leader.addr, "scrub"]), 3);
     assert!(stdout.is_empty(), "stdout is for data");
     for part in ["pi1: ", "pi2: ", "its version cannot verify files", "pi3: not asked: "] {
@@ -121,12 +125,14 @@ fn boards_that_cannot_verify_their_images_are_named() {
 fn a_node_may_be_stopped_only_while_all_others_are_well() {
     let (user, leader) = (User::new("canstop"), leader());
     let follower = follower_of(&leader);
+
     let (stdout, stderr) = expect(user.run(&["--addr", &leader.addr, "can-stop", "pi2"]), 10);
     assert!(
         stdout.is_empty() && stderr.contains("pi2 must not be stopped now:\n  pi3 does not answer"),
         "{stderr}"
     );
     expect(user.run(&["--addr", &leader.addr, "can-stop", "pi3"]), 0);
+
     let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "-o", "json", "can-stop", "nosuch"]), 10);
     let printed = object(stdout);
     assert!(
@@ -134,6 +140,7 @@ fn a_node_may_be_stopped_only_while_all_others_are_well() {
             && printed["why"][0].as_str().unwrap().contains("no node is called \"nosuch\""),
         "{printed}"
     );
+
     let (stdout, _) = expect(user.run(&["--addr", &follower.addr, "-o", "json", "can-stop", "pi1"]), 10);
     let printed = object(stdout);
     let id = leader.state.identity.lock().unwrap().node_id;
@@ -169,6 +176,7 @@ fn status_reports_changes_and_faults() {
         }];
         follower.state.identity.lock().unwrap().suspect = "its log ends at 3".into();
     }
+
     let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "status"]), 0);
     let text = String::from_utf8(stdout).unwrap();
     for part in [
@@ -181,6 +189,7 @@ fn status_reports_changes_and_faults() {
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
+
     let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "-o", "json", "status"]), 0);
     let status = object(stdout);
     assert_eq!(
@@ -192,6 +201,7 @@ fn status_reports_changes_and_faults() {
         }])
     );
     assert_eq!(status["change"], "pi4 replaces pi3");
+
     let named = |name: &str| {
         status["members"].as_array().unwrap().iter().find(|member| member["name"] == name).unwrap().clone()
     };

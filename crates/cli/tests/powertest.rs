@@ -1,4 +1,5 @@
-//! `powertest`: what a cluster acknowledged is recorded, and what it has lost since is named.
+//! `powertest`: `run` records every acknowledged write in a file, the *ledger*, and `verify` names the writes
+//! that the cluster has lost since.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -7,10 +8,11 @@ use std::time::Duration;
 use crate::common::fake::{Fake, Order};
 use crate::common::{User, expect, until};
 
-/// How many keys with small values the test writes.
+/// How many keys with small values `powertest run` writes.
 const VALUES: usize = 64;
 
-/// Runs the test until it has written an image, and so many small values twice. Returns stderr.
+/// Runs `powertest run` for two rounds, each of at least `values` small values and one image. Then stops it,
+/// checks the exit code, and returns stderr.
 fn run(user: &User, node: &Fake, values: usize, code: i32) -> String {
     let revisions = |part: &str| -> Vec<u64> {
         let data = node.state.data.lock().unwrap();
@@ -20,17 +22,20 @@ fn run(user: &User, node: &Fake, values: usize, code: i32) -> String {
     let newest_revision = || revisions("").into_iter().max().unwrap_or(0);
     let count_written =
         |part, after| revisions(part).into_iter().filter(|revision| *revision > after).count();
+
     let start = newest_revision();
     let args = ["powertest", "run", "--ledger", "ledger", "--rate", "400", "--addr", &node.addr];
     let child = user.spawn(&mut user.command(&args));
     until("all values are written", || {
         count_written("value-", start) >= values && count_written("image-", start) > 0
     });
+
     // A write is in the ledger before the next one of its key begins.
     let first_round = newest_revision();
     until("they are written again", || {
         count_written("value-", first_round) >= values && count_written("image-", first_round) > 0
     });
+
     expect(user.shell(&node.addr, &format!("kill {}", child.id())), 0);
     expect(child.wait_with_output().unwrap(), code).1
 }
@@ -50,12 +55,14 @@ fn nothing_is_lost_until_something_is_and_then_it_is_named() {
     assert!(stderr.contains("rusty-kv powertest verify ledger"), "{stderr}");
     let (_, stderr) = expect(verify(&user, &node, &[]), 0);
     assert!(stderr.contains("acknowledged writes, none lost"), "{stderr}");
+
     let keys = keys(&node);
     let older = node.value(&keys[9]).unwrap();
 
     run(&user, &node, VALUES, 0);
     expect(verify(&user, &node, &[]), 0);
 
+    // One key vanishes, one falls back to an older value, and one gets a foreign value.
     node.state.data.lock().unwrap().remove(&keys[0]);
     node.insert(&keys[9], &older);
     node.insert(&keys[20], b"of somebody else");
@@ -102,14 +109,16 @@ fn unknown_outcome_is_not_a_loss() {
         "--addr",
         &node.addr,
     ];
+
     let mut running = user.spawn(&mut user.command(&args));
-    // On a busy machine, the short timeout may already end the start.
+    // On a busy machine, the short timeout may end the command while it starts, so start it again.
     until("it writes", || {
         if running.try_wait().unwrap().is_some() {
             running = user.spawn(&mut user.command(&args));
         }
         keys(&node).len() >= VALUES
     });
+
     for _ in 0..30 {
         std::thread::sleep(Duration::from_millis(100));
         node.order([
@@ -121,6 +130,7 @@ fn unknown_outcome_is_not_a_loss() {
             Order::LoseAnswer,
         ]);
     }
+
     expect(user.shell(&node.addr, &format!("kill {}", running.id())), 0);
     expect(running.wait_with_output().unwrap(), 0);
     expect(verify(&user, &node, &[]), 0);
@@ -137,12 +147,15 @@ fn stops_on_signal_and_cleans_up() {
         while noted() < before + 500 {
             std::thread::sleep(Duration::from_millis(10));
         }
+
         let (_, busy) = expect(verify(&user, &node, &["--delete"]), 7);
         assert!(busy.contains("still writing"), "{busy}");
         expect(verify(&user, &node, &[]), 0);
+
         assert!(Command::new("kill").args([signal, &running.id().to_string()]).status().unwrap().success());
         expect(running.wait_with_output().unwrap(), 0);
     }
+
     node.insert(b"mine", b"v");
     expect(verify(&user, &node, &["--delete"]), 0);
     assert_eq!((keys(&node), user.home.join("ledger").exists()), (vec![b"mine".to_vec()], false));
@@ -153,11 +166,13 @@ fn silence_and_other_clusters_say_nothing_about_losses() {
     let (user, mut node, other) = (User::new("powertest-silence"), Fake::start(), Fake::start());
     other.state.identity.lock().unwrap().cluster_id = vec![0xcd; 16].into();
     run(&user, &node, VALUES, 0);
+
     let (_, stderr) = expect(verify(&user, &other, &[]), 5);
     assert!(stderr.contains("belongs to cluster"), "{stderr}");
     let args = ["powertest", "run", "--ledger", "ledger", "--addr", &other.addr];
     expect(user.run(&args), 5);
     assert!(keys(&other).is_empty());
+
     node.kill();
     let (_, stderr) = expect(verify(&user, &node, &["--timeout", "600ms"]), 3);
     assert!(stderr.contains("it is not known yet whether anything was lost"), "{stderr}");
@@ -167,9 +182,11 @@ fn silence_and_other_clusters_say_nothing_about_losses() {
 fn a_ledger_is_one_or_is_left_alone() {
     let (user, node) = (User::new("powertest-ledger"), Fake::start());
     expect(verify(&user, &node, &[]), 7);
+
     fs::write(user.home.join("ledger"), "").unwrap();
     let (_, stderr) = expect(verify(&user, &node, &[]), 2);
     assert!(stderr.contains("nothing to verify"), "{stderr}");
+
     fs::write(user.home.join("ledger"), "dear diary\n").unwrap();
     expect(verify(&user, &node, &[]), 7);
     expect(user.run(&["powertest", "run", "--ledger", "ledger", "--addr", &node.addr]), 7);

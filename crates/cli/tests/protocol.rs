@@ -11,6 +11,7 @@ use crate::common::fake::{Fake, Order, not_executed, redirect, refusal};
 use crate::common::{User, expect};
 use proto::v1::{Member, Outcome, Reason, Role};
 
+/// Returns `len` pseudo-random bytes, the same on every call.
 fn bytes(len: usize) -> Vec<u8> {
     (0..len as u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 13) as u8).collect()
 }
@@ -19,7 +20,7 @@ fn large_value() -> Vec<u8> {
     bytes(1_000_000)
 }
 
-/// `a,b`
+/// Returns the addresses of both nodes as a value for `--addr`.
 fn both(a: &Fake, b: &Fake) -> String {
     format!("{},{}", a.addr, b.addr)
 }
@@ -61,12 +62,14 @@ fn a_write_whose_answer_is_lost_is_sent_to_another_node_under_the_same_number() 
         let (mut node, other) = (Fake::start(), Fake::start());
         other.insert(b"k", b"old");
         node.order([Order::Hang]);
+
         let addr = both(&node, &other);
         let args = [&["--addr", &addr], verb].concat();
         let child = user.spawn(&mut user.command(&args));
         node.wait_until_it_hangs();
         node.kill();
         expect(child.wait_with_output().unwrap(), 0);
+
         assert_eq!((node.calls().len(), other.calls().len()), (1, 1));
         assert_eq!(node.stamps(), other.stamps());
     }
@@ -111,6 +114,7 @@ fn the_node_says_what_became_of_a_write() {
     node.order([Order::Nonsense]);
     expect(user.run(&["--addr", &node.addr, "set", "k", "v"]), 4);
     assert_eq!(node.calls().len(), 2, "neither would be answered otherwise a second time");
+
     for (outcome, reason) in
         [(Outcome::Unknown, Reason::LeaderChanged), (Outcome::Unspecified, Reason::Unspecified)]
     {
@@ -184,6 +188,7 @@ fn bytes_arrive_as_they_were_given() {
             "exactly, without a newline"
         );
     }
+
     expect(user.run(&["--addr", &node.addr, "set", "k", "-5"]), 0);
     assert_eq!(node.value(b"k").unwrap(), b"-5");
     expect(user.run_with_input(&["--addr", &node.addr, "set", "k", "-"], b"from stdin\n"), 0);
@@ -207,12 +212,14 @@ fn absent_keys_and_false_conditions_are_no() {
         assert!(stdout.is_empty() && !stderr.is_empty(), "{args:?}");
     }
     assert!(!user.home.join("f").exists());
+
     expect(run(&["set", "k", "v", "--if-absent"]), 0);
     expect(run(&["put", "k", "w", "--if-absent"]), 1);
     assert_eq!(node.value(b"k").unwrap(), b"v");
     expect(run(&["delete", "k", "--if-revision", "99"]), 1);
     expect(run(&["rm", "k", "absent"]), 1);
     assert_eq!(node.value(b"k"), None, "the absent one does not keep the other from being deleted");
+
     std::fs::write(user.home.join("big"), large_value()).unwrap();
     expect(run(&["upload", "k", "big", "--if-absent"]), 0);
     expect(run(&["upload", "k", "big", "--if-absent"]), 1);
@@ -243,6 +250,7 @@ fn an_upload_goes_straight_to_a_leader_that_is_known() {
             ..Default::default()
         }];
     }
+
     expect(user.run_with_input(&["--addr", &follower.addr, "upload", "k", "-"], &large_value()), 0);
     assert_eq!((follower.calls(), leader.value(b"k").unwrap()), (vec!["list"], large_value()));
 }
@@ -258,6 +266,7 @@ fn small_values_go_in_one_message_whatever_the_verb() {
             Some(call),
             "{len} bytes"
         );
+
         expect(user.run_with_input(&["--addr", &node.addr, "set", "k", "-"], &bytes(len)), 0);
         assert_eq!(node.calls().last(), Some(&call), "{len} bytes");
         assert_eq!(node.value(b"k").unwrap(), bytes(len));
@@ -309,6 +318,7 @@ fn a_download_that_breaks_goes_on_where_it_was_at_another_node() {
     let other = Fake::copy_of(&node);
     node.order([Order::Obey, Order::CutAfter(3), Order::CutAfter(4)]);
     other.order([Order::CutAfter(0)]);
+
     expect(user.run(&["--addr", &both(&node, &other), "download", "k", "photo"]), 0);
     assert_eq!(std::fs::read(user.home.join("photo")).unwrap(), large_value());
     assert_eq!((node.calls().len(), other.calls().len()), (3, 2), "each went on for the other");
@@ -324,6 +334,7 @@ fn a_download_that_never_gets_on_is_not_executed() {
     node.insert(b"k", &large_value());
     node.order([Order::Obey]);
     node.order((0..10_000).map(|_| Order::CutAfter(0)));
+
     expect(user.run(&["--addr", &node.addr, "--timeout", "1s", "download", "k", "photo"]), 3);
     assert_eq!(
         std::fs::read_dir(&user.home)
@@ -343,6 +354,7 @@ fn a_download_of_an_image_that_no_board_has_says_for_which_boards_it_waits() {
     for each in [&node, &follower] {
         each.order((0..10_000).map(|_| not_executed(Reason::BlobMissing)));
     }
+
     let (_, said) = expect(user.run(&["--addr", &node.addr, "--timeout", "6s", "download", "k", "photo"]), 3);
     let (waits, ended) = said.split_once('\n').unwrap();
     assert!(waits.contains("nothing of k has arrived yet; waiting for pi3, which"), "{said}");
@@ -369,6 +381,7 @@ fn wrong_bytes_never_get_the_name() {
     node.insert(b"k", &large_value());
     let photo = user.home.join("photo");
     std::fs::write(&photo, "the old one").unwrap();
+
     // A file is fetched a second time; bytes already written to a stream cannot be taken back.
     let twice_wrong = vec![Order::Obey, Order::WrongByte, Order::Obey, Order::WrongByte];
     for (file, orders) in [("photo", twice_wrong), ("-", vec![Order::Obey, Order::WrongByte])] {
@@ -376,6 +389,7 @@ fn wrong_bytes_never_get_the_name() {
         let (_, stderr) = expect(user.run(&["--addr", &node.addr, "download", "k", file]), 6);
         assert!(stderr.contains("hash"), "{stderr}");
     }
+
     assert_eq!(std::fs::read(&photo).unwrap(), b"the old one");
     let files =
         std::fs::read_dir(&user.home).unwrap().filter(|entry| entry.as_ref().unwrap().path().is_file());
@@ -397,6 +411,7 @@ fn download_restarts_after_overwrite() {
     let (user, node) = (User::new("changed"), Fake::start());
     node.insert(b"k", &large_value());
     let changed = || Order::Answer(refusal(Outcome::NotExecuted, Reason::Changed, ""));
+
     node.order([Order::Obey, Order::CutAfter(2), changed()]);
     expect(user.run(&["--addr", &node.addr, "download", "k", "photo"]), 0);
     assert_eq!(std::fs::read(user.home.join("photo")).unwrap(), large_value());
@@ -414,6 +429,7 @@ fn a_listing_that_breaks_goes_on_behind_its_last_key() {
     keys.iter().for_each(|key| node.insert(key.as_bytes(), b"v"));
     node.insert(b"other", b"v");
     let other = Fake::copy_of(&node);
+
     node.order([Order::CutAfter(3), Order::CutAfter(1)]);
     other.order([Order::CutAfter(2)]);
     let (stdout, _) = expect(user.run(&["--addr", &both(&node, &other), "list", "key"]), 0);
@@ -431,6 +447,7 @@ fn keys_are_shown_harmlessly_or_raw() {
     node.insert(b"a\nb", b"12");
     node.insert(b"\xff\\", b"");
     let run = |args: &[&str]| expect(user.run(&[&["--addr", &node.addr, "list"], args].concat()), 0).0;
+
     assert_eq!(run(&[]), b"a\\x0ab\n\\xff\\\\\n");
     assert_eq!(run(&["-0"]), b"a\nb\0\xff\\\0");
     let long = String::from_utf8(run(&["--long"])).unwrap();
@@ -438,6 +455,7 @@ fn keys_are_shown_harmlessly_or_raw() {
         long.lines().next().unwrap().split_whitespace().collect::<Vec<_>>(),
         ["2", "1", "1", "a\\x0ab"]
     );
+
     let json = String::from_utf8(run(&["-o", "json"])).unwrap();
     let items: Vec<serde_json::Value> =
         json.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -450,6 +468,7 @@ fn a_reader_that_has_seen_enough_is_no_failure() {
     let (user, node) = (User::new("head"), Fake::start());
     (0..50_000).for_each(|n| node.insert(format!("key{n:05}").as_bytes(), b""));
     node.insert(b"big", &bytes(20_000_000));
+
     for args in [&["list"][..], &["get", "big"], &["download", "big", "-"]] {
         let args = [&["--addr", &node.addr], args].concat();
         let mut child = user.spawn(&mut user.command(&args));
@@ -465,11 +484,13 @@ fn keys_are_deleted_by_prefix() {
     let (user, node) = (User::new("prefix"), Fake::start());
     (0..500).for_each(|n| node.insert(format!("old/{n}").as_bytes(), b""));
     node.insert(b"new", b"");
+
     let (stdout, stderr) =
         expect(user.run(&["--addr", &node.addr, "delete", "--prefix", "old/", "--yes"]), 0);
     assert!(stdout.is_empty() && stderr.contains("deleted 500 keys"), "{stderr}");
     assert_eq!(node.state.data.lock().unwrap().len(), 1);
     expect(user.run(&["--addr", &node.addr, "delete", "--prefix", "old/", "--yes"]), 1);
+
     let (stdout, _) = expect(
         user.run(&["--addr", &node.addr, "delete", "--prefix", "", "--all", "--yes", "-o", "json"]),
         0,
@@ -485,6 +506,7 @@ fn json_has_revisions_and_any_value() {
         assert_eq!(stderr, "");
         serde_json::from_slice::<serde_json::Value>(&stdout).unwrap()
     };
+
     assert_eq!(
         run(&["set", "k", "v"]),
         serde_json::json!({"key": "k", "result": "done", "create_revision": 1, "modify_revision": 1, "size": 1})
@@ -495,6 +517,7 @@ fn json_has_revisions_and_any_value() {
     );
     node.insert(b"k", b"\xff");
     assert_eq!(run(&["get", "k"])["value_b64"], "/w==");
+
     node.insert(b"k", &large_value());
     let large = run(&["get", "k"]);
     use base64::Engine;
@@ -503,6 +526,7 @@ fn json_has_revisions_and_any_value() {
         large_value()
     );
     assert_eq!((&large["modify_revision"], &large["create_revision"]), (&3.into(), &1.into()));
+
     assert_eq!(run(&["download", "k", "f"])["file"], "f");
     assert_eq!(run(&["delete", "k"]), serde_json::json!({"key": "k", "result": "done"}));
 }
@@ -529,12 +553,14 @@ fn status_asks_every_member_and_shows_those_that_are_gone() {
         };
         nodes.iter().enumerate().map(member).collect::<Vec<_>>()
     };
+
     for (node, role) in [(&leader, Role::Leader), (&follower, Role::Follower)] {
         let mut identity = node.state.identity.lock().unwrap();
         identity.members = members(Some(90_000));
         identity.leader_id = nodes[0].0;
         identity.set_role(role);
     }
+
     // One address is enough: the client asks the other nodes too.
     let (stdout, _) = expect(user.run(&["--addr", &follower.addr, "status"]), 0);
     let text = String::from_utf8(stdout).unwrap();
@@ -565,6 +591,7 @@ fn status_asks_every_member_and_shows_those_that_are_gone() {
     expect(user.run(&["--addr", &follower.addr, "status", "--check"]), 0);
     expect(user.run(&["--addr", &follower.addr, "wait", "--healthy"]), 0);
     expect(user.run(&["--addr", &follower.addr, "wait", "--ready"]), 0);
+
     leader.state.identity.lock().unwrap().set_role(Role::Candidate);
     expect(user.run(&["--addr", &follower.addr, "status", "--check"]), 11);
     expect(user.run(&["--addr", &follower.addr, "wait", "--healthy", "--timeout", "1s"]), 3);
@@ -576,7 +603,7 @@ fn addresses_are_remembered_and_used_only_if_the_cluster_is_the_same() {
     expect(user.run(&["--addr", &node.addr, "set", "k", "v"]), 0);
     let file = user.home.join(format!(".local/state/rusty-kv/client/{}.json", "ab".repeat(16)));
     assert!(std::fs::read_to_string(&file).unwrap().contains(&node.addr));
-    // A named cluster that was used before needs no browse.
+    // A named cluster that was used before is found without mDNS discovery.
     let (stdout, _) = expect(user.run(&["--cluster", "home", "get", "k"]), 0);
     assert_eq!(stdout, b"v");
 }
@@ -587,7 +614,8 @@ fn a_board_that_still_fetches_the_state_does_not_displace_the_others() {
     let itself = Member { node_id: 1, addresses: vec![node.addr.clone()], ..Member::default() };
     node.state.identity.lock().unwrap().members = vec![itself];
     expect(user.run(&["--addr", &node.addr, "set", "k", "v"]), 0);
-    // It belongs to the cluster, but knows no members yet.
+
+    // The newcomer belongs to the cluster, but knows no members yet.
     let newcomer = Fake::start();
     expect(user.run(&["--addr", &newcomer.addr, "set", "k", "w"]), 0);
     let (stdout, _) = expect(user.run(&["--cluster", "home", "get", "k"]), 0);
@@ -598,6 +626,7 @@ fn a_board_that_still_fetches_the_state_does_not_displace_the_others() {
 fn a_listing_comes_as_a_stream() {
     let (user, node) = (User::new("stream"), Fake::start());
     (0..300).for_each(|n| node.insert(format!("key{n:04}").as_bytes(), b""));
+
     // The second page never arrives, but the first is shown all the same.
     node.order([Order::CutAfter(1), Order::Hang]);
     let mut child = user
@@ -606,6 +635,7 @@ fn a_listing_comes_as_a_stream() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
+
     let lines: Vec<String> =
         BufReader::new(child.stdout.take().unwrap()).lines().take(100).map(Result::unwrap).collect();
     assert_eq!(lines.last().unwrap(), "key0099");

@@ -9,7 +9,8 @@ use crate::common::{User, expect};
 use proto::v1::Role;
 use serde_json::Value;
 
-/// The client under its installed name, in a directory of its own.
+/// Copies the client to `bin/rusty-kv` in the user's home, away from the real `rusty-kvd`, and returns the
+/// copy's path.
 fn install_client(user: &User) -> PathBuf {
     let bin = user.home.join("bin");
     std::fs::create_dir_all(&bin).unwrap();
@@ -20,6 +21,7 @@ fn install_client(user: &User) -> PathBuf {
     program
 }
 
+/// Writes the shell script `text` to `dir`, as an executable called `rusty-kvd`.
 fn install_fake_daemon(dir: PathBuf, text: &str) {
     use std::os::unix::fs::PermissionsExt;
     std::fs::create_dir_all(&dir).unwrap();
@@ -28,7 +30,7 @@ fn install_fake_daemon(dir: PathBuf, text: &str) {
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// A node that has lost both others.
+/// Starts pi1 as a candidate that has lost both other voters. Its state reaches index 42.
 fn survivor() -> Fake {
     let survivor = leader();
     let mut identity = survivor.state.identity.lock().unwrap();
@@ -40,7 +42,8 @@ fn survivor() -> Fake {
     survivor
 }
 
-/// A program that describes the data directory as `rusty-kvd` does for a stopped node, and does nothing else.
+/// Installs the client beside a fake `rusty-kvd`, and returns the client's path. The fake prints
+/// `description` for `--describe-data`, and otherwise only echoes its arguments.
 fn install_with_description(user: &User, description: &str) -> PathBuf {
     let program = install_client(user);
     let text = format!(
@@ -50,8 +53,8 @@ fn install_with_description(user: &User, description: &str) -> PathBuf {
     program
 }
 
-/// The data directory of pi2 in the cluster of [`survivor`], whose log ends at `last`. It remembers pi1 at
-/// `address`.
+/// Creates the data directory of pi2 in the cluster of [`survivor`], which remembers pi1 at `address`.
+/// Returns the description that `rusty-kvd --describe-data` would print if the log ended at `last_index`.
 fn create_data_dir(user: &User, last_index: u64, address: &str) -> String {
     let dir = user.home.join("my data");
     std::fs::create_dir_all(&dir).unwrap();
@@ -60,6 +63,7 @@ fn create_data_dir(user: &User, last_index: u64, address: &str) -> String {
         format!("[00000000000000aa]\nname = \"pi1\"\naddresses = [\"{address}\"]\n"),
     )
     .unwrap();
+
     let dir = dir.display();
     let cluster = "ab".repeat(16);
     format!(
@@ -68,6 +72,7 @@ fn create_data_dir(user: &User, last_index: u64, address: &str) -> String {
     )
 }
 
+/// Runs `cluster recover` on the directory `my data`, with the client at `program`.
 fn run_recover(program: &std::path::Path, user: &User, addr: &str, options: &[&str]) -> std::process::Output {
     let args = ["--addr", addr, "cluster", "recover", "--accept-loss", "--data-dir", "my data"];
     let mut command = Command::new(program);
@@ -85,6 +90,7 @@ fn run_recover(program: &std::path::Path, user: &User, addr: &str, options: &[&s
 fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
     let (user, survivor) = (User::new("here"), survivor());
     let program = install_with_description(&user, &create_data_dir(&user, 42, "127.0.0.1:1"));
+
     let (stdout, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), 0);
     assert_eq!(String::from_utf8(stdout).unwrap(), "did: --recover-accept-loss attic --data-dir my data\n");
     assert!(stderr.contains("42, this machine (stopped)"), "{stderr}");
@@ -139,6 +145,7 @@ fn running_node_and_missing_directory_fail_first() {
     assert!(stderr.contains("there is no directory my data") && !stderr.contains("LAST INDEX"), "{stderr}");
     let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &[]), 2);
     assert!(stderr.contains("there is no directory my data") && stderr.contains("--data-dir"), "{stderr}");
+
     std::fs::create_dir(user.home.join("my data")).unwrap();
     let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 3);
     assert!(stderr.contains("/d is in use") && !stderr.contains("LAST INDEX"), "{stderr}");
@@ -184,6 +191,7 @@ fn a_recovery_shows_what_is_left_and_hands_over_to_the_node() {
             .output()
             .unwrap()
     };
+
     let (_, stderr) = expect(run("hoem", ""), 2);
     assert!(stderr.contains("that is not the cluster's name (it is called home)"), "{stderr}");
 

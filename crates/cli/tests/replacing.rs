@@ -1,4 +1,4 @@
-//! Nothing is replaced or deleted without a word: reports, questions, `--no-clobber`, `--dry-run` and `--exclude`.
+//! Nothing is replaced or deleted silently: reports, questions, `--no-clobber`, `--dry-run` and `--exclude`.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::common::fake::Fake;
 use crate::common::{User, expect, object, until};
 
-/// By the node's clock, which is not this machine's.
+/// The option that an undo hint must contain. Its time is that of the node's clock, not this machine's.
 const SINCE: &str = "--since 2026-12-31T23:59:59.000Z";
 
 struct Scene {
@@ -17,7 +17,9 @@ struct Scene {
 }
 
 impl Scene {
-    /// Two albums in the bucket `photos`, and the second one as a local folder. Only `1.jpg` has different contents.
+    /// Stores the albums `anna` and `ben` in the bucket `photos`, and downloads `ben` to a local folder.
+    /// Their `1.jpg` differs, `2.jpg` is the same, and only `ben` has `3.jpg`. A `trash_s` of 0 means no
+    /// trash.
     fn new(trash_s: u64) -> Scene {
         let scene = Scene { user: User::new("replacing"), node: Fake::start() };
         for (key, value) in
@@ -35,7 +37,7 @@ impl Scene {
         self.node.state.objects.lock().unwrap().buckets.insert("photos".into(), rules);
     }
 
-    /// Runs a line of shell, and returns stdout and stderr.
+    /// Runs a line of shell, checks the exit code, and returns stdout and stderr.
     #[track_caller]
     fn run(&self, line: &str, code: i32) -> (String, String) {
         let (stdout, stderr) = expect(self.user.shell(&self.node.addr, line), code);
@@ -46,6 +48,7 @@ impl Scene {
         self.node.value(key.as_bytes()).map(|value| String::from_utf8(value).unwrap())
     }
 
+    /// Returns the revision of every key, for checking that a command has changed nothing.
     fn revisions(&self) -> BTreeMap<Vec<u8>, u64> {
         self.node
             .state
@@ -58,7 +61,7 @@ impl Scene {
     }
 }
 
-/// Each replaces `photos/anna/1.jpg`.
+/// Commands that replace `photos/anna/1.jpg`, and ask first on a terminal if the bucket has no trash.
 const ASKING_COMMANDS: [&str; 5] = [
     "mv photos/ben/ photos/anna/",
     "cp -r photos/ben photos/anna",
@@ -66,6 +69,7 @@ const ASKING_COMMANDS: [&str; 5] = [
     "cp photos/ben/1.jpg photos/anna",
     "upload ben/ --to photos/anna/",
 ];
+/// Further commands that replace `photos/anna/1.jpg`.
 const OTHER_COMMANDS: [&str; 4] = [
     "sync ben photos/anna/",
     "upload photos/anna/1.jpg ben/1.jpg",
@@ -77,6 +81,7 @@ const OTHER_COMMANDS: [&str; 4] = [
 fn every_replacement_is_reported_with_its_remedy() {
     let undo = format!("to undo: rusty-kv trash restore photos/anna/1.jpg {SINCE} --overwrite");
     let no_trash = "cannot be undone; for the next time: rusty-kv bucket set photos --trash 7d\n";
+
     for words in ASKING_COMMANDS.iter().chain(&OTHER_COMMANDS) {
         for (trash_s, remedy) in [(60, &undo[..]), (0, no_trash)] {
             let scene = Scene::new(trash_s);
@@ -88,6 +93,7 @@ fn every_replacement_is_reported_with_its_remedy() {
             assert!(said.contains(remedy) && stdout.is_empty(), "{words}: {said}");
             assert_eq!(scene.value("photos/anna/1.jpg").unwrap(), "benn", "{words}");
         }
+
         let scene = Scene::new(0);
         let (stdout, said) = scene.run(&format!("rusty-kv --json {words}"), 0);
         assert_eq!((stdout.matches(r#""replaced":true"#).count(), &said[..]), (1, ""), "{words}: {stdout}");
@@ -108,6 +114,7 @@ fn a_terminal_asks_only_where_there_is_no_trash() {
         let before = scene.revisions();
         let shown = scene.user.terminal(&scene.node.addr, words, "n\n", 0);
         assert!(shown.contains("this replaces 1 file") && scene.revisions() == before, "{words}: {shown}");
+
         for (trash_s, option, typed) in [(0, "", "y\n"), (0, "--yes", ""), (60, "", "")] {
             let scene = Scene::new(trash_s);
             let shown = scene.user.terminal(&scene.node.addr, &format!("{words} {option}"), typed, 0);
@@ -128,6 +135,7 @@ fn no_clobber_keeps_both_files() {
             ["anna", "benn"]
         );
     }
+
     let scene = Scene::new(0);
     scene.run("rusty-kv mv -n photos/ben/ photos/anna/", 1);
     assert_eq!(scene.run("rusty-kv ls photos/ben/", 0).0, "photos/ben/1.jpg\n");
@@ -142,7 +150,8 @@ fn a_single_file_goes_into_an_existing_folder_of_a_bucket() {
         ("cp photos/ben/3.jpg photos", "photos/3.jpg"),
         ("upload photos/anna ben/3.jpg", "photos/anna/3.jpg"),
         ("upload photos/anna/ ben/3.jpg", "photos/anna/3.jpg"),
-        // No folder, a key too, no bucket, and no name.
+        // The target is taken as the key if it is no folder, is also a key, or is in no bucket, or if the
+        // source has no name.
         ("mv photos/ben/3.jpg photos/ann", "photos/ann"),
         ("mv photos/ben/3.jpg photos/both", "photos/both"),
         ("mv photos/ben/3.jpg plain/a", "plain/a"),
@@ -153,6 +162,7 @@ fn a_single_file_goes_into_an_existing_folder_of_a_bucket() {
         ["photos/both", "photos/both/1", "plain/a/1"]
             .iter()
             .for_each(|key| scene.node.insert(key.as_bytes(), b"v"));
+
         scene.run(&format!("rusty-kv {words}"), 0);
         assert_eq!(scene.value(key).as_deref(), Some("new"), "{words}");
     }
@@ -170,6 +180,7 @@ fn deletions_name_the_way_back() {
             said.ends_with(&format!("to undo: rusty-kv trash restore {prefix} {SINCE}\n")),
             "{words}: {said}"
         );
+
         let (_, said) = Scene::new(0).run(&format!("rusty-kv {words}"), 0);
         assert!(said.contains("cannot be undone"), "{words}: {said}");
     }
@@ -193,6 +204,7 @@ fn a_dry_run_names_every_change_and_makes_none() {
     let scene = Scene::new(60);
     scene.node.insert(b"photos/anna/4.jpg", b"v");
     let before = scene.revisions();
+
     let stored = ["would replace photos/anna/1.jpg", "would store photos/anna/3.jpg"];
     let deleted = [1, 2, 4].map(|number| format!("would delete photos/anna/{number}.jpg"));
     for (words, lines) in [
@@ -210,6 +222,7 @@ fn a_dry_run_names_every_change_and_makes_none() {
             "{stdout}"
         );
     }
+
     for words in [
         "rm photos/anna/1.jpg",
         "upload - --to photos/ < ben/1.jpg",
@@ -218,6 +231,7 @@ fn a_dry_run_names_every_change_and_makes_none() {
     ] {
         scene.run(&format!("rusty-kv {words} --dry-run"), 2);
     }
+
     assert_eq!(scene.revisions(), before);
 }
 
@@ -239,6 +253,7 @@ fn what_is_excluded_is_neither_stored_nor_deleted() {
     let fill = "mkdir -p a/raw a/empty b; touch a/1 a/x.tmp a/raw/2 b/x.tmp";
     scene.run(&format!("{fill}; rusty-kv upload a/ b/ --to up --exclude '*.tmp' --exclude raw/"), 0);
     assert_eq!(scene.run("rusty-kv ls up/", 0).0, "up/1\n");
+
     ["up/gone", "up/gone.tmp", "up/raw/gone", "up/empty/3"]
         .iter()
         .for_each(|key| scene.node.insert(key.as_bytes(), b"v"));
@@ -252,16 +267,20 @@ fn a_watch_excludes_too() {
     let scene = Scene::new(60);
     ["x/old", "x/old.tmp", "x/kept.tmp"].iter().for_each(|key| scene.node.insert(key.as_bytes(), b"v"));
     scene.run("echo other > ben/kept.tmp; touch -d yesterday ben/*", 0);
+
     let words = ["sync", "ben", "x", "--watch", "--delete", "--exclude", "*.tmp", "--exclude", "raw/"];
     let mut watch = scene.user.spawn(scene.user.command(&words).args(["--addr", &scene.node.addr]));
     until("the first scan ends", || scene.value("x/old").is_none());
+
     scene.run("cd ben; mkdir raw; touch raw/1 new.tmp; rm kept.tmp 1.jpg; echo changed > 2.jpg", 0);
     until("it follows", || {
         scene.value("x/1.jpg").is_none() && scene.value("x/2.jpg").unwrap() == "changed\n"
     });
+
     // The watch stores this one only after it has dealt with all the others.
     scene.run("touch ben/last", 0);
     until("it goes on", || scene.value("x/last").is_some());
+
     watch.kill().unwrap();
     let said = String::from_utf8(watch.wait_with_output().unwrap().stderr).unwrap();
     assert!(said.contains("replaced 1 file with different contents: x/2.jpg"), "{said}");
@@ -269,7 +288,7 @@ fn a_watch_excludes_too() {
     assert_eq!(scene.run("rusty-kv ls x/", 0).0, "x/2.jpg\nx/3.jpg\nx/kept.tmp\nx/last\nx/old.tmp\n");
 }
 
-/// Each stores a picture below `album/`.
+/// Commands that store a picture below `album/`, or would without `--dry-run`.
 const STORING_COMMANDS: [&str; 11] = [
     "upload ben/ --to album/",
     "upload album/1 ben/1.jpg",
@@ -303,10 +322,12 @@ fn pictures_outside_a_bucket_or_under_a_deleting_rule_get_a_hint() {
                 .unwrap()
                 .buckets
                 .extend(rules.map(|rules| ("album".into(), rules)));
+
             let (_, said) = scene.run(&format!("rusty-kv {words}"), 0);
             let hints = ["rusty-kv bucket create album", "album deletes its files"];
             assert_eq!(hints.map(|hint| said.matches(hint).count()), expected, "{words}: {said}");
         }
+
         assert_eq!(Scene::new(0).run(&format!("rusty-kv --json {words}"), 0).1, "", "{words}");
     }
 }
@@ -330,12 +351,14 @@ fn a_download_names_the_file_that_it_replaces() {
             scene.node.insert(b"album/1.jpg", &vec![1; bytes]);
             let line = format!("mkdir -p out; rusty-kv download {source} out");
             let replaces = || scene.run(&line, 0).1.contains("replaced out/1.jpg\n");
+
             assert!(!replaces(), "{source}: a new file");
             assert!(!replaces(), "{source}: the same contents");
             std::fs::write(scene.user.home.join("out/1.jpg"), vec![2; bytes]).unwrap();
             assert!(replaces(), "{source}: an edited file");
         }
     }
+
     let (_, said) = Scene::new(0).run("rusty-kv download photos/ben/1.jpg /dev/stdout >> ben/2.jpg", 0);
     assert!(!said.contains("replaced"), "{said}");
 }

@@ -1,4 +1,7 @@
 //! Each write takes effect once, however often it is sent, and the client never claims more than is known.
+//!
+//! The tests compare the *stamps* that a node receives with the writes: (session id, index at which the
+//! session was opened, serial number). A retry must repeat its stamp.
 
 use std::future::Future;
 use std::pin::pin;
@@ -16,10 +19,12 @@ async fn client(nodes: &[&Fake], timeout: Duration) -> Client {
     Client::connect(Targets::Given(parse_peers(&addresses.join(",")).unwrap()), options).await.unwrap()
 }
 
+/// Returns an order to answer that the outcome of a write is unknown.
 fn in_doubt() -> Order {
     Order::Answer(refusal(Outcome::Unknown, Reason::TimedOut, ""))
 }
 
+/// Returns the revision of a write, and panics unless the write was done.
 #[track_caller]
 fn revision(written: Result<Written, client::Error>) -> u64 {
     let Ok(Written::Done(meta)) = written else { panic!("{written:?}") };
@@ -30,10 +35,12 @@ fn revision(written: Result<Written, client::Error>) -> u64 {
 async fn a_write_whose_answer_is_lost_takes_effect_once_and_is_answered_as_the_first_time() {
     let node = Fake::start();
     let client = client(&[&node], TIMEOUT).await;
+
     node.order([Order::LoseAnswer, Order::LoseAnswer]);
     assert_eq!(revision(client.set(b"k", "v", Some(Condition::Absent)).await), 1, "the key was absent");
     node.order([Order::LoseAnswer]);
     assert_eq!(client.delete(b"k", None).await.unwrap(), Deleted::Done, "there was such a key");
+
     let stamps = node.stamps();
     assert!(stamps[..3].iter().all(|stamp| *stamp == stamps[0]), "{stamps:?}");
     assert!(stamps[3..].iter().all(|stamp| *stamp == (stamps[0].0, stamps[0].1, 2)), "{stamps:?}");
@@ -56,21 +63,25 @@ async fn writes_one_after_the_other_share_a_session_with_rising_numbers() {
     let node = Fake::start();
     node.state.identity.lock().unwrap().applied_index = 42;
     let client = client(&[&node], TIMEOUT).await;
+
     for _ in 0..2 {
         client.set(b"k", "v", None).await.unwrap();
         client.delete(b"k", None).await.unwrap();
     }
     client.put(b"k", Source::Bytes(vec![7; 100_000].into()), None, &mut |_, _| {}).await.unwrap();
+
     let stamps = node.stamps();
     let session = stamps[0].0;
     assert_eq!(stamps, [1, 2, 3, 4, 5].map(|serial| (session, 42, serial)));
 }
 
-/// On one thread, so that no write can finish within its first poll.
+/// Runs on one thread, so that no write can finish within its first poll.
 #[tokio::test]
 async fn writes_at_the_same_time_have_different_sessions_and_one_given_up_keeps_its_own() {
     let node = Fake::start();
     let client = client(&[&node], TIMEOUT).await;
+
+    // The first write hangs, and is given up at the end of the block.
     node.order([Order::Hang]);
     {
         let mut slow = pin!(client.set(b"slow", "v", None));
@@ -85,12 +96,14 @@ async fn writes_at_the_same_time_have_different_sessions_and_one_given_up_keeps_
         }
         client.set(b"k", "v", None).await.unwrap();
     }
+
     client.set(b"k", "w", None).await.unwrap();
     let mut meanwhile = pin!(client.set(b"k", "x", None));
     let first_poll = std::future::poll_fn(|cx| std::task::Poll::Ready(meanwhile.as_mut().poll(cx))).await;
     assert!(first_poll.is_pending());
     client.set(b"k", "y", None).await.unwrap();
     meanwhile.await.unwrap();
+
     let stamps = node.stamps();
     let (slow, quick) = (stamps[0].0, stamps[1].0);
     assert_ne!(slow, quick);
@@ -104,10 +117,12 @@ async fn expired_session_is_replaced() {
     let node = Fake::start();
     let client = client(&[&node], TIMEOUT).await;
     client.set(b"k", "v", None).await.unwrap();
+
     node.order([not_executed(Reason::NoLeader), expired(50)]);
     client.set(b"k", "w", None).await.unwrap();
     client.set(b"k", "x", None).await.unwrap();
     assert_eq!(node.value(b"k").unwrap(), b"x");
+
     let stamps = node.stamps();
     let (old, new) = (stamps[0].0, stamps[3].0);
     assert_ne!(old, new);
@@ -124,6 +139,7 @@ async fn expired_session_leaves_outcome_unknown() {
         assert_eq!(client.set(b"k", "v", None).await.unwrap_err().kind, Kind::Unknown);
         assert_eq!(node.stamps().len() - before, 2, "a new session might write it twice");
     }
+
     client.set(b"k", "w", None).await.unwrap();
     let stamps = node.stamps();
     assert!(
@@ -143,6 +159,7 @@ async fn after_an_attempt_in_doubt_no_refusal_makes_it_not_executed() {
         let stamps = node.stamps();
         assert!(stamps.len() > 2 && stamps.iter().all(|stamp| *stamp == stamps[0]));
     }
+
     let node = Fake::start();
     let client = client(&[&node], TIMEOUT).await;
     node.order([in_doubt(), Order::Answer(refusal(Outcome::Rejected, Reason::Malformed, ""))]);
@@ -177,11 +194,13 @@ async fn a_write_in_doubt_is_never_put_to_another_cluster() {
     let (mut node, foreign) = (Fake::start(), Fake::start());
     foreign.state.identity.lock().unwrap().cluster_id = vec![0xcd; 16].into();
     let client = client(&[&node, &foreign], Duration::from_secs(3)).await;
+
     node.order([Order::Hang]);
     let writer = client.clone();
     let write = tokio::spawn(async move { writer.set(b"k", "v", None).await });
     node.wait_until_it_hangs();
     node.kill();
+
     assert_eq!(write.await.unwrap().unwrap_err().kind, Kind::Unknown);
     assert!(foreign.stamps().is_empty());
 }

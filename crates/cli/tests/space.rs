@@ -1,4 +1,5 @@
-//! What `rm -r`, `mv` and `trash restore` say and do when space is short.
+//! What `rm -r`, `mv` and `trash restore` say and do when space is short. A *second copy* is needed where a
+//! moved or restored file cannot share the stored bytes, and a full node refuses it.
 
 use std::fs::File;
 use std::time::{Duration, UNIX_EPOCH};
@@ -14,7 +15,8 @@ const HOUR_MS: u64 = 3_600_000;
 const NOW_MS: u64 = 100 * HOUR_MS;
 const TRASH_S: u64 = 86_400;
 
-/// A camera's full card. The buckets `cams`, which deletes its oldest files, and `docs` have a trash.
+/// A user, and a node whose memory card is nearly full. The bucket `cams` deletes its oldest files when it is
+/// full, and `docs` refuses new ones. Both have a trash.
 struct Card {
     user: User,
     node: Fake,
@@ -26,6 +28,7 @@ impl Card {
         *node.state.clock.lock().unwrap() = hours_ago(0);
         node.state.identity.lock().unwrap().low_mark_bytes = 100 * MIB;
         node.state.identity.lock().unwrap().free_bytes = 200 * MIB;
+
         for (name, when_full) in [("cams", WhenFull::DeleteOldest), ("docs", WhenFull::Refuse)] {
             let mut objects = node.state.objects.lock().unwrap();
             objects
@@ -36,23 +39,26 @@ impl Card {
         Card { user: User::new("space"), node }
     }
 
-    /// Returns stdout, followed by stderr.
+    /// Runs `rusty-kv` with these words, checks the exit code, and returns stdout followed by stderr.
     #[track_caller]
     fn run(&self, words: &str, code: i32) -> String {
         let (stdout, stderr) = expect(self.user.shell(&self.node.addr, &format!("rusty-kv {words}")), code);
         String::from_utf8(stdout).unwrap() + &stderr
     }
 
+    /// Replaces the entries of the trash, and gives them ids from 1.
     fn set_entries(&self, entries: impl IntoIterator<Item = TrashEntry>) {
         let numbered = (1..).zip(entries).map(|(id, entry)| TrashEntry { id, ..entry });
         self.node.state.trashes.lock().unwrap().entries = numbered.collect();
     }
 
+    /// Makes `trash` the only one that the node lists, as the trash of `bucket`.
     fn set_trash(&self, bucket: &str, trash: BucketTrash) {
         self.node.state.trashes.lock().unwrap().trashes =
             vec![BucketTrash { bucket: bucket.into(), keep_s: TRASH_S, ..trash }];
     }
 
+    /// Sets the reported usage and the size limit of `cams`. A `max_bytes` of 0 means no limit.
     fn set_max(&self, used_bytes: u64, max_bytes: u64) {
         let mut objects = self.node.state.objects.lock().unwrap();
         objects.usage.bytes = used_bytes;
@@ -68,7 +74,7 @@ fn hours_ago(hours: u64) -> Option<WallTime> {
     Some(WallTime { ms: NOW_MS - hours * HOUR_MS, certain: true })
 }
 
-/// 100 bytes that were deleted so many hours ago.
+/// Returns a trash entry of 100 bytes that was deleted `hours` ago, an hour after it was written.
 fn entry(key: &str, hours: u64) -> TrashEntry {
     TrashEntry {
         key: key.to_owned().into(),
@@ -92,8 +98,10 @@ fn deletion_on_a_full_card_says_that_the_trash_takes_the_space() {
         card.node.insert(format!("{folder}/2").as_bytes(), b"2");
         card.run(&format!("rm -r --yes {folder}"), 0)
     };
+
     assert_says(&delete("cams/a"), &["200 MiB free", "still take", "will not last", "trash empty cams/a/\n"]);
     assert_says(&delete("docs/a"), &["still take", "lose their oldest files first", "to undo"]);
+
     card.node.state.objects.lock().unwrap().trash_s.remove("docs");
     assert!(!delete("docs/a").contains("nearly full"), "it has no trash");
     card.node.state.identity.lock().unwrap().free_bytes = 250 * MIB;
@@ -108,9 +116,11 @@ fn restore_says_that_files_were_purged() {
     assert_says(&card.run("trash restore docs", 1), &["docs has purged 7 files", "nothing is in"]);
     assert!(!card.run("trash restore cams/", 1).contains("purged"));
     assert!(!card.run("trash restore docs/ --since 29h", 1).contains("purged"));
+
     card.set_entries([entry("docs/a/1", 1)]);
     assert_says(&card.run("trash restore docs/a/", 0), &["purged 7 files", "restored 1 file"]);
     assert_says(&card.run("trash restore docs/a/", 0), &["purged 7 files", "nothing is left"]);
+
     for (hours, is_recent) in [(23, true), (25, false)] {
         card.set_trash("cams", BucketTrash { evicted: lost(hours), ..Default::default() });
         assert_eq!(card.run("trash restore cams/", 1).contains("purged 7 files"), is_recent);
@@ -121,6 +131,7 @@ fn restore_says_that_files_were_purged() {
 fn restore_reports_a_gap_only_if_the_time_is_in_it() {
     let card = Card::new();
     card.set_entries([entry("cams/now", 8), TrashEntry { gap_until: hours_ago(4), ..entry("cams/now", 2) }]);
+
     for (since, is_in_gap) in [
         ("", false),
         ("--since 9h", false),
@@ -135,6 +146,7 @@ fn restore_reports_a_gap_only_if_the_time_is_in_it() {
             "{since}: {said}"
         );
     }
+
     let said = card.run("-o json trash restore cams/ --since 5h --overwrite", 0);
     assert_eq!(object(said.lines().next().unwrap().into())["gap_until"], "1970-01-05T00:00:00Z");
 }
@@ -145,6 +157,7 @@ fn dry_run_foresees_the_size_of_the_bucket() {
     card.set_entries((100..200).map(|number| entry(&format!("cams/{number}"), 1)));
     card.node.insert(b"cams/199", &[0; 100]);
     card.set_max(100, 7_100);
+
     assert_says(
         &card.run("trash restore cams/ --dry-run", 0),
         &["would restore 70 files", "30 files would not fit", "--max"],
@@ -157,6 +170,7 @@ fn dry_run_foresees_the_size_of_the_bucket() {
         &card.run("trash restore cams/199 --dry-run --since 2h --overwrite", 0),
         &["would restore 1 file"],
     );
+
     card.set_max(0, 7_100);
     card.node.state.objects.lock().unwrap().usage.counting = true;
     assert_says(&card.run("trash restore cams/ --dry-run", 0), &["would restore 70 files"]);
@@ -186,6 +200,7 @@ fn bucket_that_is_created_again_gets_a_line_for_its_rules() {
         card.set_trash("gone", BucketTrash { last_rules, ..Default::default() });
         card.set_entries([entry("gone/1", 1)]);
         assert_says(&card.run("trash restore gone/ --dry-run", 0), &["would be created again", advice]);
+
         card.node.state.trashes.lock().unwrap().room = Some(0);
         assert_says(&card.run("trash restore gone/", 5), &["was created again, with no rules", advice]);
         assert!(!card.run("trash restore gone/", 5).contains("created"));
@@ -202,6 +217,7 @@ fn restore_stops_when_a_second_copy_is_refused() {
         &["the fake says", "(restored 70 files before)", "same command again"],
     );
     assert_eq!(card.count_calls("restore"), 3);
+
     card.node.state.trashes.lock().unwrap().room = None;
     assert_says(&card.run("trash restore cams/", 0), &["restored 330 files"]);
 }
@@ -216,6 +232,7 @@ fn move_stops_when_a_second_copy_is_refused() {
         &["the fake says", "moved 20 keys", "same command again"],
     );
     assert!(card.count_calls("copy") <= 20 + 16, "only those under way");
+
     *card.node.state.copies_left.lock().unwrap() = None;
     assert_says(&card.run("mv cams/a/ cams/b/", 0), &["moved 380 keys"]);
 }
@@ -231,6 +248,7 @@ fn full_card_does_not_stop_a_move_or_copy_that_needs_no_space() {
         card.node.state.written.lock().unwrap().insert(b"docs/old/1".into(), hours_ago(50).unwrap());
         card.node.insert(b"cams/new", &vec![0; 70_000]);
         card.set_max(70_000, max_bytes);
+
         card.run("cp docs/old/ cams/copy/", code);
         card.run("mv docs/old/ cams/old/", code);
     }
@@ -244,6 +262,7 @@ fn bulk_commands_stop_by_themselves_before_an_old_node_evicts() {
         card.node.state.identity.lock().unwrap().free_bytes = 150 * MIB;
         (10..50).for_each(|number| card.node.insert(format!("cams/a/{number}").as_bytes(), &[0; 60_000]));
         assert_says(&card.run("mv cams/a/ cams/b/", code), &[&format!("moved {files} keys")]);
+
         card.set_entries(
             (10..50).map(|number| TrashEntry { size: 60_000, ..entry(&format!("cams/c/{number}"), 1) }),
         );
@@ -262,7 +281,9 @@ fn a_large_file_overtakes_only_the_older_ones_in_flight() {
         file.set_len(70_000 + number).unwrap();
         file.set_modified(UNIX_EPOCH + Duration::from_secs(1_700_000_000 + number)).unwrap();
     }
+
     card.run(&format!("sync {} cams/", folder.display()), 0);
+
     let stored = card.node.state.data.lock().unwrap();
     let revisions = Vec::from_iter(stored.values().map(|(meta, _)| meta.modify_revision));
     assert_eq!(revisions.len(), 120);
@@ -278,6 +299,7 @@ fn a_long_trash_is_printed_in_parts_whose_columns_only_grow() {
     let mut keys: Vec<String> = (0..2_500).map(|number| format!("cams/{number:04}")).collect();
     keys[1_500] += "-longer";
     card.set_entries(keys.iter().map(|key| entry(key, 1)));
+
     let shown = card.user.terminal(&card.node.addr, "trash list cams/", "", 0);
     let (heading, rows) = shown.split_once('\n').unwrap();
     assert!(heading.starts_with("KEY        SIZE       DELETED"), "{heading}");

@@ -21,13 +21,14 @@ fn options(timeout: Duration) -> Options {
     Options { timeout, ..Options::default() }
 }
 
+/// Returns the bytes of a small value, and panics if the value is missing or needs a download.
 #[track_caller]
 fn inline_bytes(value: Option<Value>) -> Vec<u8> {
     let Some(Value::Inline(_, bytes)) = value else { panic!("{value:?}") };
     bytes.to_vec()
 }
 
-/// Checks repeatedly until the other side has caught up.
+/// Polls until `condition` holds. Panics with `what` after about a minute.
 async fn eventually(what: &str, condition: impl Fn() -> bool) {
     for _ in 0..6_000 {
         if condition() {
@@ -42,6 +43,7 @@ async fn eventually(what: &str, condition: impl Fn() -> bool) {
 async fn all_clones_share_one_stream_and_each_call_gets_its_own_answer() {
     let node = Fake::start();
     let client = client(&[&node], options(TIMEOUT)).await;
+
     let mut calls = JoinSet::new();
     for number in 0..500_u32 {
         let client = client.clone();
@@ -55,8 +57,10 @@ async fn all_clones_share_one_stream_and_each_call_gets_its_own_answer() {
         });
     }
     calls.join_all().await;
+
     assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 1);
     assert_eq!(node.calls().len(), 1_000);
+
     drop(client);
     eventually("the stream ends with its last client", || {
         node.state.streams_open.load(Ordering::Relaxed) == 0
@@ -81,6 +85,7 @@ async fn answers_may_come_in_any_order() {
     for key in [b"a", b"b", b"c"] {
         node.insert(key, key);
     }
+
     node.order([Order::HoldBack, Order::HoldBack, Order::Obey]);
     let (mut a, mut b) = (pin!(client.get(b"a")), pin!(client.get(b"b")));
     let early = async {
@@ -91,6 +96,7 @@ async fn answers_may_come_in_any_order() {
         }
     };
     assert!(early.await.is_none(), "both are held back");
+
     assert_eq!(inline_bytes(client.get(b"c").await.unwrap()), b"c");
     assert_eq!(
         (inline_bytes(a.await.unwrap()), inline_bytes(b.await.unwrap())),
@@ -102,10 +108,12 @@ async fn answers_may_come_in_any_order() {
 async fn a_call_that_is_never_answered_holds_nobody_up() {
     let node = Fake::start();
     let client = client(&[&node], options(TIMEOUT)).await;
+
     node.order([Order::Hang]);
     let (slow, clone) = (client.clone(), client.clone());
     let slow = tokio::spawn(async move { slow.set(b"slow", "v", None).await });
     node.wait_until_it_hangs();
+
     for number in 0..1_000_u32 {
         clone.set(&number.to_be_bytes(), "v", None).await.unwrap();
     }
@@ -117,8 +125,9 @@ async fn a_caller_that_does_not_take_its_answer_holds_nobody_up() {
     let node = Fake::start();
     let client = client(&[&node], options(TIMEOUT)).await;
     client.set(b"k", "v", None).await.unwrap();
-    // The call is started, and then its future is not polled. A call that is answered while it is being
-    // started, as on a busy machine, does not serve this test.
+
+    // Start a call, and then leave its future unpolled. On a busy machine the answer may arrive within the
+    // first poll; in that case, try again.
     let idle = loop {
         let mut idle = Box::pin(client.get(b"k"));
         let begun = std::future::poll_fn(|cx| Poll::Ready(idle.as_mut().poll(cx).is_pending())).await;
@@ -126,6 +135,7 @@ async fn a_caller_that_does_not_take_its_answer_holds_nobody_up() {
             break idle;
         }
     };
+
     for number in 0..2_000_u32 {
         client.set(&number.to_be_bytes(), "v", None).await.unwrap();
     }
@@ -138,12 +148,14 @@ async fn when_a_stream_ends_its_calls_go_elsewhere() {
     node.insert(b"k", b"here");
     other.insert(b"k", b"there");
     let client = client(&[&node, &other], options(TIMEOUT)).await;
+
     node.order([Order::Hang, Order::Hang, Order::EndStream]);
     let (writer, reader) = (client.clone(), client.clone());
     let write = tokio::spawn(async move { writer.set(b"w", "v", None).await });
     node.wait_until_it_hangs();
     let read = tokio::spawn(async move { reader.get(b"k").await });
     node.wait_until_it_hangs();
+
     assert_eq!(client.delete(b"other", None).await.unwrap(), Deleted::Absent);
     assert!(matches!(write.await.unwrap().unwrap(), Written::Done(_)));
     assert_eq!(inline_bytes(read.await.unwrap().unwrap()), b"there");
@@ -167,11 +179,13 @@ async fn an_answer_to_no_call_ends_the_stream() {
 async fn an_answer_that_comes_after_its_caller_has_gone_is_for_nobody() {
     let node = Fake::start();
     let client = client(&[&node], options(TIMEOUT)).await;
+
     node.order([Order::HoldBack, Order::Obey, Order::Obey]);
     tokio::select! {
         _ = client.set(b"gone", "v", None) => panic!("it is held back"),
         () = async { while node.calls().is_empty() { tokio::task::yield_now().await } } => {}
     }
+
     client.set(b"k", "v", None).await.unwrap();
     client.set(b"k", "w", None).await.unwrap();
     assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 1);
@@ -182,6 +196,7 @@ async fn what_a_node_at_its_limit_does_not_take_is_not_executed() {
     let node = Fake::start();
     let client = client(&[&node], options(Duration::from_secs(4))).await;
     client.set(b"k", "v", None).await.unwrap();
+
     node.order([Order::StopReading]);
     let mut calls = JoinSet::new();
     // Far more than flow control lets through, and more than the calls that may be in flight.
@@ -191,6 +206,7 @@ async fn what_a_node_at_its_limit_does_not_take_is_not_executed() {
             client.set(&number.to_be_bytes(), vec![7; 60_000], None).await.unwrap_err().kind
         });
     }
+
     let kinds = calls.join_all().await;
     let unknown = kinds.iter().filter(|kind| **kind == Kind::Unknown).count();
     let not_executed = kinds.iter().filter(|kind| **kind == Kind::NotExecuted).count();

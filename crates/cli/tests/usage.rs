@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use crate::common::{User, expect};
 
-/// An address at which nothing listens.
+/// Returns an address at which nothing listens.
 fn nowhere() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
@@ -188,6 +188,7 @@ fn nobody_there_is_not_executed_and_says_what_was_tried() {
             "{verb:?}: {stderr}"
         );
     }
+
     let (_, stderr) = expect(user.run(&["get", "k", "--addr", &nowhere, "--timeout", "600ms"]), 3);
     assert!(stderr.contains("Connection refused") && stderr.contains("--addr"), "{stderr}");
     expect(user.run(&["status", "--check", "--addr", &nowhere]), 11);
@@ -228,14 +229,17 @@ fn flags_win_over_the_environment_and_that_over_the_file() {
 
     let (_, stderr) = expect(user.run(&["get", "k"]), 3);
     assert!(stderr.contains(&file), "{stderr}");
+
     let (_, stderr) =
         expect(user.command(&["get", "k"]).env("RUSTY_KV_ADDR", &variable).output().unwrap(), 3);
     assert!(stderr.contains(&variable) && !stderr.contains(&file), "{stderr}");
+
     let (_, stderr) = expect(
         user.command(&["get", "k", "--addr", &flag]).env("RUSTY_KV_ADDR", &variable).output().unwrap(),
         3,
     );
     assert!(stderr.contains(&flag) && !stderr.contains(&variable), "{stderr}");
+
     let socket = user.home.join("control.sock");
     let (_, stderr) =
         expect(user.command(&["get", "k"]).env("RUSTY_KV_SOCKET", &socket).output().unwrap(), 3);
@@ -258,11 +262,13 @@ fn what_no_node_would_take_needs_no_node() {
             assert!(stderr.contains("1 to 4096 bytes"), "{stderr}");
         }
     }
+
     for verb in [&["upload", "k", "missing.png"][..], &["set", "k", "--file", "missing.png"]] {
         let args: Vec<&str> = verb.iter().copied().chain(["--addr", &nowhere]).collect();
         let (_, stderr) = expect(user.run(&args), 7);
         assert!(stderr.contains("missing.png"), "{stderr}");
     }
+
     let (_, stderr) = expect(user.run(&["download", "k", "no/such/dir/file", "--addr", &nowhere]), 7);
     assert!(stderr.contains("no/such/dir/file"), "{stderr}");
 }

@@ -10,12 +10,15 @@ use crate::common::fake::{Fake, not_executed};
 use crate::common::{User, expect, fill_bucket, until};
 use proto::v1::Reason;
 
+/// A running `rusty-kv sync --watch`, which is killed when it is dropped.
 struct Watch {
     child: Child,
+    /// The process's stderr so far, without line breaks.
     stderr: Arc<Mutex<String>>,
 }
 
 impl Watch {
+    /// Waits until stderr contains `text`.
     fn wait_for(&self, text: &str) {
         until(text, || self.stderr.lock().unwrap().contains(text));
     }
@@ -27,12 +30,12 @@ impl Drop for Watch {
     }
 }
 
-/// Starts to watch `dir`, and returns once changes in it are noticed.
+/// Starts syncing the folder `dir` to the prefix `x`, and returns once changes in the folder are noticed.
 fn watch(user: &User, node: &Fake, options: &[&str]) -> Watch {
     watch_under(&["env"], user, node, options)
 }
 
-/// The same through a program that becomes the client by `exec`.
+/// Like `watch`, but through the command `wrapper`, which must `exec` the client so that signals reach it.
 fn watch_under(wrapper: &[&str], user: &User, node: &Fake, options: &[&str]) -> Watch {
     fs::create_dir_all(user.home.join("dir")).unwrap();
     let mut command = Command::new(wrapper[0]);
@@ -40,6 +43,7 @@ fn watch_under(wrapper: &[&str], user: &User, node: &Fake, options: &[&str]) -> 
     command.args(["sync", "dir", "x", "--watch", "--addr", &node.addr]).args(options);
     command.env_clear().env("HOME", &user.home).current_dir(&user.home);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+
     let lines = BufReader::new(child.stderr.take().unwrap()).lines();
     let stderr = Arc::<Mutex<String>>::default();
     let watch = Watch { child, stderr: stderr.clone() };
@@ -49,11 +53,12 @@ fn watch_under(wrapper: &[&str], user: &User, node: &Fake, options: &[&str]) -> 
             stderr.lock().unwrap().push_str(&line);
         }
     });
+
     watch.wait_for("watching dir");
     watch
 }
 
-/// Whether this machine lets the test use a wrapper.
+/// Returns whether `wrapper` works on this machine. If not, reports the test as skipped.
 fn probe_wrapper(wrapper: &[&str]) -> bool {
     let output = Command::new(wrapper[0]).args(&wrapper[1..]).arg("true").output();
     let works = output.is_ok_and(|output| output.status.success());
@@ -63,6 +68,7 @@ fn probe_wrapper(wrapper: &[&str]) -> bool {
     works
 }
 
+/// Sends SIGTERM, and checks that the watch exits with code 0.
 fn stop(user: &User, node: &Fake, mut watch: Watch) {
     expect(user.shell(&node.addr, &format!("kill {}", watch.child.id())), 0);
     assert_eq!(watch.child.wait().unwrap().code(), Some(0), "this is its normal end");
@@ -81,6 +87,7 @@ fn a_file_is_stored_once_its_writer_has_closed_it() {
     let (user, node) = (User::new("watch"), Fake::start());
     let child = watch(&user, &node, &[]);
     let dir = user.home.join("dir");
+
     let mut growing = fs::File::create(dir.join("growing.jpg")).unwrap();
     growing.write_all(b"half").unwrap();
     fs::write(dir.join(".new"), "renamed").unwrap();
@@ -91,6 +98,7 @@ fn a_file_is_stored_once_its_writer_has_closed_it() {
         node.value(b"x/renamed.jpg").is_some() && node.value(b"x/2026/12/in-a-new-folder.jpg").is_some()
     });
     assert_eq!(node.value(b"x/growing.jpg"), None);
+
     growing.write_all(b" and whole").unwrap();
     drop(growing);
     until("the closed file is stored", || node.value(b"x/growing.jpg").is_some());
@@ -119,13 +127,17 @@ fn a_mirror_follows_deletions_until_the_folder_is_empty() {
     fs::create_dir(&dir).unwrap();
     fs::write(dir.join("a"), "v").unwrap();
     fs::write(dir.join("b"), "v").unwrap();
+
     let child = watch(&user, &node, &["--delete"]);
     until("both are stored", || node.state.data.lock().unwrap().len() == 2);
+
     fs::remove_file(dir.join("a")).unwrap();
     until("one is deleted", || node.value(b"x/a").is_none());
+
     fs::remove_file(dir.join("b")).unwrap();
     child.wait_for("1 key not deleted");
     assert!(node.value(b"x/b").is_some(), "an unplugged disk looks like that");
+
     fs::write(dir.join("c"), "v").unwrap();
     wait_until_deleted(&node, "x/b");
     stop(&user, &node, child);
@@ -136,10 +148,12 @@ fn observed_deletions_may_empty_a_subfolder() {
     let (user, node) = (User::new("watch-subfolder"), Fake::start());
     let shell = |line| expect(user.shell(&node.addr, line), 0);
     shell("mkdir dir; cd dir; mkdir a b c; touch -d yesterday keep a/1 b/1 c/1");
+
     let child = watch(&user, &node, &["--delete"]);
     // A scan that is still running would find the empty folder before the deletion is reported.
     child.wait_for("stored 4 files");
     ["x/keep", "x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| wait_until_stored(&node, key));
+
     shell("rm -r dir/a/1 dir/b; mv dir/c .");
     ["x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| wait_until_deleted(&node, key));
     assert!(!child.stderr.lock().unwrap().contains("not deleted"));
@@ -154,10 +168,12 @@ fn what_becomes_readable_is_watched() {
     if !probe_wrapper(wrapper) {
         return;
     }
+
     let child = watch_under(wrapper, &user, &node, &[]);
     expect(user.shell(&node.addr, "umask 777; mkdir dir/day; echo v > dir/private"), 0);
     child.wait_for("cannot read dir/day");
     child.wait_for("dir/private");
+
     for name in ["dir/day", "dir/private"] {
         fs::set_permissions(user.home.join(name), Permissions::from_mode(0o755)).unwrap();
     }
@@ -177,6 +193,7 @@ fn disks_come_and_go_below_the_folder() {
     if !probe_wrapper(&wrapper) {
         return;
     }
+
     // The stray file lies in the mount point itself.
     expect(user.shell(&node.addr, "mkdir -p dir/disk; touch -d yesterday dir/keep dir/disk/stray"), 0);
     let child = watch_under(&wrapper, &user, &node, &["--delete"]);
@@ -184,13 +201,16 @@ fn disks_come_and_go_below_the_folder() {
         let enter = format!("nsenter -t {} --user --mount --preserve-credentials --wd", child.child.id());
         expect(user.shell(&node.addr, &format!("{enter} sh -ec '{line}'")), 0);
     };
+
     wait_until_stored(&node, "x/disk/stray");
     inside("mount -t tmpfs none dir/disk; touch -d yesterday dir/disk/1");
     wait_until_stored(&node, "x/disk/1");
+
     inside("touch -d yesterday dir/disk/2 dir/disk/3");
     ["x/disk/2", "x/disk/3"].into_iter().for_each(|key| wait_until_stored(&node, key));
     inside("rm dir/disk/3");
     wait_until_deleted(&node, "x/disk/3");
+
     inside("umount --lazy dir/disk");
     child.wait_for("2 keys not deleted");
     inside("touch -d yesterday dir/disk/4");
@@ -205,8 +225,10 @@ fn watch_keeps_renamed_files_that_are_too_old() {
     fill_bucket(&user, &node);
     let child = watch(&user, &node, &["--delete"]);
     child.wait_for("stored 0 files");
+
     expect(user.shell(&node.addr, "mv dir/old dir/new"), 0);
     child.wait_for("2 keys not deleted");
+
     fs::remove_file(user.home.join("dir/gone")).unwrap();
     wait_until_deleted(&node, "x/gone");
     assert!(node.value(b"x/old/1").is_some() && node.value(b"x/old/2").is_some());

@@ -1,6 +1,11 @@
-//! A node that speaks the protocol and does on command what a real node does only by bad luck: it loses the
-//! connection after it received a write, cuts streams, sends wrong bytes. Without an order it keeps keys in
-//! memory.
+//! A fake node: a gRPC server that keeps keys in memory, and does on command what a real node does only by
+//! bad luck, such as losing an answer, cutting a stream or sending wrong bytes.
+//!
+//! Most calls are *recorded*: the node notes the call's name and takes the next *order* from a queue that the
+//! test fills. Without an order, the call is served normally. Status requests are never recorded. A *stamp*
+//! is the session and serial number by which a node recognizes a retried write.
+//!
+//! This file has the services `Kv` and `Admin`. The others are in the `fake_*` modules.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -34,89 +39,105 @@ use super::fake_listing::CLOCK;
 use super::fake_objects::Objects;
 use super::fake_trash::Trashes;
 
+/// The largest value that `Get` returns directly. A larger one has a hash, and must be downloaded.
 const INLINE_BYTES: usize = 64 * 1024;
+/// The number of bytes in one message of a download.
 const CHUNK_BYTES: usize = 100_000;
+/// The number of keys in one message of a listing.
 const PAGE_KEYS: usize = 100;
 
-/// What happens to one data call.
+/// Tells the node how to treat one recorded call. A call to which the order does not apply uses it up, and is
+/// served normally.
 pub enum Order {
     /// Behaves as if there were no order.
     Obey,
-    /// Answers at once with this.
+    /// Returns this error without executing the call.
     Answer(Status),
     /// Notifies the test that the request has arrived, and then stays silent.
     Hang,
-    /// The same, but once the end of an upload has arrived.
+    /// Like `Hang`, but only once the end of an upload has arrived.
     HangAtEnd,
-    /// Ends a stream after this many messages with bytes or keys.
+    /// Breaks off a download or a listing after this many chunks or pages.
     CutAfter(usize),
     /// Changes the last byte of a download.
     WrongByte,
-    /// Executes a write and gives a meaningless answer.
+    /// Executes a `Set`, and answers with a result that the protocol does not define.
     Nonsense,
-    /// On a stream: executes the call and answers it after the next answer.
+    /// On a stream of calls: executes the call, but sends its answer only after the next answer.
     HoldBack,
-    /// On a stream: answers with a tag that no call has.
+    /// On a stream of calls: answers with a tag that no call has.
     WrongTag,
-    /// On a stream: ends the stream, whatever is in flight, and notifies the test.
+    /// On a stream of calls: ends the stream, abandons the calls in flight, and notifies the test.
     EndStream,
-    /// On a stream: leaves the call and everything after it unread, and notifies the test.
+    /// On a stream of calls: ignores the call, reads no further ones, and notifies the test.
     StopReading,
     /// Executes a write or a membership change, and loses the answer.
     LoseAnswer,
 }
 
+/// A running fake node, which stops when it is dropped.
 pub struct Fake {
     pub addr: String,
     pub state: Arc<State>,
+    /// Receives the notifications of orders such as `Order::Hang`.
     arrived: Receiver<()>,
+    /// Runs the server; `None` once the node is killed.
     runtime: Option<Runtime>,
 }
 
+/// The state of a fake node, which the test sets up and inspects while the server runs.
 pub struct State {
+    /// The answer to status requests, which also decides whether the node acts as the leader.
     pub identity: Mutex<v1::StatusResponse>,
     pub data: Mutex<Data>,
-    /// `None` for a node of an earlier version.
+    /// The answer to `ListAlerts`; `None` imitates an earlier version, which lacks that call.
     pub alerts: Mutex<Option<v1::ListAlertsResponse>>,
-    /// Its clock, by which it dates what is written; `None` for a node of an earlier version.
+    /// The time that writes are dated with, which does not advance by itself. `None` imitates an earlier
+    /// version, which lists neither times nor hashes, and cannot copy.
     pub clock: Mutex<Option<v1::WallTime>>,
+    /// The time at which each key was last written.
     pub written: Mutex<BTreeMap<Vec<u8>, v1::WallTime>>,
     /// The times to live that values were written with.
     pub ttls_s: Mutex<BTreeMap<Vec<u8>, u64>>,
-    /// A value that is always refused for lack of space.
+    /// A value that `Set` always refuses for lack of space.
     pub never_fits: Mutex<Option<Vec<u8>>>,
     orders: Mutex<VecDeque<Order>>,
-    /// Names of the data calls, in the order in which they arrived.
+    /// The names of the recorded calls, in the order in which they arrived.
     pub calls: Mutex<Vec<&'static str>>,
-    /// The sessions that the writes among them carried.
+    /// The stamps of the writes among those calls, including retries.
     pub stamps: Mutex<Vec<v1::Session>>,
     /// The result of each write, by session and serial number.
     answers: Mutex<BTreeMap<(u64, u64), WriteAnswer>>,
     arrived: Sender<()>,
     /// The membership changes that were requested and not refused.
     pub changes: Mutex<Vec<v1::change_member_request::Change>>,
-    /// What HTTP clients need.
+    /// The buckets and access keys.
     pub objects: Mutex<Objects>,
     pub trashes: Mutex<Trashes>,
-    /// How many more values it copies before it refuses a second copy.
+    /// How many more `Copy` calls are accepted before the node reports a lack of space; `None` for no limit.
     pub copies_left: Mutex<Option<usize>>,
-    /// Number of status requests after which a learner has caught up.
+    /// Counts down the status requests while a learner catches up. The request that finds 0 promotes the
+    /// learner, and the next one shows it as a voter.
     pub polls_to_catch_up: AtomicUsize,
     /// The node that takes over when this one transfers the leadership.
     pub successor: Mutex<Option<Arc<State>>>,
-    /// Whether it supports the stream of calls.
+    /// Whether the node implements `Kv.Calls`, the stream of calls.
     pub supports_call_stream: AtomicBool,
-    /// Streams of calls opened so far, and those open now.
+    /// How many streams of calls have been opened so far.
     pub streams_opened: AtomicUsize,
+    /// How many streams of calls are open now.
     pub streams_open: AtomicUsize,
+    /// The revision of the value that was stored last.
     revision: Mutex<u64>,
 }
 
+/// Maps each key to its metadata and value.
 type Data = BTreeMap<Vec<u8>, (v1::Meta, Vec<u8>)>;
 
+/// The result of a write, and the key's metadata afterwards if the key exists.
 type WriteAnswer = (WriteResult, Option<v1::Meta>);
 
-/// An error as a node sends it.
+/// Builds an error as a node sends it. `leader` is the leader's address, or empty if it is unknown.
 pub fn refusal(outcome: Outcome, reason: Reason, leader: &str) -> Status {
     let message = format!("the fake says {}", reason.as_str_name());
     let detail = ErrorDetail {
@@ -129,11 +150,13 @@ pub fn refusal(outcome: Outcome, reason: Reason, leader: &str) -> Status {
     Status::with_details(Code::Unavailable, "", detail.encode_to_vec().into())
 }
 
+/// Returns an order to refuse a call as not executed, for `reason`.
 pub fn not_executed(reason: Reason) -> Order {
     Order::Answer(refusal(Outcome::NotExecuted, reason, ""))
 }
 
-/// The answer of a node that does not know the session of a write.
+/// Returns an order to refuse a write because its session has expired. The client may open a new session at
+/// `session_index`.
 pub fn expired(session_index: u64) -> Order {
     let detail = ErrorDetail {
         outcome: Outcome::NotExecuted.into(),
@@ -145,11 +168,13 @@ pub fn expired(session_index: u64) -> Order {
     Order::Answer(Status::with_details(Code::Unavailable, "", detail.encode_to_vec().into()))
 }
 
+/// Returns an order to refuse a call, and to name `leader` as the node to ask instead.
 pub fn redirect(leader: &Fake) -> Order {
     Order::Answer(refusal(Outcome::NotExecuted, Reason::NotLeader, &leader.addr))
 }
 
 impl Fake {
+    /// Starts an empty node of the cluster `home` on a free local port. It knows no members and no leader.
     pub fn start() -> Fake {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
@@ -158,6 +183,7 @@ impl Fake {
         let runtime_guard = runtime.enter();
         let listener = tokio::net::TcpListener::from_std(listener).unwrap();
         let addr: SocketAddr = listener.local_addr().unwrap();
+
         let (sender, arrived) = channel();
         let identity = v1::StatusResponse {
             node_id: u64::from(addr.port()) << 32,
@@ -190,6 +216,7 @@ impl Fake {
             streams_open: AtomicUsize::new(0),
             revision: Mutex::new(0),
         });
+
         let server = tonic::transport::Server::builder()
             .add_service(KvServer::new(Service(state.clone())))
             .add_service(AdminServer::new(Service(state.clone())))
@@ -202,29 +229,31 @@ impl Fake {
             .serve_with_incoming(TcpListenerStream::new(listener));
         runtime.spawn(server);
         drop(runtime_guard);
+
         Fake { addr: addr.to_string(), state, arrived, runtime: Some(runtime) }
     }
 
-    /// Gives orders to the next data calls, one each.
+    /// Queues orders for the next recorded calls, one for each.
     pub fn order(&self, orders: impl IntoIterator<Item = Order>) {
         self.state.orders.lock().unwrap().extend(orders);
     }
 
-    /// Waits until a call hangs.
+    /// Waits until an order such as `Order::Hang` notifies the test. Panics after a minute.
     pub fn wait_until_it_hangs(&self) {
         self.arrived.recv_timeout(Duration::from_secs(60)).unwrap();
     }
 
-    /// Ends as a killed process does: all connections break, and nothing listens any more.
+    /// Stops the node like a killed process: all connections break, and nothing listens any more.
     pub fn kill(&mut self) {
         self.runtime.take().unwrap().shutdown_background();
     }
 
+    /// Returns the names of the calls recorded so far, oldest first.
     pub fn calls(&self) -> Vec<&'static str> {
         self.state.calls.lock().unwrap().clone()
     }
 
-    /// The session, the index at which it was opened, and the serial number of each write so far.
+    /// Returns each write's stamp as (session id, index at which the session was opened, serial number).
     pub fn stamps(&self) -> Vec<(u64, u64, u64)> {
         self.state.stamps.lock().unwrap().iter().map(|stamp| (stamp.id, stamp.opened, stamp.serial)).collect()
     }
@@ -233,11 +262,12 @@ impl Fake {
         self.state.data.lock().unwrap().get(key).map(|(_, value)| value.clone())
     }
 
+    /// Stores a value directly, without recording a call or using up an order.
     pub fn insert(&self, key: &[u8], value: &[u8]) {
         self.state.write(key, value);
     }
 
-    /// Another fake of the same cluster with the same data.
+    /// Starts another node with a copy of the keys and revisions of `other`. Later writes are not replicated.
     pub fn copy_of(other: &Fake) -> Fake {
         let fake = Fake::start();
         *fake.state.data.lock().unwrap() = other.state.data.lock().unwrap().clone();
@@ -255,9 +285,11 @@ impl Drop for Fake {
 }
 
 impl State {
+    /// Stores a value under the next revision, and returns the key's new metadata.
     fn write(&self, key: &[u8], value: &[u8]) -> v1::Meta {
         let mut revision = self.revision.lock().unwrap();
         *revision += 1;
+
         let mut data = self.data.lock().unwrap();
         let create_revision = data.get(key).map_or(*revision, |(meta, _)| meta.create_revision);
         let hash =
@@ -268,6 +300,7 @@ impl State {
             size: value.len() as u64,
             hash: hash.into(),
         };
+
         data.insert(key.to_vec(), (meta.clone(), value.to_vec()));
         if let Some(now) = *self.clock.lock().unwrap() {
             self.written.lock().unwrap().insert(key.to_vec(), now);
@@ -275,17 +308,19 @@ impl State {
         meta
     }
 
+    /// Records and returns the stamp of a write. Panics if the write has none.
     pub fn record_stamp(&self, stamp: Option<v1::Session>) -> v1::Session {
         let stamp = stamp.expect("every write carries a session");
         self.stamps.lock().unwrap().push(stamp);
         stamp
     }
 
-    /// Executes a write, or repeats the earlier answer to it.
+    /// Executes a write, or repeats the earlier answer if a write with this stamp was already executed.
     pub fn execute_once(&self, stamp: v1::Session, execute: impl FnOnce() -> WriteAnswer) -> WriteAnswer {
         self.answers.lock().unwrap().entry((stamp.id, stamp.serial)).or_insert_with(execute).clone()
     }
 
+    /// Stores a value, unless the condition is false.
     pub fn put(&self, key: &[u8], value: &[u8], condition: &Option<v1::Condition>) -> WriteAnswer {
         if self.condition_holds(key, condition) {
             (WriteResult::Done, Some(self.write(key, value)))
@@ -319,17 +354,20 @@ impl State {
         }
     }
 
-    /// Records the call and carries out the orders that need nothing more.
+    /// Begins a call: records it and takes its order. Carries out `Answer` and `Hang`, and returns any other
+    /// order for the handler to carry out.
     pub async fn enter(&self, call: &'static str) -> Result<Option<Order>, Status> {
         let order = self.record_call(call);
         self.obey(order).await
     }
 
+    /// Records a call's name, and takes the next order from the queue.
     fn record_call(&self, call: &'static str) -> Option<Order> {
         self.calls.lock().unwrap().push(call);
         self.orders.lock().unwrap().pop_front()
     }
 
+    /// Carries out `Answer` and `Hang`, which are the same for every call. Returns any other order.
     async fn obey(&self, order: Option<Order>) -> Result<Option<Order>, Status> {
         match order {
             Some(Order::Answer(status)) => Err(status),
@@ -338,6 +376,7 @@ impl State {
         }
     }
 
+    /// Fails with a redirect to the leader, unless this node leads.
     fn check_is_leader(&self) -> Result<(), Status> {
         let identity = self.identity.lock().unwrap();
         let leader = identity.members.iter().find(|member| member.node_id == identity.leader_id);
@@ -346,12 +385,14 @@ impl State {
         if leads { Ok(()) } else { Err(refusal(Outcome::NotExecuted, Reason::NotLeader, &address)) }
     }
 
+    /// Notifies the test, and never returns.
     async fn hang<T>(&self) -> T {
         self.arrived.send(()).unwrap();
         std::future::pending().await
     }
 }
 
+/// Implements all gRPC services of a fake node.
 #[derive(Clone)]
 pub struct Service(pub Arc<State>);
 
@@ -366,6 +407,7 @@ impl Service {
         if self.0.never_fits.lock().unwrap().as_deref() == Some(&request.value[..]) {
             return Err(refusal(Outcome::NotExecuted, Reason::NoRoom, ""));
         }
+
         let (result, meta) =
             self.0.execute_once(stamp, || self.0.put(&request.key, &request.value, &request.condition));
         match order {
@@ -396,12 +438,14 @@ impl Service {
         let stamp = self.0.record_stamp(request.session);
         let order = self.0.obey(order).await?;
         let (result, meta) = self.0.execute_once(stamp, || self.0.delete(&request.key, &request.condition));
+
         match order {
             Some(Order::LoseAnswer) => Err(Status::unavailable("the connection broke")),
             _ => Ok(v1::DeleteResponse { result: result.into(), meta }),
         }
     }
 
+    /// Serves one call from a stream of calls, where an error is an answer like any other.
     async fn serve_call(&self, order: Option<Order>, call: Call) -> Answer {
         let answer = match call {
             Call::Set(request) => self.serve_set(order, request).await.map(Answer::Set),
@@ -417,6 +461,8 @@ impl Admin for Service {
     async fn status(&self, _: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
         let mut identity = self.0.identity.lock().unwrap();
         let status = identity.clone();
+
+        // Status requests stand in for the time that a learner needs to catch up.
         let polls_left = self.0.polls_to_catch_up.load(Ordering::Relaxed);
         let is_catching_up = identity.members.iter().any(|member| member.intent() > LearnerIntent::Stay);
         if is_catching_up && polls_left == 0 {
@@ -424,6 +470,7 @@ impl Admin for Service {
         } else if is_catching_up {
             self.0.polls_to_catch_up.store(polls_left - 1, Ordering::Relaxed);
         }
+
         Ok(Response::new(status))
     }
 
@@ -433,9 +480,11 @@ impl Admin for Service {
     ) -> Result<Response<v1::ChangeMemberResponse>, Status> {
         let order = self.0.enter("change_member").await?;
         self.0.check_is_leader()?;
+
         let change = request.into_inner().change.unwrap();
         self.0.changes.lock().unwrap().push(change.clone());
         let stage = change_members(&mut self.0.identity.lock().unwrap().members, change);
+
         if matches!(order, Some(Order::LoseAnswer)) {
             return Err(Status::unavailable("the connection broke"));
         }
@@ -448,11 +497,13 @@ impl Admin for Service {
     ) -> Result<Response<v1::TransferLeaderResponse>, Status> {
         let order = self.0.enter("transfer_leader").await?;
         self.0.check_is_leader()?;
+
         let mut identity = self.0.identity.lock().unwrap();
         let own_id = identity.node_id;
         let requested_id = request.into_inner().node_id;
         let other_id = identity.members.iter().map(|member| member.node_id).find(|id| *id != own_id).unwrap();
         let new_leader_id = if requested_id == 0 { other_id } else { requested_id };
+
         identity.leader_id = new_leader_id;
         identity.set_role(Role::Follower);
         if let Some(successor) = &*self.0.successor.lock().unwrap() {
@@ -461,6 +512,7 @@ impl Admin for Service {
             successor.term += 1;
             successor.set_role(Role::Leader);
         }
+
         if matches!(order, Some(Order::LoseAnswer)) {
             return Err(Status::unavailable("the connection broke"));
         }
@@ -480,7 +532,7 @@ impl Admin for Service {
     }
 }
 
-/// A member as a leader of this version reports it.
+/// Builds a healthy member as a leader of this version reports it. An empty `address` means none is known.
 pub fn member(node_id: u64, name: &str, kind: MemberKind, address: &str) -> v1::Member {
     v1::Member {
         node_id,
@@ -494,7 +546,8 @@ pub fn member(node_id: u64, name: &str, kind: MemberKind, address: &str) -> v1::
     }
 }
 
-/// Does at once what a real leader does in many steps.
+/// Applies a membership change at once. A future voter first becomes a lagging learner, always called pi4,
+/// until `promote_learners` runs.
 fn change_members(members: &mut Vec<v1::Member>, change: v1::change_member_request::Change) -> ChangeStage {
     use v1::change_member_request::Change;
     let (node_id, address, intent, replaces) = match change {
@@ -511,12 +564,14 @@ fn change_members(members: &mut Vec<v1::Member>, change: v1::change_member_reque
         Change::Promote(promote) => (promote.node_id, String::new(), LearnerIntent::Promote, 0),
         Change::Replace(replace) => (replace.new_id, replace.address, LearnerIntent::Replace, replace.old_id),
     };
+
     members.retain(|member| member.node_id != node_id);
     let learner = member(node_id, "pi4", MemberKind::Learner, &address);
     members.push(v1::Member { intent: intent.into(), replaces, lag: Some(120), ..learner });
     if intent == LearnerIntent::Stay { ChangeStage::Done } else { ChangeStage::CatchingUp }
 }
 
+/// Turns the learners that were catching up into voters, and removes the members that they replace.
 fn promote_learners(members: &mut Vec<v1::Member>) {
     let replaced_ids: Vec<u64> = members.iter().map(|member| member.replaces).collect();
     members.retain(|member| !replaced_ids.contains(&member.node_id));
@@ -555,6 +610,7 @@ impl Kv for Service {
         if !self.0.supports_call_stream.load(Ordering::Relaxed) {
             return Err(Status::unimplemented("no such method"));
         }
+
         let (answers, stream) = tokio::sync::mpsc::channel(1);
         self.0.streams_opened.fetch_add(1, Ordering::Relaxed);
         tokio::spawn(serve_call_stream(self.clone(), request.into_inner(), answers));
@@ -577,6 +633,7 @@ impl Kv for Service {
         request: Request<Streaming<v1::UploadRequest>>,
     ) -> Result<Response<v1::UploadResponse>, Status> {
         let order = self.0.enter("upload").await?;
+
         let mut parts = request.into_inner();
         let mut header = None;
         let mut bytes = Vec::new();
@@ -593,11 +650,13 @@ impl Kv for Service {
                     if matches!(order, Some(Order::HangAtEnd)) {
                         self.0.hang::<()>().await;
                     }
+
                     let header = header.expect("the header comes first");
                     assert!(header.size.is_none_or(|size| size == bytes.len() as u64));
                     let stamp = self.0.record_stamp(header.session);
                     let (result, meta) =
                         self.0.execute_once(stamp, || self.0.put(&header.key, &bytes, &header.condition));
+
                     if matches!(order, Some(Order::LoseAnswer)) {
                         return Err(Status::unavailable("the connection broke"));
                     }
@@ -605,6 +664,7 @@ impl Kv for Service {
                 }
             }
         }
+
         Err(refusal(Outcome::NotExecuted, Reason::Truncated, ""))
     }
 
@@ -612,9 +672,11 @@ impl Kv for Service {
         let order = self.0.enter("copy").await?;
         let request = request.into_inner();
         self.0.record_stamp(request.session);
+
         if let Some(left) = self.0.copies_left.lock().unwrap().as_mut() {
             *left = left.checked_sub(1).ok_or_else(|| refusal(Outcome::Rejected, Reason::NoRoom, ""))?;
         }
+
         let (result, meta) = self.0.copy(&request)?;
         match order {
             Some(Order::LoseAnswer) => Err(Status::unavailable("the connection broke")),
@@ -630,6 +692,7 @@ impl Kv for Service {
     ) -> Result<Response<Self::DownloadStream>, Status> {
         let order = self.0.enter("download").await?;
         let request = request.into_inner();
+
         let (meta, mut value) = self
             .0
             .data
@@ -641,9 +704,11 @@ impl Kv for Service {
         if request.revision != meta.modify_revision {
             return Err(refusal(Outcome::NotExecuted, Reason::Changed, ""));
         }
+
         if matches!(order, Some(Order::WrongByte)) {
             *value.last_mut().unwrap() ^= 1;
         }
+
         let part = |part| Ok(v1::DownloadResponse { part: Some(part) });
         let head = part(download_response::Part::Head(download_response::Head { meta: Some(meta) }));
         let chunks = value[request.offset as usize..].chunks(CHUNK_BYTES);
@@ -652,15 +717,16 @@ impl Kv for Service {
     }
 }
 
-/// Serves a stream of calls until the client ends it.
+/// Serves a stream of calls until the client or an order ends it.
 async fn serve_call_stream(service: Service, mut requests: Streaming<v1::CallRequest>, answers: Answers) {
     let state = service.0.clone();
     state.streams_open.fetch_add(1, Ordering::Relaxed);
+
     let held: Arc<Mutex<Vec<v1::CallResponse>>> = Arc::default();
     let mut in_flight = JoinSet::new();
     while let Ok(Some(v1::CallRequest { tag, call })) = requests.message().await {
         let call = call.unwrap();
-        // Calls get their orders as they arrive, whenever the orders are carried out.
+        // Take the order before spawning, so that calls get their orders in the sequence of their arrival.
         let order = state.record_call(match call {
             Call::Set(_) => "set",
             Call::Get(_) => "get",
@@ -677,6 +743,7 @@ async fn serve_call_stream(service: Service, mut requests: Streaming<v1::CallReq
             }
             _ => {}
         }
+
         let (service, answers, held) = (service.clone(), answers.clone(), held.clone());
         in_flight.spawn(async move {
             let hold = matches!(order, Some(Order::HoldBack));
@@ -686,6 +753,7 @@ async fn serve_call_stream(service: Service, mut requests: Streaming<v1::CallReq
                 held.lock().unwrap().push(answer);
                 return;
             }
+
             let _client_may_be_gone = answers.send(Ok(answer)).await;
             let held_answers = std::mem::take(&mut *held.lock().unwrap());
             for answer in held_answers {
@@ -693,12 +761,14 @@ async fn serve_call_stream(service: Service, mut requests: Streaming<v1::CallReq
             }
         });
     }
+
     state.streams_open.fetch_sub(1, Ordering::Relaxed);
 }
 
 type Answers = tokio::sync::mpsc::Sender<Result<v1::CallResponse, Status>>;
 
-/// Sends the messages. With [`Order::CutAfter`] it sends only that many besides `heads`, and then an error.
+/// Streams the messages. With [`Order::CutAfter`], an error replaces the messages beyond its count, which
+/// does not include the first `header_count` messages.
 fn stream<T: Send + 'static>(
     messages: Vec<Result<T, Status>>,
     order: Option<Order>,
@@ -706,6 +776,7 @@ fn stream<T: Send + 'static>(
 ) -> ReceiverStream<Result<T, Status>> {
     let count = if let Some(Order::CutAfter(count)) = order { count + header_count } else { usize::MAX };
     let is_cut = count < messages.len();
+
     let (sender, receiver) = tokio::sync::mpsc::channel(4);
     tokio::spawn(async move {
         for message in messages.into_iter().take(count) {

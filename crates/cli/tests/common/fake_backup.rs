@@ -1,4 +1,4 @@
-//! The test node's service `Backup`. It is a node of feature level 4, and restores only small values.
+//! The fake node's service `Backup`. It imitates feature level 4, and restores only small values.
 
 use proto::v1::{self, RestoreResult, backup_server};
 use tonic::{Request, Response, Status, Streaming};
@@ -36,6 +36,7 @@ impl backup_server::Backup for Service {
     async fn read_keys(&self, request: Request<v1::ReadKeysRequest>) -> Reply<v1::ReadKeysResponse> {
         self.0.enter("read_keys").await?;
         let v1::ReadKeysRequest { prefix, after, .. } = request.into_inner();
+
         let mut records = Vec::new();
         for (key, (_, value)) in self.0.data.lock().unwrap().iter() {
             let mut record = v1::BackupRecord { key: key.clone().into(), ..Default::default() };
@@ -49,6 +50,7 @@ impl backup_server::Backup for Service {
                 records.push(record);
             }
         }
+
         Ok(Response::new(v1::ReadKeysResponse { records }))
     }
 
@@ -65,7 +67,7 @@ impl backup_server::Backup for Service {
         Ok(Response::new(v1::CompleteBackupResponse {}))
     }
 
-    /// As a node of version 0.4.
+    /// Is unimplemented, as on a node of version 0.4.
     async fn report_protected(
         &self,
         _: Request<v1::ReportProtectedRequest>,
@@ -98,6 +100,7 @@ impl backup_server::Backup for Service {
     ) -> Reply<v1::RestoreAccessKeysResponse> {
         let keys = request.into_inner().keys;
         let results = vec![RestoreResult::Done as i32; keys.len()];
+
         let mut objects = self.0.objects.lock().unwrap();
         for v1::SecretAccessKey { key, secret } in keys {
             objects.keys.extend(key);

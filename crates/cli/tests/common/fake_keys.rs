@@ -1,4 +1,4 @@
-//! Transactions with a simulated node.
+//! The fake node's service `Keys`, which supports transactions but no watches.
 
 use proto::v1::keys_server::Keys;
 use proto::v1::transact_request::condition::Must;
@@ -35,13 +35,16 @@ impl Keys for Service {
         let v1::TransactRequest { conditions, writes, session } = request.into_inner();
         let stamp = self.0.record_stamp(session);
         let order = self.0.enter("transact").await?;
-        // The answer is kept in the form of those to other writes: the index of the condition is the size.
+
+        // `execute_once` remembers only a result and a `Meta`, so `size` carries the index of the false
+        // condition.
         let (result, meta) = self.0.execute_once(stamp, || {
             let index = conditions.iter().position(|condition| !self.0.is_true(condition));
             if let Some(index) = index {
                 let meta = v1::Meta { size: index as u64, ..Default::default() };
                 return (WriteResult::ConditionFalse, Some(meta));
             }
+
             let mut last_meta = v1::Meta { modify_revision: 1, ..Default::default() };
             for write in writes {
                 match write.value {
@@ -56,6 +59,7 @@ impl Keys for Service {
             }
             (WriteResult::Done, Some(last_meta))
         });
+
         let meta = meta.expect("there always is one");
         if matches!(order, Some(Order::LoseAnswer)) {
             Err(Status::unavailable("the connection broke"))

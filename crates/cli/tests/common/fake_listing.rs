@@ -1,4 +1,4 @@
-//! How the test node lists keys, and how it copies one.
+//! How the fake node lists keys, and how it copies one.
 
 use proto::v1::{self, Outcome, Reason, WriteResult, list_response::Item};
 use tonic::Status;
@@ -9,13 +9,14 @@ use super::fake::{State, refusal};
 pub const CLOCK: v1::WallTime = v1::WallTime { ms: 1_798_761_599_000, certain: true };
 
 impl State {
-    /// The keys that a listing asks for. A node without a clock is of an earlier version: it returns neither
-    /// times nor hashes.
+    /// Returns the keys that a listing asks for. A node without a clock imitates an earlier version, and
+    /// returns neither times nor hashes.
     pub fn items(&self, request: &v1::ListRequest) -> Vec<Item> {
         let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
         let is_old_version = self.clock.lock().unwrap().is_none();
         let written = self.written.lock().unwrap();
         let data = self.data.lock().unwrap();
+
         let entries =
             data.iter().filter(|(key, _)| key.starts_with(&request.prefix) && key[..] > request.after[..]);
         let item = |(key, (meta, value)): (&Vec<u8>, &(v1::Meta, Vec<u8>))| Item {
@@ -31,10 +32,13 @@ impl State {
         entries.take(limit).map(item).collect()
     }
 
+    /// Copies a value if its source still has the requested revision. A node without a clock imitates an
+    /// earlier version, which lacks this call.
     pub fn copy(&self, request: &v1::CopyRequest) -> Result<(WriteResult, Option<v1::Meta>), Status> {
         if self.clock.lock().unwrap().is_none() {
             return Err(Status::unimplemented("no such method"));
         }
+
         let source = self.data.lock().unwrap().get(&request.from[..]).cloned();
         match source.filter(|(meta, _)| meta.modify_revision == request.revision) {
             Some((_, value)) => Ok(self.put(&request.to, &value, &request.condition)),

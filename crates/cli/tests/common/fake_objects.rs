@@ -1,4 +1,5 @@
-//! What the test node knows of buckets and access keys.
+//! The fake node's services `Objects` and `Page`: buckets, access keys, the HTTPS authority, and links to the
+//! web page.
 
 use std::collections::BTreeMap;
 
@@ -7,22 +8,26 @@ use tonic::{Request, Response, Status};
 
 use super::fake::{Order, Service};
 
+/// The buckets and access keys of a fake node.
 #[derive(Default)]
 pub struct Objects {
     pub buckets: BTreeMap<String, v1::BucketRules>,
+    /// How long each bucket's trash keeps files. A bucket without an entry has no trash.
     pub trash_s: BTreeMap<String, u64>,
-    /// Somebody else sets these rules right after the next list of buckets.
+    /// Rules that take effect right after the next `ListBuckets`, as if another client had set them.
     pub next_rules: BTreeMap<String, v1::BucketRules>,
-    /// What it says that each bucket with rules holds.
+    /// The usage that is reported for every bucket that has rules.
     pub usage: v1::BucketUsage,
     pub keys: Vec<v1::AccessKey>,
-    /// Of all keys, in backups.
+    /// The secret that a backup shows for every access key. A rotation or a restore replaces it.
     pub secret: String,
+    /// The request id of each `RotateAccessKey` call that was executed.
     pub rotation_requests: Vec<u64>,
-    /// Where it says that HTTP is served.
+    /// The addresses at which the node claims to serve HTTP.
     pub addresses: Vec<String>,
 }
 
+/// Fails like a broken connection if the order is `LoseAnswer`.
 fn lose_answer_if_ordered(order: Option<Order>) -> Result<(), Status> {
     match order {
         Some(Order::LoseAnswer) => Err(Status::unavailable("the connection broke")),
@@ -50,6 +55,7 @@ impl objects_server::Objects for Service {
         _: Request<v1::ListBucketsRequest>,
     ) -> Result<Response<v1::ListBucketsResponse>, Status> {
         self.0.enter("list_buckets").await?;
+
         let created = Some(v1::WallTime { ms: 1_798_761_599_000, certain: true });
         let objects = &mut *self.0.objects.lock().unwrap();
         let bucket = |(name, rules): (&String, &v1::BucketRules)| v1::Bucket {
@@ -60,6 +66,7 @@ impl objects_server::Objects for Service {
             trash_s: objects.trash_s.get(name).copied().unwrap_or(0),
         };
         let buckets = objects.buckets.iter().map(bucket).collect();
+
         objects.buckets.append(&mut objects.next_rules);
         Ok(Response::new(v1::ListBucketsResponse { buckets }))
     }
@@ -83,9 +90,10 @@ impl objects_server::Objects for Service {
         let order = self.0.enter("delete_bucket").await?;
         let name = request.into_inner().name;
         if self.0.data.lock().unwrap().keys().any(|key| key.starts_with(format!("{name}/").as_bytes())) {
-            // There is no reason for this in the protocol, so only the message explains it.
+            // The protocol has no `Reason` for this error, so only the message explains it.
             return Err(Status::invalid_argument(format!("the bucket {name} is not empty")));
         }
+
         let deleted = self.0.objects.lock().unwrap().buckets.remove(&name).is_some();
         lose_answer_if_ordered(order)?;
         Ok(Response::new(v1::DeleteBucketResponse { deleted }))
@@ -97,6 +105,7 @@ impl objects_server::Objects for Service {
     ) -> Result<Response<v1::NewAccessKeyResponse>, Status> {
         let order = self.0.enter("new_access_key").await?;
         let request = request.into_inner();
+
         let mut objects = self.0.objects.lock().unwrap();
         let key = v1::AccessKey {
             id: format!("RK{}", objects.keys.len()),
@@ -107,6 +116,7 @@ impl objects_server::Objects for Service {
             created: Some(v1::WallTime { ms: 7, certain: false }),
         };
         objects.keys.push(key.clone());
+
         lose_answer_if_ordered(order)?;
         Ok(Response::new(v1::NewAccessKeyResponse {
             key: Some(key),
@@ -129,12 +139,14 @@ impl objects_server::Objects for Service {
         request: Request<v1::RotateAccessKeyRequest>,
     ) -> Result<Response<v1::RotateAccessKeyResponse>, Status> {
         let order = self.0.enter("rotate_access_key").await?;
+
         let mut objects = self.0.objects.lock().unwrap();
         let key = objects.keys.iter().find(|key| key.id == request.get_ref().id).cloned();
         let camera =
             key.iter().filter(|key| key.prefix.starts_with(b"cams/")).map(|key| &key.name[..]).collect();
         objects.rotation_requests.push(request.get_ref().request_id);
         objects.secret = format!("N3w{}", objects.rotation_requests.len());
+
         lose_answer_if_ordered(order)?;
         Ok(Response::new(v1::RotateAccessKeyResponse {
             key,
@@ -183,6 +195,7 @@ impl page_server::Page for Service {
         request: Request<v1::NewLinkRequest>,
     ) -> Result<Response<v1::NewLinkResponse>, Status> {
         self.0.enter("new_link").await?;
+
         let requested_id = request.into_inner().key_id;
         let id = if requested_id.is_empty() { "RKPAGE".into() } else { requested_id };
         let addresses = self.0.objects.lock().unwrap().addresses.clone();

@@ -1,4 +1,5 @@
-//! The trashes of the fake node: whatever the test has set.
+//! The fake node's service `Trash`. It lists the entries that the test has set. Restoring an entry marks it
+//! as restored, but writes no key.
 
 use proto::v1::{self, Outcome, Reason, trash_server::Trash};
 use tonic::{Request, Response, Status};
@@ -8,9 +9,9 @@ use super::fake::{Service, refusal};
 #[derive(Default)]
 pub struct Trashes {
     pub trashes: Vec<v1::BucketTrash>,
-    /// In the order of both their keys and their ids.
+    /// The entries of all trashes, which must be sorted by key and by id alike.
     pub entries: Vec<v1::TrashEntry>,
-    /// How many more entries it restores before it refuses a second copy.
+    /// How many more entries can be restored before the node reports a lack of space; `None` for no limit.
     pub room: Option<usize>,
 }
 
@@ -39,11 +40,15 @@ impl Trash for Service {
     ) -> Result<Response<v1::RestoreTrashEntriesResponse>, Status> {
         self.0.enter("restore").await?;
         let request = request.into_inner();
+
+        // A deleted bucket is created again, even if no entry fits.
         self.0.objects.lock().unwrap().buckets.entry(request.bucket).or_default();
+
         let Trashes { entries, room, .. } = &mut *self.0.trashes.lock().unwrap();
         if *room == Some(0) {
             return Err(refusal(Outcome::Rejected, Reason::NoRoom, ""));
         }
+
         let results = entries.iter_mut().filter(|entry| request.ids.contains(&entry.id)).map(|entry| {
             if *room == Some(0) {
                 return v1::RestoredEntry { failure: "no space".into(), no_room: true, ..Default::default() };

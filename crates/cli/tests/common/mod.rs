@@ -1,4 +1,5 @@
-//! Runs the real `rusty-kv` binary, and a test node that misbehaves on command.
+//! The test harness: `User` runs the real `rusty-kv` binary, and `fake::Fake` is a node that misbehaves on
+//! command.
 
 pub mod cluster;
 pub mod fake;
@@ -17,7 +18,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// A user with an empty home directory, removed at the end.
+/// A user who runs `rusty-kv` in a temporary home directory, which is removed on drop.
 pub struct User {
     pub home: PathBuf,
     _dir: TempDir,
@@ -29,14 +30,15 @@ impl User {
         User { home: dir.path().into(), _dir: dir }
     }
 
-    /// The client, without the environment variables of the test.
+    /// Builds a `rusty-kv` command that runs in the home directory, with `HOME` as its only environment
+    /// variable.
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_rusty-kv"));
         command.args(args).env_clear().env("HOME", &self.home).current_dir(&self.home).stdin(Stdio::null());
         command
     }
 
-    /// Runs a line of shell in which `rusty-kv` asks the node at `addr`.
+    /// Runs a line of bash in the home directory. In it, `rusty-kv` connects to the node at `addr`.
     pub fn shell(&self, addr: &str, line: &str) -> Output {
         let client = env!("CARGO_BIN_EXE_rusty-kv");
         let script = format!("rusty-kv() {{ '{client}' --addr {addr} \"$@\"; }}\n{line}");
@@ -53,9 +55,11 @@ impl User {
         let mut command = Command::new("script");
         command.args(["-qec", &line, "/dev/null"]).env("HOME", &self.home).env("TERM", "dumb");
         command.env_remove("SUDO_USER");
+
         let mut child = self.spawn(command.current_dir(&self.home).stdin(Stdio::piped()));
         child.stdin.take().unwrap().write_all(typed.as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();
+
         let shown = String::from_utf8(output.stdout).unwrap().replace('\r', "");
         assert_eq!(output.status.code(), Some(code), "{shown}");
         shown
@@ -72,6 +76,7 @@ impl User {
         child.wait_with_output().unwrap()
     }
 
+    /// Starts a command with its stdout and stderr piped.
     pub fn spawn(&self, command: &mut Command) -> Child {
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     }
@@ -85,7 +90,8 @@ pub fn expect(output: Output, code: i32) -> (Vec<u8>, String) {
     (output.stdout, stderr)
 }
 
-/// Fills the bucket `x`, which deletes its oldest objects, from `dir/old`, whose files are a week old.
+/// Syncs a new folder `dir` to the bucket `x`, which holds 1 kB and deletes its oldest objects. The files
+/// `keep`, `gone`, `old/1` and `old/2` are a week old, and the last two nearly fill the bucket.
 pub fn fill_bucket(user: &User, node: &fake::Fake) {
     let line = "mkdir -p dir/old; cd dir; echo > keep; echo deleted > gone; \
             for n in 1 2; do head -c 400 /dev/zero > old/$n; done; touch -d '7 days ago' * old/*; \
@@ -94,7 +100,7 @@ pub fn fill_bucket(user: &User, node: &fake::Fake) {
     node.state.objects.lock().unwrap().usage.bytes = 809;
 }
 
-/// Waits until something is so. The limit only ends a test that fails.
+/// Polls until `condition` holds. Panics with `what` after a minute, which only a failing test reaches.
 #[track_caller]
 pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let started_at = Instant::now();
@@ -104,7 +110,7 @@ pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// The one object that a command has printed.
+/// Parses a command's stdout as a single JSON value.
 pub fn object(stdout: Vec<u8>) -> Value {
     serde_json::from_slice(&stdout).unwrap()
 }
