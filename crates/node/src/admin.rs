@@ -37,14 +37,14 @@ pub async fn transfer_leader(
 
 /// Compacts this node's log now.
 pub async fn compact(node: &Arc<Node>) -> Result<wire::CompactResponse, Error> {
-    let before = member(node)?.engine.status().mark.index;
+    let mark_before = member(node)?.engine.status().mark.index;
     match request_from_engine(node, COMPACT_TIMEOUT, |reply| engine::Request::Compact { reply }).await? {
         Reply::Compacted(mark) => {
             // Waits until the status shows the compaction, so that the next status request reports it.
             let mut statuses = member(node)?.engine.watch();
-            let seen = statuses.wait_for(|status| status.mark >= mark);
-            let _ = timeout_at(Instant::now() + BUSY_TIMEOUT, seen).await;
-            let freed_entries = mark.index.saturating_sub(before);
+            let status_updated = statuses.wait_for(|status| status.mark >= mark);
+            let _ = timeout_at(Instant::now() + BUSY_TIMEOUT, status_updated).await;
+            let freed_entries = mark.index.saturating_sub(mark_before);
             Ok(wire::CompactResponse { mark_index: mark.index, freed_entries })
         }
         Reply::NotExecuted(failure) => Err(refused(node, failure)),
@@ -66,12 +66,12 @@ fn why_not_stop(status: &EngineStatus, me: NodeId, id: NodeId) -> Option<String>
     if status.changing {
         return Some("a change of the membership is in progress".into());
     }
-    let fit = |other: NodeId| {
+    let is_caught_up = |other: NodeId| {
         other == me
             || durable(status, me, other)
                 .is_some_and(|durable| !is_far_behind(status.commit.saturating_sub(durable)))
     };
-    let survives = status.membership.has_quorum(|other| other != id && fit(other));
-    (status.membership.is_voter(id) && !survives)
+    let keeps_quorum = status.membership.has_quorum(|other| other != id && is_caught_up(other));
+    (status.membership.is_voter(id) && !keeps_quorum)
         .then(|| "the other voters that are up and caught up are not a quorum".into())
 }

@@ -141,7 +141,7 @@ impl AddressBook {
         };
         state.candidates.insert(address, fresh);
         drop(state);
-        self.changed();
+        self.notify_change();
     }
 
     /// Adds addresses at which `id` answered in an earlier run of this node.
@@ -184,7 +184,7 @@ impl AddressBook {
         candidate.pause = Duration::ZERO;
         drop(state);
         if has_changed {
-            self.changed();
+            self.notify_change();
         }
     }
 
@@ -296,18 +296,18 @@ impl AddressBook {
     /// The addresses where a node may be reached, the most recently proven first.
     pub fn addresses_of(&self, id: NodeId) -> Vec<Address> {
         let state = self.state.lock().unwrap();
-        let mut found: Vec<(Option<Instant>, Address)> = Vec::new();
+        let mut addresses: Vec<(Option<Instant>, Address)> = Vec::new();
         for (address, candidate) in &state.candidates {
             match &candidate.answer {
-                Some((identity, at)) if identity.id == id => found.push((Some(*at), address.clone())),
-                None if candidate.remembered == Some(id) => found.push((None, address.clone())),
+                Some((identity, at)) if identity.id == id => addresses.push((Some(*at), address.clone())),
+                None if candidate.remembered == Some(id) => addresses.push((None, address.clone())),
                 _ => {}
             }
         }
-        found.sort_by_key(|(proven, address)| {
-            (address.is_shared(&state.floating), std::cmp::Reverse(*proven))
+        addresses.sort_by_key(|(proven_at, address)| {
+            (address.is_shared(&state.floating), std::cmp::Reverse(*proven_at))
         });
-        found.into_iter().map(|(_, address)| address).collect()
+        addresses.into_iter().map(|(_, address)| address).collect()
     }
 
     /// Whether a node has answered at this IP address, on any port.
@@ -342,10 +342,10 @@ impl AddressBook {
     /// The feature level that the node reported on the stream that is up now; without one, with its latest
     /// answer. `None` if it has not answered in this run.
     pub fn level_of(&self, id: NodeId) -> Option<u32> {
-        self.streams.level_of(id).or_else(|| self.level_answered(id))
+        self.streams.level_of(id).or_else(|| self.level_in_latest_answer(id))
     }
 
-    fn level_answered(&self, id: NodeId) -> Option<u32> {
+    fn level_in_latest_answer(&self, id: NodeId) -> Option<u32> {
         let state = self.state.lock().unwrap();
         let answers = state.candidates.values().filter_map(|candidate| candidate.answer.as_ref());
         let latest = answers.filter(|(identity, _)| identity.id == id).max_by_key(|(_, at)| *at);
@@ -366,7 +366,7 @@ impl AddressBook {
         self.changes.subscribe()
     }
 
-    fn changed(&self) {
+    fn notify_change(&self) {
         self.changes.send_modify(|count| *count += 1);
     }
 }

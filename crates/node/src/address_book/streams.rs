@@ -16,7 +16,7 @@ pub struct PeerStreams(Mutex<OpenStreams>);
 #[derive(Debug, Default)]
 struct OpenStreams {
     /// Number of streams opened so far; the source of stream ids.
-    opened: u64,
+    last_number: u64,
     /// The newest stream to each node: its number, and the reported level.
     newest: BTreeMap<NodeId, (u64, u32)>,
 }
@@ -32,8 +32,8 @@ pub struct StreamGuard {
 impl PeerStreams {
     pub fn open(self: &Arc<PeerStreams>, id: NodeId, level: u32) -> StreamGuard {
         let mut open = self.0.lock().unwrap();
-        open.opened += 1;
-        let number = open.opened;
+        open.last_number += 1;
+        let number = open.last_number;
         open.newest.insert(id, (number, level));
         StreamGuard { streams: self.clone(), id, number }
     }

@@ -86,29 +86,29 @@ pub async fn admit(
     if request.csr.len() > CSR_MAX_BYTES {
         return Err(malformed("the certificate request is too large"));
     }
-    let proven = || -> Result<Option<TokenRecord>, Error> {
+    let proven_token = || -> Result<Option<TokenRecord>, Error> {
         let (id, proof): (Result<[u8; 8], _>, Result<[u8; 32], _>) =
             (request.token_id[..].try_into(), request.proof[..].try_into());
         let (Ok(id), Ok(proof)) = (id, proof) else { return Ok(None) };
-        let known = state::token(&*node.state.get(), id).map_err(|error| unreadable(&error))?;
-        Ok(known.filter(|token| trust::verify_proof(&token.secret_hash, exporter, &request.csr, &proof)))
+        let record = state::token(&*node.state.get(), id).map_err(|error| unreadable(&error))?;
+        Ok(record.filter(|token| trust::verify_proof(&token.secret_hash, exporter, &request.csr, &proof)))
     };
     // A caller that knows the secret is not guessing, so wrong guesses of others do not lock it out.
-    let may_try = || {
-        if proven()?.is_some() || admissions.proof_limiter.may_try(remote.ip(), Instant::now()) {
+    let check_rate_limit = || {
+        if proven_token()?.is_some() || admissions.proof_limiter.may_try(remote.ip(), Instant::now()) {
             Ok(())
         } else {
             Err(not_executed(Reason::Overloaded, "too many wrong tokens lately; try again in a minute"))
         }
     };
-    may_try()?;
+    check_rate_limit()?;
     // Only the leader admits callers, because it knows every use of the token.
     leads(node)?;
     let mut token_uses = admissions.token_uses.lock().await;
     // Check again: many callers may have been waiting for the lock, and their wrong proofs have been counted since.
-    may_try()?;
+    check_rate_limit()?;
     read_barrier(node).await?;
-    let Some(token) = proven()? else {
+    let Some(token) = proven_token()? else {
         admissions.proof_limiter.record_failure(remote.ip(), Instant::now());
         node.tls.record_refusal(remote.ip(), "a wrong token");
         return Err(not_admitted(
@@ -165,49 +165,49 @@ async fn admit_node(
     csr: &[u8],
     from: IpAddr,
 ) -> Result<wire::AdmitResponse, Error> {
-    let me = applicant.me.ok_or_else(|| malformed("the board did not identify itself"))?;
-    let me = crate::convert::identity_from_wire(me).map_err(malformed)?;
-    if me.protocol_version != PROTOCOL_VERSION {
+    let identity = applicant.me.ok_or_else(|| malformed("the board did not identify itself"))?;
+    let identity = crate::convert::identity_from_wire(identity).map_err(malformed)?;
+    if identity.protocol_version != PROTOCOL_VERSION {
         let message = format!(
             "it speaks protocol version {}, this cluster {PROTOCOL_VERSION}; upgrade the older one",
-            me.protocol_version
+            identity.protocol_version
         );
         return Err(rejected(Reason::ProtocolVersion, message));
     }
-    if me.cluster_name != node.config.cluster_name.as_str() {
+    if identity.cluster_name != node.config.cluster_name.as_str() {
         let message = format!(
             "it is configured for cluster \"{}\", and the token is of \"{}\"; set cluster.name there",
-            me.cluster_name, node.config.cluster_name
+            identity.cluster_name, node.config.cluster_name
         );
         return Err(rejected(Reason::OtherCluster, message));
     }
     let membership = member(node)?.engine.status().membership.clone();
-    if membership.is_voter(me.id) || me.id == node.id {
-        return Err(rejected(Reason::NotAMember, format!("node {} is a voter already", me.id)));
+    if membership.is_voter(identity.id) || identity.id == node.id {
+        return Err(rejected(Reason::NotAMember, format!("node {} is a voter already", identity.id)));
     }
-    if state::is_removed(&*node.state.get(), me.id).map_err(|error| unreadable(&error))? {
+    if state::is_removed(&*node.state.get(), identity.id).map_err(|error| unreadable(&error))? {
         return Err(rejected(
             Reason::Removed,
-            format!("node {} was removed, and its id cannot be reused; wipe the board", me.id),
+            format!("node {} was removed, and its id cannot be reused; wipe the board", identity.id),
         ));
     }
-    let address = Address::from(std::net::SocketAddr::new(from, me.port));
+    let address = Address::from(std::net::SocketAddr::new(from, identity.port));
     node.book.suggest(address.clone(), Origin::Heard);
-    node.book.record_caller(address.clone(), me.clone());
+    node.book.record_caller(address.clone(), identity.clone());
     // The board is running, so its silence is measured from now on.
-    node.book.record_contact(me.id);
-    let wanted = trust_state::read(node)?.voters_wanted;
+    node.book.record_contact(identity.id);
+    let voters_wanted = trust_state::read(node)?.voters_wanted;
     let future_voters =
         membership.learners.values().filter(|intent| **intent == raft::Intent::Promote).count();
-    let as_voter = membership.leave_joint().voters.len() + future_voters < usize::from(wanted);
+    let as_voter = membership.leave_joint().voters.len() + future_voters < usize::from(voters_wanted);
     // This comes before the token is used: another membership change may be in progress, and a failure because
     // of that must not use up a token for one board.
-    add_learner(node, me.id, me.level, as_voter, &address).await?;
+    add_learner(node, identity.id, identity.level, as_voter, &address).await?;
     use_token(node, token_uses, token, csr).await?;
     let signer = signer(node)?;
-    let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Node(me.id.0) };
+    let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Node(identity.id.0) };
     let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), NODE_LIFE_S)?;
-    log::info!(peer:% = me.id, name = me.name.as_str(), address:%; "let a board in");
+    log::info!(peer:% = identity.id, name = identity.name.as_str(), address:%; "let a board in");
     Ok(response(node, &signer, certificate))
 }
 
@@ -272,8 +272,9 @@ pub fn signer_for_others(node: &Arc<Node>) -> Result<Signer, Error> {
 }
 
 pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitResponse {
-    let members = node.member().map(|member| member.engine.status().membership.clone()).unwrap_or_default();
-    let addresses = members
+    let membership =
+        node.member().map(|member| member.engine.status().membership.clone()).unwrap_or_default();
+    let addresses = membership
         .members()
         .flat_map(|id| node.book.addresses_of(id))
         .map(|address| address.to_string())

@@ -39,8 +39,8 @@ pub async fn advance_cluster_time(node: Arc<Node>) {
         let elapsed = last_time_at.elapsed();
         if elapsed >= PERIOD && member.engine.status().role == RoleName::Leader {
             let at = next_cluster_time(trust.time, elapsed.as_secs(), clock::now_s());
-            if let Err(status) = trust_state::change(&node, TrustChange::Time { at }).await {
-                log::debug!(reason = status.message(); "cluster time was not written");
+            if let Err(error) = trust_state::change(&node, TrustChange::Time { at }).await {
+                log::debug!(reason = error.message(); "cluster time was not written");
             }
         }
     }

@@ -136,7 +136,7 @@ async fn make_credentials(
 ) -> Result<[u8; 16], Error> {
     // Cluster time must not go backwards, or expired logins would become valid again.
     let now = clock::now_s().max(earlier.map_or(0, |earlier| earlier.time_s));
-    let made = || -> Result<NodeCredentials, trust::Error> {
+    let generate = || -> Result<NodeCredentials, trust::Error> {
         let mut formed_id = [0; 16];
         getrandom::fill(&mut formed_id).map_err(|error| trust::Error::NoRandomness(error.to_string()))?;
         let authority = match earlier {
@@ -154,7 +154,7 @@ async fn make_credentials(
         let founding = FounderKeys { authority_key: authority.key_der().to_vec(), voters };
         Ok(NodeCredentials { tls: credentials, formed_id, time_s: now, founding: Some(founding) })
     };
-    let credentials = made().map_err(|error| not_executed(Reason::Unformed, error.to_string()))?;
+    let credentials = generate().map_err(|error| not_executed(Reason::Unformed, error.to_string()))?;
     let node = node.clone();
     let cluster_id = credentials.formed_id;
     match spawn_blocking(move || node.tls.install(credentials)).await {
@@ -174,14 +174,14 @@ pub async fn store_founder_authority(node: Arc<Node>) {
         let Some(founding) = &tls_configs.credentials.founding else { return };
         if state::trust(&*node.state.get()).is_ok_and(|trust| trust.is_some()) {
             let credentials = NodeCredentials { founding: None, ..tls_configs.credentials.clone() };
-            let installing = node.clone();
-            if let Ok(Err(error)) = spawn_blocking(move || installing.tls.install(credentials)).await {
+            let node = node.clone();
+            if let Ok(Err(error)) = spawn_blocking(move || node.tls.install(credentials)).await {
                 log::error!(error:%; "could not take the authority's key out of this node's credentials");
             }
             return;
         }
-        let leads = statuses.borrow_and_update().role == RoleName::Leader;
-        if leads {
+        let is_leader = statuses.borrow_and_update().role == RoleName::Leader;
+        if is_leader {
             let cert = tls_configs.credentials.tls.authorities[0].clone();
             let authority = match Authority::from_der(&cert, &founding.authority_key) {
                 Ok(authority) => {
@@ -192,9 +192,8 @@ pub async fn store_founder_authority(node: Arc<Node>) {
             let voters_wanted = founding.voters;
             let at = tls_configs.credentials.time_s;
             let operation = Operation::Trust(TrustChange::Found { authority, voters_wanted, at });
-            if let Err(status) = write(&node, Command { session: None, operation, origin: None }, None).await
-            {
-                log::debug!(reason = status.message(); "the authority is not in the log yet");
+            if let Err(error) = write(&node, Command { session: None, operation, origin: None }, None).await {
+                log::debug!(reason = error.message(); "the authority is not in the log yet");
             } else {
                 log::info!(cluster:% = node.config.cluster_name; "made a closed cluster");
                 continue;

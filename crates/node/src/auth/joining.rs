@@ -91,8 +91,8 @@ pub async fn join(
     }
     let (credentials, members) = obtain_credentials(node, &token, request.addresses).await?;
     let cluster_id = credentials.formed_id;
-    let installing = node.clone();
-    match spawn_blocking(move || installing.tls.install(credentials)).await {
+    let task_node = node.clone();
+    match spawn_blocking(move || task_node.tls.install(credentials)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => return Err(not_executed(Reason::NoRoom, error.to_string())),
         Err(_) => return Err(not_executed(Reason::Stopping, "this node is shutting down")),
@@ -179,9 +179,9 @@ async fn obtain_credentials(
     let is_given = !given.is_empty();
     let mut addresses = given;
     let mut tried: BTreeSet<String> = BTreeSet::new();
-    let unseen = "no cluster of this name is in sight by mDNS; name a member's address: `sudo rusty-kv \
+    let message = "no cluster of this name is in sight by mDNS; name a member's address: `sudo rusty-kv \
                   cluster join TOKEN --addr HOST`";
-    let mut last = not_executed(Reason::UnknownNode, unseen);
+    let mut last_error = not_executed(Reason::UnknownNode, message);
     let mut met_a_member = false;
     for round in 0..ROUNDS {
         // The search is repeated until a member answers, because anybody can announce nodes that do not
@@ -195,10 +195,10 @@ async fn obtain_credentials(
         } else if round > 0 {
             sleep(ROUND_PAUSE).await;
         }
-        let (known, fresh): (Vec<&String>, Vec<&String>) =
+        let (already_tried, untried): (Vec<&String>, Vec<&String>) =
             addresses.iter().partition(|address| tried.contains(*address));
         let mut queue: VecDeque<String> =
-            fresh.into_iter().chain(known).take(CANDIDATES_MAX).cloned().collect();
+            untried.into_iter().chain(already_tried).take(CANDIDATES_MAX).cloned().collect();
         for _ in 0..CANDIDATES_MAX {
             let Some(address) = queue.pop_front() else { break };
             tried.insert(address.clone());
@@ -221,16 +221,16 @@ async fn obtain_credentials(
                         }
                         _ => {}
                     }
-                    last = status;
+                    last_error = status;
                 }
             }
         }
     }
     if met_a_member || addresses.is_empty() {
-        return Err(last);
+        return Err(last_error);
     }
-    let next = "check the address, and on that board: systemctl status rusty-kv";
-    Err(not_executed(Reason::UnknownNode, format!("{}; {next}", last.message())))
+    let advice = "check the address, and on that board: systemctl status rusty-kv";
+    Err(not_executed(Reason::UnknownNode, format!("{}; {advice}", last_error.message())))
 }
 
 async fn request_admission(
@@ -242,9 +242,9 @@ async fn request_admission(
     let unreachable =
         |error: &dyn std::fmt::Display| not_executed(Reason::UnknownNode, format!("{address}: {error}"));
     let endpoint = endpoint(address).map_err(|error| unreachable(&error))?;
-    let connected =
+    let connection =
         dial::one_session(endpoint, trust::pinned_config(token.ca_hash), trust::joining_name()).await;
-    let (channel, proof) = connected.map_err(|error| match dial::cause(&error) {
+    let (channel, proof) = connection.map_err(|error| match dial::cause(&error) {
         cause if is_of_another_authority(&cause) => unreachable(
             &"it is of another cluster than this token, or its cluster has rotated its \
                           authority since; `sudo rusty-kv token new` makes another",

@@ -26,15 +26,15 @@ const CONNECTED_PERIOD: Duration = Duration::from_secs(600);
 
 /// Runs as long as the node.
 pub async fn record_uses(node: Arc<Node>) {
-    let mut checked = Instant::now();
+    let mut connections_checked_at = Instant::now();
     loop {
         let _idle = timeout(CONNECTED_PERIOD, node.uses.wake.notified()).await;
         // Below the level, the uses wait for it.
         while node.features.level() < levels::USES {
             sleep(PAUSE).await;
         }
-        if checked.elapsed() >= CONNECTED_PERIOD {
-            checked = Instant::now();
+        if connections_checked_at.elapsed() >= CONNECTED_PERIOD {
+            connections_checked_at = Instant::now();
             record_connected(&node).await;
         }
         let mut has_failed = false;
@@ -96,13 +96,13 @@ fn is_due(state: &dyn StateStore, credential: &Credential, now: WallTime) -> Res
             Some(login) if login.revoked.is_some() => false,
             Some(_) if state::is_listed(state, *id)? => true,
             Some(_) => return Ok(true),
-            None => return has_space(state),
+            None => return has_room_for_login(state),
         },
     };
     Ok(exists && state::last_use(state, credential)?.is_none_or(|last| is_another_day(last, now)))
 }
 
-fn has_space(state: &dyn StateStore) -> Result<bool, replica::Error> {
+fn has_room_for_login(state: &dyn StateStore) -> Result<bool, replica::Error> {
     let Some(trust) = state::trust(state)? else { return Ok(false) };
     let current = state::logins(state)?.iter().filter(|login| login.is_current(&trust)).count();
     Ok(current < state::LOGIN_RECORDS_MAX)

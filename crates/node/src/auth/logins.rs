@@ -104,13 +104,13 @@ pub async fn issue(
 }
 
 pub async fn list_logins(node: &Arc<Node>) -> Result<Vec<wire::Login>, Error> {
-    ready(node).await?;
+    require_current_logins(node).await?;
     read_state(node, convert::current).await
 }
 
 /// Also revokes the login's token, which would let its holder log in again. Returns false if there is no such login.
 pub async fn revoke_login(node: &Arc<Node>, caller: &Caller, id: u64) -> Result<bool, Error> {
-    ready(node).await?;
+    require_current_logins(node).await?;
     // This node may have learned of the caller's own revocation only now.
     if matches!(caller.proven, ProvenIdentity::Client { id, .. } if node.revocations.contains(id)) {
         return Err(revoked());
@@ -124,7 +124,7 @@ pub async fn log_out(node: &Arc<Node>, caller: &Caller) -> Result<(), Error> {
     let ProvenIdentity::Client { id, grant } = &caller.proven else {
         return Err(rejected(Reason::Malformed, "this caller has no login"));
     };
-    ready(node).await?;
+    require_current_logins(node).await?;
     revoke(node, unnamed(node, *id, grant, caller.remote.map(|remote| remote.ip())), false).await
 }
 
@@ -132,12 +132,12 @@ async fn revoke(node: &Arc<Node>, login: Login, with_token: bool) -> Result<(), 
     let node = node.clone();
     let id = format!("{:016x}", login.id);
     // In a task of its own, because a login that revokes itself ends the request.
-    let revoking = tokio::spawn(crate::security::current_login::inherit(async move {
+    let task = tokio::spawn(crate::security::current_login::inherit(async move {
         change(&node, LoginChange::Revoke { login, at: clock::now(), with_token }).await?;
         log::info!(login = id.as_str(); "a login was revoked");
         Ok(())
     }));
-    revoking.await.unwrap_or_else(|_| Err(crate::requests::fate_unknown()))
+    task.await.unwrap_or_else(|_| Err(crate::requests::fate_unknown()))
 }
 
 pub async fn who_am_i(node: &Arc<Node>, caller: &Caller) -> Result<wire::WhoAmIResponse, Error> {
@@ -160,17 +160,17 @@ pub fn parse_logins(logins: Vec<wire::Login>) -> Result<Vec<Login>, Error> {
 }
 
 pub async fn restore_logins(node: &Arc<Node>, mut logins: Vec<Login>) -> Result<(), Error> {
-    ready(node).await?;
+    require_current_logins(node).await?;
     // If the table fills up, the revocations matter more.
     logins.sort_by_key(|login| login.revoked.is_none());
-    for some in logins.chunks(RESTORED_AT_ONCE) {
-        change(node, LoginChange::Restore(some.to_vec())).await?;
+    for batch in logins.chunks(RESTORED_AT_ONCE) {
+        change(node, LoginChange::Restore(batch.to_vec())).await?;
     }
     Ok(())
 }
 
 /// Returns once this node is up to date, in a closed cluster that records logins.
-async fn ready(node: &Arc<Node>) -> Result<(), Error> {
+async fn require_current_logins(node: &Arc<Node>) -> Result<(), Error> {
     tokens::require_recorded_logins(node).await?;
     read_barrier(node).await
 }

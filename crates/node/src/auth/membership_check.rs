@@ -83,18 +83,18 @@ async fn identify_all(
 }
 
 /// `known`: addresses where members may be, in addition to those that this node has found.
-async fn check_leader(node: &Arc<Node>, member: &Member, known: &[String]) -> Result<(), Error> {
+async fn check_leader(node: &Arc<Node>, member: &Member, given: &[String]) -> Result<(), Error> {
     let deadline = Instant::now() + LEADER_TIMEOUT;
-    let mut answered = false;
+    let mut has_peer_answered = false;
     loop {
         let status = member.engine.status();
-        let leader = status.leader.filter(|_| status.membership.contains(node.id));
+        let leader = if status.membership.contains(node.id) { status.leader } else { None };
         if leader == Some(node.id) {
             return Ok(());
         }
-        let found =
+        let addresses =
             leader.into_iter().chain(status.membership.members()).flat_map(|id| node.book.addresses_of(id));
-        for address in found.chain(known.iter().cloned().map(Address::from)) {
+        for address in addresses.chain(given.iter().cloned().map(Address::from)) {
             match timeout(PROBE_TIMEOUT, identify(node, &address)).await {
                 // Only the leader's own answer counts: a removed board still remembers its leader, but that
                 // leader refuses to answer it.
@@ -102,7 +102,7 @@ async fn check_leader(node: &Arc<Node>, member: &Member, known: &[String]) -> Re
                     return Ok(());
                 }
                 Ok(Ok(other)) if other.cluster_id == Some(member.cluster_id) => {
-                    answered |= other.id != node.id
+                    has_peer_answered |= other.id != node.id
                 }
                 Ok(Ok(Identity { cluster_id: Some(_), .. }) | Err(Reason::Removed)) => {
                     return Err(removed_error(node, member));
@@ -111,7 +111,7 @@ async fn check_leader(node: &Arc<Node>, member: &Member, known: &[String]) -> Re
             }
         }
         if Instant::now() >= deadline {
-            return Err(no_leader_error(node, member, answered));
+            return Err(no_leader_error(node, member, has_peer_answered));
         }
         sleep(ROUND_PAUSE).await;
     }
@@ -139,7 +139,7 @@ fn split_cluster_error(node: &Node, member: &Member, address: &Address) -> Error
     let message = format!(
         "this board's {} does not know that token, and `cluster recover` has separated it from the cluster at \
          {address}. To move this board there, save what only its cluster has with `rusty-kv backup DIR`. Then {}",
-        name(node, member),
+        cluster_label(node, member),
         node.how_to_rejoin()
     );
     rejected(Reason::OtherCluster, message)
@@ -150,7 +150,7 @@ fn removed_error(node: &Node, member: &Member) -> Error {
     let message = format!(
         "{} goes on without this board: it was removed, or the others had to recover from the loss of a \
          majority",
-        name(node, member)
+        cluster_label(node, member)
     );
     rejected(
         Reason::Removed,
@@ -158,13 +158,14 @@ fn removed_error(node: &Node, member: &Member) -> Error {
     )
 }
 
-fn no_leader_error(node: &Node, member: &Member, answered: bool) -> Error {
-    let why = if answered {
+fn no_leader_error(node: &Node, member: &Member, has_peer_answered: bool) -> Error {
+    let why = if has_peer_answered {
         "which has no leader: fewer than a quorum of its boards are up"
     } else {
         "of which no other board answers"
     };
-    let message = format!("this board belongs to {} already, {why}. Start the others", name(node, member));
+    let message =
+        format!("this board belongs to {} already, {why}. Start the others", cluster_label(node, member));
     let gone = "if they are gone for good, `sudo rusty-kv cluster recover --accept-loss` goes on with what \
                 this board holds";
     not_executed(
@@ -174,7 +175,7 @@ fn no_leader_error(node: &Node, member: &Member, answered: bool) -> Error {
 }
 
 /// The cluster's name with the start of its id, as two clusters may have the same name.
-fn name(node: &Node, member: &Member) -> String {
+fn cluster_label(node: &Node, member: &Member) -> String {
     let id = hex::encode(&member.cluster_id[..4]);
     format!("cluster \"{}\" ({id})", node.config.cluster_name)
 }

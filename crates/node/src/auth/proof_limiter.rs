@@ -22,8 +22,8 @@ impl ProofLimiter {
             times.retain(|at| now.duration_since(*at) < FAILURE_WINDOW);
         }
         failures.retain(|_, times| !times.is_empty());
-        let all: usize = failures.values().map(Vec::len).sum();
-        all < FAILURES_TOTAL_MAX
+        let total: usize = failures.values().map(Vec::len).sum();
+        total < FAILURES_TOTAL_MAX
             && failures.get(&address).is_none_or(|times| times.len() < FAILURES_PER_ADDRESS_MAX)
     }
 

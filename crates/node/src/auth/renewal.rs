@@ -27,19 +27,19 @@ pub async fn renew_when_due(node: Arc<Node>) {
     loop {
         ticks.tick().await;
         let Some(tls_configs) = node.tls.current() else { continue };
-        if tls_configs.credentials.founding.is_some() || !is_to_be_renewed(&node, &tls_configs) {
+        if tls_configs.credentials.founding.is_some() || !needs_renewal(&node, &tls_configs) {
             continue;
         }
         // After a power cut, or while the node catches up, its state is older than its credentials. If the
         // node went back to the authority in that state, it could never reach the others again, because they
         // no longer trust it.
-        if read_barrier(&node).await.is_err() || !is_to_be_renewed(&node, &tls_configs) {
+        if read_barrier(&node).await.is_err() || !needs_renewal(&node, &tls_configs) {
             continue;
         }
-        match renewed(&node) {
+        match new_credentials(&node) {
             Ok(credentials) => {
-                let installing = node.clone();
-                match spawn_blocking(move || installing.tls.install(credentials)).await {
+                let node = node.clone();
+                match spawn_blocking(move || node.tls.install(credentials)).await {
                     Ok(Ok(())) => log::info!("renewed this node's certificate"),
                     Ok(Err(error)) => log::error!(error:%; "could not store a renewed certificate"),
                     Err(_) => return,
@@ -53,7 +53,7 @@ pub async fn renew_when_due(node: Arc<Node>) {
 }
 
 /// Whether the node's certificate is due for renewal, or does not match the authorities in the state.
-fn is_to_be_renewed(node: &Node, tls_configs: &TlsConfigs) -> bool {
+fn needs_renewal(node: &Node, tls_configs: &TlsConfigs) -> bool {
     let Ok(Some(trust)) = state::trust(&*node.state.get()) else { return false };
     let credentials = &tls_configs.credentials.tls;
     let is_old = credentials.renew_at().is_ok_and(|at| at <= UnixSecs(cluster_time::now(node)));
@@ -61,15 +61,15 @@ fn is_to_be_renewed(node: &Node, tls_configs: &TlsConfigs) -> bool {
     is_old || tls_configs.signer != trust.shown || !trusted.eq(&credentials.authorities)
 }
 
-fn renewed(node: &Arc<Node>) -> Result<NodeCredentials, String> {
-    let signer = admission::signer(node).map_err(|status| status.message().to_owned())?;
+fn new_credentials(node: &Arc<Node>) -> Result<NodeCredentials, String> {
+    let signer = admission::signer(node).map_err(|error| error.message().to_owned())?;
     let key = KeyPair::make().map_err(|error| error.to_string())?;
     let csr = key.csr().map_err(|error| error.to_string())?;
     let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Node(node.id.0) };
     let now = cluster_time::now(node);
     let leaf = signer
         .sign(&csr, &subject, UnixSecs(now), NODE_LIFE_S)
-        .map_err(|status| status.message().to_owned())?;
+        .map_err(|error| error.message().to_owned())?;
     let formed_id = node.member().map(|member| member.cluster_id).unwrap_or(signer.cluster_id);
     crate::security::credentials::credentials_of(admission::certificate(node, &signer, leaf), &key, formed_id)
         .map_err(|error| error.to_string())

@@ -26,7 +26,7 @@ use crate::{
 
 /// Takes one step, unless it was taken before.
 pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::RotateAuthorityResponse, Error> {
-    let trust = read(node).await?;
+    let trust = read_current_trust(node).await?;
     let change = match (step, &trust.authorities[..]) {
         (RotationStep::Unspecified, _) => None,
         (RotationStep::Begin, [_]) => Some(TrustChange::AddAuthority(new_authority(node)?)),
@@ -46,7 +46,7 @@ pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::Rotate
     };
     let Some(change) = change else { return Ok(response(&trust, false)) };
     let changed = trust_state::change(node, change).await? == TrustOutcome::Changed;
-    let trust = read(node).await?;
+    let trust = read_current_trust(node).await?;
     if changed {
         log::info!(
             step = step.as_str_name(), trusted = trust.authorities.len();
@@ -56,7 +56,7 @@ pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::Rotate
     Ok(response(&trust, changed))
 }
 
-async fn read(node: &Arc<Node>) -> Result<state::Trust, Error> {
+async fn read_current_trust(node: &Arc<Node>) -> Result<state::Trust, Error> {
     read_barrier(node).await?;
     trust_state::read(node)
 }

@@ -102,7 +102,7 @@ impl SavedAuthority {
             .take(joining::CANDIDATES_MAX)
             .map(|address| async move { joining::has_authority(&address, hash).await.then_some(address) })
             .collect();
-        let find = async {
+        let first_match = async {
             while let Some(answer) = probes.join_next().await {
                 if let Ok(Some(address)) = answer {
                     return Some(address);
@@ -110,7 +110,7 @@ impl SavedAuthority {
             }
             None
         };
-        match timeout(PROBE_TIMEOUT, find).await {
+        match timeout(PROBE_TIMEOUT, first_match).await {
             Ok(Some(address)) => Err(rejected(
                 Reason::OtherCluster,
                 format!(
@@ -143,8 +143,8 @@ impl SavedAuthority {
         let level = if https.has_intermediate() { levels::HTTPS_ROTATION } else { levels::OBJECTS };
         until_active(node, level).await?;
         objects::write(node, Operation::Access(AccessChange::Authority(record_of(https))), None).await?;
-        let known = read_current(node, state::http_authority).await?;
-        if known.is_some_and(|known| known.hash == https.hash()) {
+        let installed = read_current(node, state::http_authority).await?;
+        if installed.is_some_and(|installed| installed.hash == https.hash()) {
             return Ok(());
         }
         Err(rejected(
@@ -163,7 +163,7 @@ pub(super) async fn until_active(node: &Arc<Node>, level: u32) -> Result<(), Err
         }
         Ok(())
     };
-    let in_time = timeout(ACTIVATION_TIMEOUT, activated).await;
-    in_time
+    let result = timeout(ACTIVATION_TIMEOUT, activated).await;
+    result
         .map_err(|_| not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again"))?
 }

@@ -38,8 +38,8 @@ pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest)
             BackupFindings { directory: directory.clone(), at: clock::now(), damaged_files, folders };
         record_findings(node, findings).await?;
     }
-    let known = read_current(node, state::protected_backups).await?;
-    if backups.is_empty() && known.iter().all(|backup| backup.directory != directory) {
+    let recorded = read_current(node, state::protected_backups).await?;
+    if backups.is_empty() && recorded.iter().all(|backup| backup.directory != directory) {
         return Ok(true);
     }
     let newest = &backups[backups.len().saturating_sub(PROTECTED_BACKUPS_MAX)..];
@@ -50,8 +50,8 @@ pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest)
 }
 
 async fn record_findings(node: &Arc<Node>, findings: BackupFindings) -> Result<(), Error> {
-    let known = read_current(node, state::backup_findings).await?;
-    if !findings.is_empty() || known.iter().any(|known| known.directory == findings.directory) {
+    let recorded = read_current(node, state::backup_findings).await?;
+    if !findings.is_empty() || recorded.iter().any(|recorded| recorded.directory == findings.directory) {
         objects::write(node, Operation::BackupFindings(findings), None).await?;
     }
     Ok(())

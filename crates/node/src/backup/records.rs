@@ -48,7 +48,7 @@ pub fn value_of(state: &dyn StateStore, key: &Key) -> Result<Option<(Vec<BlobRef
     let record = match state::get(state, key) {
         Err(error) if error.is_damaged_value() => {
             let first = state::salvaged_records(state, key.as_bytes(), key.as_bytes(), 1)?.pop();
-            first.filter(|(found, _)| found == key.as_bytes()).map(|(_, record)| record)
+            first.filter(|(first_key, _)| first_key == key.as_bytes()).map(|(_, record)| record)
         }
         record => record?,
     };

@@ -39,10 +39,10 @@ pub async fn restore(
     mut blob: Option<ConfirmedBlob>,
 ) -> Result<RestoreResult, Error> {
     // Older backups lack the times of videos, so this may read the blob.
-    let own = node.clone();
+    let task_node = node.clone();
     let KeyToRestore { key, value, metadata, .. } = restored.clone();
     let media = read_state(node, move |state| {
-        let stored = StoredValue { state, blobs: Some(&own.blobs().files), value: &value };
+        let stored = StoredValue { state, blobs: Some(&task_node.blobs().files), value: &value };
         Ok(decide(key.as_bytes(), &metadata, &|at, length| stored.read(at, length)).map(|media| (0, media)))
     });
     let media = media.await?;
@@ -74,7 +74,7 @@ pub async fn restore(
             Some(left_s) => Some(objects::expiry_clock_now(node).await?.saturating_add(left_s)),
             None => None,
         };
-        let operation = operation(&restored, condition, expires, node.features.level())?;
+        let operation = restore_operation(&restored, condition, expires, node.features.level())?;
         let origin = node.features.origin(Actor::Backup, true);
         let origin = origin.map(|origin| Origin { media: Some(Vec::from_iter(media)), ..origin });
         let proposal = objects::Proposal::with_absolute_expiry(Command { session: None, operation, origin });
@@ -129,7 +129,7 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
     }
 }
 
-fn operation(
+fn restore_operation(
     restored: &KeyToRestore,
     condition: Condition,
     expires: Option<u64>,

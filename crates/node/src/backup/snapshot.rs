@@ -40,7 +40,7 @@ use crate::{
 const PERIOD: Duration = Duration::from_secs(1);
 /// Below this multiple of its low mark, the disk has no space for a snapshot. Buckets that delete their oldest
 /// objects start doing so at about that point.
-const SHORT_MARKS: u64 = 2;
+const SHORTAGE_FACTOR: u64 = 2;
 
 /// Waits until a snapshot has to end because the disk needs space. Returns false if it has ended otherwise.
 async fn until_space_is_needed(disk: &Disk, snapshots: &BackupSnapshots, id: u64) -> bool {
@@ -48,7 +48,7 @@ async fn until_space_is_needed(disk: &Disk, snapshots: &BackupSnapshots, id: u64
         sleep(PERIOD).await;
         let Some(snapshot) = snapshots.get(id) else { return false };
         let space = *disk.space.borrow();
-        let is_short = space.free_bytes < SHORT_MARKS.saturating_mul(space.low_mark_bytes);
+        let is_short = space.free_bytes < SHORTAGE_FACTOR.saturating_mul(space.low_mark_bytes);
         // Deleted small values remain in the state's tables. After a compaction, only the snapshot still holds them.
         let has_old_tables = disk.compacted() > snapshot.revision;
         if is_short && (has_old_tables || snapshot.blocks_reclaim.load(Ordering::Relaxed))
@@ -61,7 +61,7 @@ async fn until_space_is_needed(disk: &Disk, snapshots: &BackupSnapshots, id: u64
 
 /// The contents of a snapshot other than its keys.
 fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeResponse, replica::Error> {
-    let secret =
+    let with_secret =
         |key: AccessKey| wire::SecretAccessKey { key: Some(access_key_to_wire(&key)), secret: key.secret };
     Ok(wire::FreezeResponse {
         revision: state.applied()?.index,
@@ -69,7 +69,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
         // The time in the state is that of the last entry, which may be an hour old.
         expiry_time: state::expiry_time(state)?.max(expiry_time),
         buckets: state::buckets(state)?.into_iter().map(bucket_to_wire).collect(),
-        access_keys: state::access_keys(state)?.into_iter().map(secret).collect(),
+        access_keys: state::access_keys(state)?.into_iter().map(with_secret).collect(),
         cameras: state::cameras(state)?.into_iter().map(camera_to_wire).collect(),
         fence_offset: state::fence_offset(state)?,
         cors: cors_of(state)?,
@@ -150,8 +150,8 @@ async fn open(
             () = node.stopped() => {
                 not_executed(Reason::Stopping, "this node is shutting down; retry at another node")
             }
-            blocks_reclaim = until_space_is_needed(&node.disk, &snapshots, id) => {
-                if !blocks_reclaim {
+            is_space_needed = until_space_is_needed(&node.disk, &snapshots, id) => {
+                if !is_space_needed {
                     return;
                 }
                 log::info!("a backup restarts from a newer snapshot, because the disk needs space");
@@ -185,8 +185,8 @@ pub async fn read_value(
     local_only: bool,
 ) -> Result<OutgoingValue, Error> {
     let snapshot = get(snapshots, id)?;
-    let found = blocking(move || value_of(&*snapshot.state, &key)).await?;
-    let Some((blobs, size)) = found.filter(|(_, size)| offset <= *size) else {
+    let value = blocking(move || value_of(&*snapshot.state, &key)).await?;
+    let Some((blobs, size)) = value.filter(|(_, size)| offset <= *size) else {
         return Err(rejected(Reason::Malformed, "the snapshot has no such large value"));
     };
     for blob in &blobs {

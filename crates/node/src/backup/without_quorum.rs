@@ -93,14 +93,16 @@ impl Replay {
 /// When the value with the highest revision was written. The state records no later time of its own.
 pub fn last_write(state: &dyn StateStore) -> Result<Option<WallTime>, replica::Error> {
     let mut from = Vec::new();
-    let mut newest = (0, None);
+    let mut newest_revision = 0;
+    let mut written = None;
     loop {
         let page = state::heads(state, b"", &from, PAGE_ITEMS, PAGE_BYTES)?;
-        let Some((last, _)) = page.last() else { return Ok(newest.1) };
+        let Some((last, _)) = page.last() else { return Ok(written) };
         from = [last, &[0][..]].concat();
         for (_, head) in page {
-            if head.meta.modified > newest.0 {
-                newest = (head.meta.modified, head.metadata.map(|metadata| metadata.written));
+            if head.meta.modified > newest_revision {
+                newest_revision = head.meta.modified;
+                written = head.metadata.map(|metadata| metadata.written);
             }
         }
     }
@@ -128,7 +130,8 @@ mod tests {
     /// Entries that need several steps. Each writes a key of its own.
     fn batch(term: u64, first: Index) -> Batch {
         let entry = |index: Index| {
-            let (key, value) = (Key::new(&index.to_be_bytes()[..]).unwrap(), Value::Inline(vec![7; 60_000]));
+            let key = Key::new(&index.to_be_bytes()[..]).unwrap();
+            let value = Value::Inline(vec![7; 60_000]);
             let operation = Operation::Put { key, value, condition: Condition::Always, expires: None };
             let payload =
                 Payload::Command(Command { session: None, operation, origin: None }.encode().into());

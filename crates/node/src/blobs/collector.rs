@@ -123,19 +123,19 @@ impl Collector {
         for hash in overdue.into_iter().filter(|hash| !matches!(state::refers_to(&*state, hash), Ok(true))) {
             inventory.garbage().add(hash);
         }
-        let unsaved = inventory.unsaved.load(Ordering::Relaxed);
-        if unsaved > 0 && state.applied_durable().is_ok_and(|durable| durable.index >= unsaved) {
+        let unsaved_index = inventory.unsaved.load(Ordering::Relaxed);
+        if unsaved_index > 0 && state.applied_durable().is_ok_and(|durable| durable.index >= unsaved_index) {
             self.save();
         }
     }
 
     fn report_garbage(&mut self) {
-        let exists = self.node.blobs.inventory.garbage().exists();
+        let has_garbage = self.node.blobs.inventory.garbage().exists();
         if let Some(member) = self.node.member()
-            && exists != self.reported_garbage
+            && has_garbage != self.reported_garbage
         {
-            self.reported_garbage = exists;
-            member.engine.inbox().complete([Input::Garbage(exists)]);
+            self.reported_garbage = has_garbage;
+            member.engine.inbox().complete([Input::Garbage(has_garbage)]);
         }
     }
 
@@ -148,7 +148,7 @@ impl Collector {
             self.save();
         }
         // Whatever is released from here on is in the next list.
-        let unsaved = inventory.unsaved.swap(0, Ordering::Relaxed);
+        let unsaved_index = inventory.unsaved.swap(0, Ordering::Relaxed);
         let candidates = inventory.garbage().begin_collection();
         inventory.uncollected.begin_collection();
         let mut sweep = Sweep {
@@ -179,8 +179,8 @@ impl Collector {
         inventory.uncollected.end_collection();
         if is_done && self.has_file {
             self.save();
-        } else if !is_done && unsaved > 0 {
-            inventory.unsaved.store(unsaved, Ordering::Relaxed);
+        } else if !is_done && unsaved_index > 0 {
+            inventory.unsaved.store(unsaved_index, Ordering::Relaxed);
         }
     }
 
@@ -225,7 +225,9 @@ impl Sweep<'_> {
             }
             // A power cut must not restore the last reference to a blob that is removed here.
             self.state.flush()?;
-            while let Some(&hash) = self.remaining.blobs.first().filter(|_| !self.should_stop()) {
+            while let Some(&hash) = self.remaining.blobs.first()
+                && !self.should_stop()
+            {
                 if let Err(error) = self.remove(hash) {
                     self.file_error = Some(error);
                     self.kept.insert(hash);

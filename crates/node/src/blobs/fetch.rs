@@ -71,8 +71,8 @@ pub(super) async fn open_stream(
     hash: BlobHash,
     mut offset_and_length: impl FnMut(NodeId) -> (u64, u64),
 ) -> Result<(Chunks, PushLink), NotFound> {
-    let members = member.engine.status().membership.clone();
-    let peers = members.members().filter(|id| *id != node.id);
+    let membership = member.engine.status().membership.clone();
+    let peers = membership.members().filter(|id| *id != node.id);
     let peers = node.blobs.sources.lock().unwrap().order(peers, Instant::now());
     let mut lacking = BTreeSet::from([node.id]);
     for peer in peers {
@@ -85,16 +85,16 @@ pub(super) async fn open_stream(
             length,
         };
         match request_from_peer(node, peer, &request).await {
-            Ok(found) => return Ok(found),
+            Ok(stream_and_link) => return Ok(stream_and_link),
             Err(NotFound::Lost) => drop(lacking.insert(peer)),
             Err(NotFound::NotYet) => {}
         }
         // A peer that lacks this blob is probably catching up too.
         node.blobs.sources.lock().unwrap().failed(peer, Instant::now());
     }
-    let all_voters_lack = members.voters.iter().chain(&members.outgoing).all(|id| lacking.contains(id));
+    let all_voters_lack = membership.voters.iter().chain(&membership.outgoing).all(|id| lacking.contains(id));
     // A new node knows of no voters until it has received the entry that adds it.
-    Err(if all_voters_lack && !members.voters.is_empty() { NotFound::Lost } else { NotFound::NotYet })
+    Err(if all_voters_lack && !membership.voters.is_empty() { NotFound::Lost } else { NotFound::NotYet })
 }
 
 /// Asks one peer, on an idle connection or else at each of its addresses.
@@ -176,17 +176,17 @@ pub async fn fetch_staged(node: &Arc<Node>, blob: BlobRef) -> Result<Option<Stag
 
 /// Makes fetched blobs durable together. The error is the pause before they are fetched again.
 pub async fn commit(node: &Arc<Node>, blobs: Vec<BlobRef>, files: Vec<StagedBlob>) -> Result<(), Duration> {
-    let shared = node.clone();
+    let task_node = node.clone();
     let committed = run_blocking(node, move || {
-        let committed = shared.blobs.files.commit(files);
-        let state = shared.state.get();
+        let committed = task_node.blobs.files.commit(files);
+        let state = task_node.state.get();
         for blob in blobs {
             // Its last key may have been deleted and collected meanwhile. A failed batch may leave files too.
             if matches!(state::refers_to(&*state, &blob.hash), Ok(false)) {
-                shared.blobs.inventory.arrived(BlobHash(blob.hash));
+                task_node.blobs.inventory.arrived(BlobHash(blob.hash));
             }
             if committed.is_ok() {
-                record_repair(&shared, blob);
+                record_repair(&task_node, blob);
             }
         }
         committed
@@ -248,7 +248,7 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
     if writer.len() < blob.size {
         let membership_before = member.engine.status().membership.clone();
         let (mut stream, link) = match open_stream(node, member, hash, |_| (writer.len(), 0)).await {
-            Ok(opened) => opened,
+            Ok(stream_and_link) => stream_and_link,
             Err(not_found) => {
                 if not_found == NotFound::Lost && matches!(reverify(node, blob).await, Ok(Ok(true))) {
                     record_repair(node, blob);

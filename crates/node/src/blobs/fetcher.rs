@@ -84,7 +84,7 @@ struct Fetcher {
     applied: Index,
     /// When `applied` last changed.
     applied_at: Instant,
-    failures: u32,
+    failures_in_a_row: u32,
     next_fetch_at: Instant,
     next_check_at: Instant,
     is_check_failing: bool,
@@ -117,7 +117,7 @@ pub async fn fetch_missing(node: Arc<Node>) {
         awaited: BTreeMap::new(),
         applied: 0,
         applied_at: now,
-        failures: 0,
+        failures_in_a_row: 0,
         next_fetch_at: now,
         next_check_at: now,
         is_check_failing: false,
@@ -149,7 +149,7 @@ pub async fn fetch_missing(node: Arc<Node>) {
             Some(Ok((blobs, pause))) = fetcher.commits.join_next() => fetcher.end_commit(blobs, pause),
             Some(Ok((blob, fetched))) = fetcher.fetches.join_next() => match fetched {
                 Ok(Some(file)) => fetcher.batches.stage(blob, file, Instant::now()),
-                ended => fetcher.end_fetch(blob, ended.err()),
+                result => fetcher.end_fetch(blob, result.err()),
             },
             Some(()) = async { sleep_until(paused_until?).await; Some(()) } => {}
             () = sleep_until(fetcher.next_check_at), if has_folder => {}
@@ -207,8 +207,8 @@ impl Fetcher {
     }
 
     async fn check_folders(&mut self) {
-        let began = Instant::now();
-        if began < self.next_check_at || self.inventory.missing().next_folder().is_none() {
+        let step_start = Instant::now();
+        if step_start < self.next_check_at || self.inventory.missing().next_folder().is_none() {
             return;
         }
         let node = self.node.clone();
@@ -217,20 +217,21 @@ impl Fetcher {
             while let Some(folder) = take() {
                 check_folder(&node, folder)
                     .inspect_err(|_| node.blobs.inventory.missing().check_again(folder))?;
-                if began.elapsed() >= CHECK_STEP {
+                if step_start.elapsed() >= CHECK_STEP {
                     break;
                 }
             }
             Ok::<_, replica::Error>(())
         };
-        let checked = run_blocking(step).await;
-        if let Err(error) = &checked
+        let result = run_blocking(step).await;
+        if let Err(error) = &result
             && !self.is_check_failing
         {
             log::warn!(error:%; "cannot check which blobs are missing; trying again each minute");
         }
-        self.is_check_failing = checked.is_err();
-        let pause = if checked.is_ok() { began.elapsed() * CHECK_PAUSE_FACTOR } else { FAILED_CHECK_PAUSE };
+        self.is_check_failing = result.is_err();
+        let pause =
+            if result.is_ok() { step_start.elapsed() * CHECK_PAUSE_FACTOR } else { FAILED_CHECK_PAUSE };
         self.next_check_at = Instant::now() + pause;
     }
 
@@ -297,11 +298,11 @@ impl Fetcher {
 
     fn end_fetch(&mut self, blob: BlobRef, pause: Option<Duration>) {
         self.batches.release(&blob);
-        self.failures = if pause.is_some() { self.failures.saturating_add(1) } else { 0 };
-        let backoff = if self.failures > FAILURES_MAX { FAILURE_PAUSE } else { Duration::ZERO };
+        self.failures_in_a_row = if pause.is_some() { self.failures_in_a_row.saturating_add(1) } else { 0 };
+        let backoff = if self.failures_in_a_row > FAILURES_MAX { FAILURE_PAUSE } else { Duration::ZERO };
         self.next_fetch_at = Instant::now() + backoff;
-        let retry = pause.map(|pause| self.now_ms() + pause.as_millis() as u64);
-        self.inventory.missing().end_fetch(blob, retry);
+        let retry_at_ms = pause.map(|pause| self.now_ms() + pause.as_millis() as u64);
+        self.inventory.missing().end_fetch(blob, retry_at_ms);
     }
 
     /// Publishes what other nodes need to know about the blobs on this disk.
@@ -335,10 +336,12 @@ fn is_recent(last: Option<Instant>) -> bool {
 
 /// The log comes first. `sync_time`: how long its current sync has taken so far.
 fn fetches_max(is_writing: bool, sync_time: Duration) -> usize {
-    match (sync_time >= SLOW_LOG_SYNC, is_writing) {
-        (true, _) => 1,
-        (false, true) => FETCHES_WHILE_WRITING_MAX,
-        (false, false) => FETCHES_MAX,
+    if sync_time >= SLOW_LOG_SYNC {
+        1
+    } else if is_writing {
+        FETCHES_WHILE_WRITING_MAX
+    } else {
+        FETCHES_MAX
     }
 }
 

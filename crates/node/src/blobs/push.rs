@@ -41,7 +41,7 @@ const CATCH_UP_POLL_PERIOD: Duration = Duration::from_millis(50);
 pub struct Push {
     peer: NodeId,
     parts: mpsc::Sender<wire::PushBlobRequest>,
-    done: JoinHandle<Result<wire::Have, PushError>>,
+    task: JoinHandle<Result<wire::Have, PushError>>,
     /// Set once there is a connection.
     traffic: Arc<OnceLock<Traffic>>,
 }
@@ -82,8 +82,8 @@ impl Push {
         parts.try_send(part(wire::push_blob_request::Part::Header(header))).expect("the queue is new");
         let permit = node.blobs.permit_to_push(peer);
         let traffic = Arc::new(OnceLock::new());
-        let owner = Arc::downgrade(&traffic);
-        let done = tokio::spawn(async move {
+        let weak_traffic = Arc::downgrade(&traffic);
+        let task = tokio::spawn(async move {
             // The permit is held until the transfer ends.
             let failed = |reason: String| PushError { reason, is_behind: false };
             let Some(_permit) = permit else {
@@ -92,11 +92,11 @@ impl Push {
             let mut link = open_link(&node, peer).await.map_err(|error| {
                 failed(error.map_or("its address is not known".into(), |error| error.to_string()))
             })?;
-            if let Some(traffic) = owner.upgrade() {
+            if let Some(traffic) = weak_traffic.upgrade() {
                 traffic.get_or_init(|| link.traffic.clone());
             }
             // The queued chunks of a dropped transfer would occupy a slow link for nothing.
-            let stream = ReceiverStream::new(stream).take_while(move |_| owner.strong_count() > 0);
+            let stream = ReceiverStream::new(stream).take_while(move |_| weak_traffic.strong_count() > 0);
             match link.client.push_blob(stream).await {
                 Ok(have) => {
                     node.blobs.links.keep(link);
@@ -115,7 +115,7 @@ impl Push {
                 }
             }
         });
-        Push { peer, parts, done, traffic }
+        Push { peer, parts, task, traffic }
     }
 
     pub fn peer(&self) -> NodeId {
@@ -173,7 +173,7 @@ impl Push {
         }
         drop(self.parts);
         let bytes = || self.traffic.get().map_or(0, Traffic::bytes);
-        match unless_stalled(ACK_TIMEOUT, bytes, &mut self.done).await {
+        match unless_stalled(ACK_TIMEOUT, bytes, &mut self.task).await {
             Ok(Ok(Ok(have))) => {
                 let is_same_request = have.term == request.term.0 && have.collect == request.collect;
                 let is_stored =
@@ -185,7 +185,7 @@ impl Push {
                 if refusal.is_behind { PushOutcome::Behind } else { PushOutcome::Failed }
             }
             _ => {
-                self.done.abort();
+                self.task.abort();
                 PushOutcome::Failed
             }
         }
@@ -251,12 +251,12 @@ mod tests {
     fn paused(peer: u64, pause: Duration) -> Push {
         let (parts, mut stream) = mpsc::channel(1);
         parts.try_send(wire::PushBlobRequest::default()).unwrap();
-        let done = tokio::spawn(async move {
+        let task = tokio::spawn(async move {
             sleep(pause).await;
             while stream.recv().await.is_some() {}
             Ok(wire::Have::default())
         });
-        Push { peer: NodeId(peer), parts, done, traffic: Arc::default() }
+        Push { peer: NodeId(peer), parts, task, traffic: Arc::default() }
     }
 
     #[tokio::test]

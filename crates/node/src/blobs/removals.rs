@@ -69,7 +69,7 @@ impl RemovalWatcher {
     /// What was removed since the last call. Blocks on the disk.
     pub fn take(&self) -> RemovedFiles {
         let mut removed = RemovedFiles::default();
-        let mut added = BTreeSet::new();
+        let mut folders_to_watch = BTreeSet::new();
         let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
         let mut reader = inotify::Reader::new(&self.events, &mut buffer);
         while (removed.files.len() < FILES_MAX || !reader.is_buffer_empty())
@@ -78,17 +78,17 @@ impl RemovalWatcher {
             let name = event.file_name().and_then(|name| name.to_str().ok()).unwrap_or_default();
             if event.events().contains(ReadFlags::QUEUE_OVERFLOW) {
                 removed.folders.extend(0..=Folder::MAX);
-                added.extend(0..=Folder::MAX);
+                folders_to_watch.extend(0..=Folder::MAX);
             } else if let Ok(hash) = name.parse() {
                 removed.files.push(hash);
             } else if let Ok(folder) = Folder::from_str_radix(name, 16) {
                 if !event.events().contains(ReadFlags::CREATE) {
                     removed.folders.insert(folder);
                 }
-                added.insert(folder);
+                folders_to_watch.insert(folder);
             }
         }
-        if let Err(error) = added.into_iter().try_for_each(|folder| self.watch_folder(folder)) {
+        if let Err(error) = folders_to_watch.into_iter().try_for_each(|folder| self.watch_folder(folder)) {
             log::warn!(error:%; "cannot watch a folder of blobs; only the scrub will find files that vanish there");
         }
         removed

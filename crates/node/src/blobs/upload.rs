@@ -82,11 +82,11 @@ impl Upload {
         status: &EngineStatus,
         requires_leadership: bool,
     ) -> Upload {
-        let grace = node.config.timing.election_max;
+        let silence_max = node.config.timing.election_max;
         // Followers exchange no messages with each other, so an open stream has to count as contact.
         let is_active = |id| {
             if status.leader == Some(node.id) || status.leader == Some(id) {
-                node.book.since_contact(id).is_some_and(|since| since <= grace)
+                node.book.since_contact(id).is_some_and(|since| since <= silence_max)
             } else {
                 node.book.is_reached(id)
             }
