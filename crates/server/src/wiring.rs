@@ -26,7 +26,7 @@ pub fn start(prepared: PreparedNode, listeners: Vec<TcpListener>) -> io::Result<
     let node = prepared.node().clone();
     let listen = listeners[0].local_addr()?;
     let socket = &node.config().socket;
-    let local = listener::bind_local(socket)
+    let local_listener = listener::bind_local(socket)
         .inspect_err(
             |error| log::warn!(path:% = socket.display(), error:%; "cannot listen on the local socket"),
         )
@@ -40,7 +40,7 @@ pub fn start(prepared: PreparedNode, listeners: Vec<TcpListener>) -> io::Result<
         node.clone(),
         service_state,
         monitor.clone(),
-        listener::open(node.clone(), listeners, local),
+        listener::open(node.clone(), listeners, local_listener),
     ));
     let store = store::Store::new(node.clone());
     running.serve(api_http::serve(store.for_listener(), monitor));

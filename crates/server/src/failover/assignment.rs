@@ -74,13 +74,13 @@ pub async fn serve(node: Arc<Node>) {
 
 async fn accept(node: &Arc<Node>) {
     let listener = socket::bind(&socket_name(node.config())).await;
-    let mut open = JoinSet::new();
+    let mut connections = JoinSet::new();
     loop {
         tokio::select! {
-            (service, _) = net::accept(|| listener.accept()) => if open.len() < CONNECTIONS_MAX {
-                open.spawn(serve_connection(node.clone(), service));
+            (service, _) = net::accept(|| listener.accept()) => if connections.len() < CONNECTIONS_MAX {
+                connections.spawn(serve_connection(node.clone(), service));
             },
-            Some(_) = open.join_next() => if open.is_empty() {
+            Some(_) = connections.join_next() => if connections.is_empty() {
                 node.settings().set_service(AddressService::Absent);
             },
         }

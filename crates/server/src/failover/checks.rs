@@ -57,9 +57,9 @@ pub async fn is_held_by_member(socket: &NodeSocket) -> bool {
     matches!(timeout(2 * REQUEST_TIMEOUT, response).await, Ok(Ok(1)))
 }
 
-async fn request(socket: &NodeSocket, what: u8) -> io::Result<UnixStream> {
+async fn request(socket: &NodeSocket, request_byte: u8) -> io::Result<UnixStream> {
     let mut node = socket.connect().await?;
-    node.write_u8(what).await?;
+    node.write_u8(request_byte).await?;
     Ok(node)
 }
 

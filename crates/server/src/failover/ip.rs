@@ -50,10 +50,10 @@ pub async fn arp(address: Ipv4Addr, interface: &str) -> io::Result<Option<String
 async fn ip(arguments: &str) -> io::Result<String> {
     let failed = |why: &str| io::Error::other(format!("`ip {arguments}` failed: {}", why.trim()));
     let running = Command::new("ip").args(arguments.split(' ')).kill_on_drop(true).output();
-    let ended = timeout(IP_TIMEOUT, running).await;
-    let output = ended.map_err(|_| failed("timeout"))?.map_err(|error| failed(&error.to_string()))?;
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => Err(failed(&String::from_utf8_lossy(&output.stderr))),
+    let result = timeout(IP_TIMEOUT, running).await;
+    let output = result.map_err(|_| failed("timeout"))?.map_err(|error| failed(&error.to_string()))?;
+    if !output.status.success() {
+        return Err(failed(&String::from_utf8_lossy(&output.stderr)));
     }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -55,20 +55,21 @@ impl Readiness {
         self.full_since = readings.is_disk_full.then(|| self.full_since.unwrap_or(now));
         let Some(reading_since) = self.reading_since else { return (NodeState::Unready, String::new()) };
         // Failures from a time without a quorum say nothing about this board.
-        let is_own = |streak: &&Streak| {
+        let is_own_fault = |streak: &&Streak| {
             let lasted = streak.last - streak.first.max(reading_since);
             streak.failure.is_local && lasted >= ADDRESS_FAULT && now - streak.last < ADDRESS_RETRY
         };
-        let why = match readings.failing.iter().find(is_own) {
-            _ if readings.is_disk_hung => "its disk hangs".into(),
-            _ if self.full_since.is_some_and(|since| now - since >= ADDRESS_FAULT) => {
-                "its disk is full".into()
-            }
-            Some(streak) => format!("uploads keep failing: {}", streak.failure.cause),
-            None if readings.is_incomplete => return (NodeState::Incomplete, String::new()),
-            None => return (NodeState::Ready, String::new()),
-        };
-        (NodeState::ReadOnly, why)
+        if readings.is_disk_hung {
+            (NodeState::ReadOnly, "its disk hangs".into())
+        } else if self.full_since.is_some_and(|since| now - since >= ADDRESS_FAULT) {
+            (NodeState::ReadOnly, "its disk is full".into())
+        } else if let Some(streak) = readings.failing.iter().find(is_own_fault) {
+            (NodeState::ReadOnly, format!("uploads keep failing: {}", streak.failure.cause))
+        } else if readings.is_incomplete {
+            (NodeState::Incomplete, String::new())
+        } else {
+            (NodeState::Ready, String::new())
+        }
     }
 }
 

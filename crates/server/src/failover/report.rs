@@ -53,11 +53,11 @@ pub async fn serve(node: Arc<Node>) {
     let (shared, is_watched) = loop {
         let shared = address();
         // The end of its connection shows the service that this node is down.
-        let mut open = JoinSet::new();
+        let mut connections = JoinSet::new();
         tokio::select! {
-            () = accept(&node, shared, &mut open) => {}
+            () = accept(&node, shared, &mut connections) => {}
             () = node.settings().until(|| address() != shared) => {}
-            () = node.leaving() => break (shared, !open.is_empty()),
+            () = node.leaving() => break (shared, !connections.is_empty()),
         }
     };
     let Some(shared) = shared else { return };
@@ -71,15 +71,15 @@ pub async fn serve(node: Arc<Node>) {
     }
 }
 
-async fn accept(node: &Arc<Node>, shared: Option<Ipv4Addr>, open: &mut JoinSet<io::Result<()>>) {
+async fn accept(node: &Arc<Node>, shared: Option<Ipv4Addr>, connections: &mut JoinSet<io::Result<()>>) {
     let Some(shared) = shared else { return std::future::pending().await };
     let listener = bind(&socket(node.config(), shared)).await;
     loop {
         tokio::select! {
-            (caller, _) = net::accept(|| listener.accept()) => if open.len() < CONNECTIONS_MAX {
-                open.spawn(serve_connection(node.clone(), shared, caller));
+            (caller, _) = net::accept(|| listener.accept()) => if connections.len() < CONNECTIONS_MAX {
+                connections.spawn(serve_connection(node.clone(), shared, caller));
             },
-            Some(_) = open.join_next() => {}
+            Some(_) = connections.join_next() => {}
         }
     }
 }
@@ -90,9 +90,9 @@ async fn serve_connection(node: Arc<Node>, shared: Ipv4Addr, mut caller: UnixStr
             let last_read = watch::Sender::new(None);
             let is_incomplete = AtomicBool::new(false);
             tokio::select! {
-                ended = report(&node, caller, last_read.subscribe(), &is_incomplete) => ended,
-                ended = keep_comparing(&node, &is_incomplete) => ended,
-                ended = keep_reading(&node, &last_read) => ended,
+                result = report(&node, caller, last_read.subscribe(), &is_incomplete) => result,
+                result = keep_comparing(&node, &is_incomplete) => result,
+                result = keep_reading(&node, &last_read) => result,
             }
         }
         QUERY_HOLDER => caller.write_u8(is_held_by_member(&node, shared).await.into()).await,
@@ -112,13 +112,13 @@ async fn keep_reading(node: &Arc<Node>, last_read: &watch::Sender<Option<Instant
 /// A difference must be seen twice, because the boards do not apply a change in the same instant.
 async fn keep_comparing(node: &Arc<Node>, is_incomplete: &AtomicBool) -> io::Result<()> {
     let mut poller = StatusPoller::default();
-    let mut differed = false;
+    let mut differed_before = false;
     loop {
         let differs = node::status::is_incomplete(node, &mut poller).await;
         // A service of an older version reports no state, and would take this one for "down".
         let is_understood = node.settings().service() != AddressService::Absent;
-        is_incomplete.store(differs && differed && is_understood, Ordering::Relaxed);
-        differed = differs;
+        is_incomplete.store(differs && differed_before && is_understood, Ordering::Relaxed);
+        differed_before = differs;
         sleep(COMPARE_PAUSE).await;
     }
 }
@@ -130,7 +130,7 @@ async fn report(
     is_incomplete: &AtomicBool,
 ) -> io::Result<()> {
     let mut readiness = Readiness::default();
-    let mut before = NodeState::Down;
+    let mut previous_state = NodeState::Down;
     loop {
         let now = Instant::now();
         let readings = HealthReadings {
@@ -144,9 +144,10 @@ async fn report(
         if node.member().is_none() || node.is_removed() {
             state = NodeState::Down;
         }
-        if std::mem::replace(&mut before, state) != state && state == NodeState::ReadOnly {
+        if state == NodeState::ReadOnly && state != previous_state {
             log::warn!(reason = why.as_str(); "this board leaves the shared address to one that can store uploads");
         }
+        previous_state = state;
         caller.write_u8(state as u8).await?;
         let _ = timeout(REPORT_PERIOD, last_read.changed()).await;
     }

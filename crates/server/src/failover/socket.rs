@@ -57,7 +57,7 @@ impl NodeSocket {
 
 fn may_run_node(user: u32, data_dir: &Path) -> bool {
     user == 0
-        || fs::metadata(data_dir).is_ok_and(|found| found.uid() == user)
+        || fs::metadata(data_dir).is_ok_and(|metadata| metadata.uid() == user)
         // The service may not be allowed to look at a data directory on another disk.
         || fs::read_to_string("/etc/passwd").is_ok_and(|users| packaged_user(&users) == Some(user))
 }

@@ -97,46 +97,47 @@ async fn run(config: &Config, dir: &Path) -> io::Result<()> {
         keepalived::replace(&dir, RELEASE_FILE, "")?;
         service.send_replace(AddressService::Waiting);
         let current = *assignments.borrow();
-        let ended = async {
+        let stopped_or_reassigned = async {
             tokio::select! {
                 () = &mut stopped => is_stopped = true,
                 Ok(_) = assignments.wait_for(|new| *new != current) => {}
             }
         };
         if let Some(assignment) = current {
-            hold_until(AddressHolder::new(config, assignment, &dir, service.clone()), ended).await?;
+            hold_until(AddressHolder::new(config, assignment, &dir, service.clone()), stopped_or_reassigned)
+                .await?;
         } else {
             log::info!("{IDLE}");
             let _ = sd_notify::notify(&[NotifyState::Status(IDLE)]);
-            ended.await;
+            stopped_or_reassigned.await;
         }
     }
     Ok(())
 }
 
 /// Competes for one address, and releases it at the end.
-async fn hold_until(mut unit: AddressHolder, stopped: impl Future<Output = ()>) -> io::Result<()> {
+async fn hold_until(mut holder: AddressHolder, stopped: impl Future<Output = ()>) -> io::Result<()> {
     let mut stopped = pin!(stopped);
-    let shared = unit.shared;
+    let shared = holder.shared;
     ip::release(shared).await?;
     // Before the first results of the checks, a running node would be reported as down.
-    let _ = timeout(TICK, unit.checks.wait_for(|checks| checks.state() != NodeState::Down)).await;
+    let _ = timeout(TICK, holder.checks.wait_for(|checks| checks.state() != NodeState::Down)).await;
     loop {
         let interface = tokio::select! {
-            interface = unit.wait_until_usable() => interface?,
+            interface = holder.wait_until_usable() => interface?,
             () = &mut stopped => return Ok(()),
         };
-        let mut keepalived = unit.start(&interface)?;
-        let supervised = tokio::select! {
+        let mut keepalived = holder.start(&interface)?;
+        let outcome = tokio::select! {
             biased;
             () = &mut stopped => None,
-            supervised = unit.supervise(&mut keepalived, &interface) => Some(supervised),
+            outcome = holder.supervise(&mut keepalived, &interface) => Some(outcome),
         };
         keepalived.stop().await;
         ip::release(shared).await?;
-        let Some(supervised) = supervised else { return Ok(()) };
-        if let Err(error) = supervised {
-            unit.set_status(format!(
+        let Some(outcome) = outcome else { return Ok(()) };
+        if let Err(error) = outcome {
+            holder.set_status(format!(
                 "not taking {shared}: {error}; see `sudo journalctl -u rusty-kv-address`"
             ));
             return Err(error);
@@ -169,33 +170,32 @@ impl AddressHolder {
     async fn wait_until_usable(&mut self) -> io::Result<String> {
         let shared = self.shared;
         // The address may just be moving, or this node may have yet to find its peers.
-        let mut is_confirmed = false;
+        let mut has_seen_conflict = false;
         loop {
-            let (service, level, why, pause) = match subnet::interface(shared, &subnet::assigned()?) {
-                _ if !Path::new(keepalived::PROGRAM).exists() => (
-                    AddressService::NoKeepalived,
-                    log::Level::Error,
-                    "keepalived is missing; run `sudo apt install keepalived`".into(),
-                    TICK,
-                ),
-                Err(unusable) => (AddressService::Waiting, log::Level::Warn, unusable.to_string(), TICK),
-                Ok(_) if self.state() == NodeState::Down => {
-                    (AddressService::Waiting, log::Level::Info, NODE_DOWN.into(), TICK)
-                }
-                Ok(interface) => match self.other_device(&interface).await? {
-                    None => return Ok(interface),
-                    Some(_) if !std::mem::replace(&mut is_confirmed, true) => {
-                        sleep(ARP_PAUSE).await;
-                        continue;
+            let interface = subnet::interface(shared, &subnet::assigned()?);
+            let (service, level, why, pause) = if !Path::new(keepalived::PROGRAM).exists() {
+                let why = "keepalived is missing; run `sudo apt install keepalived`".to_owned();
+                (AddressService::NoKeepalived, log::Level::Error, why, TICK)
+            } else {
+                match interface {
+                    Err(unusable) => (AddressService::Waiting, log::Level::Warn, unusable.to_string(), TICK),
+                    Ok(_) if self.state() == NodeState::Down => {
+                        (AddressService::Waiting, log::Level::Info, NODE_DOWN.into(), TICK)
                     }
-                    Some(mac) => {
+                    Ok(interface) => {
+                        let Some(mac) = self.foreign_holder(&interface).await? else { return Ok(interface) };
+                        if !has_seen_conflict {
+                            has_seen_conflict = true;
+                            sleep(ARP_PAUSE).await;
+                            continue;
+                        }
                         let why = format!(
                             "another device has {shared} ({mac}), and is no member that this board reaches; \
                              choose a free address with `rusty-kv cluster set`"
                         );
                         (AddressService::Taken, log::Level::Error, why, ARP_PAUSE)
                     }
-                },
+                }
             };
             self.service.send_replace(service);
             if self.set_status(format!("not taking {shared}: {why}")) {
@@ -206,7 +206,7 @@ impl AddressHolder {
     }
 
     /// The MAC address of a device outside the cluster that has the address.
-    async fn other_device(&self, interface: &str) -> io::Result<Option<String>> {
+    async fn foreign_holder(&self, interface: &str) -> io::Result<Option<String>> {
         let Some(mac) = ip::arp(self.shared, interface).await? else { return Ok(None) };
         Ok((!checks::is_held_by_member(&self.socket).await).then_some(mac))
     }
@@ -245,11 +245,12 @@ impl AddressHolder {
             let is_held = assigned.iter().any(|own| own.is_shared(shared));
             let state = self.state();
             // While the node is down, keepalived has nothing to do.
-            let before = wakeups;
-            let is_due = is_held || state != NodeState::Down;
+            let last_wakeups = wakeups;
+            let should_run = is_held || state != NodeState::Down;
             wakeups = keepalived.wakeups();
-            idle_ticks = if is_due && wakeups.is_some() && wakeups == before { idle_ticks + 1 } else { 0 };
-            has_worked |= before.is_some() && wakeups > before;
+            idle_ticks =
+                if should_run && wakeups.is_some() && wakeups == last_wakeups { idle_ticks + 1 } else { 0 };
+            has_worked |= last_wakeups.is_some() && wakeups > last_wakeups;
             if idle_ticks >= FROZEN_TICKS {
                 return Err(io::Error::other("keepalived is frozen"));
             }
@@ -258,17 +259,18 @@ impl AddressHolder {
             }
             let is_ready = is_held || has_worked && state != NodeState::Down;
             self.service.send_replace(if is_ready { AddressService::Ready } else { AddressService::Waiting });
-            self.set_status(match state {
-                _ if is_held => format!("holding {shared} on {interface}"),
-                NodeState::Down => format!("not taking {shared}: {NODE_DOWN}"),
-                _ if !has_worked => format!("not taking {shared}: keepalived is starting"),
-                NodeState::ReadOnly => {
-                    format!("standing by for {shared} on {interface}; this board cannot store uploads")
-                }
-                NodeState::Incomplete => {
-                    format!("standing by for {shared} on {interface}; some cameras would fail here")
-                }
-                _ => format!("standing by for {shared} on {interface}"),
+            self.set_status(if is_held {
+                format!("holding {shared} on {interface}")
+            } else if state == NodeState::Down {
+                format!("not taking {shared}: {NODE_DOWN}")
+            } else if !has_worked {
+                format!("not taking {shared}: keepalived is starting")
+            } else if state == NodeState::ReadOnly {
+                format!("standing by for {shared} on {interface}; this board cannot store uploads")
+            } else if state == NodeState::Incomplete {
+                format!("standing by for {shared} on {interface}; some cameras would fail here")
+            } else {
+                format!("standing by for {shared} on {interface}")
             });
         }
     }

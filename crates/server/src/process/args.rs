@@ -55,8 +55,8 @@ pub fn main() -> ExitCode {
             return if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
         }
     };
-    let loaded = config::load(&request, &HostEnv::of_process());
-    if let Ok(config) = &loaded
+    let config_result = config::load(&request, &HostEnv::of_process());
+    if let Ok(config) = &config_result
         && !matches!(verb, Verb::CheckConfig | Verb::HoldAddress(_))
         && let Err(error) = owner::work_as_owner_of(&config.data_dir)
     {
@@ -67,7 +67,7 @@ pub fn main() -> ExitCode {
         );
         return ExitCode::FAILURE;
     }
-    match (loaded, verb) {
+    match (config_result, verb) {
         (Err(error), verb) => report_invalid_config(&error, &verb),
         (Ok(config), Verb::CheckConfig) => report_valid_config(&config),
         (Ok(config), Verb::Run) => {
@@ -109,8 +109,8 @@ fn report_invalid_config(error: &ConfigError, verb: &Verb) -> ExitCode {
 
 fn report_valid_config(config: &Config) -> ExitCode {
     let files: Vec<String> = config.files.iter().map(|file| file.display().to_string()).collect();
-    let read = if files.is_empty() { "no file".to_owned() } else { files.join(", ") };
-    let _ = writeln!(io::stdout(), "ok: {read}");
+    let files_read = if files.is_empty() { "no file".to_owned() } else { files.join(", ") };
+    let _ = writeln!(io::stdout(), "ok: {files_read}");
     for warning in config.warnings() {
         let _ = writeln!(io::stderr(), "warning: {warning}");
     }
@@ -134,28 +134,33 @@ fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<(Verb, Request), cl
     for key in KEYS {
         if let Some(flag) = key.flag
             && flags.iter().all(|given: &GivenFlag| given.long != flag.long)
-            && let Some(text) = text_of(&matches, key, flag.long)
+            && let Some(text) = flag_text(&matches, key, flag.long)
         {
             flags.push(GivenFlag { long: flag.long, text });
         }
     }
-    let checked = matches.get_one::<PathBuf>("check-config").cloned();
-    let verb = match () {
-        () if matches.contains_id("check-config") => Verb::CheckConfig,
-        () if matches.get_flag("forget-formation") => Verb::ForgetFormation,
-        () if matches.get_flag("describe-data") => Verb::DescribeData,
-        () if matches.get_flag("describe-config") => Verb::DescribeConfig,
-        () if let Some(dir) = matches.get_one::<PathBuf>("hold-address") => Verb::HoldAddress(dir.clone()),
-        () if let Some(name) = matches.get_one::<String>("recover-accept-loss") => {
-            Verb::Recover(name.clone())
-        }
-        () => Verb::Run,
+    let verb = if matches.contains_id("check-config") {
+        Verb::CheckConfig
+    } else if matches.get_flag("forget-formation") {
+        Verb::ForgetFormation
+    } else if matches.get_flag("describe-data") {
+        Verb::DescribeData
+    } else if matches.get_flag("describe-config") {
+        Verb::DescribeConfig
+    } else if let Some(dir) = matches.get_one::<PathBuf>("hold-address") {
+        Verb::HoldAddress(dir.clone())
+    } else if let Some(name) = matches.get_one::<String>("recover-accept-loss") {
+        Verb::Recover(name.clone())
+    } else {
+        Verb::Run
     };
-    Ok((verb, Request { file: checked.or_else(|| matches.get_one::<PathBuf>("config").cloned()), flags }))
+    let file_to_check = matches.get_one::<PathBuf>("check-config").cloned();
+    let file = file_to_check.or_else(|| matches.get_one::<PathBuf>("config").cloned());
+    Ok((verb, Request { file, flags }))
 }
 
 /// The text given for a flag. If a list's flag is repeated, its texts are joined.
-fn text_of(matches: &ArgMatches, key: &Key, long: &str) -> Option<OsString> {
+fn flag_text(matches: &ArgMatches, key: &Key, long: &str) -> Option<OsString> {
     match key.kind {
         Kind::Switch => matches.get_flag(long).then(|| OsString::from("true")),
         _ => {
@@ -172,13 +177,13 @@ pub fn command() -> Command {
         .version(env!("CARGO_PKG_VERSION"))
         .about("A node of rusty-kv, a replicated key-value and image store for clusters of small boards")
         .after_help(AFTER_HELP);
-    let mut named: Vec<&str> = Vec::new();
+    let mut added_flags: Vec<&str> = Vec::new();
     for key in KEYS {
         if let Some(flag) = key.flag
-            && !named.contains(&flag.long)
+            && !added_flags.contains(&flag.long)
         {
-            named.push(flag.long);
-            command = command.arg(flag_of(key, flag));
+            added_flags.push(flag.long);
+            command = command.arg(arg_for_key(key, flag));
         }
     }
     command
@@ -232,13 +237,11 @@ fn switch(long: &'static str) -> Arg {
     Arg::new(long).long(long).action(ArgAction::SetTrue)
 }
 
-fn flag_of(key: &'static Key, flag: config::Flag) -> Arg {
+fn arg_for_key(key: &'static Key, flag: config::Flag) -> Arg {
     // A flag for two keys has the defaults of both, as it has their values.
-    let defaults: Vec<&str> = config::keys_of_flag(flag.long).map(default_for_people).collect();
-    let default = match defaults.join("-") {
-        none if none.is_empty() => none,
-        some => format!(" [default: {some}]"),
-    };
+    let defaults: Vec<&str> = config::keys_of_flag(flag.long).map(default_for_help).collect();
+    let defaults = defaults.join("-");
+    let default = if defaults.is_empty() { String::new() } else { format!(" [default: {defaults}]") };
     let keys = config::keys_of_flag(flag.long).map(|key| key.path).collect::<Vec<_>>().join(", ");
     let arg = Arg::new(flag.long).long(flag.long).help(format!("{}{default} [{keys}]", key.doc));
     let with_value = |arg: Arg| arg.value_name(flag.value_name).value_parser(clap::value_parser!(OsString));
@@ -252,7 +255,7 @@ fn flag_of(key: &'static Key, flag: config::Flag) -> Arg {
 }
 
 /// The default as the help shows it; empty if it is simply that the flag is absent.
-fn default_for_people(key: &Key) -> &'static str {
+fn default_for_help(key: &Key) -> &'static str {
     match (&key.default, &key.kind) {
         (config::Default::Fixed(_), Kind::Switch) | (config::Default::Fixed("[]"), _) => "",
         (config::Default::Fixed(literal), _) => literal.trim_matches('"'),

@@ -44,7 +44,7 @@ struct ConfigDescription {
 
 pub fn describe(config: &Config) -> ExitCode {
     let space = SpaceMonitor::new(&config.data_dir, config.storage.low_mark_bytes).read().ok();
-    let described = ConfigDescription {
+    let description = ConfigDescription {
         data_dir: config.data_dir.display().to_string(),
         port: config.port,
         cluster_name: config.cluster_name.to_string(),
@@ -65,7 +65,7 @@ pub fn describe(config: &Config) -> ExitCode {
             && storage::is_in_memory(&config.data_dir))
         .then_some(true),
     };
-    let text = toml::to_string(&described).expect("plain fields have a form");
+    let text = toml::to_string(&description).expect("plain fields have a form");
     // The program that asked may have ended.
     let _ = io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS

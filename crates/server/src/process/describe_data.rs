@@ -17,7 +17,7 @@ use storage::{DataDir, Error, LogStore as _};
 use config::Config;
 
 /// The folder of the log within a data directory.
-const LOG: &str = "raft";
+const LOG_DIR: &str = "raft";
 
 #[derive(Debug, Default, Serialize)]
 struct DataDescription {
@@ -39,42 +39,42 @@ struct DataDescription {
 
 /// Prints the description. The exit code shows whether there is trouble.
 pub fn describe(config: &Config) -> ExitCode {
-    let found = inspect(config);
-    let text = toml::to_string(&found).expect("plain fields have a form");
+    let description = inspect(config);
+    let text = toml::to_string(&description).expect("plain fields have a form");
     // The program that asked may have ended.
     let _ = io::stdout().write_all(text.as_bytes());
-    if found.trouble.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if description.trouble.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn inspect(config: &Config) -> DataDescription {
     let path = &config.data_dir;
-    let mut found = DataDescription {
+    let mut description = DataDescription {
         data_dir: path.display().to_string(),
         node_name: config.node_name.to_string(),
         ..DataDescription::default()
     };
-    if let Err(error) = read(path, config.cluster_name.as_str(), &mut found) {
-        found.trouble = Some(match error {
+    if let Err(error) = read_into(path, config.cluster_name.as_str(), &mut description) {
+        description.trouble = Some(match error {
             Error::Locked { .. } => "in_use",
             Error::Uninhabited { .. } => "uninhabited",
             _ => "unreadable",
         });
-        found.message = Some(error.to_string());
+        description.message = Some(error.to_string());
     }
-    found
+    description
 }
 
-fn read(path: &Path, cluster_name: &str, found: &mut DataDescription) -> Result<(), Error> {
+fn read_into(path: &Path, cluster_name: &str, description: &mut DataDescription) -> Result<(), Error> {
     // Opening the directory would create a new node in it.
-    if !path.join(LOG).is_dir() {
+    if !path.join(LOG_DIR).is_dir() {
         return Err(Error::Uninhabited { path: path.into() });
     }
     let opened = DataDir::open(path, NodeId(0), cluster_name)?;
     let formation = &opened.formation;
-    found.node_id = Some(formation.node.to_string());
-    found.cluster_name = Some(formation.cluster_name.clone());
-    found.cluster_id =
+    description.node_id = Some(formation.node.to_string());
+    description.cluster_name = Some(formation.cluster_name.clone());
+    description.cluster_id =
         formation.started.as_ref().map(|started| format!("{:032x}", u128::from_be_bytes(started.cluster_id)));
-    found.last_index = Some(opened.log.load(0)?.last.index);
+    description.last_index = Some(opened.log.load(0)?.last.index);
     Ok(())
 }

@@ -13,12 +13,12 @@ const SPARE_DESCRIPTORS: u64 = 512;
 /// Raises the limit as far as the system allows. Returns the limit if it is too low for this many
 /// connections.
 pub fn raise(connections: usize) -> Option<u64> {
-    let now = getrlimit(Resource::Nofile);
-    let most = now.maximum.unwrap_or(DESCRIPTORS_MAX).min(DESCRIPTORS_MAX);
-    let current = now.current.unwrap_or(DESCRIPTORS_MAX);
-    let raised = current < most
-        && setrlimit(Resource::Nofile, Rlimit { current: Some(most), maximum: now.maximum }).is_ok();
-    let current = if raised { most } else { current };
+    let limit = getrlimit(Resource::Nofile);
+    let target = limit.maximum.unwrap_or(DESCRIPTORS_MAX).min(DESCRIPTORS_MAX);
+    let current = limit.current.unwrap_or(DESCRIPTORS_MAX);
+    let is_raised = current < target
+        && setrlimit(Resource::Nofile, Rlimit { current: Some(target), maximum: limit.maximum }).is_ok();
+    let current = if is_raised { target } else { current };
     (current < SPARE_DESCRIPTORS + connections as u64).then_some(current)
 }
 

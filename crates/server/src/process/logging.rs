@@ -34,7 +34,7 @@ pub fn init(level: LevelFilter) {
     let journal = if connected_to_journal() { JournalLog::empty().ok() } else { None };
     let journal = journal.map(|journal| journal.with_syslog_identifier(IDENTIFIER.to_owned()));
     let logger = LOGGER.get_or_init(|| Logger {
-        stderr: RwLock::new(filter(level, None)),
+        stderr: RwLock::new(stderr_logger(level, None)),
         journal,
         node: OnceLock::new(),
     });
@@ -44,10 +44,10 @@ pub fn init(level: LevelFilter) {
 
 /// Sets the level from now on. `RUST_LOG` still overrides it.
 pub fn set_level(level: LevelFilter) {
-    let filter = filter(level, std::env::var("RUST_LOG").ok().as_deref());
-    let max_level = filter.filter();
+    let stderr = stderr_logger(level, std::env::var("RUST_LOG").ok().as_deref());
+    let max_level = stderr.filter();
     if let Some(logger) = LOGGER.get() {
-        *logger.stderr.write().unwrap() = filter;
+        *logger.stderr.write().unwrap() = stderr;
         log::set_max_level(max_level);
     }
 }
@@ -60,7 +60,7 @@ pub fn set_node(id: raft::NodeId) {
 }
 
 /// The logger for stderr. Its filter also decides what goes to the journal.
-fn filter(level: LevelFilter, rust_log: Option<&str>) -> env_logger::Logger {
+fn stderr_logger(level: LevelFilter, rust_log: Option<&str>) -> env_logger::Logger {
     let mut builder = env_logger::Builder::new();
     builder.filter_level(level);
     for module in NOISY_MODULES {
@@ -82,13 +82,13 @@ fn filter(level: LevelFilter, rust_log: Option<&str>) -> env_logger::Logger {
 /// The message, then its pairs: `became leader term=7 votes=2`.
 fn render(record: &Record<'_>) -> String {
     let mut text = record.args().to_string();
-    record.key_values().visit(&mut Pairs(&mut text)).expect("writing to a string succeeds");
+    record.key_values().visit(&mut PairWriter(&mut text)).expect("writing to a string succeeds");
     text
 }
 
-struct Pairs<'a>(&'a mut String);
+struct PairWriter<'a>(&'a mut String);
 
-impl<'kvs> VisitSource<'kvs> for Pairs<'_> {
+impl<'kvs> VisitSource<'kvs> for PairWriter<'_> {
     fn visit_pair(&mut self, key: kv::Key<'kvs>, value: kv::Value<'kvs>) -> Result<(), kv::Error> {
         if key.as_str() == MESSAGE_ID {
             return Ok(());
@@ -96,9 +96,9 @@ impl<'kvs> VisitSource<'kvs> for Pairs<'_> {
         let value = value.to_string();
         let is_plain =
             !value.is_empty() && value.chars().all(|c| !c.is_whitespace() && !c.is_control() && c != '"');
-        let written =
+        let result =
             if is_plain { write!(self.0, " {key}={value}") } else { write!(self.0, " {key}={value:?}") };
-        written.map_err(kv::Error::from)
+        result.map_err(kv::Error::from)
     }
 }
 
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn libraries_are_held_to_warnings_until_rust_log_asks() {
         let heard = |level, rust_log, target, record| {
-            filter(level, rust_log).enabled(&Metadata::builder().level(record).target(target).build())
+            stderr_logger(level, rust_log).enabled(&Metadata::builder().level(record).target(target).build())
         };
         for (level, rust_log, target, record, is_heard) in [
             (LevelFilter::Info, None, "server::run", Level::Info, true),

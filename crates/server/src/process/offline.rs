@@ -24,8 +24,8 @@ pub fn forget_formation(config: &Config) -> ExitCode {
 /// Makes this node the only voter of a new cluster.
 pub fn recover(config: &Config, cluster_name: &str) -> ExitCode {
     exit_code(|| {
-        let id = (u128::from(random()?) << 64 | u128::from(random()?)).to_be_bytes();
-        let last = DataDir::recover(&config.data_dir, cluster_name, id, &*rocks_generations(config))?;
+        let cluster_id = (u128::from(random()?) << 64 | u128::from(random()?)).to_be_bytes();
+        let last = DataDir::recover(&config.data_dir, cluster_name, cluster_id, &*rocks_generations(config))?;
         log::info!(
             data_dir:% = config.data_dir.display(), last:% = last;
             "recovered: this node is a new cluster of one, with everything up to this entry. Start it, then \

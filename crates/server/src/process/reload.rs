@@ -54,11 +54,11 @@ impl Reloader {
 }
 
 /// Adds permits at once; removes permits as they become free.
-fn resize(permits: &Arc<Semaphore>, before: usize, now: usize) {
-    match now.checked_sub(before) {
+fn resize(permits: &Arc<Semaphore>, old_total: usize, new_total: usize) {
+    match new_total.checked_sub(old_total) {
         Some(more) => permits.add_permits(more),
         None => {
-            let surplus = u32::try_from(before - now).expect("a limit's range ends below 2^32");
+            let surplus = u32::try_from(old_total - new_total).expect("a limit's range ends below 2^32");
             let permits = permits.clone();
             tokio::spawn(
                 async move { permits.acquire_many_owned(surplus).await.map(|taken| taken.forget()) },

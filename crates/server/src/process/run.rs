@@ -39,9 +39,9 @@ pub fn run(config: Config, request: Request) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let ended = runtime.block_on(serve(config, request));
+    let result = runtime.block_on(serve(config, request));
     runtime.shutdown_timeout(EXIT_GRACE);
-    match ended {
+    match result {
         Ok(()) => exit(0),
         Err(reason) => {
             log::error!(message_id = events::CANNOT_START; "{reason}");

@@ -124,9 +124,9 @@ async fn each_protocol_records_the_last_use() {
 
 /// The pass that the page gets when it polls with one of this age.
 async fn renewal(node: &Node, age_s: u64) -> Option<SessionToken> {
-    let pass = SessionToken::session(&key("id"), now().ms / 1_000 - age_s).text();
+    let token = SessionToken::session(&key("id"), now().ms / 1_000 - age_s).text();
     let request = format!(
-        "GET /-/state HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nCookie: rusty-kv={pass}\r\n\r\n"
+        "GET /-/state HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nCookie: rusty-kv={token}\r\n\r\n"
     );
     let mut http = TcpStream::connect(node.config().network.http.unwrap()).await.unwrap();
     http.write_all(request.as_bytes()).await.unwrap();

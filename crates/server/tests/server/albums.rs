@@ -8,13 +8,13 @@ use crate::cluster::{Cluster, key, retry};
 
 const NAME: &str = "photos/rome/image.jpg";
 
-fn viewer(cluster: &Cluster, at: usize, role: AccessRole, prefix: &str) -> Handle {
+fn with_key(cluster: &Cluster, at: usize, role: AccessRole, prefix: &str) -> Handle {
     cluster.store(at).local_keyring().handle(access_key(role, prefix))
 }
 
 async fn add(cluster: &Cluster, at: usize, bytes: &[u8]) -> AddedFile {
     let add = async || {
-        let store = viewer(cluster, at, AccessRole::Write, "");
+        let store = with_key(cluster, at, AccessRole::Write, "");
         store.prepare_add(&key(NAME), bytes.len() as u64).await?;
         let mut upload = store.upload(&key(NAME), None).await?;
         upload.write(bytes.to_vec().into()).await?;
@@ -45,7 +45,7 @@ async fn upload_opens_no_hidden_keys_and_needs_the_right() {
     let cluster = Cluster::start().await;
     cluster.write(0, "secrets/gate", b"4711").await.unwrap();
     let prepare = async |role, prefix, name| {
-        retry(async || viewer(&cluster, 1, role, prefix).prepare_add(&key(name), 1).await).await
+        retry(async || with_key(&cluster, 1, role, prefix).prepare_add(&key(name), 1).await).await
     };
     assert!(matches!(prepare(AccessRole::Write, "", "secrets/a.jpg").await, Err(Error::NoBucket(_))));
     assert!(matches!(prepare(AccessRole::Write, "photos/rome/", NAME).await, Err(Error::NoBucket(_))));

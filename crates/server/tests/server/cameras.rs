@@ -7,7 +7,7 @@ use trust::{Grant, Role};
 
 use crate::cluster::{Cluster, retry};
 
-fn new(name: &str, key_id: &str, request: u64) -> NewCamera {
+fn new_camera(name: &str, key_id: &str, request: u64) -> NewCamera {
     NewCamera {
         name: CameraName::new(name).unwrap(),
         key_id: key_id.into(),
@@ -21,7 +21,9 @@ fn new(name: &str, key_id: &str, request: u64) -> NewCamera {
 async fn retried_add_returns_the_first_key() {
     let cluster = Cluster::start().await;
     let add = async |at, key_id, request| {
-        retry(async || cluster.admin(at).add_camera(new("front", key_id, request)).await).await.unwrap()
+        retry(async || cluster.admin(at).add_camera(new_camera("front", key_id, request)).await)
+            .await
+            .unwrap()
     };
     let (first, again) = (add(0, "RK1", 7).await.unwrap(), add(1, "RK2", 7).await.unwrap());
     assert_eq!(again.key, first.key);
@@ -34,7 +36,7 @@ async fn retried_add_returns_the_first_key() {
 async fn other_users_only_list_the_cameras_they_may_read() {
     let cluster = Cluster::start().await;
     for name in ["front", "yard"] {
-        retry(async || cluster.admin(0).add_camera(new(name, name, 1)).await).await.unwrap().unwrap();
+        retry(async || cluster.admin(0).add_camera(new_camera(name, name, 1)).await).await.unwrap().unwrap();
     }
     cluster.write(0, "cams/front/2026/12/20/1.jpg", b"picture").await.unwrap();
     let grant = Grant { role: Role::Write, prefix: "cams/front/".into() };
@@ -49,15 +51,17 @@ async fn other_users_only_list_the_cameras_they_may_read() {
     let name = CameraName::new("front").unwrap();
     assert!(matches!(user.remove_camera(name).await, Err(Error::Denied(_))));
     assert!(matches!(user.set_camera(CameraName::new("front").unwrap(), None).await, Err(Error::Denied(_))));
-    assert!(matches!(user.add_camera(new("front", "RK9", 1)).await, Err(Error::Denied(_))));
+    assert!(matches!(user.add_camera(new_camera("front", "RK9", 1)).await, Err(Error::Denied(_))));
     assert!(matches!(user.restore_camera(front.camera.clone()).await, Err(Error::Denied(_))));
 }
 
 #[tokio::test]
 async fn silence_limit_changes_without_a_new_key() {
     let cluster = Cluster::start().await;
-    let added =
-        retry(async || cluster.admin(0).add_camera(new("front", "RK1", 1)).await).await.unwrap().unwrap();
+    let added = retry(async || cluster.admin(0).add_camera(new_camera("front", "RK1", 1)).await)
+        .await
+        .unwrap()
+        .unwrap();
     let set = async |name, seconds| {
         retry(async || cluster.admin(1).set_camera(CameraName::new(name).unwrap(), seconds).await)
             .await

@@ -191,7 +191,9 @@ impl TestNode {
 impl Drop for TestNode {
     fn drop(&mut self) {
         self.runtime.take().unwrap().shutdown_background();
-        if let Some(member) = self.store.node().member().filter(|_| self.running.is_some()) {
+        if let Some(member) = self.store.node().member()
+            && self.running.is_some()
+        {
             member.engine.stop();
         }
     }
@@ -201,17 +203,17 @@ impl Drop for TestNode {
 /// again, and all other files are kept.
 fn open_data_dir(config: &Config, id: NodeId) -> OpenedDataDir {
     let path = &config.data_dir;
-    let used = config.data_dir.with_extension("used");
-    let is_used = fs::rename(path, &used).is_ok();
+    let old_dir = config.data_dir.with_extension("used");
+    let is_used = fs::rename(path, &old_dir).is_ok();
     let opened = DataDir::open(path, id, config.cluster_name.as_str()).unwrap();
     if is_used {
-        for item in fs::read_dir(&used).unwrap() {
+        for item in fs::read_dir(&old_dir).unwrap() {
             let name = item.unwrap().file_name();
             if !path.join(&name).exists() {
-                fs::rename(used.join(&name), path.join(&name)).unwrap();
+                fs::rename(old_dir.join(&name), path.join(&name)).unwrap();
             }
         }
-        fs::remove_dir_all(used).unwrap();
+        fs::remove_dir_all(old_dir).unwrap();
     }
     opened
 }
@@ -246,10 +248,10 @@ pub fn key(name: &str) -> Key {
 
 /// Repeats a request while the cluster does not carry it out, as during an election on a busy machine.
 pub async fn retry<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         match request().await {
-            Err(Error::Node(error)) => assert!(begun.elapsed() < TIMEOUT, "{error}"),
+            Err(Error::Node(error)) => assert!(started_at.elapsed() < TIMEOUT, "{error}"),
             result => return result,
         }
         tokio::time::sleep(POLL).await;
@@ -257,12 +259,12 @@ pub async fn retry<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, 
 }
 
 pub async fn wait_for<T>(what: &str, condition: impl AsyncFn() -> Option<T>) -> T {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
-        if let Some(found) = condition().await {
-            return found;
+        if let Some(value) = condition().await {
+            return value;
         }
-        assert!(begun.elapsed() < TIMEOUT, "timed out waiting until {what}");
+        assert!(started_at.elapsed() < TIMEOUT, "timed out waiting until {what}");
         tokio::time::sleep(POLL).await;
     }
 }

@@ -51,7 +51,7 @@ impl Setup<'_> {
 }
 
 /// Where the node listens and announces itself while it belongs to no closed cluster.
-fn open(config: &Config) -> (Listen, Option<Scope>) {
+fn listen_and_mdns(config: &Config) -> (Listen, Option<Scope>) {
     (config.network.listen, config.network.mdns.clone())
 }
 
@@ -64,7 +64,7 @@ fn default_node_is_local_and_pending() {
     );
     assert_eq!(config.data_dir, Path::new("/home/u/.local/state/rusty-kv/50051"));
     assert_eq!(config.formation, Formation::Pending);
-    assert_eq!(open(&config), (Listen::Loopback, Some(Scope::Loopback)));
+    assert_eq!(listen_and_mdns(&config), (Listen::Loopback, Some(Scope::Loopback)));
     let millis = |ms| Duration::from_millis(ms);
     assert_eq!(
         (config.timing.heartbeat, config.timing.election_min, config.timing.election_max),
@@ -167,7 +167,10 @@ fn every_key_is_set_by_its_variable() {
         (Some("garage 3"), Some(Duration::from_secs(90)))
     );
     assert_eq!(config.formation, Formation::Expect(NonZeroU8::new(5).unwrap()));
-    assert_eq!(open(&config), (Listen::Any, Some(Scope::Named(vec!["eth0".into(), "wlan0".into()]))));
+    assert_eq!(
+        listen_and_mdns(&config),
+        (Listen::Any, Some(Scope::Named(vec!["eth0".into(), "wlan0".into()])))
+    );
     assert_eq!(config.network.metrics, Some("[::1]:9000".parse().unwrap()));
     assert_eq!(config.network.http, Some("0.0.0.0:80".parse().unwrap()));
     assert_eq!(config.network.ftp, Some("0.0.0.0:21".parse().unwrap()));
@@ -234,7 +237,7 @@ fn who_forms_with_whom_and_who_hears_it() {
     for (name, flags, listen, mdns) in cases {
         let config =
             Setup { flags, ..Setup::default() }.load().unwrap_or_else(|error| panic!("{name}: {error}"));
-        assert_eq!(open(&config), (listen, mdns), "{name}");
+        assert_eq!(listen_and_mdns(&config), (listen, mdns), "{name}");
     }
     let config = Setup { flags: &[peers_here], ..Setup::default() }.load().unwrap();
     let Formation::Peers(peers) = config.formation else { panic!("{:?}", config.formation) };
@@ -247,7 +250,7 @@ fn who_forms_with_whom_and_who_hears_it() {
         env: &[("RUSTY_KV_NETWORK_MDNS", "false")],
         ..Setup::default()
     };
-    assert_eq!(open(&silent.load().unwrap()), (Listen::Any, None));
+    assert_eq!(listen_and_mdns(&silent.load().unwrap()), (Listen::Any, None));
 }
 
 #[test]

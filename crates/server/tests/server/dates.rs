@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, key, retry};
 const EXIF: &str = "2025:07:13 10:15:42";
 const SHOWN: &str = "2025-07-13T10:15:42";
 
-async fn shown(cluster: &Cluster, at: usize, name: &'static str) -> String {
+async fn shown_time(cluster: &Cluster, at: usize, name: &'static str) -> String {
     let file = move |view: store::View<'_>| -> Result<_, Error> {
         GalleryFile::of(view, name.as_bytes(), &view.head(&key(name))?)
     };
@@ -51,7 +51,7 @@ async fn exif_time_is_stored_on_every_write_path() {
     };
     retry(copy_with_new_headers).await.unwrap();
     for name in ["cams/set.jpg", "cams/small.jpg", "cams/large.jpg", "cams/parts.jpg", "cams/copy.jpg"] {
-        assert_eq!(shown(&cluster, at, name).await, SHOWN, "{name}");
+        assert_eq!(shown_time(&cluster, at, name).await, SHOWN, "{name}");
     }
 
     cluster.write(at, "cams/large.jpg", b"replaced").await.unwrap();
@@ -59,6 +59,6 @@ async fn exif_time_is_stored_on_every_write_path() {
         .await
         .unwrap();
     for name in ["cams/large.jpg", "cams/parts.jpg"] {
-        assert_ne!(shown(&cluster, at, name).await, SHOWN, "{name}");
+        assert_ne!(shown_time(&cluster, at, name).await, SHOWN, "{name}");
     }
 }

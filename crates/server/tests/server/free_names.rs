@@ -81,17 +81,21 @@ async fn unsigned_put_gets_a_free_name() {
     assert_stored(&cluster, &["winter"]).await;
 }
 
-struct Ftp(BufReader<TcpStream>, SocketAddr);
+struct Ftp {
+    control: BufReader<TcpStream>,
+    address: SocketAddr,
+}
 
 impl Ftp {
     async fn command(&mut self, command: &str, code: &str) -> String {
-        exchange(&mut self.0, &format!("{command}\r\n"), code).await
+        exchange(&mut self.control, &format!("{command}\r\n"), code).await
     }
 
     async fn log_in(cluster: &Cluster) -> Ftp {
         let address = cluster.node(0).config().network.ftp.unwrap();
-        let mut ftp = Ftp(BufReader::new(TcpStream::connect(address).await.unwrap()), address);
-        exchange(&mut ftp.0, "", "220").await;
+        let control = BufReader::new(TcpStream::connect(address).await.unwrap());
+        let mut ftp = Ftp { control, address };
+        exchange(&mut ftp.control, "", "220").await;
         ftp.command("USER id", "331").await;
         ftp.command("PASS secret", "230").await;
         ftp
@@ -103,11 +107,11 @@ impl Ftp {
 
     async fn send(&mut self, verb: &str, name: &str, bytes: impl AsRef<[u8]>, code: &str) -> String {
         let port: u16 = self.command("EPSV", "229").await.split('|').nth(3).unwrap().parse().unwrap();
-        let mut data = TcpStream::connect((self.1.ip(), port)).await.unwrap();
+        let mut data = TcpStream::connect((self.address.ip(), port)).await.unwrap();
         self.command(&format!("{verb} /{name}"), "150").await;
         data.write_all(bytes.as_ref()).await.unwrap();
         data.shutdown().await.unwrap();
-        exchange(&mut self.0, "", code).await
+        exchange(&mut self.control, "", code).await
     }
 }
 

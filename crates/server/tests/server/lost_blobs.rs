@@ -25,8 +25,8 @@ async fn fill(cluster: &Cluster, index: usize) -> Vec<PathBuf> {
                 .into_iter()
                 .map(move |hash| blobs.folder_path(folder).join(hash.to_string()))
         };
-        Some((0..=u8::MAX).flat_map(paths).collect::<Vec<_>>())
-            .filter(|files| files.len() == usize::from(VALUES))
+        let files: Vec<PathBuf> = (0..=u8::MAX).flat_map(paths).collect();
+        (files.len() == usize::from(VALUES)).then_some(files)
     };
     wait_for("all nodes have the blobs", async || files().filter(|_| (0..NODES).all(is_complete))).await
 }

@@ -16,13 +16,13 @@ fn the_page_has_the_table_of_all_metrics() {
     let path = packaging().join("../docs/monitoring.md");
     let page = fs::read_to_string(&path).unwrap();
     let (prose, table) = page.split_once(TABLE_HEAD).expect("the page ends with the table");
-    let made: String = FAMILIES.iter().map(row).collect();
+    let generated: String = FAMILIES.iter().map(row).collect();
     if std::env::var_os("UPDATE_METRICS").is_some() {
-        fs::write(&path, format!("{prose}{TABLE_HEAD}{made}")).unwrap();
+        fs::write(&path, format!("{prose}{TABLE_HEAD}{generated}")).unwrap();
         return;
     }
     assert!(
-        table == made,
+        table == generated,
         "{} is out of step: run this test with UPDATE_METRICS=1 and look at the difference",
         path.display()
     );
@@ -72,6 +72,6 @@ fn series_of(family: &Family) -> Vec<String> {
 }
 
 fn packaging() -> PathBuf {
-    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
-    Path::new(&own).join("../../packaging")
+    let crate_dir = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
+    Path::new(&crate_dir).join("../../packaging")
 }

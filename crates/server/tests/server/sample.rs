@@ -23,13 +23,13 @@ const HEADER: &str = "\
 
 #[test]
 fn the_sample_is_what_the_table_of_keys_says() {
-    let made = render();
+    let generated = render();
     if std::env::var_os("UPDATE_SAMPLE").is_some() {
-        std::fs::write(sample_path(), &made).unwrap();
+        std::fs::write(sample_path(), &generated).unwrap();
     }
     let packaged = std::fs::read_to_string(sample_path()).unwrap();
     assert!(
-        packaged == made,
+        packaged == generated,
         "{} is out of step: run this test with UPDATE_SAMPLE=1 and look at the difference",
         sample_path().display()
     );
@@ -76,8 +76,8 @@ fn every_line_of_the_sample_can_be_uncommented() {
 }
 
 fn sample_path() -> PathBuf {
-    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
-    Path::new(&own).join("../../packaging/rusty-kv.toml")
+    let crate_dir = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
+    Path::new(&crate_dir).join("../../packaging/rusty-kv.toml")
 }
 
 fn render() -> String {
@@ -90,7 +90,7 @@ fn render() -> String {
                 comment(key.doc),
                 comment(&format!("Allowed: {}. {}", key.kind.allowed_in_toml(), default_of(key)))
             ));
-            sample.push_str(&format!("{}{}\n", comment(&ways_of(key)), assignment_of(key)));
+            sample.push_str(&format!("{}{}\n", comment(&overrides_of(key)), assignment_of(key)));
         }
     }
     sample
@@ -107,7 +107,7 @@ fn default_of(key: &Key) -> String {
     }
 }
 
-fn ways_of(key: &Key) -> String {
+fn overrides_of(key: &Key) -> String {
     match (key.flag, &key.kind) {
         (Some(flag), Kind::Switch) => format!("Environment {}, flag --{}.", key.env(), flag.long),
         (Some(flag), _) => format!("Environment {}, flag --{} {}.", key.env(), flag.long, flag.value_name),

@@ -20,7 +20,7 @@ fn decoder() -> Command {
     command
 }
 
-fn answer(picture: &[u8]) -> (ExitStatus, Vec<u8>) {
+fn run_decoder(picture: &[u8]) -> (ExitStatus, Vec<u8>) {
     let mut process = decoder().spawn().unwrap();
     process.stdin.take().unwrap().write_all(picture).unwrap();
     let output = process.wait_with_output().unwrap();
@@ -98,12 +98,12 @@ fn decoder_is_small_and_sandboxed() {
 #[test]
 fn exit_code_reports_why_decoding_failed() {
     let mut picture = encode(10, &[[100; 3]; 100]);
-    let (status, thumbnail) = answer(&picture);
+    let (status, thumbnail) = run_decoder(&picture);
     assert!(status.success() && thumbnail.starts_with(&[0xFF, 0xD8]));
-    assert_eq!(answer(b"a text").0.code(), Some(10));
-    assert_eq!(answer(&picture[..50]).0.code(), Some(11));
+    assert_eq!(run_decoder(b"a text").0.code(), Some(10));
+    assert_eq!(run_decoder(&picture[..50]).0.code(), Some(11));
     picture.resize((32 << 20) + 1, 0);
-    assert_eq!(answer(&picture).0.code(), Some(12));
+    assert_eq!(run_decoder(&picture).0.code(), Some(12));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_picture_that_takes_too_much_memory_ends_the_process() {
     let extended = [&b"VP8X"[..], &10_u32.to_le_bytes(), &[0; 10]].concat();
     let body = [b"WEBP", &extended[..], b"VP8 ", &(frame.len() as u32).to_le_bytes(), &frame].concat();
     let bomb = [b"RIFF", &(body.len() as u32).to_le_bytes()[..], &body].concat();
-    let (status, thumbnail) = answer(&bomb);
+    let (status, thumbnail) = run_decoder(&bomb);
     assert!(status.signal().is_some(), "{status}");
     assert_eq!(thumbnail, b"");
 }
