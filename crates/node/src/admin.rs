@@ -25,6 +25,7 @@ pub async fn transfer_leader(
     to: Option<NodeId>,
 ) -> Result<wire::TransferLeaderResponse, Error> {
     leader_status(node)?;
+
     let transfer = |reply| engine::Request::Transfer { to, login: current_login::get(), reply };
     match request_from_engine(node, CHANGE_TIMEOUT, transfer).await? {
         Reply::Transferring(successor) => Ok(wire::TransferLeaderResponse { node_id: successor.0 }),
@@ -44,6 +45,7 @@ pub async fn compact(node: &Arc<Node>) -> Result<wire::CompactResponse, Error> {
             let mut statuses = member(node)?.engine.watch();
             let status_updated = statuses.wait_for(|status| status.mark >= mark);
             let _ = timeout_at(Instant::now() + BUSY_TIMEOUT, status_updated).await;
+
             let freed_entries = mark.index.saturating_sub(mark_before);
             Ok(wire::CompactResponse { mark_index: mark.index, freed_entries })
         }
@@ -52,7 +54,7 @@ pub async fn compact(node: &Arc<Node>) -> Result<wire::CompactResponse, Error> {
     }
 }
 
-/// This node must be the leader.
+/// Reports whether the node `id` can stop without ending the quorum. Fails unless this node leads.
 pub fn can_stop(node: &Arc<Node>, id: NodeId) -> Result<wire::CanStopResponse, Error> {
     let status = leader_status(node)?;
     let why = why_not_stop(&status, node.id, id);
@@ -66,6 +68,7 @@ fn why_not_stop(status: &EngineStatus, me: NodeId, id: NodeId) -> Option<String>
     if status.changing {
         return Some("a change of the membership is in progress".into());
     }
+
     let is_caught_up = |other: NodeId| {
         other == me
             || durable(status, me, other)

@@ -1,4 +1,4 @@
-//! The time at which a value is written, by this board's clock.
+//! This board's wall clock, which dates values and other records. It may be wrong by years.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -14,7 +14,7 @@ impl Address {
         format!("http://{}", self.0)
     }
 
-    /// Whether the host is this IP address, as a literal.
+    /// Whether the host is this IP address. A host name is not resolved, and never matches.
     pub fn is_at(&self, address: IpAddr) -> bool {
         self.0.parse::<SocketAddr>().is_ok_and(|own| own.ip().to_canonical() == address.to_canonical())
     }

@@ -1,5 +1,8 @@
 //! The address book: which node was found at which address.
 //!
+//! An address is *proven* once a node has answered there with its identity. The *shared* address and name
+//! belong to the whole cluster, and move to another board on failover.
+//!
 //! Invariants:
 //! - an address counts for a node only after that node answered there. Addresses from mDNS, a list, a caller or
 //!   the file of an earlier run are only candidates to probe;
@@ -7,9 +10,11 @@
 //!   from the membership;
 //! - an address at which another cluster answers is probed again with exponential backoff, or at once if it is
 //!   reported again;
-//! - the shared address and name lead to changing nodes, and are never entered. Those that the cluster stores are
-//!   only tried last: a mistake there reaches all boards, and must not cut off a member;
-//! - the book is bounded. When it is full, the oldest candidate is evicted, starting with those that never answered.
+//! - the shared address and name from this node's configuration are never entered, because they lead to
+//!   changing nodes. Those from the cluster's settings are merely tried last: a mistake there reaches all
+//!   boards, and must not cut off a member;
+//! - the book is bounded. When it is full, the oldest candidate from mDNS or a caller is evicted, starting
+//!   with those that never answered.
 
 use std::{
     collections::BTreeMap,
@@ -25,7 +30,7 @@ use tokio::sync::watch;
 use super::{Address, CloneSuspects, PeerStreams};
 use crate::convert::Identity;
 
-/// Addresses kept, including those at which a node has answered.
+/// The most addresses that are kept, including proven ones.
 const CANDIDATES_MAX: usize = 256;
 /// Backoff for probing an address of another cluster; it doubles up to the maximum. DHCP may give the address to
 /// a member later.
@@ -39,7 +44,7 @@ const CALLERS_MAX: usize = 32;
 /// How an address came to be known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// Configured by the operator: always asked again.
+    /// Configured by the operator. Never evicted, and probed without backoff.
     Fixed,
     /// Proven in an earlier run.
     Remembered,
@@ -47,9 +52,11 @@ pub enum Origin {
     Heard,
 }
 
+/// The candidate addresses of nodes, and the identities that have answered there.
 #[derive(Debug)]
 pub struct AddressBook {
     me: NodeId,
+    /// The shared address and name from this node's configuration, which are never entered.
     shared: FailoverConfig,
     state: Mutex<BookState>,
     /// Nodes to which this node's stream is up.
@@ -61,24 +68,26 @@ pub struct AddressBook {
 
 #[derive(Debug, Default)]
 struct BookState {
-    /// The shared address and name that are in effect.
+    /// The shared address and name that are in effect, which are tried last.
     floating: FailoverConfig,
     candidates: BTreeMap<Address, Candidate>,
     names: BTreeMap<NodeId, String>,
     /// The board that each node said it runs on, also from earlier runs of this node.
     boards: BTreeMap<NodeId, u64>,
+    /// The time of the last contact with each node.
     contacts: BTreeMap<NodeId, Instant>,
     /// Nodes that asked for this node's identity. What they say about themselves is unproven and only ever
     /// shown.
     callers: BTreeMap<NodeId, (Address, Identity, Instant)>,
 }
 
+/// The book's record of one address.
 #[derive(Debug)]
 struct Candidate {
     origin: Origin,
     /// The identity that answered last, and when.
     answer: Option<(Identity, Instant)>,
-    /// Proven in an earlier run.
+    /// The node that answered here in an earlier run; cleared by the first answer in this run.
     remembered: Option<NodeId>,
     probed_at: Option<Instant>,
     suggested_at: Instant,
@@ -98,15 +107,17 @@ impl AddressBook {
         }
     }
 
+    /// Sets the shared address and name that are in effect, so that `addresses_of` returns them last.
     pub fn set_floating(&self, shared: FailoverConfig) {
         self.state.lock().unwrap().floating = shared;
     }
 
-    /// Adds an address where a node may listen.
+    /// Adds an address where a node may listen. If the address is known already, this ends its backoff.
     pub fn suggest(&self, address: Address, origin: Origin) {
         if address.is_shared(&self.shared) {
             return;
         }
+
         let mut state = self.state.lock().unwrap();
         let now = Instant::now();
         if let Some(candidate) = state.candidates.get_mut(&address) {
@@ -117,6 +128,7 @@ impl AddressBook {
             }
             return;
         }
+
         if state.candidates.len() >= CANDIDATES_MAX {
             let evictable =
                 state.candidates.iter().filter(|(_, candidate)| candidate.origin == Origin::Heard);
@@ -131,6 +143,7 @@ impl AddressBook {
             let Some(stalest) = stalest else { return };
             state.candidates.remove(&stalest);
         }
+
         let fresh = Candidate {
             origin,
             answer: None,
@@ -158,6 +171,7 @@ impl AddressBook {
                 candidate.remembered = Some(id);
             }
         }
+
         let mut state = self.state.lock().unwrap();
         state.names.insert(id, name);
         if let Some(board) = board {
@@ -169,6 +183,7 @@ impl AddressBook {
     pub fn record_identity(&self, address: &Address, identity: Identity) {
         let mut state = self.state.lock().unwrap();
         let now = Instant::now();
+
         // An address that keeps answering with new ids must not fill the memory.
         if state.names.len() < CANDIDATES_MAX || state.names.contains_key(&identity.id) {
             state.names.insert(identity.id, identity.name.clone());
@@ -177,12 +192,14 @@ impl AddressBook {
             }
             state.contacts.insert(identity.id, now);
         }
+
         let Some(candidate) = state.candidates.get_mut(address) else { return };
         let has_changed = candidate.answer.as_ref().is_none_or(|(before, _)| *before != identity);
         candidate.answer = Some((identity, now));
         candidate.remembered = None;
         candidate.pause = Duration::ZERO;
         drop(state);
+
         if has_changed {
             self.notify_change();
         }
@@ -218,8 +235,11 @@ impl AddressBook {
         self.streams.level_of(id).is_some()
     }
 
-    /// The addresses to probe for their identity: those that were not asked for `max_age`. If `is_likely` rejects an
-    /// address's last answer, it waits for `UNLIKELY_PERIOD` instead, because DHCP may have reassigned it since.
+    /// Returns the addresses that have neither been probed nor answered for `max_age`, and marks them as
+    /// probed. Addresses in backoff are left out.
+    ///
+    /// If `is_likely` rejects an address's last answer, `UNLIKELY_PERIOD` replaces `max_age`. Such an address
+    /// is still probed, because DHCP may have reassigned it.
     pub fn due_for_probe(
         &self,
         max_age: Duration,
@@ -248,6 +268,7 @@ impl AddressBook {
         if address.is_shared(&self.shared) {
             return;
         }
+
         let mut state = self.state.lock().unwrap();
         state.callers.insert(identity.id, (address, identity, Instant::now()));
         if state.callers.len() > CALLERS_MAX
@@ -264,8 +285,8 @@ impl AddressBook {
         fresh.map(|(address, identity, _)| (address.clone(), identity.clone())).collect()
     }
 
-    /// Other nodes that answered within `freshness`, each with its latest answer. `listed_only`: only those
-    /// at an address that the operator configured.
+    /// Returns the other nodes that answered within `freshness`, each with its latest answer. With
+    /// `listed_only`, only addresses that the operator configured count.
     pub fn recently_seen(&self, freshness: Duration, listed_only: bool) -> Vec<(Address, Identity)> {
         let state = self.state.lock().unwrap();
         let mut latest: BTreeMap<NodeId, (Instant, &Address, &Identity)> = BTreeMap::new();
@@ -293,7 +314,7 @@ impl AddressBook {
             .map(|(address, _)| address.clone())
     }
 
-    /// The addresses where a node may be reached, the most recently proven first.
+    /// Returns the addresses where a node may be reached: the most recently proven first, shared ones last.
     pub fn addresses_of(&self, id: NodeId) -> Vec<Address> {
         let state = self.state.lock().unwrap();
         let mut addresses: Vec<(Option<Instant>, Address)> = Vec::new();
@@ -304,6 +325,7 @@ impl AddressBook {
                 _ => {}
             }
         }
+
         addresses.sort_by_key(|(proven_at, address)| {
             (address.is_shared(&state.floating), std::cmp::Reverse(*proven_at))
         });
@@ -333,7 +355,7 @@ impl AddressBook {
         name.or_else(|| state.callers.get(&id).map(|(_, identity, _)| &identity.name)).cloned()
     }
 
-    /// A list for a message. A node whose name is not known appears with its id.
+    /// Joins the nodes' names with commas, for a message. A node whose name is unknown appears with its id.
     pub fn names(&self, ids: impl IntoIterator<Item = NodeId>) -> String {
         let name = |id| self.name_of(id).unwrap_or_else(|| id.to_string());
         ids.into_iter().map(name).collect::<Vec<_>>().join(", ")
@@ -352,16 +374,17 @@ impl AddressBook {
         latest.map(|(identity, _)| identity.level)
     }
 
+    /// The hash that identifies the node's board, if the node has reported one.
     pub fn board_of(&self, id: NodeId) -> Option<u64> {
         self.state.lock().unwrap().boards.get(&id).copied()
     }
 
-    /// Time since the last contact with a node in this run.
+    /// The time since the last contact with a node; `None` if there was none in this run.
     pub fn since_contact(&self, id: NodeId) -> Option<Duration> {
         self.state.lock().unwrap().contacts.get(&id).map(Instant::elapsed)
     }
 
-    /// Counts changes; wait on it instead of polling.
+    /// Subscribes to a counter that grows when an address is added, or answers with a changed identity.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
@@ -403,6 +426,7 @@ mod tests {
         let all = ["10.0.0.50:7", "Cams.local:7", "10.0.0.5:7"].map(|text| Address::from(text.to_owned()));
         book.restore(NodeId(2), "pi2".into(), None, all.clone());
         book.record_caller(all[0].clone(), identity(2, "pi2"));
+
         assert_eq!(book.addresses_of(NodeId(2)), all[2..]);
         assert!(book.callers(Duration::MAX).is_empty());
     }
@@ -415,6 +439,7 @@ mod tests {
         book.suggest(address.clone(), Origin::Heard);
         book.record_identity(&address, identity(2, "pi2"));
         assert!(is_probed());
+
         let pauses: Vec<u64> = (0..8)
             .map(|_| {
                 book.record_other_cluster(&address);
@@ -424,6 +449,7 @@ mod tests {
             .collect();
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
         assert_eq!(book.addresses_of(NodeId(2)), [], "no member is dialled there any more");
+
         book.suggest(address.clone(), Origin::Heard);
         assert!(is_probed());
     }
@@ -434,11 +460,13 @@ mod tests {
         let level = |level| Identity { level, ..identity(2, "pi2") };
         let [lan, wlan] = ["10.0.0.2:7", "10.0.1.2:7"].map(|address| Address::from(address.to_owned()));
         assert_eq!(book.level_of(NodeId(2)), None);
+
         for (address, level) in [(&lan, level(1)), (&wlan, level(0))] {
             book.suggest(address.clone(), Origin::Heard);
             book.record_identity(address, level);
         }
         assert_eq!(book.level_of(NodeId(2)), Some(0), "it was downgraded since it answered at the first one");
+
         let stream = book.streams.open(NodeId(2), 1);
         assert_eq!(book.level_of(NodeId(2)), Some(1));
         drop(stream);
@@ -449,8 +477,10 @@ mod tests {
     fn one_that_called_and_died_before_it_answered_keeps_its_name() {
         let book = AddressBook::new(NodeId(1), FailoverConfig::default());
         assert_eq!(book.name_of(NodeId(2)), None);
+
         book.record_caller(Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2"));
         assert_eq!(book.name_of(NodeId(2)).as_deref(), Some("pi2"));
+
         book.record_identity(&Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2-renamed"));
         assert_eq!(
             book.name_of(NodeId(2)).as_deref(),
@@ -466,6 +496,7 @@ mod tests {
         book.suggest(address.clone(), Origin::Heard);
         book.record_no_answer(&address);
         assert_eq!(book.due_for_probe(Duration::ZERO, |_| false), []);
+
         book.state.lock().unwrap().candidates.get_mut(&address).unwrap().probed_at =
             Some(Instant::now() - UNLIKELY_PERIOD);
         assert_eq!(book.due_for_probe(Duration::ZERO, |_| false), [address]);

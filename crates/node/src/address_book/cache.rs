@@ -18,9 +18,11 @@ use super::{Address, AddressBook};
 /// Addresses kept for one member.
 const ADDRESSES_MAX: usize = 4;
 
+/// Loads and saves `peers.toml`.
 #[derive(Debug)]
 pub struct AddressCache {
     path: PathBuf,
+    /// The entries as last loaded or saved, by node id in hexadecimal. A failed write counts as saved.
     written: BTreeMap<String, Member>,
 }
 
@@ -28,17 +30,18 @@ pub struct AddressCache {
 struct Member {
     name: String,
     addresses: Vec<String>,
-    /// In hexadecimal.
+    /// The hash that identifies the member's board, in hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     board: Option<String>,
 }
 
 impl AddressCache {
-    /// Fills the book with the addresses that an earlier run proved.
+    /// Fills the book with the addresses that an earlier run proved. An unreadable file counts as empty.
     pub fn load(data_dir: &Path, book: &AddressBook) -> AddressCache {
         let path = data_dir.join("peers.toml");
         let written: BTreeMap<String, Member> =
             fs::read_to_string(&path).ok().and_then(|text| toml::from_str(&text).ok()).unwrap_or_default();
+
         for (id, member) in &written {
             if let Ok(id) = u64::from_str_radix(id, 16) {
                 let board = member.board.as_ref().and_then(|board| u64::from_str_radix(board, 16).ok());
@@ -50,10 +53,12 @@ impl AddressCache {
                 );
             }
         }
+
         AddressCache { path, written }
     }
 
-    /// Writes the members' addresses if they changed.
+    /// Writes the members' addresses if they changed. A member without an address in the book keeps its
+    /// entry.
     pub fn save(&mut self, book: &AddressBook, members: impl Iterator<Item = NodeId>) {
         let mut current = BTreeMap::new();
         for id in members {
@@ -69,6 +74,7 @@ impl AddressCache {
             };
             current.insert(id.to_string(), member);
         }
+
         // The order of addresses changes with every answer; that alone is not worth a write to a card.
         let sorted = |members: &BTreeMap<String, Member>| {
             let mut members = members.clone();

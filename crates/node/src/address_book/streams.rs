@@ -15,13 +15,13 @@ pub struct PeerStreams(Mutex<OpenStreams>);
 
 #[derive(Debug, Default)]
 struct OpenStreams {
-    /// Number of streams opened so far; the source of stream ids.
+    /// The number of the stream that was opened last. Streams are numbered from 1.
     last_number: u64,
     /// The newest stream to each node: its number, and the reported level.
     newest: BTreeMap<NodeId, (u64, u32)>,
 }
 
-/// A stream counts as up as long as this lives.
+/// Keeps a stream registered as up until the guard is dropped.
 #[derive(Debug)]
 pub struct StreamGuard {
     streams: Arc<PeerStreams>,
@@ -30,6 +30,7 @@ pub struct StreamGuard {
 }
 
 impl PeerStreams {
+    /// Registers a stream to the node `id`, which has reported `level`. It supersedes any earlier stream.
     pub fn open(self: &Arc<PeerStreams>, id: NodeId, level: u32) -> StreamGuard {
         let mut open = self.0.lock().unwrap();
         open.last_number += 1;
@@ -45,8 +46,8 @@ impl PeerStreams {
 }
 
 impl Drop for StreamGuard {
-    /// An old stream may end after a newer one to the same node has come up.
     fn drop(&mut self) {
+        // An old stream may end after a newer one to the same node has come up.
         let newest = &mut self.streams.0.lock().unwrap().newest;
         if newest.get(&self.id).is_some_and(|(number, _)| *number == self.number) {
             newest.remove(&self.id);

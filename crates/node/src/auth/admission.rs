@@ -1,6 +1,9 @@
 //! Admission: issues certificates to applicants that prove a token's secret, and renews the certificates of
 //! nodes and clients that have one.
 //!
+//! An *applicant* is a board or a client without a certificate. It sends a certificate signing request (CSR)
+//! and a *proof* that it knows the token's secret. An *authority* is one of the cluster's CAs.
+//!
 //! Invariants:
 //! - the proof is bound to this TLS session and this request, so a recorded or relayed proof is useless;
 //! - a use of the token is in the log before anything is signed. Each request counts as one use, however
@@ -30,7 +33,7 @@ use crate::{
     },
 };
 
-/// Requests for certificates are small.
+/// The size limit of a certificate signing request. Real ones are small.
 const CSR_MAX_BYTES: usize = 8 << 10;
 /// How long after installing a new authority this node assumes that every reachable node trusts it. The log
 /// spreads the authority as fast as any write, and nodes poll for it every second. A client with a certificate of
@@ -55,6 +58,7 @@ pub struct Signer {
 }
 
 impl Signer {
+    /// Signs a certificate that lasts `life_s` seconds, with the authority for the subject's kind.
     pub fn sign(&self, csr: &[u8], subject: &Subject, now: UnixSecs, life_s: u64) -> Result<Vec<u8>, Error> {
         let authority = match subject.who {
             Principal::Node(_) => &self.for_nodes,
@@ -64,7 +68,7 @@ impl Signer {
     }
 }
 
-/// What a node remembers between admissions. All its listeners must share one.
+/// The state that a node keeps between admissions. All its listeners must share one instance.
 #[derive(Default)]
 pub struct Admissions {
     proof_limiter: ProofLimiter,
@@ -86,6 +90,7 @@ pub async fn admit(
     if request.csr.len() > CSR_MAX_BYTES {
         return Err(malformed("the certificate request is too large"));
     }
+
     let proven_token = || -> Result<Option<TokenRecord>, Error> {
         let (id, proof): (Result<[u8; 8], _>, Result<[u8; 32], _>) =
             (request.token_id[..].try_into(), request.proof[..].try_into());
@@ -102,11 +107,13 @@ pub async fn admit(
         }
     };
     check_rate_limit()?;
+
     // Only the leader admits callers, because it knows every use of the token.
     leads(node)?;
     let mut token_uses = admissions.token_uses.lock().await;
     // Check again: many callers may have been waiting for the lock, and their wrong proofs have been counted since.
     check_rate_limit()?;
+
     read_barrier(node).await?;
     let Some(token) = proven_token()? else {
         admissions.proof_limiter.record_failure(remote.ip(), Instant::now());
@@ -122,6 +129,7 @@ pub async fn admit(
     if token.expires.is_some_and(|expires| expires <= cluster_time::now(node)) {
         return Err(not_admitted(TOKEN_EXPIRED));
     }
+
     match (request.who, &token.grants) {
         (Some(Applicant::Node(applicant)), TokenGrant::Node) => {
             admit_node(node, &mut token_uses, &token.id, applicant, &request.csr, remote.ip()).await
@@ -132,6 +140,7 @@ pub async fn admit(
         ) => {
             let role = stored_role(*role).map_err(|error| unreadable(&error))?;
             use_token(node, &mut token_uses, &token.id, &request.csr).await?;
+
             let signer = signer(node)?;
             let grant = Grant { role, prefix: prefix.clone() };
             let name = match &token.grants {
@@ -140,6 +149,7 @@ pub async fn admit(
             };
             let id = client_id(node, &token.id, &request.csr);
             let login = Login { token: Some(token.id), ..logins::record(node, id, name, &grant) };
+
             let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Client { id, grant } };
             let now = UnixSecs(cluster_time::now(node));
             let certificate =
@@ -157,6 +167,7 @@ pub async fn admit(
     }
 }
 
+/// Adds a board whose token was verified as a learner, counts the token's use, and signs its certificate.
 async fn admit_node(
     node: &Arc<Node>,
     token_uses: &mut CountedTokenUses,
@@ -181,6 +192,7 @@ async fn admit_node(
         );
         return Err(rejected(Reason::OtherCluster, message));
     }
+
     let membership = member(node)?.engine.status().membership.clone();
     if membership.is_voter(identity.id) || identity.id == node.id {
         return Err(rejected(Reason::NotAMember, format!("node {} is a voter already", identity.id)));
@@ -191,11 +203,13 @@ async fn admit_node(
             format!("node {} was removed, and its id cannot be reused; wipe the board", identity.id),
         ));
     }
+
     let address = Address::from(std::net::SocketAddr::new(from, identity.port));
     node.book.suggest(address.clone(), Origin::Heard);
     node.book.record_caller(address.clone(), identity.clone());
     // The board is running, so its silence is measured from now on.
     node.book.record_contact(identity.id);
+
     let voters_wanted = trust_state::read(node)?.voters_wanted;
     let future_voters =
         membership.learners.values().filter(|intent| **intent == raft::Intent::Promote).count();
@@ -204,6 +218,7 @@ async fn admit_node(
     // of that must not use up a token for one board.
     add_learner(node, identity.id, identity.level, as_voter, &address).await?;
     use_token(node, token_uses, token, csr).await?;
+
     let signer = signer(node)?;
     let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Node(identity.id.0) };
     let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), NODE_LIFE_S)?;
@@ -216,9 +231,11 @@ pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire
     if csr.len() > CSR_MAX_BYTES {
         return Err(malformed("the certificate request is too large"));
     }
+
     let signer = signer_for_others(node)?;
     let now = UnixSecs(cluster_time::now(node));
     let sign = |who, life_s| signer.sign(csr, &Subject { cluster_id: signer.cluster_id, who }, now, life_s);
+
     let leaf = match &caller.proven {
         ProvenIdentity::Node(id) => {
             if state::is_removed(&*node.state.get(), *id).map_err(|error| unreadable(&error))? {
@@ -236,16 +253,18 @@ pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire
     Ok(certificate(node, &signer, leaf))
 }
 
-/// The signer, made from the authorities in the replicated state.
+/// Builds the signer from the authorities in the replicated state.
 pub fn signer(node: &Arc<Node>) -> Result<Signer, Error> {
     member(node)?;
     let trust = trust_state::read(node)?;
     let newest = trust.authorities.first().ok_or_else(|| trust_state::no_authority(node))?;
+
     let is_settled = |tls_configs: Arc<TlsConfigs>| {
         tls_configs.credentials.tls.authorities.contains(&newest.cert)
             && tls_configs.since.is_none_or(|since| since.elapsed() >= AUTHORITY_SPREAD_TIME)
     };
     let newest = if node.tls.current().is_some_and(is_settled) { newest } else { trust.shown() };
+
     let authority = |AuthorityRecord { cert, key, .. }: &AuthorityRecord| {
         Authority::from_der(cert, key).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
     };
@@ -271,6 +290,7 @@ pub fn signer_for_others(node: &Arc<Node>) -> Result<Signer, Error> {
     if node.tls.current().is_some_and(is_known) { signer(node) } else { Err(trust_state::no_authority(node)) }
 }
 
+/// Builds the response to an admitted applicant: its certificate `leaf`, and the members' addresses.
 pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitResponse {
     let membership =
         node.member().map(|member| member.engine.status().membership.clone()).unwrap_or_default();
@@ -279,6 +299,7 @@ pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitRespo
         .flat_map(|id| node.book.addresses_of(id))
         .map(|address| address.to_string())
         .collect();
+
     wire::AdmitResponse {
         certificate: Some(certificate(node, signer, leaf)),
         cluster_id: signer.cluster_id.to_vec().into(),
@@ -288,8 +309,9 @@ pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitRespo
     }
 }
 
-/// The same for a repeated request, so that a lost response lists no second login. Applicants cannot choose it, and
-/// it is never the id of a local login.
+/// Derives the id of a new login from its request. A repeated request gets the same id from this process, so
+/// a lost response creates no second login. Applicants cannot choose the id, and its top bit keeps it apart
+/// from those of local logins.
 fn client_id(node: &Node, token: &[u8; 8], csr: &[u8]) -> u64 {
     let hash = blake3::hash(&[&node.boot.to_be_bytes()[..], &token[..], csr].concat());
     u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes")) | 1 << 63
@@ -301,11 +323,14 @@ pub fn random_id() -> Result<u64, Error> {
     })
 }
 
+/// Bundles the certificate `leaf` with the trusted authorities and the cluster time.
 pub fn certificate(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::Certificate {
     let authorities = signer.trusted.iter().map(|authority| authority.clone().into()).collect();
     wire::Certificate { leaf: leaf.into(), authorities, time_s: cluster_time::now(node) }
 }
 
+/// Writes one use of the token to the log, unless this request was counted before. Fails if the token has
+/// expired, is used up, or was revoked.
 async fn use_token(
     node: &Arc<Node>,
     token_uses: &mut CountedTokenUses,
@@ -315,6 +340,7 @@ async fn use_token(
     if token_uses.contains(id, csr) {
         return Ok(());
     }
+
     match trust_state::change(node, TrustChange::UseToken { id: *id, at: cluster_time::now(node) }).await? {
         TrustOutcome::TokenExpired => Err(not_admitted(TOKEN_EXPIRED)),
         TrustOutcome::TokenUsedUp => Err(not_admitted(TOKEN_USED_UP)),

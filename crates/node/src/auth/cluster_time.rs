@@ -28,6 +28,7 @@ pub async fn advance_cluster_time(node: Arc<Node>) {
     let mut last_time_at = Instant::now();
     let mut last_time = None;
     let mut ticks = interval(POLL_PERIOD);
+
     loop {
         ticks.tick().await;
         let Ok(Some(trust)) = state::trust(&*node.state.get()) else { continue };
@@ -36,6 +37,7 @@ pub async fn advance_cluster_time(node: Arc<Node>) {
             last_time_at = Instant::now();
             node.tls.advance_time(trust.time);
         }
+
         let elapsed = last_time_at.elapsed();
         if elapsed >= PERIOD && member.engine.status().role == RoleName::Leader {
             let at = next_cluster_time(trust.time, elapsed.as_secs(), clock::now_s());
@@ -46,11 +48,12 @@ pub async fn advance_cluster_time(node: Arc<Node>) {
     }
 }
 
-/// Cluster time, including the time that has passed since this node last read it from the log.
+/// Returns cluster time in seconds since 1970, including the time since this node last read it from the log.
 pub fn now(node: &Node) -> u64 {
     node.tls.now().0
 }
 
+/// Returns `clock`, clamped so that it advances `last` by one to two times `elapsed`. All are in seconds.
 fn next_cluster_time(last: u64, elapsed: u64, clock: u64) -> u64 {
     clock.clamp(last.saturating_add(elapsed), last.saturating_add(2 * elapsed))
 }

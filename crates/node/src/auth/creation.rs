@@ -35,8 +35,10 @@ const FIRST_TOKEN_TTL_S: u64 = 86_400;
 /// repeated `cluster create` returns no token.
 const FOUNDING_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Makes this node the first voter of a new closed cluster, or reports that it already belongs to one. If the
-/// authorities of an earlier cluster are given, the new one reuses them.
+/// Makes this node the first voter of a new closed cluster, or reports that it already belongs to one.
+///
+/// `voters` is the number of voters to grow to; 0 means the default. If the authorities of an `earlier`
+/// cluster are given, the new one reuses them.
 pub async fn create(
     node: &Arc<Node>,
     voters: u32,
@@ -52,6 +54,7 @@ pub async fn create(
             )));
         }
     };
+
     if let (Some(earlier), Some(tls_configs)) = (&earlier, node.tls.current())
         && !tls_configs.credentials.tls.authorities.contains(&earlier.authority.cert)
     {
@@ -61,6 +64,7 @@ pub async fn create(
              saved one",
         ));
     }
+
     if let Some(member) = node.member() {
         if node.tls.current().is_none() {
             return Err(rejected(
@@ -79,6 +83,7 @@ pub async fn create(
             token: String::new(),
         });
     }
+
     if DataDir::has_set_aside(&node.config.data_dir).unwrap_or(true) {
         return Err(rejected(
             Reason::OtherCluster,
@@ -97,6 +102,7 @@ pub async fn create(
              takes that back",
         ));
     }
+
     let cluster_id = match node.tls.current() {
         // An earlier attempt was interrupted after it wrote the credentials and before the formation record.
         Some(tls_configs) if tls_configs.credentials.founding.is_some() => tls_configs.credentials.formed_id,
@@ -109,6 +115,7 @@ pub async fn create(
             make_credentials(node, voters, earlier.as_ref()).await?
         }
     };
+
     node.unformed.start_as(Started { cluster_id, membership: Membership::of_voters([node.id]) });
     let mut formed = node.formed();
     let _ = formed.wait_for(|formed| *formed).await;
@@ -116,6 +123,7 @@ pub async fn create(
     if let Some(earlier) = &earlier {
         earlier.restore(node).await?;
     }
+
     // A script that logs in at once would get a login that is not recorded, and so expires. A slow disk must not
     // fail the command, because a repeated one returns no token.
     let _may_be_late = until_active(node, levels::LOGINS).await;
@@ -128,7 +136,8 @@ pub async fn create(
     })
 }
 
-/// Returns the id of the new cluster.
+/// Creates and installs the founder's credentials, including the authority's key (step 1). Returns the id of
+/// the new cluster.
 async fn make_credentials(
     node: &Arc<Node>,
     voters: u8,
@@ -143,6 +152,7 @@ async fn make_credentials(
             Some(earlier) => Authority::from_der(&earlier.authority.cert, &earlier.authority.key)?,
             None => Authority::make(formed_id, node.config.cluster_name.as_str(), UnixSecs(now))?,
         };
+
         let key = KeyPair::make()?;
         let subject = Subject { cluster_id: authority.cluster_id(), who: Principal::Node(node.id.0) };
         let leaf = authority.sign(&key.csr()?, &subject, UnixSecs(now), NODE_LIFE_S)?;
@@ -155,6 +165,7 @@ async fn make_credentials(
         Ok(NodeCredentials { tls: credentials, formed_id, time_s: now, founding: Some(founding) })
     };
     let credentials = generate().map_err(|error| not_executed(Reason::Unformed, error.to_string()))?;
+
     let node = node.clone();
     let cluster_id = credentials.formed_id;
     match spawn_blocking(move || node.tls.install(credentials)).await {
@@ -172,6 +183,7 @@ pub async fn store_founder_authority(node: Arc<Node>) {
     loop {
         let Some(tls_configs) = node.tls.current() else { return };
         let Some(founding) = &tls_configs.credentials.founding else { return };
+
         if state::trust(&*node.state.get()).is_ok_and(|trust| trust.is_some()) {
             let credentials = NodeCredentials { founding: None, ..tls_configs.credentials.clone() };
             let node = node.clone();
@@ -180,6 +192,7 @@ pub async fn store_founder_authority(node: Arc<Node>) {
             }
             return;
         }
+
         let is_leader = statuses.borrow_and_update().role == RoleName::Leader;
         if is_leader {
             let cert = tls_configs.credentials.tls.authorities[0].clone();
@@ -189,6 +202,7 @@ pub async fn store_founder_authority(node: Arc<Node>) {
                 }
                 Err(error) => return log::error!(error:%; "this node's credentials hold no authority"),
             };
+
             let voters_wanted = founding.voters;
             let at = tls_configs.credentials.time_s;
             let operation = Operation::Trust(TrustChange::Found { authority, voters_wanted, at });
@@ -199,6 +213,7 @@ pub async fn store_founder_authority(node: Arc<Node>) {
                 continue;
             }
         }
+
         if statuses.changed().await.is_err() {
             return;
         }

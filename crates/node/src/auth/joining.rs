@@ -33,15 +33,15 @@ use crate::{
     security::credentials::NodeCredentials,
 };
 
-/// Addresses asked in one round.
+/// The most addresses that are asked in one round.
 pub(super) const CANDIDATES_MAX: usize = 32;
-/// Addresses collected in one search.
+/// The most addresses that one mDNS search collects.
 const ANNOUNCED_MAX: usize = 256;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(20);
 const SEARCH_TIME: Duration = Duration::from_secs(3);
-/// Attempts, with pauses between them: an election or another membership change may be in progress, or a new
-/// cluster may not have announced itself yet.
+/// How often the addresses are tried, with pauses in between. An election or another membership change may be
+/// in progress, or a new cluster may not have announced itself yet.
 const ROUNDS: usize = 5;
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,6 +57,8 @@ pub async fn join(
         .token
         .parse()
         .map_err(|error: trust::Error| rejected(Reason::NotAdmitted, error.to_string()))?;
+
+    // A board with credentials is a member already, or was interrupted while it joined.
     if let Some(tls_configs) = node.tls.current() {
         let authorities = &tls_configs.credentials.tls.authorities;
         if !authorities.iter().any(|authority| trust::hash_of(authority) == token.ca_hash) {
@@ -68,6 +70,7 @@ pub async fn join(
             );
             return Err(rejected(Reason::OtherCluster, message));
         }
+
         let member = node.member();
         match member {
             Some(member) => {
@@ -79,6 +82,7 @@ pub async fn join(
         }
         return Ok(response(node, tls_configs.credentials.formed_id, member.is_none()));
     }
+
     if node.member().is_some() || node.unformed.has_promised() {
         return Err(rejected(
             Reason::OtherCluster,
@@ -89,6 +93,7 @@ pub async fn join(
             ),
         ));
     }
+
     let (credentials, members) = obtain_credentials(node, &token, request.addresses).await?;
     let cluster_id = credentials.formed_id;
     let task_node = node.clone();
@@ -97,6 +102,7 @@ pub async fn join(
         Ok(Err(error)) => return Err(not_executed(Reason::NoRoom, error.to_string())),
         Err(_) => return Err(not_executed(Reason::Stopping, "this node is shutting down")),
     }
+
     for address in members {
         node.book.suggest(Address::from(address), Origin::Heard);
     }
@@ -148,6 +154,7 @@ pub(super) async fn search(node: &Node, is_thorough: bool) -> Vec<String> {
     let is_ours = |sighting: &&discovery::Sighting| {
         sighting.record.cluster_name == *name && sighting.record.cluster_id.is_some()
     };
+
     // Keeps every address that was ever announced, because a false announcement of a member at another
     // address replaces the member's own.
     let announced: Mutex<Vec<String>> = Mutex::default();
@@ -162,12 +169,13 @@ pub(super) async fn search(node: &Node, is_thorough: bool) -> Vec<String> {
         }
         !is_thorough && !announced.is_empty()
     };
+
     let _already_collected = discovery::find(scope, SEARCH_TIME, collect).await;
     announced.into_inner().unwrap()
 }
 
 /// Asks one member after another for admission, and the leader as soon as a member names it. Searches for
-/// members if no addresses are given.
+/// members if no addresses are `given`. Returns this node's new credentials and the members' addresses.
 async fn obtain_credentials(
     node: &Arc<Node>,
     token: &Token,
@@ -176,6 +184,7 @@ async fn obtain_credentials(
     let key = KeyPair::make().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
     // The same request is sent each time, so that a lost response does not cost a second use of the token.
     let csr = key.csr().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
+
     let is_given = !given.is_empty();
     let mut addresses = given;
     let mut tried: BTreeSet<String> = BTreeSet::new();
@@ -183,6 +192,7 @@ async fn obtain_credentials(
                   cluster join TOKEN --addr HOST`";
     let mut last_error = not_executed(Reason::UnknownNode, message);
     let mut met_a_member = false;
+
     for round in 0..ROUNDS {
         // The search is repeated until a member answers, because anybody can announce nodes that do not
         // exist.
@@ -195,6 +205,7 @@ async fn obtain_credentials(
         } else if round > 0 {
             sleep(ROUND_PAUSE).await;
         }
+
         let (already_tried, untried): (Vec<&String>, Vec<&String>) =
             addresses.iter().partition(|address| tried.contains(*address));
         let mut queue: VecDeque<String> =
@@ -226,6 +237,7 @@ async fn obtain_credentials(
             }
         }
     }
+
     if met_a_member || addresses.is_empty() {
         return Err(last_error);
     }
@@ -233,6 +245,8 @@ async fn obtain_credentials(
     Err(not_executed(Reason::UnknownNode, format!("{}; {advice}", last_error.message())))
 }
 
+/// Asks the node at `address` for admission, and returns the credentials and the members' addresses.
+/// `Reason::UnknownNode` means that no member of the token's cluster gave a usable answer there.
 async fn request_admission(
     node: &Arc<Node>,
     token: &Token,
@@ -251,6 +265,7 @@ async fn request_admission(
         ),
         cause => unreachable(&cause),
     })?;
+
     let request = wire::AdmitRequest {
         token_id: token.id.to_vec().into(),
         proof: trust::prove(&token.secret_hash(), &proof.exporter, csr).to_vec().into(),
@@ -259,6 +274,7 @@ async fn request_admission(
             me: Some(crate::convert::identity_to_wire(&node.identity())),
         })),
     };
+
     let mut client = TrustClient::new(channel);
     let admitted = timeout(ADMISSION_TIMEOUT, client.admit(request)).await;
     let admitted = admitted.map_err(|_| unreachable(&"no answer in time"))?.map_err(|refusal| {
@@ -271,6 +287,7 @@ async fn request_admission(
         }
     });
     let admitted = admitted?.into_inner();
+
     crate::security::credentials::admitted(admitted, node.id, token.ca_hash, key)
         .map_err(|error| unreachable(&error))
 }

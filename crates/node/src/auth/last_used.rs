@@ -19,24 +19,27 @@ use crate::{
 };
 
 const DAY_MS: u64 = 86_400_000;
-/// Between two rounds, so that a busy credential costs one lookup in this time.
+/// The pause between two rounds. A busy credential costs only one lookup in this time.
 const PAUSE: Duration = Duration::from_secs(1);
 /// An open connection counts as a use this often: a watch or a stream of calls may last for weeks.
 const CONNECTED_PERIOD: Duration = Duration::from_secs(600);
 
-/// Runs as long as the node.
+/// Reports the uses that requests have recorded in memory to the leader. Runs as long as the node.
 pub async fn record_uses(node: Arc<Node>) {
     let mut connections_checked_at = Instant::now();
     loop {
         let _idle = timeout(CONNECTED_PERIOD, node.uses.wake.notified()).await;
-        // Below the level, the uses wait for it.
+        // The uses stay in memory until the cluster's feature level lets the log record them.
         while node.features.level() < levels::USES {
             sleep(PAUSE).await;
         }
+
         if connections_checked_at.elapsed() >= CONNECTED_PERIOD {
             connections_checked_at = Instant::now();
             record_connected(&node).await;
         }
+
+        // After a failure, that use and all remaining ones are put back for the next round.
         let mut has_failed = false;
         for used in node.uses.take() {
             has_failed = has_failed || report(&node, &used).await.is_err();
@@ -44,10 +47,12 @@ pub async fn record_uses(node: Arc<Node>) {
                 node.uses.record(used);
             }
         }
+
         sleep(PAUSE).await;
     }
 }
 
+/// Records a use of each login that has an open connection to this node.
 async fn record_connected(node: &Node) {
     let ids = node.revocations.connected();
     let logins = read_state(node, move |state| ids.into_iter().map(|id| state::login(state, id)).collect());
@@ -55,13 +60,15 @@ async fn record_connected(node: &Node) {
     logins.into_iter().flatten().for_each(|login| node.uses.record(UsedCredential::Login(login)));
 }
 
+/// Passes a use on to the leader, unless this node's state shows that no entry is due.
 async fn report(node: &Arc<Node>, used: &UsedCredential) -> Result<(), Error> {
-    // Any other date is worth asking the leader, whose clock may be better.
+    // Claim certainty, so that an earlier date also goes to the leader, whose clock may be better.
     let at = WallTime { is_certain: true, ..clock::now() };
     let credential = used.credential();
     if !read_state(node, move |state| is_due(state, &credential, at)).await? {
         return Ok(());
     }
+
     if member(node)?.engine.status().leader == Some(node.id) {
         append(node, used.clone()).await.map(drop)
     } else {
@@ -74,12 +81,14 @@ async fn report(node: &Arc<Node>, used: &UsedCredential) -> Result<(), Error> {
 pub(crate) async fn append(node: &Arc<Node>, used: UsedCredential) -> Result<Outcome, Error> {
     let _guard = node.uses.appending.lock().await;
     read_barrier(node).await?;
+
     let state = node.state.get();
     let credential = used.credential();
     let at = clock::now();
     if !blocking(move || is_due(&*state, &credential, at)).await? {
         return Ok(Outcome::Object(ObjectOutcome::Unchanged));
     }
+
     requests::write(
         node,
         Command { session: None, operation: Operation::Used { used, at }, origin: None },
@@ -88,7 +97,8 @@ pub(crate) async fn append(node: &Arc<Node>, used: UsedCredential) -> Result<Out
     .await
 }
 
-/// False as well if apply would ignore the use, because the same entry would then follow every request.
+/// Whether a use needs a log entry: it is the first of the day, or its login is not listed yet. Returns false
+/// if apply would ignore the use, because the same entry would then follow every request.
 fn is_due(state: &dyn StateStore, credential: &Credential, now: WallTime) -> Result<bool, replica::Error> {
     let exists = match credential {
         Credential::AccessKey(id) => state::access_key(state, id)?.is_some(),
@@ -108,7 +118,8 @@ fn has_room_for_login(state: &dyn StateStore) -> Result<bool, replica::Error> {
     Ok(current < state::LOGIN_RECORDS_MAX)
 }
 
-/// Only a synchronized clock moves the date back.
+/// Whether `now` is on another day (UTC) than `last`. An earlier day counts only if the clock is
+/// synchronized.
 fn is_another_day(last: WallTime, now: WallTime) -> bool {
     let last_day = last.ms / DAY_MS;
     let today = now.ms / DAY_MS;

@@ -15,16 +15,19 @@ use crate::{
     error::{rejected, unreadable},
 };
 
+/// Signs `csr` as a login with the role admin. Fails on a node that was removed from its cluster.
 pub async fn local_login(node: &Arc<Node>, csr: &[u8]) -> Result<wire::AdmitResponse, Error> {
     if node.is_removed()
         || state::is_removed(&*node.state.get(), node.id).map_err(|error| unreadable(&error))?
     {
         return Err(rejected(Reason::Removed, node.removed_message()));
     }
+
     let signer = admission::signer_for_others(node)?;
     let grant = Grant { role: Role::Admin, prefix: Vec::new() };
     let id = admission::random_id()? & LOCAL_ID_MAX;
     let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Client { id, grant } };
+
     // Cluster time may run slow, so the certificate may last longer than a day. That does no harm, because
     // the key is never written to disk.
     let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), LOCAL_LIFE_S)?;

@@ -35,8 +35,8 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// Returns `Ok` if the board still belongs; otherwise the error says why not, and what to do. `given` and
-/// `announced`: addresses from the operator and from mDNS.
+/// Returns `Ok` if the board still belongs to its cluster; otherwise the error says why not, and what to do.
+/// `given` has the addresses from the operator, and `announced` those from mDNS.
 pub async fn check_membership(
     node: &Arc<Node>,
     member: &Member,
@@ -56,7 +56,9 @@ pub async fn check_membership(
             _ => {}
         }
     }
+
     check_leader(node, member, given).await?;
+
     // Alone, an unknown token proves nothing: a script may repeat its `join` after the token has expired.
     let id = token.id;
     match other_cluster {
@@ -67,6 +69,7 @@ pub async fn check_membership(
     }
 }
 
+/// Asks all addresses for their identities concurrently.
 async fn identify_all(
     node: &Arc<Node>,
     addresses: impl Iterator<Item = String>,
@@ -82,7 +85,9 @@ async fn identify_all(
     crate::tasks::join_all(probes).await
 }
 
-/// `known`: addresses where members may be, in addition to those that this node has found.
+/// Waits until this node leads, or its leader answers it. Fails after `LEADER_TIMEOUT`, or as soon as an
+/// answer shows that the cluster has gone on without this node. The `given` addresses are asked in addition
+/// to those in the address book.
 async fn check_leader(node: &Arc<Node>, member: &Member, given: &[String]) -> Result<(), Error> {
     let deadline = Instant::now() + LEADER_TIMEOUT;
     let mut has_peer_answered = false;
@@ -92,6 +97,7 @@ async fn check_leader(node: &Arc<Node>, member: &Member, given: &[String]) -> Re
         if leader == Some(node.id) {
             return Ok(());
         }
+
         let addresses =
             leader.into_iter().chain(status.membership.members()).flat_map(|id| node.book.addresses_of(id));
         for address in addresses.chain(given.iter().cloned().map(Address::from)) {
@@ -110,6 +116,7 @@ async fn check_leader(node: &Arc<Node>, member: &Member, given: &[String]) -> Re
                 _ => {}
             }
         }
+
         if Instant::now() >= deadline {
             return Err(no_leader_error(node, member, has_peer_answered));
         }
@@ -117,6 +124,7 @@ async fn check_leader(node: &Arc<Node>, member: &Member, given: &[String]) -> Re
     }
 }
 
+/// Asks the node at `address` for its identity. The error is `UnknownNode` if there is no connection.
 async fn identify(node: &Node, address: &Address) -> Result<Identity, Reason> {
     let PeerConnection { mut client, .. } =
         dial(&node.tls, address).await.map_err(|_| Reason::UnknownNode)?;
@@ -145,7 +153,7 @@ fn split_cluster_error(node: &Node, member: &Member, address: &Address) -> Error
     rejected(Reason::OtherCluster, message)
 }
 
-/// A recovery removes all nodes that were absent, so this message covers removal and recovery.
+/// The error for a board that was removed. It also covers a recovery, which removes all absent nodes.
 fn removed_error(node: &Node, member: &Member) -> Error {
     let message = format!(
         "{} goes on without this board: it was removed, or the others had to recover from the loss of a \

@@ -5,9 +5,10 @@
 //! - no wall clock is used to validate a certificate: expiry is checked against cluster time, which only the log
 //!   advances.
 //!
+//! Modules:
 //! - Becoming a member: `creation`, perhaps with a `saved_authority`; `joining`, or `membership_check` if repeated.
 //! - Admitting others: `admission`, with `proof_limiter` and `token_uses`; `local_login` for root.
-//! - What the cluster records: `tokens`, `logins`, `last_used`, `cluster_time`, and `trust_state` below them.
+//! - Replicated records: `tokens`, `logins`, `last_used` and `cluster_time`, with `trust_state` as a helper.
 //! - Replacing certificates: `renewal` of the node's own, and `rotation` of the authority.
 
 mod admission;

@@ -16,12 +16,14 @@ pub struct ProofLimiter {
 }
 
 impl ProofLimiter {
+    /// Whether both the address and the total are below their limits. Forgets failures outside the window.
     pub(crate) fn may_try(&self, address: IpAddr, now: Instant) -> bool {
         let mut failures = self.failures.lock().unwrap();
         for times in failures.values_mut() {
             times.retain(|at| now.duration_since(*at) < FAILURE_WINDOW);
         }
         failures.retain(|_, times| !times.is_empty());
+
         let total: usize = failures.values().map(Vec::len).sum();
         total < FAILURES_TOTAL_MAX
             && failures.get(&address).is_none_or(|times| times.len() < FAILURES_PER_ADDRESS_MAX)
@@ -46,8 +48,10 @@ mod tests {
         }
         assert!(!proof_limiter.may_try(guesser, start));
         assert!(proof_limiter.may_try("192.168.1.10".parse().unwrap(), start), "others may");
+
         let later = start + FAILURE_WINDOW;
         assert!(proof_limiter.may_try(guesser, later));
+
         for other in 0..FAILURES_TOTAL_MAX {
             proof_limiter.record_failure(IpAddr::from([10, 0, 0, other as u8]), later);
         }

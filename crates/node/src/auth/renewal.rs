@@ -21,7 +21,7 @@ use crate::{
 /// Short, because each step of an authority's rotation waits for every node.
 const POLL_PERIOD: Duration = Duration::from_secs(1);
 
-/// Runs as long as the node.
+/// Replaces this node's certificate whenever it needs renewal. Runs as long as the node.
 pub async fn renew_when_due(node: Arc<Node>) {
     let mut ticks = interval(POLL_PERIOD);
     loop {
@@ -30,12 +30,14 @@ pub async fn renew_when_due(node: Arc<Node>) {
         if tls_configs.credentials.founding.is_some() || !needs_renewal(&node, &tls_configs) {
             continue;
         }
+
         // After a power cut, or while the node catches up, its state is older than its credentials. If the
         // node went back to the authority in that state, it could never reach the others again, because they
         // no longer trust it.
         if read_barrier(&node).await.is_err() || !needs_renewal(&node, &tls_configs) {
             continue;
         }
+
         match new_credentials(&node) {
             Ok(credentials) => {
                 let node = node.clone();
@@ -61,15 +63,18 @@ fn needs_renewal(node: &Node, tls_configs: &TlsConfigs) -> bool {
     is_old || tls_configs.signer != trust.shown || !trusted.eq(&credentials.authorities)
 }
 
+/// Generates a new key for this node, and signs a certificate for it. The caller installs them.
 fn new_credentials(node: &Arc<Node>) -> Result<NodeCredentials, String> {
     let signer = admission::signer(node).map_err(|error| error.message().to_owned())?;
     let key = KeyPair::make().map_err(|error| error.to_string())?;
     let csr = key.csr().map_err(|error| error.to_string())?;
+
     let subject = Subject { cluster_id: signer.cluster_id, who: Principal::Node(node.id.0) };
     let now = cluster_time::now(node);
     let leaf = signer
         .sign(&csr, &subject, UnixSecs(now), NODE_LIFE_S)
         .map_err(|error| error.message().to_owned())?;
+
     let formed_id = node.member().map(|member| member.cluster_id).unwrap_or(signer.cluster_id);
     crate::security::credentials::credentials_of(admission::certificate(node, &signer, leaf), &key, formed_id)
         .map_err(|error| error.to_string())

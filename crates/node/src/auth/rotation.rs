@@ -24,7 +24,7 @@ use crate::{
     requests::read_barrier,
 };
 
-/// Takes one step, unless it was taken before.
+/// Takes one step of the rotation, unless it was taken before. `Unspecified` only reports the current state.
 pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::RotateAuthorityResponse, Error> {
     let trust = read_current_trust(node).await?;
     let change = match (step, &trust.authorities[..]) {
@@ -45,6 +45,7 @@ pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::Rotate
         (RotationStep::Drop, _) => None,
     };
     let Some(change) = change else { return Ok(response(&trust, false)) };
+
     let changed = trust_state::change(node, change).await? == TrustOutcome::Changed;
     let trust = read_current_trust(node).await?;
     if changed {

@@ -33,12 +33,13 @@ use crate::{
 
 /// A new cluster activates the feature level for the https authority after about a second.
 const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Short, because the first https request would make the cluster create its own authority.
+/// How often the feature level is polled. Short, because the first https request would make the cluster
+/// create its own authority.
 const PAUSE: Duration = Duration::from_millis(20);
 /// Time for all discovered nodes to present their certificates.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a new cluster takes over from an earlier one.
+/// The authorities and logins that a new cluster takes over from an earlier one.
 pub struct SavedAuthority {
     pub authority: AuthorityRecord,
     /// The earlier cluster's time when it was saved.
@@ -47,11 +48,14 @@ pub struct SavedAuthority {
     logins: Vec<Login>,
 }
 
+/// Exports the authorities with their private keys, and the logins. Fails while the cluster's authority is
+/// being rotated.
 pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Error> {
     let (trust, https, logins) = read_current(node, move |state| {
         Ok((state::trust(state)?, state::http_authority(state)?, convert::logins::current(state)?))
     })
     .await?;
+
     let mut authorities = trust.map(|trust| trust.authorities).unwrap_or_default();
     let authority = authorities.pop().ok_or_else(|| trust_state::no_authority(node))?;
     if !authorities.is_empty() {
@@ -59,6 +63,7 @@ pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Er
             "the cluster is replacing its authority; finish that first: `rusty-kv ca rotate --finish`";
         return Err(not_executed(Reason::Busy, message));
     }
+
     log::info!("gave the private keys of the cluster's authorities to a backup on this board");
     let (https_certificate, https_key) = https.map(|https| (https.cert, https.key)).unwrap_or_default();
     Ok(wire::SavedAuthority {
@@ -80,6 +85,7 @@ impl SavedAuthority {
             .then(|| WebAuthority::from_der(&saved.https_certificate, &saved.https_key))
             .transpose()
             .map_err(malformed)?;
+
         Ok(SavedAuthority {
             authority: AuthorityRecord {
                 hash: authority.hash(),
@@ -102,6 +108,7 @@ impl SavedAuthority {
             .take(joining::CANDIDATES_MAX)
             .map(|address| async move { joining::has_authority(&address, hash).await.then_some(address) })
             .collect();
+
         let first_match = async {
             while let Some(answer) = probes.join_next().await {
                 if let Ok(Some(address)) = answer {
@@ -123,7 +130,7 @@ impl SavedAuthority {
         }
     }
 
-    /// Refuses the revoked logins already while the new cluster cannot record them yet.
+    /// Makes this node refuse the revoked logins at once, before the new cluster can record them in its log.
     pub fn refuse_revoked(&self, node: &Node) {
         node.revocations
             .add(self.logins.iter().filter(|login| login.revoked.is_some()).map(|login| login.id));
@@ -138,11 +145,13 @@ impl SavedAuthority {
         self.restore_https(node).await
     }
 
+    /// Installs the saved https authority, if there is one. Fails if the cluster already has a different one.
     async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Error> {
         let Some(https) = &self.https else { return Ok(()) };
         let level = if https.has_intermediate() { levels::HTTPS_ROTATION } else { levels::OBJECTS };
         until_active(node, level).await?;
         objects::write(node, Operation::Access(AccessChange::Authority(record_of(https))), None).await?;
+
         let installed = read_current(node, state::http_authority).await?;
         if installed.is_some_and(|installed| installed.hash == https.hash()) {
             return Ok(());
@@ -156,6 +165,7 @@ impl SavedAuthority {
     }
 }
 
+/// Waits until the cluster has activated this feature level, for at most `ACTIVATION_TIMEOUT`.
 pub(super) async fn until_active(node: &Arc<Node>, level: u32) -> Result<(), Error> {
     let activated = async {
         while !is_active(node, level).await? {

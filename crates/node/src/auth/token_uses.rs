@@ -12,6 +12,7 @@ use replica::state::TokenId;
 /// When this many are kept, the oldest is forgotten.
 const REQUESTS_MAX: usize = 64;
 
+/// The most recently counted requests, oldest first: the token's id, and the hash of the signing request.
 #[derive(Debug, Default)]
 pub struct CountedTokenUses(VecDeque<(TokenId, blake3::Hash)>);
 
@@ -38,6 +39,7 @@ mod tests {
         token_uses.insert(&[1; 8], b"request");
         assert!(token_uses.contains(&[1; 8], b"request"));
         assert!(!token_uses.contains(&[2; 8], b"request") && !token_uses.contains(&[1; 8], b"another"));
+
         for other in 0..REQUESTS_MAX {
             token_uses.insert(&[1; 8], &other.to_be_bytes());
         }

@@ -19,7 +19,8 @@ use crate::{
     requests::{member, read_barrier},
 };
 
-/// `name`: for the logins that are made with it.
+/// Validates the request and creates a token: for clients if it has a role, otherwise for boards. Logins that
+/// are made with the token get `name`, if one is given.
 pub async fn new_token(
     node: &Arc<Node>,
     request: wire::NewTokenRequest,
@@ -38,6 +39,7 @@ pub async fn new_token(
             format!("the login's prefix is too long: it must have at most {} bytes", trust::PREFIX_MAX_BYTES),
         ));
     }
+
     let prefix = request.prefix.to_vec();
     let grants = match (role, name) {
         (None, None) => TokenGrant::Node,
@@ -57,6 +59,7 @@ pub async fn new_token(
             TokenGrant::NamedClient { role, prefix, name }
         }
     };
+
     Ok(wire::NewTokenResponse { token: issue(node, grants, request.ttl_s, request.uses).await? })
 }
 
@@ -68,7 +71,9 @@ pub async fn require_recorded_logins(node: &Arc<Node>) -> Result<(), Error> {
     if is_active(node, levels::LOGINS).await? {
         return Ok(());
     }
-    // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
+
+    // With `ProtocolVersion`, the client prefers this message, which names the old nodes, to their own
+    // "unimplemented".
     Err(not_executed(Reason::ProtocolVersion, needs_upgrade(node, member(node)?, levels::LOGINS).message()))
 }
 
@@ -85,6 +90,7 @@ pub async fn issue(node: &Arc<Node>, grants: TokenGrant, ttl_s: u64, uses: u32) 
         expires,
         uses_left: (uses > 0).then_some(uses),
     };
+
     match trust_state::change(node, TrustChange::AddToken(record)).await? {
         TrustOutcome::TooMany => Err(rejected(
             Reason::Overloaded,

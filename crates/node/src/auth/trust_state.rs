@@ -14,12 +14,13 @@ use crate::{
     requests::write,
 };
 
-/// As this node has applied it. It may be stale unless a read barrier came first.
+/// Returns the authorities and cluster time as this node has applied them. They may be stale unless a read
+/// barrier came first.
 pub fn read(node: &Node) -> Result<state::Trust, Error> {
     state::trust(&*node.state.get()).map_err(|error| unreadable(&error))?.ok_or_else(|| no_authority(node))
 }
 
-/// Writes a change of the trusted authorities or tokens to the log.
+/// Writes a change of the authorities, the tokens or cluster time to the log, and returns its outcome.
 pub async fn change(node: &Arc<Node>, change: TrustChange) -> Result<TrustOutcome, Error> {
     match write(node, Command { session: None, operation: Operation::Trust(change), origin: None }, None)
         .await?

@@ -18,7 +18,7 @@ use crate::{
 
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// Runs as long as the node.
+/// Periodically copies the record of the last backup from the state to memory. Runs as long as the node.
 pub async fn follow_backups(node: Arc<Node>) {
     while !node.is_stopping() {
         // Read errors are left for other readers of the state to report.
@@ -37,6 +37,7 @@ pub async fn complete(node: &Arc<Node>, revision: u64, keys: u64, bytes: u64) ->
         let message = format!("there is no revision {revision} yet; the newest one is {newest}");
         return Err(rejected(Reason::Malformed, message));
     }
+
     let note = BackupNote { at: clock::now(), revision, keys, bytes };
     objects::write(node, Operation::Backup(note), None).await?;
     node.last_backup.update(note);

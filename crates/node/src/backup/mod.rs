@@ -1,10 +1,10 @@
 //! The node's side of backup and restore.
 //!
 //! - `snapshot`: the frozen state that a backup reads;
-//! - `without_quorum`: that state without a quorum;
+//! - `without_quorum`: builds that state from this node's disk alone;
 //! - `records`: keys with their metadata, in wire form;
-//! - `restore`: writes them back;
-//! - `protected`: the backups from before a loss;
+//! - `restore`: writes keys and access keys back;
+//! - `protected`: the record of backups that are damaged, or kept because files were lost after them;
 //! - `last`: the last complete backup.
 
 mod last;

@@ -1,4 +1,5 @@
-//! Records which backups are damaged, or protected because of a loss. Only the command `backup` can know that.
+//! Records which backups are damaged or *protected*: kept beyond the usual number, because many of their
+//! files were lost afterwards. Only the command `backup` can know that, so it reports to the cluster.
 
 use std::sync::Arc;
 
@@ -17,7 +18,8 @@ const DIRECTORY_MAX_BYTES: usize = 4_096;
 /// A longer list of folders is cut.
 const FOLDERS_MAX_BYTES: usize = 256;
 
-/// Returns false if some members are too old for it. An error would make the client wait for their upgrade.
+/// Records the report about one backup directory. Returns false if some members are too old to record it; an
+/// error would make the client wait for their upgrade.
 pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest) -> Result<bool, Error> {
     let ReportProtectedRequest { directory, backups, folders, damaged_files } = request;
     if directory.len() > DIRECTORY_MAX_BYTES || directory.contains(char::is_control) {
@@ -30,7 +32,8 @@ pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest)
     if !is_active(node, levels::PROTECTED_BACKUPS).await? {
         return Ok(false);
     }
-    // First, so that the first notification names the folders.
+
+    // The findings are written first, so that the first notification names the folders.
     if is_active(node, levels::BACKUP_FINDINGS).await? {
         let numbered = backups.iter().map(|backup| backup.number).zip(folders.into_iter().map(shortened));
         let folders = numbered.rev().take(PROTECTED_BACKUPS_MAX).collect();
@@ -38,10 +41,12 @@ pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest)
             BackupFindings { directory: directory.clone(), at: clock::now(), damaged_files, folders };
         record_findings(node, findings).await?;
     }
+
     let recorded = read_current(node, state::protected_backups).await?;
     if backups.is_empty() && recorded.iter().all(|backup| backup.directory != directory) {
         return Ok(true);
     }
+
     let newest = &backups[backups.len().saturating_sub(PROTECTED_BACKUPS_MAX)..];
     let losses = newest.iter().map(|backup| (backup.number, backup.lost_files)).collect();
     let report = ProtectionReport { directory, at: clock::now(), losses };
@@ -49,6 +54,7 @@ pub async fn report_protected(node: &Arc<Node>, request: ReportProtectedRequest)
     Ok(true)
 }
 
+/// Writes the findings to the log, unless they are empty and the directory has no earlier ones to clear.
 async fn record_findings(node: &Arc<Node>, findings: BackupFindings) -> Result<(), Error> {
     let recorded = read_current(node, state::backup_findings).await?;
     if !findings.is_empty() || recorded.iter().any(|recorded| recorded.directory == findings.directory) {
@@ -57,6 +63,7 @@ async fn record_findings(node: &Arc<Node>, findings: BackupFindings) -> Result<(
     Ok(())
 }
 
+/// Removes control characters, and cuts the text to `FOLDERS_MAX_BYTES`.
 fn shortened(mut folders: String) -> String {
     folders.retain(|letter| !letter.is_control());
     folders.truncate(folders.floor_char_boundary(FOLDERS_MAX_BYTES));

@@ -14,19 +14,20 @@ const PAGE_ITEMS: usize = 512;
 /// Bytes of keys and small values per page. The record that exceeds the limit ends the page.
 const PAGE_BYTES: usize = 256 << 10;
 
-/// A key to restore.
+/// A validated record from a backup, ready to be written back.
 #[derive(Clone, Debug)]
 pub struct KeyToRestore {
     pub key: Key,
-    /// A large value is a blob here, however it was uploaded before.
+    /// The value. A large one is a single blob here, even if it was uploaded in parts.
     pub value: Value,
     pub metadata: Metadata,
     /// The key's remaining time to live; `None` if it does not expire.
     pub left_s: Option<u64>,
 }
 
-/// The records after the key `after`. A damaged value without a copy looks like a lost blob, so a backup names
-/// its key and saves the rest.
+/// Returns the next page of records under `prefix`, following the key `after`; the first page if that is
+/// empty. A damaged value without a copy looks like a lost blob, so a backup names its key and saves the
+/// rest.
 pub fn page(
     state: &dyn StateStore,
     prefix: &[u8],
@@ -43,7 +44,7 @@ pub fn page(
     Ok(records.into_iter().map(|(key, record)| to_wire(key, record)).collect())
 }
 
-/// The blobs that a large value consists of, and its size; `None` if there is no such value.
+/// Returns the blobs of a large value, and its size; `None` if the key is absent or its value is inline.
 pub fn value_of(state: &dyn StateStore, key: &Key) -> Result<Option<(Vec<BlobRef>, u64)>, replica::Error> {
     let record = match state::get(state, key) {
         Err(error) if error.is_damaged_value() => {
@@ -52,6 +53,7 @@ pub fn value_of(state: &dyn StateStore, key: &Key) -> Result<Option<(Vec<BlobRef
         }
         record => record?,
     };
+
     Ok(match record.map(|record| record.value) {
         Some(Value::Blob { hash, size }) => Some((vec![BlobRef { hash, size }], size)),
         Some(Value::Parts { list, size, .. }) => {
@@ -70,6 +72,7 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
             (Bytes::new(), Bytes::copy_from_slice(&hash), size)
         }
     };
+
     let written = record.metadata.as_ref().map(|metadata| crate::convert::time_to_wire(metadata.written));
     let mtime_ns = record.metadata.as_ref().and_then(media::mtime_ns);
     let Metadata { etag, headers, .. } = record.metadata.unwrap_or_default();
@@ -80,6 +83,7 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
     };
     let headers = headers.into_iter().map(|(name, value)| wire::HttpHeader { name, value }).collect();
     let expires = record.expires.unwrap_or(0);
+
     wire::BackupRecord {
         key: key.into(),
         value,
@@ -97,7 +101,8 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
 }
 
 impl KeyToRestore {
-    /// `expiry_time`: the expiry clock at the time of the backup.
+    /// Validates a record from a backup. `expiry_time` is the expiry clock at the time of the backup, from
+    /// which the remaining time to live is counted.
     pub fn parse(record: wire::BackupRecord, expiry_time: u64) -> Result<KeyToRestore, Error> {
         let malformed = |what: &str| rejected(Reason::Malformed, format!("a record with {what}"));
         let value = match record.hash.len() {
@@ -108,11 +113,13 @@ impl KeyToRestore {
                 Value::Blob { hash, size: record.size }
             }
         };
+
         let headers: Vec<(String, String)> =
             record.headers.into_iter().map(|header| (header.name, header.value)).collect();
         if headers.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > HEADERS_MAX_BYTES {
             return Err(malformed("too many headers"));
         }
+
         let etag = match (record.md5.len(), record.parts) {
             (0, _) => Etag::OfValue,
             (_, parts) => {
@@ -123,6 +130,7 @@ impl KeyToRestore {
                 }
             }
         };
+
         let written = record.written.map_or_else(clock::now, crate::convert::time_from_wire);
         let left_s = (record.expires > 0).then(|| record.expires.saturating_sub(expiry_time).max(1));
         let key = Key::new(&record.key[..]).map_err(|size| rejected(Reason::KeySize, size.to_string()))?;

@@ -31,7 +31,10 @@ use crate::{
 /// Maximum number of checks of a key that is being written concurrently.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Writes the key, unless it is already there. `blob`: the large value, if its bytes have just arrived.
+/// Writes the key, unless it already has this value. A different value is replaced only if `overwrites`.
+///
+/// `blob` is the large value, if its bytes have just arrived. If they are needed and not on this disk either,
+/// the result is `BytesWanted`.
 pub async fn restore(
     node: &Arc<Node>,
     restored: KeyToRestore,
@@ -46,6 +49,7 @@ pub async fn restore(
         Ok(decide(key.as_bytes(), &metadata, &|at, length| stored.read(at, length)).map(|media| (0, media)))
     });
     let media = media.await?;
+
     for _ in 0..ATTEMPTS_MAX {
         let key = restored.key.clone();
         let existing = read_current(node, move |state| state::head(state, key.as_bytes())).await?;
@@ -62,6 +66,7 @@ pub async fn restore(
             Some(_) if !overwrites => return Ok(RestoreResult::Kept),
             Some(existing) => Condition::Revision(existing.meta.modified),
         };
+
         if let (Value::Blob { hash, size }, None) = (&restored.value, &blob) {
             // The board may still have the bytes: another key had them, or an earlier attempt sent them.
             blob = ConfirmedBlob::on_disk(node, BlobRef { hash: *hash, size: *size }).await;
@@ -69,6 +74,7 @@ pub async fn restore(
                 return Ok(RestoreResult::BytesWanted);
             }
         }
+
         // Only the leader knows the exact time; other nodes respond with a redirect.
         let expires = match restored.left_s {
             Some(left_s) => Some(objects::expiry_clock_now(node).await?.saturating_add(left_s)),
@@ -78,6 +84,7 @@ pub async fn restore(
         let origin = node.features.origin(Actor::Backup, true);
         let origin = origin.map(|origin| Origin { media: Some(Vec::from_iter(media)), ..origin });
         let proposal = objects::Proposal::with_absolute_expiry(Command { session: None, operation, origin });
+
         match objects::write_proposal(node, proposal, blob.take().as_mut()).await? {
             Outcome::Done(_) | Outcome::Committed { .. } => {
                 if let Some(at) = expires {
@@ -99,6 +106,7 @@ async fn is_intact(node: &Arc<Node>, key: &Key) -> Result<bool, Error> {
     let Some((blobs, _)) = read_state(node, move |state| value_of(state, &key)).await? else {
         return Ok(true);
     };
+
     let member = member(node)?;
     for blob in blobs {
         if !is_here(node, blob).await && !is_at_peer(node, member, BlobHash(blob.hash)).await {
@@ -129,6 +137,7 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
     }
 }
 
+/// Chooses the operation that writes the key, among those that the feature level allows.
 fn restore_operation(
     restored: &KeyToRestore,
     condition: Condition,

@@ -47,6 +47,7 @@ async fn until_space_is_needed(disk: &Disk, snapshots: &BackupSnapshots, id: u64
     loop {
         sleep(PERIOD).await;
         let Some(snapshot) = snapshots.get(id) else { return false };
+
         let space = *disk.space.borrow();
         let is_short = space.free_bytes < SHORTAGE_FACTOR.saturating_mul(space.low_mark_bytes);
         // Deleted small values remain in the state's tables. After a compaction, only the snapshot still holds them.
@@ -59,7 +60,8 @@ async fn until_space_is_needed(disk: &Disk, snapshots: &BackupSnapshots, id: u64
     }
 }
 
-/// The contents of a snapshot other than its keys.
+/// Reads the contents of a snapshot other than its keys. `expiry_time` is this node's estimate of the expiry
+/// clock.
 fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeResponse, replica::Error> {
     let with_secret =
         |key: AccessKey| wire::SecretAccessKey { key: Some(access_key_to_wire(&key)), secret: key.secret };
@@ -80,6 +82,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
     })
 }
 
+/// Returns the CORS rules of each bucket that has any.
 fn cors_of(state: &dyn StateStore) -> Result<Vec<wire::BucketCors>, replica::Error> {
     let mut all = Vec::new();
     for bucket in state::buckets(state)? {
@@ -114,6 +117,7 @@ pub async fn freeze_stale(
     open(node, snapshots.clone(), slot, replayed(node, member).await?, Some(stale)).await
 }
 
+/// Reserves a slot for a snapshot. Fails if the disk is too full, or too many snapshots are open.
 fn take_slot(disk: &Disk, snapshots: &Arc<BackupSnapshots>) -> Result<SnapshotSlot, Error> {
     check_space(disk)?;
     snapshots.begin().ok_or_else(|| {
@@ -121,6 +125,8 @@ fn take_slot(disk: &Disk, snapshots: &Arc<BackupSnapshots>) -> Result<SnapshotSl
     })
 }
 
+/// Registers `frozen` as a snapshot, and returns the stream that keeps it open. `stale` is set for a snapshot
+/// without a quorum, which is dated by its last write instead of the clock.
 async fn open(
     node: &Arc<Node>,
     snapshots: Arc<BackupSnapshots>,
@@ -136,16 +142,19 @@ async fn open(
         Ok((frozen, wire::FreezeResponse { cluster_name, time, stale, ..head }))
     })
     .await?;
+
     let id = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
     slot.open(id, frozen, head.revision);
     let (messages, stream) = response_stream();
     // The snapshot ends with the stream, which owns its slot.
     let stream = stream.holding(slot);
+
     let node = Arc::clone(node);
     tokio::spawn(async move {
         if messages.send(Ok(wire::FreezeResponse { moment: id, ..head })).await.is_err() {
             return;
         }
+
         let end = tokio::select! {
             () = node.stopped() => {
                 not_executed(Reason::Stopping, "this node is shutting down; retry at another node")
@@ -158,6 +167,7 @@ async fn open(
                 not_executed(Reason::NoRoom, "the disk needs the space of deleted values; start again")
             }
         };
+
         snapshots.end(id);
         let _: Result<(), ReaderGone> = messages.send(Err(end)).await;
     });
@@ -175,7 +185,8 @@ pub async fn read_keys(
     blocking(move || page(&*snapshot.state, &prefix, &after)).await
 }
 
-/// The bytes of a large value of a snapshot, from `offset` on.
+/// Streams a large value of a snapshot, from `offset` on. With `local_only`, fails unless all of the value's
+/// blobs are on this disk.
 pub async fn read_value(
     node: &Arc<Node>,
     snapshots: &BackupSnapshots,
@@ -189,6 +200,7 @@ pub async fn read_value(
     let Some((blobs, size)) = value.filter(|(_, size)| offset <= *size) else {
         return Err(rejected(Reason::Malformed, "the snapshot has no such large value"));
     };
+
     for blob in &blobs {
         if local_only && !is_here(node, *blob).await {
             return Err(not_executed(Reason::BlobMissing, "this board has no intact copy of the value"));

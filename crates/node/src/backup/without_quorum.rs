@@ -1,8 +1,9 @@
-//! Everything that this node has, for a read without a quorum.
+//! Builds the newest state that this node's disk can provide, for a backup without a quorum.
 //!
 //! The state alone is not enough. After a power cut it is back at its last flush, which may be days ago, and without
 //! a leader nothing is applied. A follower also learns only later that its last entries were acknowledged. So the
-//! whole durable log is applied to a fork of the state. The node's own state and log are only read.
+//! whole durable log is applied to a *fork*, a writable copy of the state. The node's own state and log are
+//! only read.
 
 use std::sync::Arc;
 
@@ -23,12 +24,14 @@ const STEP_BYTES: usize = 1 << 20;
 const PAGE_ITEMS: usize = 4_096;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// A fork of the state at the end of the durable log.
+/// Returns a fork of the state with the whole durable log applied, including uncommitted entries. Fails if a
+/// leader replaces those entries meanwhile.
 pub async fn replayed(node: &Node, member: &Member) -> Result<Arc<dyn StateStore>, Error> {
     let fork = read_state(node, |state| Ok(state.fork()?)).await?;
     let log = member.engine.log().ok_or_else(stopping)?;
     let last = member.engine.status().durable;
     let mut replay = Replay { log, fork, last, end: None };
+
     loop {
         check_space(&node.disk)?;
         let step;
@@ -43,9 +46,11 @@ pub async fn replayed(node: &Node, member: &Member) -> Result<Arc<dyn StateStore
     }
 }
 
+/// Applies the log to a fork in steps, between which the caller can check the free space.
 struct Replay {
     log: Arc<dyn LogStore>,
     fork: Arc<dyn StateStore>,
+    /// The index of the last entry to apply.
     last: Index,
     /// The entry at `last` before the first step. If the replay ends at another, it may have mixed two histories.
     end: Option<LogId>,
@@ -55,6 +60,7 @@ struct Replay {
 enum ReplayStep {
     More,
     Done,
+    /// Entries were replaced or removed during the replay, so the fork is unusable.
     LogChanged,
 }
 
@@ -68,6 +74,7 @@ impl Replay {
                 ReplayStep::LogChanged
             });
         }
+
         let entries = match self.read(applied.index + 1) {
             Err(storage::Error::NotInLog { .. }) => return Ok(ReplayStep::LogChanged),
             entries => entries?,
@@ -82,6 +89,7 @@ impl Replay {
         Ok(ReplayStep::More)
     }
 
+    /// Reads the entries for one step, from `first` on. The first call also sets `end`.
     fn read(&mut self, first: Index) -> Result<Vec<Entry>, storage::Error> {
         if self.end.is_none() {
             self.end = Some(self.log.entries(self.last, self.last, 0)?[0].id);
@@ -90,7 +98,8 @@ impl Replay {
     }
 }
 
-/// When the value with the highest revision was written. The state records no later time of its own.
+/// Returns when the value with the highest revision was written; `None` if there is no value, or it has no
+/// metadata. The state records no later time of its own.
 pub fn last_write(state: &dyn StateStore) -> Result<Option<WallTime>, replica::Error> {
     let mut from = Vec::new();
     let mut newest_revision = 0;
@@ -108,7 +117,7 @@ pub fn last_write(state: &dyn StateStore) -> Result<Option<WallTime>, replica::E
     }
 }
 
-/// A copy of the state writes to the disk, which must not fill up.
+/// Fails if the free space is below the floor, because a copy of the state writes to the disk.
 pub fn check_space(disk: &Disk) -> Result<(), Error> {
     if disk.space.borrow().state == SpaceState::Floor {
         let message = "the disk of this node is too full for a backup; delete data or free space there";
@@ -127,7 +136,8 @@ mod tests {
 
     const ENTRIES: Index = 40;
 
-    /// Entries that need several steps. Each writes a key of its own.
+    /// Builds the entries from `first` to `ENTRIES`, each with a key of its own. They are so large that a
+    /// replay needs several steps.
     fn batch(term: u64, first: Index) -> Batch {
         let entry = |index: Index| {
             let key = Key::new(&index.to_be_bytes()[..]).unwrap();
@@ -147,9 +157,11 @@ mod tests {
             Formation { node: NodeId(1), cluster_name: "home".into(), promised: None, started: None };
         let log = Arc::new(MemLog::create(&formation));
         log.persist(&[batch(1, 1)]).unwrap();
+
         let mut replay =
             Replay { log: log.clone(), fork: Arc::new(MemState::new()), last: ENTRIES, end: None };
         assert_eq!(replay.step().unwrap(), ReplayStep::More);
+
         log.persist(&[meanwhile]).unwrap();
         let end =
             std::iter::repeat_with(|| replay.step().unwrap()).find(|step| *step != ReplayStep::More).unwrap();

@@ -28,17 +28,18 @@ pub struct BackupSnapshots {
 
 #[derive(Default)]
 struct Registry {
-    /// Snapshots whose copy of the state is being made.
+    /// The number of snapshots whose copy of the state is still being made.
     opening: usize,
     snapshots: Vec<Arc<BackupSnapshot>>,
 }
 
+/// A frozen copy of the state, from which one backup reads.
 pub struct BackupSnapshot {
     pub id: u64,
     pub state: Arc<dyn StateStore>,
     /// The applied index of that state.
     pub revision: Index,
-    /// This snapshot has kept a blob from being removed.
+    /// Whether this snapshot has kept a blob from being removed.
     pub(crate) blocks_reclaim: AtomicBool,
 }
 
@@ -50,7 +51,8 @@ pub struct SnapshotSlot {
 }
 
 impl BackupSnapshots {
-    /// Must be called before the state is copied. `None`: too many snapshots are open.
+    /// Reserves a slot for a snapshot; `None` if too many are open. Must be called before the state is
+    /// copied: the slot pins all blobs until it is opened or dropped.
     pub fn begin(self: &Arc<BackupSnapshots>) -> Option<SnapshotSlot> {
         let mut registry = self.registry();
         if registry.opening + registry.snapshots.len() >= SNAPSHOTS_MAX {
@@ -64,13 +66,16 @@ impl BackupSnapshots {
         self.registry().snapshots.iter().find(|snapshot| snapshot.id == id).cloned()
     }
 
+    /// Ends a snapshot, and wakes the collector to remove the blobs that it pinned.
     pub fn end(&self, id: u64) {
         self.registry().snapshots.retain(|snapshot| snapshot.id != id);
         self.ended.notify_one();
     }
 
-    /// Whether a snapshot needs a blob. The caller must first have checked that the active state does not refer
-    /// to it: a copy made after this call then does not refer to it either.
+    /// Whether a snapshot needs a blob. The first one that refers to it is marked with `blocks_reclaim`.
+    ///
+    /// The caller must first have checked that the active state does not refer to the blob: a copy made after
+    /// this call then does not refer to it either.
     pub fn pins(&self, hash: &[u8; 32]) -> Result<bool, replica::Error> {
         let snapshots = {
             let registry = self.registry();
@@ -79,6 +84,7 @@ impl BackupSnapshots {
             }
             registry.snapshots.clone()
         };
+
         for snapshot in snapshots {
             if state::refers_to(&*snapshot.state, hash)? {
                 snapshot.blocks_reclaim.store(true, Ordering::Relaxed);
@@ -94,7 +100,7 @@ impl BackupSnapshots {
 }
 
 impl SnapshotSlot {
-    /// `state`: the frozen copy. `id`: a random number.
+    /// Registers the frozen `state` under the random `id`. From now on the slot pins only that state's blobs.
     pub fn open(&mut self, id: u64, state: Arc<dyn StateStore>, revision: Index) {
         assert!(self.id.replace(id).is_none(), "a slot is for one snapshot");
         let mut registry = self.snapshots.registry();
@@ -147,6 +153,7 @@ mod tests {
                 payload: Payload::Command(Command { session: None, operation, origin: None }.encode().into()),
             })
             .collect();
+
         state::apply(&state, &entries).unwrap();
         state.freeze().unwrap()
     }
@@ -155,11 +162,14 @@ mod tests {
     fn blob_is_pinned_from_before_the_copy_until_the_snapshot_ends() {
         let snapshots = Arc::new(BackupSnapshots::default());
         assert!(!snapshots.pins(&HASH).unwrap());
+
         let mut slot = snapshots.begin().unwrap();
         assert!(snapshots.pins(&HASH).unwrap(), "the copy may refer to it");
+
         slot.open(3, state_at(1), 1);
         assert!(snapshots.pins(&HASH).unwrap());
         assert!(!snapshots.pins(&[8; 32]).unwrap(), "others may go");
+
         drop(slot);
         assert!(!snapshots.pins(&HASH).unwrap());
         assert!(snapshots.get(3).is_none());
@@ -171,6 +181,7 @@ mod tests {
         let mut slot = snapshots.begin().unwrap();
         slot.open(4, state_at(2), 2);
         assert!(!snapshots.pins(&HASH).unwrap(), "the blob was deleted before");
+
         let second = snapshots.begin().unwrap();
         assert!(snapshots.begin().is_none());
         drop(second);

@@ -1,5 +1,9 @@
 //! Removes the blobs that nothing refers to. It looks only at those on the list of garbage.
 //!
+//! A blob gets on that list when an entry *releases* a reference to it, or when it has arrived and got no key
+//! in time. It stays on the disk while it is *promised* (confirmed for a write) or *held* by a guard in this
+//! process. See `replica::blobs` for the list, and `storage::Blobs` for promises and holds.
+//!
 //! Invariants:
 //! - A blob is removed only on the basis of a `collect` entry that the *flushed* state has applied. That state
 //!   must not refer to the blob, and this node must not have confirmed since that entry that it has the blob.
@@ -30,7 +34,7 @@ use tokio::{
 use super::backup_snapshots::BackupSnapshots;
 use crate::{Node, local_blobs::inventory::GARBAGE_MAX, requests::read_barrier};
 
-/// A blob counts as garbage if it has no key after one to two periods.
+/// A newly stored blob counts as garbage if it has no key after one to two periods.
 const PERIOD: Duration = Duration::from_secs(5);
 const BARRIER_PAUSE: Duration = Duration::from_millis(200);
 /// A longer list is saved before it is collected, because a power cut undoes the removals.
@@ -39,16 +43,18 @@ const UNSAVED_COLLECTION_MAX_BLOBS: usize = 1_024;
 struct Collector {
     node: Arc<Node>,
     backup_snapshots: Arc<BackupSnapshots>,
+    /// Whether the engine was last told that there is garbage.
     reported_garbage: bool,
     /// The newest `collect` entry that was acted on, or that is too old for that.
     collect_index: Index,
-    /// That collection had to keep blobs for a backup.
+    /// Whether the last collection had to keep blobs for a backup.
     is_blocked_by_backup: bool,
-    /// The file with the list may exist.
+    /// Whether a saved list of garbage may exist on the disk.
     has_file: bool,
 }
 
-/// Runs until the inventory is closed.
+/// Collects garbage after each new `collect` entry, and again when a backup that pinned some has ended. Runs
+/// until the inventory is closed.
 pub async fn collect_garbage(node: Arc<Node>, backup_snapshots: Arc<BackupSnapshots>) {
     let inventory = node.blobs.inventory.clone();
     let mut closing = inventory.closing.subscribe();
@@ -60,10 +66,12 @@ pub async fn collect_garbage(node: Arc<Node>, backup_snapshots: Arc<BackupSnapsh
         is_blocked_by_backup: false,
         has_file: true,
     };
+
     tokio::select! {
         applied = applied_after_barrier(&node) => collector.collect_index = applied,
         _ = closing.wait_for(|closing| *closing) => {}
     }
+
     let mut period_end = Instant::now() + PERIOD;
     let mut has_snapshot_ended = false;
     while !*closing.borrow() {
@@ -71,10 +79,12 @@ pub async fn collect_garbage(node: Arc<Node>, backup_snapshots: Arc<BackupSnapsh
         if is_period_over {
             period_end = Instant::now() + PERIOD;
         }
+
         let newest = inventory.newest_collect();
         let should_collect =
             newest > collector.collect_index || has_snapshot_ended && collector.is_blocked_by_backup;
         collector.collect_index = collector.collect_index.max(newest);
+
         if should_collect || is_period_over {
             let work = move || {
                 if should_collect {
@@ -88,6 +98,7 @@ pub async fn collect_garbage(node: Arc<Node>, backup_snapshots: Arc<BackupSnapsh
             let Ok(done) = spawn_blocking(work).await else { return };
             collector = done;
         }
+
         collector.report_garbage();
         let is_unsaved = collector.reported_garbage && inventory.unsaved.load(Ordering::Relaxed) > 0;
         let is_waiting = is_unsaved || inventory.garbage().has_arrivals();
@@ -100,7 +111,8 @@ pub async fn collect_garbage(node: Arc<Node>, backup_snapshots: Arc<BackupSnapsh
     }
 }
 
-/// An index at or after every `collect` entry with which an earlier process confirmed a blob.
+/// Returns the applied index after a read barrier, retrying until one succeeds. That index is at or after
+/// every `collect` entry with which an earlier process confirmed a blob.
 async fn applied_after_barrier(node: &Arc<Node>) -> Index {
     loop {
         // Read from the state itself, because the engine's status lags. With an index that is too low, an old
@@ -116,6 +128,8 @@ async fn applied_after_barrier(node: &Arc<Node>) -> Index {
 }
 
 impl Collector {
+    /// Lists the arrivals that got no key in time as garbage. Then saves the list, if the state has flushed a
+    /// release that is not saved yet.
     fn end_period(&mut self) {
         let inventory = self.node.blobs.inventory.clone();
         let state = self.node.state.get();
@@ -123,12 +137,14 @@ impl Collector {
         for hash in overdue.into_iter().filter(|hash| !matches!(state::refers_to(&*state, hash), Ok(true))) {
             inventory.garbage().add(hash);
         }
+
         let unsaved_index = inventory.unsaved.load(Ordering::Relaxed);
         if unsaved_index > 0 && state.applied_durable().is_ok_and(|durable| durable.index >= unsaved_index) {
             self.save();
         }
     }
 
+    /// Tells the engine whether this node has garbage, if that has changed.
     fn report_garbage(&mut self) {
         let has_garbage = self.node.blobs.inventory.garbage().exists();
         if let Some(member) = self.node.member()
@@ -139,6 +155,7 @@ impl Collector {
         }
     }
 
+    /// Runs one sweep over the list of garbage, and puts back the blobs that it had to keep or did not reach.
     fn collect(&mut self) {
         let inventory = self.node.blobs.inventory.clone();
         let is_long = |list: &GarbageCandidates| {
@@ -147,6 +164,7 @@ impl Collector {
         if is_long(inventory.garbage().candidates()) {
             self.save();
         }
+
         // Whatever is released from here on is in the next list.
         let unsaved_index = inventory.unsaved.swap(0, Ordering::Relaxed);
         let candidates = inventory.garbage().begin_collection();
@@ -163,6 +181,7 @@ impl Collector {
             file_error: None,
         };
         let result = sweep.run();
+
         let Sweep { mut remaining, kept, removed, pinned, file_error, .. } = sweep;
         if let Some(error) = result.err().or(file_error) {
             log::warn!(error:%; "blobs that nothing refers to could not be collected");
@@ -170,6 +189,7 @@ impl Collector {
         if removed > 0 {
             log::debug!(removed, left = kept.len(); "blobs that nothing refers to are unlinked");
         }
+
         // The space does not count as reclaimed until all garbage is deleted.
         self.is_blocked_by_backup = pinned > 0;
         let swept = (remaining.is_empty() && !self.is_blocked_by_backup).then_some(self.collect_index);
@@ -177,6 +197,7 @@ impl Collector {
         let is_done = remaining.is_empty();
         inventory.garbage().end_collection(remaining, swept);
         inventory.uncollected.end_collection();
+
         if is_done && self.has_file {
             self.save();
         } else if !is_done && unsaved_index > 0 {
@@ -184,6 +205,7 @@ impl Collector {
         }
     }
 
+    /// Writes the list of garbage to the disk, for the next process.
     fn save(&mut self) {
         let blobs = &self.node.blobs;
         blobs.inventory.unsaved.store(0, Ordering::Relaxed);
@@ -198,20 +220,20 @@ impl Collector {
     }
 }
 
-/// The work for one `collect` entry.
+/// One pass over the list of garbage, for one `collect` entry.
 struct Sweep<'a> {
     node: &'a Node,
     backup_snapshots: &'a BackupSnapshots,
     state: Arc<dyn StateStore>,
     collect_index: Index,
-    /// What has not been decided yet.
+    /// The candidates that have not been decided yet.
     remaining: GarbageCandidates,
     /// Blobs that are unreferenced, and promised, held, needed by a backup, or cannot be removed.
     kept: BTreeSet<Hash>,
     removed: u64,
     /// How many of the kept blobs a backup needs.
     pinned: u64,
-    /// A damaged file or folder must not keep the others from being collected.
+    /// The last error with a single file or folder, which must not keep the others from being collected.
     file_error: Option<replica::Error>,
 }
 
@@ -223,6 +245,7 @@ impl Sweep<'_> {
             if self.remaining.blobs.is_empty() {
                 continue;
             }
+
             // A power cut must not restore the last reference to a blob that is removed here.
             self.state.flush()?;
             while let Some(&hash) = self.remaining.blobs.first()
@@ -238,7 +261,8 @@ impl Sweep<'_> {
         Ok(())
     }
 
-    /// A backup may keep any number of blobs. The rest waits until it has ended, or until the next collection.
+    /// Whether the sweep must end early. `kept` is limited because a backup may pin any number of blobs; the
+    /// rest waits until the backup has ended, or until the next collection.
     fn should_stop(&self) -> bool {
         self.node.is_stopping() || self.is_state_replaced() || self.kept.len() >= GARBAGE_MAX
     }
@@ -247,6 +271,7 @@ impl Sweep<'_> {
         !Arc::ptr_eq(&self.state, &self.node.state.get())
     }
 
+    /// Drops the candidates that the state refers to. Their files stay.
     fn drop_referenced(&mut self) -> Result<(), replica::Error> {
         for hash in self.remaining.blobs.clone() {
             if state::refers_to(&*self.state, &hash)? {
@@ -266,6 +291,7 @@ impl Sweep<'_> {
                 self.file_error = Some(error.into());
                 Vec::new()
             });
+
             let referenced = state::blobs_in(&*self.state, folder)?;
             let is_garbage = |hash: &Hash| referenced.binary_search_by_key(hash, |blob| blob.hash).is_err();
             self.remaining.blobs.extend(files.into_iter().map(|file| file.0).filter(is_garbage));
@@ -274,8 +300,9 @@ impl Sweep<'_> {
         Ok(())
     }
 
+    /// Removes the blob's file if that is safe. A blob that stays but may be garbage is added to `kept`.
     fn remove(&mut self, hash: Hash) -> Result<(), replica::Error> {
-        // Stays unknown for a blob that is promised or held.
+        // Stays `None` for a blob that is promised or held, because `must_keep` is then not called.
         let mut is_referenced = None;
         let mut is_pinned = false;
         let mut must_keep = || {
@@ -293,6 +320,7 @@ impl Sweep<'_> {
                 other => storage::Error::Corrupt { what: "the state".into(), detail: other.to_string() },
             })
         };
+
         let is_removed = self.node.blobs.files.collect(&BlobHash(hash), self.collect_index, must_keep)?;
         self.removed += u64::from(is_removed);
         self.pinned += u64::from(is_pinned);

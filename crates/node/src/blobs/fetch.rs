@@ -33,7 +33,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Retry interval for a blob that no voter has, or that a worn card fails to read.
 const LOST_PAUSE: Duration = Duration::from_secs(20);
-/// With more missing blobs than this, a new board would fill its journal with them.
+/// While more blobs are missing, fetches are logged only at debug level, or a new board would fill its
+/// journal.
 const LOGGED_MAX_BLOBS: u64 = 100;
 
 pub(super) type Chunks = Incoming<wire::PullBlobResponse>;
@@ -41,7 +42,7 @@ pub(super) type Chunks = Incoming<wire::PullBlobResponse>;
 /// Why a blob could not be fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotFound {
-    /// At least one voter was unreachable.
+    /// A retry may succeed: at least one voter was unreachable, or this node knows no voters yet.
     NotYet,
     /// Every voter has answered that it does not have the blob.
     Lost,
@@ -53,7 +54,8 @@ pub async fn is_at_peer(node: &Node, member: &Member, hash: BlobHash) -> bool {
     open_stream(node, member, hash, |_| (u64::MAX, 0)).await.is_ok()
 }
 
-/// Whether this disk lacks the blob, and every other voter responds that it does too.
+/// Whether this disk lacks the blob, and every other voter responds that it does too. A blob that is absent
+/// here is also reported to the fetcher.
 pub async fn is_missing_everywhere(node: &Arc<Node>, blob: BlobRef) -> bool {
     let Some(member) = node.member() else { return false };
     if is_here(node, blob).await {
@@ -63,8 +65,9 @@ pub async fn is_missing_everywhere(node: &Arc<Node>, blob: BlobRef) -> bool {
     matches!(open_stream(node, member, BlobHash(blob.hash), |_| (u64::MAX, 0)).await, Err(NotFound::Lost))
 }
 
-/// Asks the peers in turn, each for its `offset_and_length`; a length of 0 means the rest. Also returns the connection,
-/// which can be used again after the last chunk.
+/// Opens a stream of the blob's chunks from the first peer that has it. `offset_and_length` gives the range
+/// to ask each peer for; a length of 0 means the rest. Also returns the connection, which can be used again
+/// after the last chunk.
 pub(super) async fn open_stream(
     node: &Node,
     member: &Member,
@@ -74,6 +77,7 @@ pub(super) async fn open_stream(
     let membership = member.engine.status().membership.clone();
     let peers = membership.members().filter(|id| *id != node.id);
     let peers = node.blobs.sources.lock().unwrap().order(peers, Instant::now());
+
     let mut lacking = BTreeSet::from([node.id]);
     for peer in peers {
         let (offset, length) = offset_and_length(peer);
@@ -92,12 +96,14 @@ pub(super) async fn open_stream(
         // A peer that lacks this blob is probably catching up too.
         node.blobs.sources.lock().unwrap().failed(peer, Instant::now());
     }
+
     let all_voters_lack = membership.voters.iter().chain(&membership.outgoing).all(|id| lacking.contains(id));
     // A new node knows of no voters until it has received the entry that adds it.
     Err(if all_voters_lack && !membership.voters.is_empty() { NotFound::Lost } else { NotFound::NotYet })
 }
 
-/// Asks one peer, on an idle connection or else at each of its addresses.
+/// Asks one peer for a blob, on an idle connection and then at each of its addresses. Here `NotFound::Lost`
+/// means only that this peer lacks the blob.
 async fn request_from_peer(
     node: &Node,
     peer: NodeId,
@@ -114,6 +120,7 @@ async fn request_from_peer(
                 Err(_) => continue,
             },
         };
+
         // A member whose disk hangs does not answer, and another one may have the blob.
         match timeout(STALL_TIMEOUT, link.client.pull_blob(request.clone())).await {
             Ok(Ok(chunks)) => {
@@ -127,12 +134,13 @@ async fn request_from_peer(
     }
 }
 
+/// Like `is_stored`, but runs on a blocking thread.
 pub async fn is_here(node: &Arc<Node>, blob: BlobRef) -> bool {
     let blobs = node.blobs.files.clone();
     spawn_blocking(move || is_stored(&blobs, &blob)).await.unwrap_or(false)
 }
 
-/// Whether the state no longer refers to the blob.
+/// Whether the state no longer refers to the blob; false if the state cannot be read.
 pub async fn is_unreferenced(node: &Node, blob: BlobRef) -> bool {
     let state = node.state.get();
     matches!(spawn_blocking(move || state::refers_to(&*state, &blob.hash)).await, Ok(Ok(false)))
@@ -156,6 +164,7 @@ pub async fn fetch_staged(node: &Arc<Node>, blob: BlobRef) -> Result<Option<Stag
         node.blobs.set_lost(hash, false);
         return Ok(None);
     }
+
     match pull(node, blob).await {
         Ok(staged) => {
             node.blobs.set_lost(hash, false);
@@ -191,6 +200,7 @@ pub async fn commit(node: &Arc<Node>, blobs: Vec<BlobRef>, files: Vec<StagedBlob
         }
         committed
     });
+
     committed.await.map_err(|reason| {
         log::debug!(reason = reason.as_str(); "fetched blobs could not be stored yet");
         RETRY_PAUSE
@@ -222,29 +232,33 @@ async fn has_space_for(node: &Arc<Node>, blob: BlobRef) -> bool {
     matches!(spawn_blocking(fits).await, Ok(Ok(true)))
 }
 
-/// Whether a blob that could not be read, or did not match its hash, is intact after all.
+/// Reads the local copy of a blob again, in case it is intact after all. The inner result is true if so,
+/// false if there is no file, and an error if the file is still unreadable or damaged.
 async fn reverify(node: &Arc<Node>, blob: BlobRef) -> Result<Result<bool, storage::Error>, JoinError> {
     let blobs = node.blobs.files.clone();
     spawn_blocking(move || blobs.recheck_damaged(&BlobHash(blob.hash))).await
 }
 
-/// Returns `None` if no peer has the blob, but the copy on this disk is intact after all.
+/// Downloads the blob from a peer and stages it, resuming a partial file. Returns `None` if no voter has the
+/// blob, but the copy on this disk is intact after all.
 async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, String> {
     let member = node.member().ok_or("this node is not a member")?;
     if !has_space_for(node, blob).await {
         return Err("this disk is low on space".into());
     }
+
     let hash = BlobHash(blob.hash);
     let blobs = node.blobs.files.clone();
     let writer = run_blocking(node, move || {
-        // A power cut can leave a batch of files with the right lengths and wrong bytes. So many failures in a row
-        // would pause all fetches.
+        // Discard a small file that looks complete. A power cut can leave a whole batch with the right
+        // lengths and wrong bytes, and that many failures in a row would pause all fetches.
         if blobs.pulled_bytes(&hash)? >= blob.size && blob.size < storage::SYNC_STEP_BYTES {
             blobs.forget_pull(&hash)?;
         }
         blobs.pull(&hash)
     });
     let mut writer = writer.await?.ok_or("it is being fetched already")?;
+
     if writer.len() < blob.size {
         let membership_before = member.engine.status().membership.clone();
         let (mut stream, link) = match open_stream(node, member, hash, |_| (writer.len(), 0)).await {
@@ -254,6 +268,7 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
                     record_repair(node, blob);
                     return Ok(None);
                 }
+
                 // Other nodes remove a blob that no key refers to any more, and this node may not have
                 // applied that yet, nor know today's voters. So the blob counts as lost only if this state is current.
                 let is_current = not_found == NotFound::Lost
@@ -266,12 +281,14 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
                 return Err("no member that answers has it".into());
             }
         };
+
         loop {
             let wait_start = Instant::now();
             let next = stream.next(STALL_TIMEOUT).await.map_err(|_| "the peer went silent")?;
             let Some(part) = next.transpose() else { break };
             node.blobs.downlink.record_wait(wait_start.elapsed());
             let part = part.map_err(|status| status.message().to_owned())?;
+
             if node.disk.is_full() {
                 return Err("this disk is low on space".into());
             }
@@ -280,9 +297,11 @@ async fn pull(node: &Arc<Node>, blob: BlobRef) -> Result<Option<StagedBlob>, Str
         }
         node.blobs.links.keep(link);
     }
+
     run_blocking(node, move || writer.stage_as(&hash)).await.map(Some)
 }
 
+/// Runs a file operation on a blocking thread, and also reports its error to `node.fatal`.
 async fn run_blocking<T: Send + 'static>(
     node: &Node,
     work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static,

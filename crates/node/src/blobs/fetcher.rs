@@ -1,5 +1,8 @@
 //! Keeps this disk complete: finds the blobs that the state refers to and the disk lacks, and fetches them.
 //!
+//! Blobs are stored in 256 *folders*, by the first byte of their hash. To *check* a folder is to compare its
+//! files with the state's references. Fetched blobs are *committed*, that is made durable, in batches.
+//!
 //! Nothing else waits for this task: votes, acknowledgements and apply never touch blobs.
 //!
 //! Invariants:
@@ -50,15 +53,17 @@ const FAILED_CHECK_PAUSE: Duration = Duration::from_secs(60);
 const CHECK_STEP: Duration = Duration::from_millis(20);
 /// The pause after a step is this many times as long as the step, so that writes keep most of the disk and the CPU.
 const CHECK_PAUSE_FACTOR: u32 = 2;
+/// The interval between passes while blobs are missing or unchecked.
 const PERIOD: Duration = Duration::from_millis(200);
-/// Entries come in bursts and nothing waits for this task, so one pass handles many of them.
+/// How long after a pass new entries and removals are left to accumulate. Entries come in bursts and nothing
+/// waits for this task, so one pass handles many of them.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 /// Blobs that are fetched at a time while the cluster is writing. With more, its writes take several times as long.
 const FETCHES_WHILE_WRITING_MAX: usize = 2;
 /// How long after an entry the cluster counts as writing.
 const WRITING_WINDOW: Duration = Duration::from_millis(500);
-/// How long a refill leaves room for a client's next write. Once that write has begun, it is too late to slow
-/// down.
+/// How long after a client's write the fetches leave room for the next one. Once that write has begun, it is
+/// too late to slow down.
 const DEMAND_WINDOW: Duration = Duration::from_secs(10);
 /// While a sync of the log takes this long, only one blob is fetched at a time.
 const SLOW_LOG_SYNC: Duration = Duration::from_millis(100);
@@ -69,13 +74,15 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 struct Fetcher {
     node: Arc<Node>,
     inventory: Arc<Inventory>,
+    /// Reports vanished files; `None` if the watch could not be set up.
     removals: Option<Arc<RemovalWatcher>>,
     started: Instant,
     /// Each task returns its blob, and the pause before the next attempt if it failed.
     fetches: JoinSet<(BlobRef, Result<Option<StagedBlob>, Duration>)>,
     batches: Batches<StagedBlob>,
-    /// The same for the batch that is being made durable.
+    /// The task that makes a batch durable. It returns the blobs, and the pause before a retry if it failed.
     commits: JoinSet<(Vec<BlobRef>, Option<Duration>)>,
+    /// When an upload that depends on this disk was last seen.
     last_demand: Option<Instant>,
     /// When an upload to any node was last seen.
     last_upload: Option<Instant>,
@@ -92,18 +99,20 @@ struct Fetcher {
     first_check: Option<usize>,
 }
 
-/// Runs until the inventory is closed.
+/// Finds and fetches missing blobs, until the inventory is closed.
 pub async fn fetch_missing(node: Arc<Node>) {
     let inventory = node.blobs.inventory.clone();
     let now = Instant::now();
     let mut closing = inventory.closing.subscribe();
     let unchecked = inventory.missing().unchecked().len();
+
     let files = node.blobs.files.clone();
     let removals =
         run_blocking(move || RemovalWatcher::watch(files)).await.map(Arc::new).inspect_err(|error| {
             log::warn!(error:%; "cannot watch the blobs; only the scrub will find files that vanish");
         });
     let removals = removals.ok();
+
     let mut fetcher = Fetcher {
         node,
         removals: removals.clone(),
@@ -123,6 +132,7 @@ pub async fn fetch_missing(node: Arc<Node>) {
         is_check_failing: false,
         first_check: Some(unchecked),
     };
+
     while !*closing.borrow() {
         fetcher.check_removed_files().await;
         fetcher.check_new_references().await;
@@ -130,6 +140,7 @@ pub async fn fetch_missing(node: Arc<Node>) {
         fetcher.begin_fetches();
         fetcher.begin_commit();
         fetcher.report_completeness().await;
+
         let (is_settled, has_folder) = {
             let missing = inventory.missing();
             (missing.is_settled(), missing.next_folder().is_some())
@@ -143,6 +154,7 @@ pub async fn fetch_missing(node: Arc<Node>) {
                 Some(()) = async { removals.as_ref()?.changed().await; Some(()) } => {}
             }
         };
+
         tokio::select! {
             biased;
             _ = closing.changed() => {}
@@ -157,12 +169,14 @@ pub async fn fetch_missing(node: Arc<Node>) {
             () = woken => {}
         }
     }
-    // Otherwise the next start would list the folders of the last uploads.
+
+    // Finish the pending checks, or the next start would list the folders of the last uploads.
     fetcher.check_new_references().await;
     while fetcher.check_removed_files().await {}
 }
 
 impl Fetcher {
+    /// Milliseconds since this task started: the clock by which fetches are scheduled.
     fn now_ms(&self) -> u64 {
         self.started.elapsed().as_millis() as u64
     }
@@ -172,6 +186,7 @@ impl Fetcher {
         let Some(removals) = self.removals.clone().filter(|removals| removals.has_events()) else {
             return false;
         };
+
         let node = self.node.clone();
         run_blocking(move || {
             let mut removed = removals.take();
@@ -193,11 +208,13 @@ impl Fetcher {
         if referenced.is_empty() {
             return;
         }
+
         let node = self.node.clone();
         let missing = run_blocking(move || find_missing(&node, referenced)).await;
         if missing.len() > GRACE_MAX_BLOBS {
             return record_missing(&self.node, &missing, 0);
         }
+
         let due_ms = self.now_ms() + GRACE_PERIOD.as_millis() as u64;
         record_missing(&self.node, &missing, due_ms);
         let due = self.started + Duration::from_millis(due_ms);
@@ -206,11 +223,13 @@ impl Fetcher {
         }
     }
 
+    /// Checks pending folders for about `CHECK_STEP`, unless the pause after the last step still lasts.
     async fn check_folders(&mut self) {
         let step_start = Instant::now();
         if step_start < self.next_check_at || self.inventory.missing().next_folder().is_none() {
             return;
         }
+
         let node = self.node.clone();
         let step = move || {
             let take = || node.blobs.inventory.missing().take_folder();
@@ -224,6 +243,7 @@ impl Fetcher {
             Ok::<_, replica::Error>(())
         };
         let result = run_blocking(step).await;
+
         if let Err(error) = &result
             && !self.is_check_failing
         {
@@ -235,12 +255,14 @@ impl Fetcher {
         self.next_check_at = Instant::now() + pause;
     }
 
+    /// Starts as many of the due fetches as the load on the disk and the network allows.
     fn begin_fetches(&mut self) {
         let applied = self.inventory.missing().applied_through();
         if applied != self.applied {
             self.applied = applied;
             self.applied_at = Instant::now();
         }
+
         let downlink = &self.node.blobs.downlink;
         let now = Instant::now();
         if self.node.blobs.is_receiving() || downlink.has_push() {
@@ -248,6 +270,7 @@ impl Fetcher {
         }
         let is_writing = self.applied_at.elapsed() < WRITING_WINDOW || is_recent(self.last_upload);
         let fetches_max = fetches_max(is_writing, Duration::from_millis(self.node.disk.waits_ms()));
+
         let now_ms = self.now_ms();
         self.awaited.retain(|blob, due| now < *due || downlink.may_bring(blob.size, *due, now));
         while self.fetches.len() < fetches_max.min(downlink.fetches_max())
@@ -260,12 +283,14 @@ impl Fetcher {
                 self.inventory.missing().end_fetch(blob, Some(now_ms + PERIOD.as_millis() as u64));
                 continue;
             }
+
             self.batches.reserve(&blob);
             let node = self.node.clone();
             self.fetches.spawn(async move { (blob, fetch_staged(&node, blob).await) });
         }
     }
 
+    /// Starts making the next batch durable, if one is due.
     fn begin_commit(&mut self) {
         let demand = self.demand();
         let Some((blobs, files)) = self.batches.begin(demand, Instant::now()) else { return };
@@ -273,7 +298,8 @@ impl Fetcher {
         self.commits.spawn(async move { (blobs.clone(), commit(&node, blobs, files).await.err()) });
     }
 
-    /// A voter's card can delay any write. A learner's card delays only its own clients.
+    /// Determines how much clients need this disk, and updates `last_demand`. A voter's disk can delay any
+    /// write; a learner's delays only its own clients.
     fn demand(&mut self) -> Demand {
         let Node { blobs, id, .. } = &*self.node;
         let is_voter =
@@ -282,10 +308,12 @@ impl Fetcher {
             self.last_demand = Some(Instant::now());
             return Demand::Uploading;
         }
+
         let last = self.last_demand.max(is_voter.then_some(self.applied_at));
         if is_recent(last) { Demand::Recent } else { Demand::None }
     }
 
+    /// Ends a batch and the fetches of its blobs. `pause` is as in `end_fetch`.
     fn end_commit(&mut self, blobs: Vec<BlobRef>, pause: Option<Duration>) {
         self.batches.end(Instant::now());
         if pause.is_none() {
@@ -296,6 +324,7 @@ impl Fetcher {
         }
     }
 
+    /// Records the end of a fetch. `pause` is the time until the retry, or `None` after a success.
     fn end_fetch(&mut self, blob: BlobRef, pause: Option<Duration>) {
         self.batches.release(&blob);
         self.failures_in_a_row = if pause.is_some() { self.failures_in_a_row.saturating_add(1) } else { 0 };
@@ -305,14 +334,16 @@ impl Fetcher {
         self.inventory.missing().end_fetch(blob, retry_at_ms);
     }
 
-    /// Publishes what other nodes need to know about the blobs on this disk.
+    /// Publishes how many blobs are missing, and through which index this disk is complete. When the first
+    /// check of the folders has ended, also removes partial fetches that are no longer needed.
     async fn report_completeness(&mut self) {
         let (count, complete_through, is_checked) = {
             let mut missing = self.inventory.missing();
             (missing.count(), missing.complete_through(), missing.unchecked().is_empty())
         };
         self.node.blobs.refill().set_missing(count, is_checked);
-        // Smaller values are copies too, which a leaving voter may be the last to have.
+
+        // Damaged small values count as missing too: a leaving voter may have their last intact copy.
         let complete_through = if self.node.damage.is_repair_pending() { 0 } else { complete_through };
         if let Some(member) = self.node.member()
             && complete_through != self.node.blobs.complete_through()
@@ -320,6 +351,7 @@ impl Fetcher {
             self.node.blobs.set_complete_through(complete_through);
             member.engine.inbox().complete([Input::CompleteThrough(complete_through)]);
         }
+
         if let Some(folders) = self.first_check.take_if(|_| is_checked) {
             log::info!(folders, took_ms = self.now_ms(); "checked which blobs are on this disk");
             let node = self.node.clone();
@@ -334,7 +366,8 @@ fn is_recent(last: Option<Instant>) -> bool {
     last.is_some_and(|last| last.elapsed() < DEMAND_WINDOW)
 }
 
-/// The log comes first. `sync_time`: how long its current sync has taken so far.
+/// Returns how many fetches may run at a time, giving the Raft log priority. `sync_time` is how long the
+/// log's current sync has taken so far.
 fn fetches_max(is_writing: bool, sync_time: Duration) -> usize {
     if sync_time >= SLOW_LOG_SYNC {
         1
@@ -345,23 +378,28 @@ fn fetches_max(is_writing: bool, sync_time: Duration) -> usize {
     }
 }
 
+/// Returns those of the blobs that are not durable here. Blocks on the disk.
 fn find_missing(node: &Node, blobs: impl IntoIterator<Item = BlobRef>) -> Vec<BlobRef> {
+    // A blob that the collector is just removing must not count as present.
     node.blobs.files.wait_for_removal();
     blobs.into_iter().filter(|blob| !is_stored(&node.blobs.files, blob)).collect()
 }
 
+/// Schedules fetches of the blobs for `due_ms`, by the clock of `Fetcher::now_ms`; 0 means at once.
 fn record_missing(node: &Node, blobs: &[BlobRef], due_ms: u64) {
     for blob in blobs {
         node.blobs.inventory.missing().lacks(*blob, due_ms);
     }
 }
 
-/// Compares the files of a folder with the references, in both directions.
+/// Compares the files of a folder with the references. Unreferenced files are reported to the collector, and
+/// missing blobs are scheduled for fetching.
 fn check_folder(node: &Node, folder: Folder) -> Result<(), replica::Error> {
     // A check of all folders covers the files with smaller values too.
     if folder == Folder::MAX {
         node.damage.record_lost_files(node.state.get().lost_files());
     }
+
     // A folder that cannot be listed may still have readable blobs.
     let mut files = BTreeSet::from_iter(node.blobs.files.files_in(folder).unwrap_or_default());
     let referenced = state::blobs_in(&*node.state.get(), folder)?;
@@ -369,6 +407,7 @@ fn check_folder(node: &Node, folder: Folder) -> Result<(), replica::Error> {
         files.remove(&BlobHash(blob.hash));
     }
     files.into_iter().for_each(|hash| node.blobs.inventory.arrived(hash));
+
     let missing = find_missing(node, referenced);
     record_missing(node, &missing, 0);
     if !missing.is_empty() {

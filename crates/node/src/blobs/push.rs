@@ -42,7 +42,8 @@ pub struct Push {
     peer: NodeId,
     parts: mpsc::Sender<wire::PushBlobRequest>,
     task: JoinHandle<Result<wire::Have, PushError>>,
-    /// Set once there is a connection.
+    /// The connection's byte counter, set once there is a connection. The task has only a weak reference, by
+    /// which it notices that the `Push` was dropped.
     traffic: Arc<OnceLock<Traffic>>,
 }
 
@@ -50,18 +51,19 @@ pub struct Push {
 #[derive(Debug)]
 struct PushError {
     reason: String,
-    /// It has yet to apply the `collect` entry, and may have the blob.
+    /// Whether the peer has yet to apply the `collect` entry. It may have the blob nevertheless.
     is_behind: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PushOutcome {
     Stored,
+    /// The peer cannot confirm the blob before it has applied the `collect` entry.
     Behind,
     Failed,
 }
 
-/// What a peer's acknowledgement refers to.
+/// Asks a peer to confirm that it holds a blob. The answer counts only for this term and `collect` entry.
 #[derive(Clone, Copy, Debug)]
 pub struct AckRequest {
     pub term: Term,
@@ -72,6 +74,7 @@ pub struct AckRequest {
 }
 
 impl Push {
+    /// Starts a transfer to the peer. It connects in the background, so a failure shows only in later calls.
     pub fn open(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId) -> Push {
         let (parts, stream) = mpsc::channel(CHUNKS_QUEUED);
         let header = wire::push_blob_request::Header {
@@ -80,21 +83,24 @@ impl Push {
             to: peer.0,
         };
         parts.try_send(part(wire::push_blob_request::Part::Header(header))).expect("the queue is new");
+
         let permit = node.blobs.permit_to_push(peer);
         let traffic = Arc::new(OnceLock::new());
         let weak_traffic = Arc::downgrade(&traffic);
         let task = tokio::spawn(async move {
-            // The permit is held until the transfer ends.
             let failed = |reason: String| PushError { reason, is_behind: false };
+            // The permit is held until the transfer ends.
             let Some(_permit) = permit else {
                 return Err(failed("too many transfers to it are in progress".into()));
             };
+
             let mut link = open_link(&node, peer).await.map_err(|error| {
                 failed(error.map_or("its address is not known".into(), |error| error.to_string()))
             })?;
             if let Some(traffic) = weak_traffic.upgrade() {
                 traffic.get_or_init(|| link.traffic.clone());
             }
+
             // The queued chunks of a dropped transfer would occupy a slow link for nothing.
             let stream = ReceiverStream::new(stream).take_while(move |_| weak_traffic.strong_count() > 0);
             match link.client.push_blob(stream).await {
@@ -115,6 +121,7 @@ impl Push {
                 }
             }
         });
+
         Push { peer, parts, task, traffic }
     }
 
@@ -122,7 +129,8 @@ impl Push {
         self.peer
     }
 
-    /// Returns false once the transfer has failed; the peer is then sent the whole file again, or fetches it.
+    /// Queues a chunk. Returns false once the transfer has failed; the peer is then sent the whole file
+    /// again, or fetches it.
     async fn write(&mut self, chunk: Bytes) -> bool {
         self.send_part(wire::push_blob_request::Part::Chunk(chunk)).await
     }
@@ -145,6 +153,7 @@ impl Push {
                 Err(_) => stalled.push(push),
             }
         }
+
         for mut push in stalled {
             if !is_quorum(&accepted) && push.write(chunk.clone()).await {
                 accepted.push(push);
@@ -153,12 +162,13 @@ impl Push {
         accepted
     }
 
-    /// Returns true if the peer has stored the blob durably and has confirmed that in response to this
-    /// `AckRequest`.
+    /// Ends the transfer. Returns true if the peer has stored the blob durably, and has confirmed that in
+    /// response to this `AckRequest`.
     pub async fn finish(self, me: NodeId, cluster_id: [u8; 16], request: AckRequest) -> bool {
         self.request_ack(me, cluster_id, request).await == PushOutcome::Stored
     }
 
+    /// Ends the stream with the request, and waits for the peer's answer.
     async fn request_ack(mut self, me: NodeId, cluster_id: [u8; 16], request: AckRequest) -> PushOutcome {
         let end = wire::HaveQuestion {
             cluster_id: cluster_id.to_vec().into(),
@@ -172,6 +182,7 @@ impl Push {
             return PushOutcome::Failed;
         }
         drop(self.parts);
+
         let bytes = || self.traffic.get().map_or(0, Traffic::bytes);
         match unless_stalled(ACK_TIMEOUT, bytes, &mut self.task).await {
             Ok(Ok(Ok(have))) => {
@@ -191,7 +202,8 @@ impl Push {
         }
     }
 
-    /// Asks whether the peer holds a blob that is on this disk, and sends it if not.
+    /// Asks whether the peer holds a blob that is on this disk, and sends it if not. Returns whether the peer
+    /// has confirmed the blob.
     pub async fn ensure_stored(
         node: Arc<Node>,
         cluster_id: [u8; 16],
@@ -200,6 +212,7 @@ impl Push {
     ) -> bool {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
+            // A transfer without chunks only asks.
             match Push::open(node.clone(), cluster_id, peer).request_ack(node.id, cluster_id, request).await {
                 PushOutcome::Stored => return true,
                 // Sending the bytes again would not help, and would wear out its card.
@@ -210,7 +223,7 @@ impl Push {
         }
     }
 
-    /// Sends a blob that is already on this disk.
+    /// Sends a blob that is already on this disk. Returns whether the peer has confirmed it.
     async fn send_file(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId, request: AckRequest) -> bool {
         let mut push = Push::open(node.clone(), cluster_id, peer);
         let mut chunks = serve(node.blobs.clone(), request.hash, 0..request.size, !node.disk.is_full());
@@ -223,6 +236,7 @@ impl Push {
         push.finish(node.id, cluster_id, request).await
     }
 
+    /// Queues one message of the stream. Returns false if the transfer has ended or stalled.
     async fn send_part(&mut self, body: wire::push_blob_request::Part) -> bool {
         let bytes = || self.traffic.get().map_or(0, Traffic::bytes);
         matches!(unless_stalled(STALL_TIMEOUT, bytes, self.parts.send(part(body))).await, Ok(Ok(())))
@@ -233,7 +247,7 @@ fn part(part: wire::push_blob_request::Part) -> wire::PushBlobRequest {
     wire::PushBlobRequest { part: Some(part) }
 }
 
-/// Takes an idle connection to the peer, or opens one.
+/// Takes an idle connection to the peer, or opens one. The error is `None` if no address is known.
 async fn open_link(node: &Node, peer: NodeId) -> Result<PushLink, Option<DialError>> {
     match node.blobs.links.take(peer) {
         Some(link) => Ok(link),

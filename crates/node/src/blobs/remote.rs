@@ -19,6 +19,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(30);
 /// No peer that answers has an intact copy, or the transfer broke off.
 pub struct Unavailable;
 
+/// A range of a blob that is being streamed from a peer.
 pub struct RemoteRange {
     chunks: Chunks,
     /// The position of the peer's next chunk in the blob.
@@ -27,7 +28,7 @@ pub struct RemoteRange {
 }
 
 impl RemoteRange {
-    /// The range must not be empty.
+    /// Requests the range, which must not be empty, from the first peer that has the blob.
     pub async fn open(
         node: &Node,
         member: &Member,
@@ -42,6 +43,7 @@ impl RemoteRange {
             position = offset;
             (offset, length)
         };
+
         let (chunks, _) =
             open_stream(node, member, hash, offset_and_length).await.map_err(|_| Unavailable)?;
         Ok(RemoteRange { chunks, position, range })
@@ -54,6 +56,8 @@ impl RemoteRange {
             let from = self.range.start.saturating_sub(self.position);
             let to = (self.range.end - self.position).min(chunk.len() as u64);
             self.position += chunk.len() as u64;
+
+            // Hold the last chunk back until the stream has ended, which shows that the peer verified it.
             if self.position >= self.range.end {
                 while self.receive().await?.is_some() {}
             }

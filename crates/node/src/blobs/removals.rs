@@ -20,21 +20,21 @@ const BUFFER_BYTES: usize = 16 << 10;
 const FILES_MAX: usize = 1_024;
 
 pub struct RemovalWatcher {
-    /// Not a pipe, but that is how tokio waits for a descriptor that it owns.
+    /// The inotify descriptor. It is no pipe, but that is how tokio waits for a descriptor that it owns.
     events: pipe::Receiver,
     blobs: Blobs,
 }
 
-/// What is gone, including what this node has deleted itself.
+/// The files that were removed, including those that this node has deleted itself.
 #[derive(Default)]
 pub struct RemovedFiles {
     pub files: Vec<BlobHash>,
-    /// Any file of these may be gone.
+    /// Folders in which any file may be gone: the folder itself was removed or moved, or events were lost.
     pub folders: BTreeSet<Folder>,
 }
 
 impl RemovalWatcher {
-    /// Blocks on the disk.
+    /// Starts watching the directory of blobs and all its folders. Blocks on the disk.
     pub fn watch(blobs: Blobs) -> io::Result<RemovalWatcher> {
         let events = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?;
         let events = pipe::Receiver::from_owned_fd_unchecked(events)?;
@@ -44,6 +44,7 @@ impl RemovalWatcher {
         Ok(removals)
     }
 
+    /// Watches a folder for removals, if it exists. `take` adds the folders that are created later.
     fn watch_folder(&self, folder: Folder) -> io::Result<()> {
         match inotify::add_watch(&self.events, self.blobs.folder_path(folder), REMOVED) {
             Ok(_) | Err(Errno::NOENT) => Ok(()),
@@ -55,7 +56,7 @@ impl RemovalWatcher {
         rustix::io::ioctl_fionread(&self.events).is_ok_and(|bytes| bytes > 0)
     }
 
-    /// Returns when there are events.
+    /// Waits until there are events. Never returns if the descriptor fails.
     pub async fn changed(&self) {
         let check = || if self.has_events() { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) };
         while self.events.readable().await.is_ok() {
@@ -66,12 +67,14 @@ impl RemovalWatcher {
         std::future::pending().await
     }
 
-    /// What was removed since the last call. Blocks on the disk.
+    /// Takes the removals since the last call, up to about `FILES_MAX`, and starts watching new folders.
+    /// Blocks on the disk.
     pub fn take(&self) -> RemovedFiles {
         let mut removed = RemovedFiles::default();
         let mut folders_to_watch = BTreeSet::new();
         let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
         let mut reader = inotify::Reader::new(&self.events, &mut buffer);
+
         while (removed.files.len() < FILES_MAX || !reader.is_buffer_empty())
             && let Ok(event) = reader.next()
         {
@@ -88,6 +91,7 @@ impl RemovalWatcher {
                 folders_to_watch.insert(folder);
             }
         }
+
         if let Err(error) = folders_to_watch.into_iter().try_for_each(|folder| self.watch_folder(folder)) {
             log::warn!(error:%; "cannot watch a folder of blobs; only the scrub will find files that vanish there");
         }

@@ -1,8 +1,11 @@
 //! The upload of a large value: from the client to this node's disk and to every peer's at the same time.
 //!
-//! A gRPC upload runs only on the leader: other nodes refuse it, and the client retries at the leader. An HTTP
-//! upload runs on any node, because its client cannot send the bytes twice. The node then keeps the blob and has
-//! it confirmed again when the leader changes ([`confirm`]).
+//! A gRPC client that retries by itself uploads only to the leader: other nodes refuse it. An upload over
+//! HTTP, FTP or plain gRPC runs on any node, because its client cannot send the bytes twice. The node then
+//! keeps the blob and has it confirmed again when the leader changes ([`confirm`]).
+//!
+//! The *manifest* is the log entry that assigns the blob to a key. A *`collect` entry* lets nodes delete
+//! unreferenced blobs, so it invalidates the confirmations that were given before it.
 //!
 //! Invariants:
 //! - A manifest is proposed only after this node and enough peers for a quorum have stored the blob durably, and
@@ -40,10 +43,11 @@ const PUSH_RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// that has just lost power are full before that, and its connection takes longer to fail than a camera waits.
 /// A later stall is more likely a pause of its card, and sending all those bytes again would cost more.
 const EARLY_BYTES: u64 = 4 << 20;
-/// How long a chunk waits for a peer that the upload does not need: up to that size, and beyond it.
+/// How long a chunk waits for a peer that the quorum does not need: up to `EARLY_BYTES`, and beyond.
 const EARLY_STRAGGLER_TIMEOUT: Duration = Duration::from_millis(500);
 const LATE_STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// An upload in progress: `open` it, `write` its chunks, and `finish` it.
 pub struct Upload {
     node: Arc<Node>,
     cluster_id: [u8; 16],
@@ -52,7 +56,8 @@ pub struct Upload {
     /// `None` if the client sends the hash at the end. Each node that stores the blob then verifies it.
     hasher: Option<blake3::Hasher>,
     size: u64,
-    /// The client can repeat the upload at the next leader, so it ends when this node no longer leads.
+    /// Whether the upload ends when this node no longer leads, because the client can repeat it at the next
+    /// leader.
     requires_leadership: bool,
 }
 
@@ -93,6 +98,7 @@ impl Upload {
         };
         let others = status.membership.members().filter(|id| *id != node.id && is_active(*id));
         let peers = others.map(|peer| Push::open(node.clone(), cluster_id, peer)).collect();
+
         let local = BlobWriter::open(&node.blobs, &node.fatal);
         let hasher = (!requires_leadership).then(blake3::Hasher::new);
         Upload { node, cluster_id, local, peers, hasher, size: 0, requires_leadership }
@@ -102,12 +108,14 @@ impl Upload {
         self.size
     }
 
-    /// Hash of the bytes written so far, for an upload whose client does not supply one.
+    /// Returns the hash of the bytes written so far. Panics if the upload requires leadership, because its
+    /// client supplies the hash.
     pub fn hash(&self) -> BlobHash {
         let hasher = self.hasher.as_ref().expect("only uploads over HTTP ask for it");
         BlobHash(hasher.finalize().into())
     }
 
+    /// Passes a chunk to this disk and to the peers. A failed peer is dropped, and causes no error.
     pub async fn write(&mut self, chunk: Bytes) -> Result<(), UploadError> {
         // Checked at each chunk, because a long upload could fill the disk until not even deletes
         // are accepted.
@@ -117,12 +125,14 @@ impl Upload {
         if quorum_needs_unfit_disk(&self.node) {
             return Err(UploadError::QuorumNeedsUnfitDisk);
         }
+
         // Fail now and not after the last byte, so that the client can start again at the new leader.
         let has_another_leader =
             |member: &Member| member.engine.status().leader.is_some_and(|leader| leader != self.node.id);
         if self.requires_leadership && self.node.member().is_some_and(has_another_leader) {
             return Err(UploadError::Deposed);
         }
+
         if let Some(hasher) = &mut self.hasher {
             hasher.update(&chunk);
         }
@@ -132,6 +142,7 @@ impl Upload {
             written = self.local.write(chunk.clone()) => written?,
             () = until_deposed(&self.node), if self.requires_leadership => return Err(UploadError::Deposed),
         }
+
         let node = &self.node;
         let straggler_timeout =
             if self.size <= EARLY_BYTES { EARLY_STRAGGLER_TIMEOUT } else { LATE_STRAGGLER_TIMEOUT };
@@ -144,8 +155,8 @@ impl Upload {
         Ok(())
     }
 
-    /// Returns once a quorum has stored the blob, together with the acknowledgements. `hash`: the expected hash
-    /// of the bytes.
+    /// Waits until this node and a quorum have stored the blob, and returns its size and their
+    /// acknowledgements. Fails if the bytes do not have the expected `hash`.
     pub async fn finish(self, hash: BlobHash) -> Result<(u64, BlobAcks), UploadError> {
         let node = self.node;
         let cluster_id = self.cluster_id;
@@ -160,6 +171,7 @@ impl Upload {
             None => 0,
         };
         let request = AckRequest { term, collect, hash, size: self.size };
+
         // Each peer finishes in a task of its own, so that peers slower than the quorum can continue after the
         // client has its response.
         let mut pushes: JoinSet<(NodeId, bool)> = JoinSet::new();
@@ -172,9 +184,11 @@ impl Upload {
             sleep(PUSH_RETRY_PAUSE).await;
             (peer, Push::ensure_stored(node, cluster_id, peer, request).await)
         };
+
         let blobs = node.blobs.files.clone();
         let local = self.local.finish(hash, move || matches!(blobs.promise(&hash, collect), Ok(Some(_))));
         tokio::pin!(local);
+
         let mut acks = BTreeSet::new();
         let deadline = Instant::now() + QUORUM_TIMEOUT;
         let mut is_stored_locally = false;
@@ -192,10 +206,12 @@ impl Upload {
                 };
                 return Ok((request.size, acks));
             }
-            // A new term also invalidates them, and the upload must then be retried at the new leader.
+
+            // A new term invalidates the acknowledgements, and the upload must be retried at the new leader.
             if engine.status().term != term && (is_stored_locally || self.requires_leadership) {
                 return Err(UploadError::Deposed);
             }
+
             tokio::select! {
                 stored = &mut local, if !is_stored_locally => {
                     match stored {
@@ -231,7 +247,8 @@ impl Upload {
     }
 }
 
-/// No eviction ends that, so the client is told before its timeout leaves the outcome unknown.
+/// Whether this leader refuses data because the quorum needs a full disk that no eviction can help. The
+/// client is then told at once, before its timeout leaves the outcome unknown.
 fn quorum_needs_unfit_disk(node: &Node) -> bool {
     let is_blocked = node.disk.findings.lock().unwrap().review.blocks_quorum;
     is_blocked && node.member().is_some_and(|member| member.engine.status().refusing)
@@ -251,17 +268,20 @@ pub async fn confirm(node: &Arc<Node>, hash: BlobHash, size: u64) -> Result<Blob
     let term = status.term;
     let collect = status.collect.ok_or(UploadError::Deposed)?;
     let request = AckRequest { term, collect, hash, size };
+
     let mut pushes: JoinSet<(NodeId, bool)> = JoinSet::new();
     for peer in status.membership.members().filter(|id| *id != node.id) {
         let node = node.clone();
         let cluster_id = *cluster_id;
         pushes.spawn(async move { (peer, Push::ensure_stored(node, cluster_id, peer, request).await) });
     }
+
     let mut acks = BTreeSet::new();
     let blobs = node.blobs.files.clone();
     if matches!(spawn_blocking(move || blobs.promise(&hash, collect)).await, Ok(Ok(Some(_)))) {
         acks.insert(node.id);
     }
+
     let deadline = Instant::now() + QUORUM_TIMEOUT;
     while !status.membership.has_quorum(|id| acks.contains(&id)) {
         let answer = timeout_at(deadline, pushes.join_next()).await.map_err(|_| UploadError::NoQuorum)?;
@@ -271,11 +291,12 @@ pub async fn confirm(node: &Arc<Node>, hash: BlobHash, size: u64) -> Result<Blob
             None => return Err(UploadError::NoQuorum),
         }
     }
+
     pushes.detach_all();
     Ok(BlobAcks { term, collect, nodes: acks })
 }
 
-/// An upload that ended before its manifest was proposed.
+/// Converts the failure of an upload, whose manifest was never proposed, to the error for the client.
 pub fn upload_failed(node: &Node, error: UploadError) -> Error {
     match &error {
         UploadError::HashMismatch { .. } => rejected(Reason::HashMismatch, error.to_string()),

@@ -10,11 +10,16 @@ pub const PROTOCOL_VERSION: u32 = discovery::PROTOCOL_VERSION as u32;
 pub struct Identity {
     pub protocol_version: u32,
     pub id: NodeId,
+    /// A random number, drawn at each start of the process.
     pub boot: u64,
     pub cluster_name: String,
+    /// The cluster that the node belongs to; `None` while it is pending.
     pub cluster_id: Option<[u8; 16]>,
+    /// The nodes with which it has promised to form a cluster, including itself.
     pub promised: Option<Vec<NodeId>>,
+    /// The node's name, for display.
     pub name: String,
+    /// The version of its program.
     pub version: String,
     pub port: u16,
     /// Identifies the board that the node runs on, if known.
