@@ -81,9 +81,9 @@ impl Damage {
 
     /// Some of the values for which no reachable peer has a copy.
     pub(crate) fn lost(&self) -> Vec<LostBlob> {
-        let named =
+        let to_lost_blob =
             |Owner { key, hash }| LostBlob { hash: BlobHash(hash), keys: vec![key], uploads: Vec::new() };
-        self.values.lock().unwrap().values().flatten().take(NAMED_MAX).cloned().map(named).collect()
+        self.values.lock().unwrap().values().flatten().take(NAMED_MAX).cloned().map(to_lost_blob).collect()
     }
 
     /// Has the next repair pass search for the owners again.

@@ -35,7 +35,7 @@ pub struct RelayStream {
     /// Bounded by `budget`.
     queue: mpsc::UnboundedSender<(RelayRequest, Waiter)>,
     budget: Arc<Semaphore>,
-    sent: SentWrites,
+    sent_writes: SentWrites,
 }
 
 /// By their tags; `None` once the stream has broken.
@@ -61,7 +61,7 @@ impl RelayStream {
         let (queue, queued) = mpsc::unbounded_channel();
         let sent = Arc::new(Mutex::new(Some(BTreeMap::new())));
         let budget = Arc::new(Semaphore::new(IN_FLIGHT_MAX_BYTES));
-        let stream = RelayStream { queue, budget, sent: sent.clone() };
+        let stream = RelayStream { queue, budget, sent_writes: sent.clone() };
         let mut tag = 0;
         let requests = UnboundedReceiverStream::new(queued).filter_map(move |(request, waiter)| {
             if waiter.reply.is_closed() {
@@ -79,7 +79,7 @@ impl RelayStream {
     where
         S: Stream<Item = Result<RelayResponse, Status>> + Unpin,
     {
-        let sent = self.sent.clone();
+        let sent = self.sent_writes.clone();
         let budget = self.budget.clone();
         async move {
             while let Some(Ok(response)) = responses.next().await {

@@ -15,7 +15,7 @@ const DISOWNED_AFTER: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub struct Removal {
     is_certain: AtomicBool,
-    disowned: Mutex<Option<Instant>>,
+    disowned_since: Mutex<Option<Instant>>,
     /// Held while this node, as leader, removes a member.
     pub of_another: tokio::sync::Mutex<()>,
 }
@@ -30,7 +30,7 @@ impl Removal {
     /// a recovered cluster while this one keeps running, so the claim counts only while this node has no leader.
     pub fn record_peer_claim(&self, has_leader: bool) {
         if !has_leader {
-            self.disowned.lock().unwrap().get_or_insert_with(Instant::now);
+            self.disowned_since.lock().unwrap().get_or_insert_with(Instant::now);
         }
     }
 
@@ -39,10 +39,10 @@ impl Removal {
     }
 
     fn is_disowned(&self, has_leader: impl Fn() -> bool) -> bool {
-        let mut disowned = self.disowned.lock().unwrap();
-        if disowned.is_some() && has_leader() {
-            *disowned = None;
+        let mut disowned_since = self.disowned_since.lock().unwrap();
+        if disowned_since.is_some() && has_leader() {
+            *disowned_since = None;
         }
-        disowned.is_some_and(|since| since.elapsed() >= DISOWNED_AFTER)
+        disowned_since.is_some_and(|since| since.elapsed() >= DISOWNED_AFTER)
     }
 }

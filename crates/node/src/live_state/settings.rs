@@ -36,7 +36,7 @@ pub struct NameStatus {
 
 impl LiveSettings {
     pub(crate) fn new(network: &Network) -> LiveSettings {
-        let given = SharedSettings {
+        let configured = SharedSettings {
             address: network.shared.address.map(|address| address.to_string()),
             name: network.shared.name.clone(),
             ftp_port: network.ftp.map(|listener| listener.port().into()),
@@ -48,7 +48,7 @@ impl LiveSettings {
             ftp_port: network.turned_off.ftp.then_some(0),
             router_id: None,
         };
-        LiveSettings { own: given.or(off), ..LiveSettings::default() }
+        LiveSettings { own: configured.or(off), ..LiveSettings::default() }
     }
 
     /// Blocks on the disk. If the state cannot be read, the values stay as they are.

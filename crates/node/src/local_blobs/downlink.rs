@@ -53,11 +53,11 @@ impl Downlink {
     }
 
     pub fn begin_push(&self, now: Instant) -> IncomingPush {
-        let received = Arc::new(Mutex::new(PushProgress { began: now, last_chunk: now, bytes: 0 }));
+        let progress = Arc::new(Mutex::new(PushProgress { began: now, last_chunk: now, bytes: 0 }));
         let mut pushes = self.pushes.lock().unwrap();
         pushes.retain(|push| push.strong_count() > 0);
-        pushes.push(Arc::downgrade(&received));
-        IncomingPush(received)
+        pushes.push(Arc::downgrade(&progress));
+        IncomingPush(progress)
     }
 
     pub fn has_push(&self) -> bool {
@@ -75,9 +75,9 @@ impl Downlink {
 
 impl IncomingPush {
     pub fn record_chunk(&self, bytes: usize, now: Instant) {
-        let mut received = self.0.lock().unwrap();
-        received.bytes += bytes as u64;
-        received.last_chunk = now;
+        let mut progress = self.0.lock().unwrap();
+        progress.bytes += bytes as u64;
+        progress.last_chunk = now;
     }
 }
 

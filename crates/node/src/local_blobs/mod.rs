@@ -150,10 +150,10 @@ impl LocalBlobs {
 
     /// Records whether this blob is lost, which means that no voter has it any more.
     pub fn set_lost(&self, hash: BlobHash, is_lost: bool) {
-        let mut all = self.lost.lock().unwrap();
+        let mut lost = self.lost.lock().unwrap();
         if !is_lost {
-            all.remove(&hash);
-        } else if all.len() < LOST_MAX && all.insert(hash) {
+            lost.remove(&hash);
+        } else if lost.len() < LOST_MAX && lost.insert(hash) {
             log::error!(
                 message_id = events::BLOB_LOST, blob:% = hash;
                 "no voter has this blob; `rusty-kv status` names its keys, which can only be deleted or \

@@ -31,13 +31,13 @@ pub struct PushLink {
     pub client: RaftClient<Channel>,
     pub traffic: Traffic,
     peer: NodeId,
-    opened: Instant,
+    opened_at: Instant,
     idle_since: Instant,
 }
 
 impl PushLink {
     pub fn new(client: RaftClient<Channel>, traffic: Traffic, peer: NodeId) -> PushLink {
-        PushLink { client, traffic, peer, opened: Instant::now(), idle_since: Instant::now() }
+        PushLink { client, traffic, peer, opened_at: Instant::now(), idle_since: Instant::now() }
     }
 }
 
@@ -48,7 +48,7 @@ impl PushLinks {
 
     /// Keeps a connection whose last request succeeded.
     pub fn keep(self: &Arc<PushLinks>, link: PushLink) {
-        if link.opened.elapsed() >= AGE_MAX {
+        if link.opened_at.elapsed() >= AGE_MAX {
             return;
         }
         let mut idle = self.idle.lock().unwrap();

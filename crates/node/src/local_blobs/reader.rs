@@ -26,7 +26,7 @@ pub struct VerifyingReader {
     /// Present if the whole blob is compared with its hash.
     hasher: Option<BlobHasher>,
     /// What was read is dropped from the page cache.
-    leaves_cache: bool,
+    evicts_from_cache: bool,
 }
 
 impl BlobFile {
@@ -61,7 +61,13 @@ impl BlobFile {
 impl VerifyingReader {
     pub(super) fn whole(file: BlobFile, checksums: Option<Arc<BlockChecksums>>) -> VerifyingReader {
         let unread = 0..file.size();
-        VerifyingReader { file, unread, checksums, hasher: Some(BlobHasher::default()), leaves_cache: false }
+        VerifyingReader {
+            file,
+            unread,
+            checksums,
+            hasher: Some(BlobHasher::default()),
+            evicts_from_cache: false,
+        }
     }
 
     pub(super) fn range(
@@ -70,7 +76,7 @@ impl VerifyingReader {
         checksums: Arc<BlockChecksums>,
     ) -> VerifyingReader {
         let unread = range.start..range.end.min(file.size());
-        VerifyingReader { file, unread, checksums: Some(checksums), hasher: None, leaves_cache: false }
+        VerifyingReader { file, unread, checksums: Some(checksums), hasher: None, evicts_from_cache: false }
     }
 
     /// Reads the whole blob from the disk, bypassing the page cache. Returns `None` if it is not here.
@@ -80,7 +86,7 @@ impl VerifyingReader {
             return Err(damaged(file.hash, format!("it has {} bytes instead of {}", file.size(), blob.size)));
         }
         file.reader.evict_from_page_cache(0, 0);
-        Ok(Some(VerifyingReader { leaves_cache: true, ..VerifyingReader::whole(file, None) }))
+        Ok(Some(VerifyingReader { evicts_from_cache: true, ..VerifyingReader::whole(file, None) }))
     }
 
     /// The next chunk; `None` at the end.
@@ -96,15 +102,17 @@ impl VerifyingReader {
 
     /// The checksums that a reader without any has computed, once it is at its end.
     pub fn new_checksums(&self) -> Option<BlockChecksums> {
-        let has_new = self.unread.is_empty() && self.checksums.is_none();
-        self.hasher.as_ref().filter(|_| has_new).map(BlobHasher::checksums)
+        if !self.unread.is_empty() || self.checksums.is_some() {
+            return None;
+        }
+        self.hasher.as_ref().map(BlobHasher::checksums)
     }
 
     fn read_chunk(&mut self) -> Result<Bytes, Error> {
-        let skipped = self.unread.start % BLOB_BLOCK_BYTES;
-        let offset = self.unread.start - skipped;
+        let skipped_bytes = self.unread.start % BLOB_BLOCK_BYTES;
+        let offset = self.unread.start - skipped_bytes;
         let block = self.file.read_block(offset)?;
-        if self.leaves_cache {
+        if self.evicts_from_cache {
             self.file.reader.evict_from_page_cache(offset, block.len() as u64);
         }
         if self.checksums.as_ref().is_some_and(|checksums| !checksums.matches(offset, &block)) {
@@ -114,7 +122,7 @@ impl VerifyingReader {
             hasher.update(&block);
         }
         self.unread.start = self.unread.end.min(offset + block.len() as u64);
-        Ok(block.slice(skipped as usize..(self.unread.start - offset) as usize))
+        Ok(block.slice(skipped_bytes as usize..(self.unread.start - offset) as usize))
     }
 }
 

@@ -12,7 +12,7 @@ const RATE_WINDOW: Duration = Duration::from_secs(120);
 /// The least time between two samples, and so before the first estimate.
 const SAMPLE_GAP: Duration = Duration::from_secs(2);
 /// After this long without a new blob, the earlier rate says nothing about the time left.
-const STALL: Duration = Duration::from_secs(30);
+const STALLED_AFTER: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub struct Refill {
@@ -63,7 +63,7 @@ impl Refill {
         let (since, before) = *self.samples.iter().find(|(at, _)| now <= *at + RATE_WINDOW)?;
         let elapsed = now - since;
         let fetched = self.fetched - before;
-        let is_stalled = now >= self.samples.back()?.0 + STALL;
+        let is_stalled = now >= self.samples.back()?.0 + STALLED_AFTER;
         let is_known = !is_stalled && fetched > 0 && elapsed >= SAMPLE_GAP;
         is_known.then(|| (elapsed.as_secs_f64() * self.missing as f64 / fetched as f64).ceil() as u64)
     }
@@ -87,7 +87,7 @@ mod tests {
             assert_eq!(refill.left_s(now), Some(left_s));
         }
         assert_eq!(refill.samples.len() as u64, RATE_WINDOW.as_secs() / SAMPLE_GAP.as_secs() + 1);
-        assert_eq!(refill.left_s(now + STALL), None, "it has stalled");
+        assert_eq!(refill.left_s(now + STALLED_AFTER), None, "it has stalled");
         refill.set_missing(6_000, false);
         assert_eq!(refill.to_wire(now), None, "more may be missing");
     }

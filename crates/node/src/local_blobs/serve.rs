@@ -36,7 +36,7 @@ const VERIFIED_FIRST_MAX_BYTES: u64 = 32 << 20;
 const _: () =
     assert!(thumbnails::FILE_MAX_BYTES as u64 <= VERIFIED_FIRST_MAX_BYTES, "a decoder may stop early");
 
-type Chunks = mpsc::Sender<Result<Bytes, Error>>;
+type ChunkSender = mpsc::Sender<Result<Bytes, Error>>;
 
 #[derive(Clone)]
 struct RangeRequest {
@@ -89,7 +89,7 @@ pub fn serve(
 }
 
 impl RangeRequest {
-    async fn send(&self, chunks: &Chunks) -> Result<(), Error> {
+    async fn send(&self, chunks: &ChunkSender) -> Result<(), Error> {
         let request = self.clone();
         let mut reader = match on_disk(self.hash, move || request.open()).await? {
             OpenedBlob::Verified(verified) => {
@@ -112,7 +112,7 @@ impl RangeRequest {
             permit.send(Ok(chunk));
         }
         if let Some(checksums) = reader.new_checksums() {
-            self.save(Arc::new(checksums)).await;
+            self.save_checksums(Arc::new(checksums)).await;
         }
         Ok(())
     }
@@ -133,9 +133,9 @@ impl RangeRequest {
             None if is_whole && file.size() > VERIFIED_FIRST_MAX_BYTES => VerifyingReader::whole(file, None),
             None if file.size() > SMALL_BLOB_MAX_BYTES => return Ok(OpenedBlob::NeedsFullRead(file)),
             None => {
-                let mut full = VerifyingReader::whole(file.clone(), None);
-                while full.next()?.is_some() {}
-                let checksums = self.finish_full_read(&file, &full);
+                let mut full_reader = VerifyingReader::whole(file.clone(), None);
+                while full_reader.next()?.is_some() {}
+                let checksums = self.finish_full_read(&file, &full_reader);
                 VerifyingReader::range(file, self.range.clone(), checksums)
             }
         };
@@ -146,11 +146,11 @@ impl RangeRequest {
     async fn wait_for_checksums(
         &self,
         file: &BlobFile,
-        chunks: &Chunks,
+        chunks: &ChunkSender,
     ) -> Result<Option<Arc<BlockChecksums>>, Error> {
-        let shared = self.local_blobs.full_reads.join(self.hash);
+        let shared_result = self.local_blobs.full_reads.join(self.hash);
         let is_reading = AtomicBool::new(false);
-        let full_read = shared.get_or_try_init(|| {
+        let full_read = shared_result.get_or_try_init(|| {
             is_reading.store(true, Ordering::Relaxed);
             self.read_in_full(file, chunks)
         });
@@ -170,8 +170,12 @@ impl RangeRequest {
         }
     }
 
-    async fn read_in_full(&self, file: &BlobFile, chunks: &Chunks) -> Result<FullReadResult, FullReadError> {
-        let mut full = VerifyingReader::whole(file.clone(), None);
+    async fn read_in_full(
+        &self,
+        file: &BlobFile,
+        chunks: &ChunkSender,
+    ) -> Result<FullReadResult, FullReadError> {
+        let mut full_reader = VerifyingReader::whole(file.clone(), None);
         let mut permit = None;
         loop {
             if chunks.is_closed() && permit.is_none() {
@@ -179,8 +183,9 @@ impl RangeRequest {
                     Some(self.local_blobs.full_reads.permit_to_continue().ok_or(FullReadError::Abandoned)?);
             }
             let chunk;
-            (chunk, full) =
-                on_disk(self.hash, move || Ok((full.next(), full))).await.map_err(FullReadError::Failed)?;
+            (chunk, full_reader) = on_disk(self.hash, move || Ok((full_reader.next(), full_reader)))
+                .await
+                .map_err(FullReadError::Failed)?;
             match chunk {
                 Ok(Some(_)) => {}
                 Ok(None) => break,
@@ -188,13 +193,13 @@ impl RangeRequest {
                 Err(error) => return Err(FullReadError::Failed(error)),
             }
         }
-        let checksums = self.finish_full_read(file, &full);
-        self.save(checksums.clone()).await;
+        let checksums = self.finish_full_read(file, &full_reader);
+        self.save_checksums(checksums.clone()).await;
         Ok(Ok(checksums))
     }
 
-    fn finish_full_read(&self, file: &BlobFile, full: &VerifyingReader) -> Arc<BlockChecksums> {
-        let checksums = Arc::new(full.new_checksums().expect("the blob was read to its end"));
+    fn finish_full_read(&self, file: &BlobFile, full_reader: &VerifyingReader) -> Arc<BlockChecksums> {
+        let checksums = Arc::new(full_reader.new_checksums().expect("the blob was read to its end"));
         // Further ranges usually follow. Whole downloads would only displace their checksums.
         if !self.is_whole(file) {
             self.local_blobs.files.remember_checksums(checksums.clone());
@@ -202,7 +207,7 @@ impl RangeRequest {
         checksums
     }
 
-    async fn save(&self, checksums: Arc<BlockChecksums>) {
+    async fn save_checksums(&self, checksums: Arc<BlockChecksums>) {
         if self.has_space && checksums.is_worth_saving() {
             let blobs = self.local_blobs.files.clone();
             let _ = spawn_blocking(move || blobs.save_checksums(&checksums)).await;

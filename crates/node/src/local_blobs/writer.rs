@@ -20,7 +20,7 @@ pub struct BlobWriter {
     bytes: usize,
     /// The writer, until it is started.
     deferred: Option<WriterThread>,
-    done: Option<JoinHandle<Result<Option<bool>, storage::Error>>>,
+    thread: Option<JoinHandle<Result<Option<bool>, storage::Error>>>,
 }
 
 /// Why a blob was not stored.
@@ -53,7 +53,7 @@ impl BlobWriter {
             fatal: fatal.clone(),
             queue,
         };
-        BlobWriter { steps, bytes: 0, deferred: Some(writer), done: None }
+        BlobWriter { steps, bytes: 0, deferred: Some(writer), thread: None }
     }
 
     /// Waits while the disk cannot keep up.
@@ -75,7 +75,7 @@ impl BlobWriter {
     ) -> Result<bool, BlobWriteError> {
         self.send(WriteStep::Finish(hash, Box::new(promise))).await?;
         self.start();
-        self.result().await
+        self.join().await
     }
 
     async fn send(&mut self, step: WriteStep) -> Result<(), BlobWriteError> {
@@ -84,21 +84,21 @@ impl BlobWriter {
         }
         match self.steps.send(step).await {
             Ok(()) => Ok(()),
-            Err(_) => Err(self.result().await.err().unwrap_or(BlobWriteError::Lost)),
+            Err(_) => Err(self.join().await.err().unwrap_or(BlobWriteError::Lost)),
         }
     }
 
     fn start(&mut self) {
         if let Some(WriterThread { blobs, inventory, fatal, queue }) = self.deferred.take() {
-            self.done = Some(tokio::task::spawn_blocking(move || {
+            self.thread = Some(tokio::task::spawn_blocking(move || {
                 write(&blobs, &inventory, queue).inspect_err(|error| fatal.report_blob_error(error))
             }));
         }
     }
 
-    async fn result(&mut self) -> Result<bool, BlobWriteError> {
-        let ended = self.done.take().ok_or(BlobWriteError::Lost)?.await;
-        ended.map_err(|_| BlobWriteError::Lost)??.ok_or(BlobWriteError::Lost)
+    async fn join(&mut self) -> Result<bool, BlobWriteError> {
+        let join_result = self.thread.take().ok_or(BlobWriteError::Lost)?.await;
+        join_result.map_err(|_| BlobWriteError::Lost)??.ok_or(BlobWriteError::Lost)
     }
 }
 
@@ -127,14 +127,14 @@ mod tests {
 
     use super::*;
 
-    async fn sink_with(chunks: usize, chunk_bytes: usize) -> (BlobWriter, Blobs, TempDir) {
+    async fn writer_with(chunks: usize, chunk_bytes: usize) -> (BlobWriter, Blobs, TempDir) {
         let dir = tempfile::tempdir().unwrap();
         let blobs = Blobs::open(dir.path()).unwrap();
-        let mut sink = BlobWriter::open(&LocalBlobs::new(blobs.clone(), 1), &FatalErrors::channel().0);
+        let mut writer = BlobWriter::open(&LocalBlobs::new(blobs.clone(), 1), &FatalErrors::channel().0);
         for _ in 0..chunks {
-            sink.write(vec![7; chunk_bytes].into()).await.unwrap();
+            writer.write(vec![7; chunk_bytes].into()).await.unwrap();
         }
-        (sink, blobs, dir)
+        (writer, blobs, dir)
     }
 
     #[tokio::test]
@@ -147,19 +147,19 @@ mod tests {
             (CHUNKS_QUEUED + 1, 1, true),
         ];
         for (chunks, chunk_bytes, is_started) in cases {
-            let (sink, blobs, _dir) = sink_with(chunks, chunk_bytes).await;
-            assert_eq!(sink.done.is_some(), is_started, "{chunks} chunks of {chunk_bytes} bytes");
+            let (writer, blobs, _dir) = writer_with(chunks, chunk_bytes).await;
+            assert_eq!(writer.thread.is_some(), is_started, "{chunks} chunks of {chunk_bytes} bytes");
             let size = chunks * chunk_bytes;
             let hash = BlobHash(blake3::hash(&vec![7; size]).into());
             let is_durable = move || blobs.has(&hash).unwrap() == Some(size as u64);
-            assert!(sink.finish(hash, is_durable).await.unwrap());
+            assert!(writer.finish(hash, is_durable).await.unwrap());
         }
     }
 
     #[tokio::test]
     async fn wrong_bytes_are_not_promised() {
-        let (sink, blobs, _dir) = sink_with(1, 1).await;
-        let finished = sink.finish(BlobHash([0; 32]), || panic!("promised")).await;
+        let (writer, blobs, _dir) = writer_with(1, 1).await;
+        let finished = writer.finish(BlobHash([0; 32]), || panic!("promised")).await;
         assert!(
             matches!(finished, Err(BlobWriteError::Storage(storage::Error::Corrupt { .. }))),
             "{finished:?}"

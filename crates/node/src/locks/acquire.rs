@@ -53,15 +53,15 @@ pub async fn take(
     wanted: Lock,
     wait: Duration,
 ) -> Result<AcquireResult, Error> {
-    let until = Instant::now() + wait;
+    let deadline = Instant::now() + wait;
     leads(node)?;
     let mut waiting = if wait.is_zero() { None } else { Some(queue_up(locks, &wanted)?) };
     loop {
-        let is_last_attempt = Instant::now() >= until;
-        let held = read(node, &wanted.name).await?;
-        let taken = match &held {
-            Some(own) if own.holder != wanted.holder => None,
-            Some(own) => renew(node, locks, &own.name, own.fence).await?.then(|| own.clone()),
+        let is_last_attempt = Instant::now() >= deadline;
+        let held = read_lock(node, &wanted.name).await?;
+        let acquired_lock = match &held {
+            Some(lock) if lock.holder != wanted.holder => None,
+            Some(lock) => renew(node, locks, &lock.name, lock.fence).await?.then(|| lock.clone()),
             None if is_next(locks, &wanted, waiting.as_ref()) => {
                 match change_lock(node, LockChange::Take(wanted.clone())).await? {
                     LockOutcome::Taken { fence } => Some(Lock { fence, ..wanted.clone() }),
@@ -70,13 +70,13 @@ pub async fn take(
             }
             None => None,
         };
-        if let Some(taken) = taken {
+        if let Some(acquired_lock) = acquired_lock {
             waiting.iter_mut().for_each(|waiting| waiting.is_served = true);
-            return Ok(AcquireResult::Taken(taken));
+            return Ok(AcquireResult::Taken(acquired_lock));
         }
         match &waiting {
             Some(waiting) if !is_last_attempt => {
-                let _ = timeout_at(until, waiting.ticket.wakeup.notified()).await;
+                let _ = timeout_at(deadline, waiting.ticket.wakeup.notified()).await;
             }
             _ => return Ok(AcquireResult::Held(held)),
         }
@@ -104,7 +104,7 @@ pub async fn renew(node: &Arc<Node>, locks: &Locks, name: &str, fence: Index) ->
     if !locks.leases.lock().unwrap().renew(term.0, fence, Instant::now()) {
         return Ok(false);
     }
-    let held = read(node, name).await?;
+    let held = read_lock(node, name).await?;
     // Another leader may have served the read, and that one does not know of this renewal.
     if leads(node)? != term {
         return Err(leader_changed());
@@ -115,13 +115,13 @@ pub async fn renew(node: &Arc<Node>, locks: &Locks, name: &str, fence: Index) ->
 /// Returns false if the lock was not held with this fencing number.
 pub async fn free(node: &Arc<Node>, locks: &Locks, name: String, fence: Index) -> Result<bool, Error> {
     leads(node)?;
-    let freed = change_lock(node, LockChange::Free { name: name.clone(), fence }).await;
+    let outcome = change_lock(node, LockChange::Free { name: name.clone(), fence }).await;
     locks.queue.lock().unwrap().wake(&name);
-    Ok(freed? == LockOutcome::Freed)
+    Ok(outcome? == LockOutcome::Freed)
 }
 
 /// The lock's current state.
-async fn read(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Error> {
+async fn read_lock(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Error> {
     read_barrier(node).await?;
     leads(node)?;
     let name = name.to_owned();

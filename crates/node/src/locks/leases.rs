@@ -41,14 +41,14 @@ impl Leases {
             *self = Leases { term, holders: HashMap::new() };
         }
         let now = now();
-        let new = |lock: Lock| Holder {
+        let new_holder = |lock: Lock| Holder {
             name: lock.name,
             lease: Duration::from_secs(lock.silence_s.into()),
             renewed_at: now,
             is_expired: false,
         };
         let mut known = std::mem::take(&mut self.holders);
-        let holder = |lock: Lock| (lock.fence, known.remove(&lock.fence).unwrap_or_else(|| new(lock)));
+        let holder = |lock: Lock| (lock.fence, known.remove(&lock.fence).unwrap_or_else(|| new_holder(lock)));
         self.holders = held.into_iter().map(holder).collect();
     }
 

@@ -71,23 +71,23 @@ async fn release_expired(
     status: &EngineStatus,
     last_read: &mut Option<(u64, Index)>,
 ) -> Result<(), Error> {
-    let now = (status.term.0, node.changes.locks_changed());
-    if *last_read != Some(now) {
+    let version = (status.term.0, node.changes.locks_changed());
+    if *last_read != Some(version) {
         let held = read_state(node, state::locks).await?;
         // Releasing a lock wakes the next waiter, unless the releasing call ended before its entry took effect.
         let is_free = |name: &str| held.binary_search_by(|lock| (*lock.name).cmp(name)).is_err();
         locks.queue.lock().unwrap().wake_free(is_free);
         locks.leases.lock().unwrap().set_held_locks(status.term.0, held, Instant::now);
-        *last_read = Some(now);
+        *last_read = Some(version);
     }
     let expired = locks.leases.lock().unwrap().expire(Instant::now());
     for batch in expired.chunks(FREED_AT_ONCE_MAX) {
         let mut freeing: JoinSet<_> =
             batch.iter().cloned().map(|lock| expire(node.clone(), locks.clone(), lock)).collect();
-        while let Some(freed) = freeing.join_next().await {
+        while let Some(result) = freeing.join_next().await {
             // Otherwise the node is stopping.
-            if let Ok(freed) = freed {
-                freed?;
+            if let Ok(result) = result {
+                result?;
             }
         }
     }
@@ -100,10 +100,10 @@ async fn expire(
     ExpiredLease { name, fence, term }: ExpiredLease,
 ) -> Result<(), Error> {
     let change = LockChange::Expire { name: name.clone(), fence, term };
-    let freed =
+    let outcome =
         write(&node, Command { session: None, operation: Operation::Lock(change), origin: None }, None).await;
     locks.queue.lock().unwrap().wake(&name);
-    if freed? == Outcome::Lock(LockOutcome::Freed) {
+    if outcome? == Outcome::Lock(LockOutcome::Freed) {
         log::info!(lock = name.as_str(), fence; "the lease of a lock expired; releasing it");
     }
     Ok(())

@@ -22,7 +22,7 @@ pub type HolderId = [u8; 16];
 pub struct WaitQueues {
     /// No queue is empty.
     waiters: HashMap<String, VecDeque<Waiter>>,
-    calls: u64,
+    last_call: u64,
 }
 
 #[derive(Debug)]
@@ -49,15 +49,15 @@ pub struct Ticket {
 impl WaitQueues {
     /// Adds a caller to the queue, or restores its position. `None` if there are too many waiters.
     pub fn join(&mut self, name: &str, holder: HolderId) -> Option<Ticket> {
-        self.calls += 1;
-        let call = self.calls;
+        self.last_call += 1;
+        let call = self.last_call;
         let wakeup = Arc::new(Notify::new());
         let caller = Presence::Here { call, wakeup: wakeup.clone() };
-        let taken = self.waiters.values().map(VecDeque::len).sum::<usize>();
+        let waiter_count = self.waiters.values().map(VecDeque::len).sum::<usize>();
         let waiters = self.waiters.get_mut(name);
         match waiters.and_then(|waiters| waiters.iter_mut().find(|waiter| waiter.holder == holder)) {
             Some(waiter) => waiter.caller = caller,
-            None if taken >= WAITERS_MAX => return None,
+            None if waiter_count >= WAITERS_MAX => return None,
             None => self.waiters.entry(name.into()).or_default().push_back(Waiter { holder, caller }),
         }
         Some(Ticket { name: name.into(), call, wakeup })
@@ -65,7 +65,7 @@ impl WaitQueues {
 
     /// Whether no present waiter has waited longer.
     pub fn is_first(&self, ticket: &Ticket) -> bool {
-        self.first(&ticket.name).is_none_or(|(call, _)| call == ticket.call)
+        self.first_present(&ticket.name).is_none_or(|(call, _)| call == ticket.call)
     }
 
     /// Whether a caller that is not waiting may take the lock: no other waiter is present, or all of them are
@@ -102,7 +102,7 @@ impl WaitQueues {
 
     /// Wakes the first present waiter, because the lock may be free.
     pub fn wake(&self, name: &str) {
-        if let Some((_, wakeup)) = self.first(name) {
+        if let Some((_, wakeup)) = self.first_present(name) {
             wakeup.notify_one();
         }
     }
@@ -132,7 +132,7 @@ impl WaitQueues {
         });
     }
 
-    fn first(&self, name: &str) -> Option<(u64, &Arc<Notify>)> {
+    fn first_present(&self, name: &str) -> Option<(u64, &Arc<Notify>)> {
         self.waiters.get(name)?.iter().find_map(|waiter| match &waiter.caller {
             Presence::Here { call, wakeup } => Some((*call, wakeup)),
             Presence::Gone(_) => None,

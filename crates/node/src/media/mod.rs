@@ -50,7 +50,8 @@ fn kind_of(key: &str, metadata: &Metadata, read: Read<'_>) -> Option<Kind> {
         }
         kind => kind,
     };
-    kind.filter(|_| !is_sidecar(key) && !is_camera_thumbnail(key))
+    let kind = kind?;
+    if is_sidecar(key) || is_camera_thumbnail(key) { None } else { Some(kind) }
 }
 
 /// Allsky keeps a small copy of each picture in `DAY/thumbnails/`.
@@ -65,8 +66,9 @@ fn from_date_folder(key: &str) -> Option<&str> {
 
 /// The camera of a key in `cams/`. Elsewhere its folder, up to the first complete date. It ends with a slash.
 pub fn album_of(key: &str) -> &str {
+    let max_depth = if camera_name(key).is_some() { 2 } else { usize::MAX };
     let mut end = 0;
-    for (slash, _) in key.match_indices('/').take(if camera_name(key).is_some() { 2 } else { usize::MAX }) {
+    for (slash, _) in key.match_indices('/').take(max_depth) {
         end = slash + 1;
         if starts_with_date_folder(&key[end..]) {
             break;

@@ -47,8 +47,9 @@ async fn step(node: &Arc<Node>) -> Result<Option<Duration>, Error> {
     if node.features.level() < levels::PICTURES {
         return Ok(Some(PERIOD));
     }
-    let built = |state: &dyn StateStore| Ok((state::has_picture_index(state)?, state::album_build(state)?));
-    let (has_cameras, albums_from) = read_state(node, built).await?;
+    let read_progress =
+        |state: &dyn StateStore| Ok((state::has_picture_index(state)?, state::album_build(state)?));
+    let (has_cameras, albums_from) = read_state(node, read_progress).await?;
     if has_cameras && albums_from.is_none() {
         return Ok(None);
     }
@@ -56,19 +57,20 @@ async fn step(node: &Arc<Node>) -> Result<Option<Duration>, Error> {
     {
         return Ok(Some(PERIOD));
     }
-    let started = Instant::now();
-    let operation = match albums_from.filter(|_| has_cameras) {
-        None => Operation::IndexPictures { keys: STEP_KEYS },
-        Some(from) => {
-            let own = node.clone();
-            let is_over = move || started.elapsed() > STEP_TIME;
-            let step =
-                move |state: &dyn StateStore| album_step(state, Some(&own.blobs().files), &from, is_over);
+    let started_at = Instant::now();
+    let operation = match albums_from {
+        Some(from) if has_cameras => {
+            let node_for_read = node.clone();
+            let is_over = move || started_at.elapsed() > STEP_TIME;
+            let step = move |state: &dyn StateStore| {
+                album_step(state, Some(&node_for_read.blobs().files), &from, is_over)
+            };
             Operation::IndexAlbums(read_state(node, step).await?)
         }
+        _ => Operation::IndexPictures { keys: STEP_KEYS },
     };
     write(node, Command { session: None, operation, origin: None }, None).await?;
-    Ok(Some(started.elapsed() * REST_FACTOR))
+    Ok(Some(started_at.elapsed() * REST_FACTOR))
 }
 
 /// Decides about the next keys, at least one. What is written meanwhile has its decision in its own command.

@@ -13,21 +13,21 @@ use super::decide;
 
 /// For [`replica::Origin::media`]. It reads no disk, so `None` is returned for commands whose values are stored already.
 pub fn of_operation(operation: &Operation) -> Option<Vec<(u16, Media)>> {
-    let one = |key: &Key, value: &Value, metadata: &Metadata| {
+    let classify_single = |key: &Key, value: &Value, metadata: &Metadata| {
         let bytes = if let Value::Inline(bytes) = value { &bytes[..] } else { &[] };
         Vec::from_iter(decide(key.as_bytes(), metadata, &reader(bytes)).map(|media| (0, media)))
     };
     match operation {
-        Operation::Put { key, value, .. } => Some(one(key, value, &Metadata::default())),
+        Operation::Put { key, value, .. } => Some(classify_single(key, value, &Metadata::default())),
         Operation::Store { key, value, metadata, .. }
         | Operation::StoreUntil { key, value, metadata, .. }
-        | Operation::Restore { key, value, metadata, .. } => Some(one(key, value, metadata)),
+        | Operation::Restore { key, value, metadata, .. } => Some(classify_single(key, value, metadata)),
         Operation::Transact(transaction) => {
-            let decided = (1..).zip(transaction.writes()).filter_map(|(ordinal, (key, write))| {
+            let media = (1..).zip(transaction.writes()).filter_map(|(ordinal, (key, write))| {
                 let TransactionWrite::Put { value, .. } = write else { return None };
                 Some((ordinal, decide(key.as_bytes(), transaction.metadata(), &reader(value))?))
             });
-            Some(decided.collect())
+            Some(media.collect())
         }
         _ => None,
     }

@@ -20,7 +20,7 @@ pub fn predecessor(
     is_silent: impl Fn(NodeId) -> bool,
     contradicts: impl Fn(NodeId) -> bool,
 ) -> Option<NodeId> {
-    let same: Vec<NodeId> = members.members().filter(|id| of(node, *id) == Some(hint)).collect();
-    let old = same.iter().copied().find(|id| members.voters.contains(id) && is_silent(*id))?;
-    same.into_iter().all(|id| id == old || !contradicts(id)).then_some(old)
+    let same_board: Vec<NodeId> = members.members().filter(|id| of(node, *id) == Some(hint)).collect();
+    let old = same_board.iter().copied().find(|id| members.voters.contains(id) && is_silent(*id))?;
+    same_board.into_iter().all(|id| id == old || !contradicts(id)).then_some(old)
 }

@@ -52,7 +52,7 @@ pub(crate) fn leader_status(node: &Node) -> Result<Arc<EngineStatus>, Error> {
     }
 }
 
-fn newcomer(request: &MemberRequest) -> NodeId {
+fn subject_of(request: &MemberRequest) -> NodeId {
     match request {
         MemberRequest::Add(add) => NodeId(add.node_id),
         MemberRequest::Promote(promote) => NodeId(promote.node_id),
@@ -63,15 +63,15 @@ fn newcomer(request: &MemberRequest) -> NodeId {
 
 /// The next change that the request needs; `None` if everything is as requested, or will be.
 fn next_step(membership: &Membership, request: &MemberRequest) -> Result<Option<Change>, Error> {
-    let id = newcomer(request);
+    let id = subject_of(request);
     let intent = membership.learners.get(&id).copied();
     let step = match request {
         MemberRequest::Add(_) if membership.is_voter(id) => None,
         MemberRequest::Add(add) => {
             let wanted = if add.as_voter { Intent::Promote } else { Intent::Stay };
             // A request for a learner does not stop a learner that is being promoted to voter.
-            let settled = intent.is_some_and(|intent| intent == wanted || !add.as_voter);
-            (!settled).then_some(Change::AddLearner(id, wanted))
+            let is_settled = intent.is_some_and(|intent| intent == wanted || !add.as_voter);
+            (!is_settled).then_some(Change::AddLearner(id, wanted))
         }
         MemberRequest::Promote(_) if membership.is_voter(id) || intent == Some(Intent::Promote) => None,
         MemberRequest::Promote(_) => Some(Change::Promote(id)),
@@ -108,10 +108,10 @@ fn response(
     membership: &Membership,
     request: &MemberRequest,
     index: u64,
-    at_rest: wire::ChangeStage,
+    final_stage: wire::ChangeStage,
 ) -> wire::ChangeMemberResponse {
     use wire::ChangeStage::{CatchingUp, Joint};
-    let id = newcomer(request);
+    let id = subject_of(request);
     let (stage, next) = match membership.learners.get(&id) {
         Some(Intent::Promote) => (
             CatchingUp,
@@ -127,7 +127,7 @@ fn response(
                      up"
             .into(),
         ),
-        _ => (at_rest, String::new()),
+        _ => (final_stage, String::new()),
     };
     wire::ChangeMemberResponse { stage: stage.into(), index, next }
 }
@@ -211,7 +211,7 @@ pub async fn change_member(
     if !address.is_empty() {
         node.book.suggest(Address::from(address.clone()), Origin::Heard);
     }
-    let new = newcomer(&request);
+    let new = subject_of(&request);
     check_not_removed(node, new).await?;
     if node.tls.current().is_some() && !status.membership.contains(new) {
         // No member would connect to it, and the membership would wait for it for ever.
@@ -273,13 +273,13 @@ async fn add_or_promote(
         check_working_voters(node, before, |status, is_working| why_not_add(status, node, is_working))
             .await?;
     }
-    let named = match request {
+    let given_address = match request {
         MemberRequest::Add(wire::AddMember { address, .. })
         | MemberRequest::Replace(wire::ReplaceMember { address, .. }) => Some(address.clone()),
         _ => None,
     };
-    let named = named.filter(|address| !address.is_empty()).map(Address::from);
-    let level_guard = check_newcomer(node, newcomer(request), LevelSource::ToProbe(named)).await?;
+    let given_address = given_address.filter(|address| !address.is_empty()).map(Address::from);
+    let level_guard = check_newcomer(node, subject_of(request), LevelSource::ToProbe(given_address)).await?;
     change(node, request, Some(&level_guard)).await
 }
 
@@ -325,7 +325,7 @@ async fn change(
     request: &MemberRequest,
     level_guard: Option<&LevelGuard<'_>>,
 ) -> Result<wire::ChangeMemberResponse, Error> {
-    let limit = Instant::now() + BUSY_TIMEOUT;
+    let retry_until = Instant::now() + BUSY_TIMEOUT;
     loop {
         let status = leader_status(node)?;
         if level_guard.is_some_and(|level_guard| !level_guard.is_valid(&status)) {
@@ -347,7 +347,7 @@ async fn change(
                 let membership = membership_after(node, id.index).await.unwrap_or(status.membership.clone());
                 Ok(response(&membership, request, id.index, wire::ChangeStage::Done))
             }
-            Reply::NotExecuted(Failure::Busy | Failure::NewLeader) if Instant::now() < limit => {
+            Reply::NotExecuted(Failure::Busy | Failure::NewLeader) if Instant::now() < retry_until => {
                 sleep(BUSY_PAUSE).await;
                 continue;
             }
@@ -394,9 +394,10 @@ async fn membership_after(node: &Arc<Node>, index: u64) -> Option<Membership> {
 pub(crate) async fn request_from_engine(
     node: &Arc<Node>,
     limit: Duration,
-    make: impl FnOnce(ReplyTo) -> engine::Request,
+    make_request: impl FnOnce(ReplyTo) -> engine::Request,
 ) -> Result<Reply, Error> {
-    let answer = member(node)?.engine.request(make).map_err(|_| refused(node, Failure::Overloaded))?;
+    let answer =
+        member(node)?.engine.request(make_request).map_err(|_| refused(node, Failure::Overloaded))?;
     match timeout_at(Instant::now() + limit, answer).await {
         Ok(Ok(reply)) => Ok(reply),
         Ok(Err(_)) => {

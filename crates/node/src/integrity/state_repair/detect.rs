@@ -21,21 +21,21 @@ const CHECK_PERIOD: Duration = Duration::from_secs(5);
 const REFUSED_PAUSE: Duration = Duration::from_secs(60);
 /// The longest pause after a start that could not repair the state. Each attempt stops the node and wears its card.
 const FAILED_REPAIR_PAUSE: Duration = Duration::from_secs(3_600);
-const BLOCKED: &str = "a log entry needs a damaged value, and no other node has a copy";
+const BLOCKED_DETAIL: &str = "a log entry needs a damaged value, and no other node has a copy";
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs until the node stops.
 pub async fn watch_for_damage(node: Arc<Node>) {
     let dir = node.config.data_dir.clone();
     let lacked_leader = spawn_blocking(move || repairs::lacked_leader(&dir)).await.unwrap_or(false);
-    if damage(&node).await.is_some() && !lacked_leader {
+    if check_for_damage(&node).await.is_some() && !lacked_leader {
         pause_after_failed_repair(&node).await;
     }
     let mut is_reported = false;
-    let mut logged = String::new();
+    let mut logged_reason = String::new();
     loop {
         sleep(CHECK_PERIOD).await;
-        let Some(detail) = damage(&node).await else { continue };
+        let Some(detail) = check_for_damage(&node).await else { continue };
         if !is_reported {
             log::error!(
                 message_id = events::STATE_DAMAGED, reason = detail.as_str();
@@ -45,7 +45,7 @@ pub async fn watch_for_damage(node: Arc<Node>) {
             is_reported = true;
         }
         let was_leader = node.member().is_some_and(|member| member.engine.status().role == RoleName::Leader);
-        match may_stop(&node).await {
+        match prepare_to_stop(&node).await {
             Ok(()) => {
                 // Not earlier: a blocked node is sound again as soon as a peer with the value returns.
                 let state = node.state.get();
@@ -55,9 +55,9 @@ pub async fn watch_for_damage(node: Arc<Node>) {
                 return node.fatal.report("the state", &error);
             }
             Err(reason) => {
-                if reason != logged {
+                if reason != logged_reason {
                     log::info!(reason = reason.as_str(); "this node goes on with a damaged database for now");
-                    logged = reason;
+                    logged_reason = reason;
                 }
                 if was_leader && !is_blocked(&node) {
                     sleep(REFUSED_PAUSE).await;
@@ -88,15 +88,15 @@ fn is_blocked(node: &Node) -> bool {
     node.member().is_some_and(|member| member.engine.is_blocked())
 }
 
-async fn damage(node: &Node) -> Option<String> {
+async fn check_for_damage(node: &Node) -> Option<String> {
     let state = node.state.get();
     let damage = spawn_blocking(move || state.damage()).await.ok().flatten();
-    let damage = damage.or_else(|| is_blocked(node).then(|| BLOCKED.to_owned()));
+    let damage = damage.or_else(|| is_blocked(node).then(|| BLOCKED_DETAIL.to_owned()));
     node.damage.set_in_tables(damage.is_some());
     damage
 }
 
-async fn may_stop(node: &Node) -> Result<(), String> {
+async fn prepare_to_stop(node: &Node) -> Result<(), String> {
     let member = node.member().ok_or("this node belongs to no cluster")?;
     if member.engine.status().role == RoleName::Leader
         && member.engine.hand_over(HAND_OVER_TIMEOUT).await.is_err()
@@ -109,7 +109,7 @@ async fn may_stop(node: &Node) -> Result<(), String> {
     for address in node.book.addresses_of(leader) {
         match request_state(&node.tls, &address, requester, true).await {
             Ok(_) => return Ok(()),
-            Err(refused) => reason = refused,
+            Err(refusal) => reason = refusal,
         }
     }
     Err(reason)

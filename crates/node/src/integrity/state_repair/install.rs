@@ -31,10 +31,10 @@ pub fn batch(image: &LogImage, reached: LogId, offer: StateOffer, generation: u6
             term.0
         ));
     }
-    let found = image.hard;
-    let adopts = found.term < term || found.term == term && found.vote.is_none();
+    let current = image.hard;
+    let votes_for_giver = current.term < term || current.term == term && current.vote.is_none();
     Ok(Batch {
-        hard: adopts.then_some(HardState { term, vote: Some(giver) }),
+        hard: votes_for_giver.then_some(HardState { term, vote: Some(giver) }),
         install: Some(Install { mark, generation }),
         ..Batch::default()
     })

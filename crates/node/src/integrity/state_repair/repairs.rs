@@ -22,20 +22,20 @@ const REST_S: u64 = 3_600;
 /// Whether the state was fetched so often, and so recently, that the next repair has to wait. Whatever damages it
 /// would otherwise wear out the card within days.
 pub fn are_too_many(data_dir: &Path) -> bool {
-    let before = fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
-    is_too_soon(&before, clock::now_s())
+    let history = fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
+    is_too_soon(&history, clock::now_s())
 }
 
-fn is_too_soon(before: &str, now: u64) -> bool {
-    let times = recent(before, now);
+fn is_too_soon(history: &str, now: u64) -> bool {
+    let times = recent_and_now(history, now);
     times.len() > TOO_MANY && now - times[times.len() - 2] < REST_S
 }
 
 /// Records a repair. Returns the number of repairs in the last days if the operator should replace the card.
 pub fn record(data_dir: &Path) -> Option<usize> {
     let path = data_dir.join(FILE);
-    let before = fs::read_to_string(&path).unwrap_or_default();
-    let times = recent(&before, clock::now_s());
+    let history = fs::read_to_string(&path).unwrap_or_default();
+    let times = recent_and_now(&history, clock::now_s());
     let lines: String = times.iter().map(|time| format!("{time}\n")).collect();
     if let Err(error) = fs::write(&path, lines) {
         log::warn!(path:% = path.display(), error:%; "could not record that the state was fetched again");
@@ -75,8 +75,8 @@ pub fn set_space_wait(data_dir: &Path, wait: Option<SpaceWait>) {
 }
 
 /// The recent timestamps plus this one. Older ones are dropped, so the file stays small.
-fn recent(before: &str, now: u64) -> Vec<u64> {
-    let times = before.lines().filter_map(|line| line.parse().ok());
+fn recent_and_now(history: &str, now: u64) -> Vec<u64> {
+    let times = history.lines().filter_map(|line| line.parse().ok());
     // A board without a clock may have recorded a time in the future.
     let is_recent = |time: &u64| *time <= now && now - *time < PERIOD_S;
     times.filter(is_recent).chain([now]).collect()
@@ -100,8 +100,8 @@ mod tests {
         let day = 86_400;
         let now = 100 * day;
         let before = format!("{}\nrot\n{}\n{}\n", now - 8 * day, now - 2 * day, now + day);
-        assert_eq!(recent(&before, now), [now - 2 * day, now]);
-        assert_eq!(recent("", now), [now]);
+        assert_eq!(recent_and_now(&before, now), [now - 2 * day, now]);
+        assert_eq!(recent_and_now("", now), [now]);
     }
 
     #[test]

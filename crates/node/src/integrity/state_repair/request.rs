@@ -33,32 +33,32 @@ pub async fn request_state(
     requester: Requester,
     asks_only: bool,
 ) -> Result<(StateOffer, Incoming<wire::RenewStateResponse>), String> {
-    let failed = |reason: &str| format!("{address}: {reason}");
+    let failure = |reason: &str| format!("{address}: {reason}");
     let PeerConnection { mut client, traffic, .. } = timeout(DIAL_TIMEOUT, dial(tls, address))
         .await
-        .map_err(|_| failed("no answer"))?
+        .map_err(|_| failure("no answer"))?
         .map_err(|error| error.to_string())?;
     let request = wire::RenewStateRequest {
         cluster_id: requester.cluster_id.to_vec().into(),
         from: requester.node.0,
         asks_only,
     };
-    let offered = timeout(OFFER_TIMEOUT, async {
+    let response = timeout(OFFER_TIMEOUT, async {
         let mut parts = client.renew_state(request).await?.into_inner();
         let first = parts.message().await?;
         Ok((first, Incoming { messages: parts, traffic }))
     });
     let (first, parts) =
-        offered.await.map_err(|_| failed("no answer"))?.map_err(|status: tonic::Status| {
+        response.await.map_err(|_| failure("no answer"))?.map_err(|status: tonic::Status| {
             match status.code() {
-                Code::Unimplemented => failed("its version of rusty-kv cannot send its state; upgrade it"),
-                _ => failed(status.message()),
+                Code::Unimplemented => failure("its version of rusty-kv cannot send its state; upgrade it"),
+                _ => failure(status.message()),
             }
         })?;
-    let offer = first.and_then(|first| first.offer).ok_or_else(|| failed("an answer without an offer"))?;
+    let offer = first.and_then(|first| first.offer).ok_or_else(|| failure("an answer without an offer"))?;
     let mark = offer
         .mark
         .map(crate::convert::log_id_from_wire)
-        .ok_or_else(|| failed("a state without a position"))?;
+        .ok_or_else(|| failure("a state without a position"))?;
     Ok((StateOffer { mark, term: Term(offer.term), giver: NodeId(offer.giver) }, parts))
 }

@@ -38,10 +38,10 @@ pub async fn serve_state(
     to: NodeId,
     asks_only: bool,
 ) -> Result<ResponseStream<wire::RenewStateResponse>, Error> {
-    leading(node)?;
+    settled_leader_status(node)?;
     read_barrier(node).await?;
     // What `to` has acknowledged in this term is in the log by now.
-    let status_at_request = leading(node)?;
+    let status_at_request = settled_leader_status(node)?;
     if !can_spare(node, &status_at_request, to) {
         return Err(not_executed(
             Reason::WouldLoseQuorum,
@@ -80,11 +80,11 @@ pub async fn serve_state(
         Ok((copy, mark))
     })
     .await?;
-    if leading(node)?.term != status_at_request.term {
+    if settled_leader_status(node)?.term != status_at_request.term {
         return Err(not_executed(Reason::LeaderChanged, "the leader changed; ask again"));
     }
     log::info!(to:% = to, mark:% = mark; "sending the state to a board with a damaged database");
-    let (pages, read) = mpsc::channel(PAGES_QUEUED);
+    let (pages, queued_pages) = mpsc::channel(PAGES_QUEUED);
     tokio::spawn(snapshots::send_copy(node.disk.clone(), copy, Vec::new(), pages));
     let (parts, stream) = response_stream();
     let first = offer(mark);
@@ -92,7 +92,7 @@ pub async fn serve_state(
         let sending = async {
             if parts.send(Ok(first)).await.is_ok() {
                 let part = |page| Ok(wire::RenewStateResponse { offer: None, page: Some(page?) });
-                parts.send_all(read, part).await;
+                parts.send_all(queued_pages, part).await;
             }
         };
         // On a timeout, the receiver notices that the last page is missing.
@@ -103,7 +103,7 @@ pub async fn serve_state(
 }
 
 /// The status of this node if it leads and has committed an entry of its own term.
-fn leading(node: &Arc<Node>) -> Result<Arc<EngineStatus>, Error> {
+fn settled_leader_status(node: &Arc<Node>) -> Result<Arc<EngineStatus>, Error> {
     let status = member(node)?.engine.status();
     if status.role == RoleName::Leader && status.settled_leader {
         Ok(status)

@@ -57,21 +57,21 @@ impl Drop for TransferPermit {
 mod tests {
     use super::*;
 
-    const LASTS: Duration = Duration::from_secs(60);
+    const LIFETIME: Duration = Duration::from_secs(60);
 
     #[test]
     fn one_board_at_a_time_has_the_turn_until_it_is_done_or_takes_too_long() {
         let transfer_slot = TransferSlot::default();
         let now = Instant::now();
-        let first = transfer_slot.take(NodeId(1), now, LASTS).unwrap();
-        assert!(transfer_slot.take(NodeId(2), now, LASTS).is_none());
+        let first = transfer_slot.take(NodeId(1), now, LIFETIME).unwrap();
+        assert!(transfer_slot.take(NodeId(2), now, LIFETIME).is_none());
         drop(first);
-        let second = transfer_slot.take(NodeId(2), now, LASTS).unwrap();
-        assert!(transfer_slot.take(NodeId(1), now + LASTS / 2, LASTS).is_none());
-        let third = transfer_slot.take(NodeId(1), now + LASTS, LASTS).unwrap();
+        let second = transfer_slot.take(NodeId(2), now, LIFETIME).unwrap();
+        assert!(transfer_slot.take(NodeId(1), now + LIFETIME / 2, LIFETIME).is_none());
+        let third = transfer_slot.take(NodeId(1), now + LIFETIME, LIFETIME).unwrap();
         drop(second);
         assert!(
-            transfer_slot.take(NodeId(2), now + LASTS, LASTS).is_none(),
+            transfer_slot.take(NodeId(2), now + LIFETIME, LIFETIME).is_none(),
             "a late end is not the end of another's turn"
         );
         drop(third);
@@ -81,11 +81,11 @@ mod tests {
     fn a_board_that_may_stop_finds_its_turn_kept_when_it_is_back() {
         let transfer_slot = TransferSlot::default();
         let now = Instant::now();
-        transfer_slot.take(NodeId(1), now, LASTS).unwrap().reserve();
-        assert!(transfer_slot.take(NodeId(2), now, LASTS).is_none());
-        let back = transfer_slot.take(NodeId(1), now, LASTS).unwrap();
-        assert!(transfer_slot.take(NodeId(2), now, LASTS).is_none());
+        transfer_slot.take(NodeId(1), now, LIFETIME).unwrap().reserve();
+        assert!(transfer_slot.take(NodeId(2), now, LIFETIME).is_none());
+        let back = transfer_slot.take(NodeId(1), now, LIFETIME).unwrap();
+        assert!(transfer_slot.take(NodeId(2), now, LIFETIME).is_none());
         drop(back);
-        assert!(transfer_slot.take(NodeId(2), now, LASTS).is_some());
+        assert!(transfer_slot.take(NodeId(2), now, LIFETIME).is_some());
     }
 }

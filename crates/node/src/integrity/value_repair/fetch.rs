@@ -33,13 +33,14 @@ impl PeerFallback {
 impl Fallback for PeerFallback {
     fn fetch(&self, record_key: &[u8], applied: Index) -> FallbackResult {
         let Some(node) = self.node.upgrade() else { return FallbackResult::NoCopy };
-        let Some(kind) = ValueRecord::of(record_key).filter(|_| node.damage.record_value(record_key)) else {
+        let Some(kind) = ValueRecord::of(record_key) else { return FallbackResult::StateDamaged };
+        if !node.damage.record_value(record_key) {
             return FallbackResult::StateDamaged;
-        };
-        let (sender, fetched) = mpsc::channel();
+        }
+        let (sender, receiver) = mpsc::channel();
         let copy = find_copy(node, record_key.to_vec(), applied);
         self.runtime.spawn(async move { sender.send(timeout(FETCH_TIMEOUT, copy).await.ok().flatten()) });
-        match (fetched.recv_timeout(FETCH_TIMEOUT).ok().flatten(), kind) {
+        match (receiver.recv_timeout(FETCH_TIMEOUT).ok().flatten(), kind) {
             (Some(record), _) => FallbackResult::Copy(record),
             (None, ValueRecord::Separate) => FallbackResult::NoCopy,
             (None, ValueRecord::WithKey) => FallbackResult::StateDamaged,
@@ -50,14 +51,14 @@ impl Fallback for PeerFallback {
 async fn find_copy(node: Arc<Node>, record_key: Vec<u8>, applied: Index) -> Option<Vec<u8>> {
     let hash = node.damage.hash_of_lost(&record_key);
     // Apply may be waiting at a move that the peers have completed. Below feature level 9, that stores the value anew.
-    let moved = async {
+    let moved_value = async {
         let hash = hash?;
         let value = from_any_peer(node.clone(), state::copy_destination(applied + 1), applied).await?;
         (blake3::hash(&value) == hash).then_some(value)
     };
     tokio::select! {
         Some(record) = from_any_peer(node.clone(), record_key, applied) => Some(record),
-        Some(value) = moved => Some(value),
+        Some(value) = moved_value => Some(value),
         else => None,
     }
 }
@@ -81,8 +82,8 @@ async fn from_any_peer(node: Arc<Node>, record_key: Vec<u8>, applied_index: Inde
 }
 
 async fn from_peer(node: Arc<Node>, peer: NodeId, request: FetchValueRequest) -> Option<Vec<u8>> {
-    let known = node.damage.peers.lock().unwrap().remove(&peer);
-    let mut client = match known {
+    let cached_client = node.damage.peers.lock().unwrap().remove(&peer);
+    let mut client = match cached_client {
         Some(client) => client,
         None => dial_known(&node, peer).await.ok()?,
     };

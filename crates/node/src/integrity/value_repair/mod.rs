@@ -48,8 +48,8 @@ pub async fn repair_damaged_values(node: Arc<Node>) {
 /// node.
 pub async fn watch_for_lost_files(node: Arc<Node>) {
     while !node.is_stopping() {
-        let searching = node.clone();
-        let _ = spawn_blocking(move || search_lost_files(&searching)).await;
+        let search_node = node.clone();
+        let _ = spawn_blocking(move || search_lost_files(&search_node)).await;
         let _ = timeout(FILE_CHECK_PAUSE, node.damage.found_lost_file.notified()).await;
     }
 }
@@ -93,16 +93,16 @@ pub async fn repair_all(node: &Arc<Node>) {
         if let Err(error) = repair_pass(&node) {
             log::warn!(error:%; "damaged values cannot be repaired now");
         }
-        let left = node.damage.keys();
-        if left != before
-            && let Err(error) = save(&node.config.data_dir.join(FILE), &left)
+        let unrepaired = node.damage.keys();
+        if unrepaired != before
+            && let Err(error) = save(&node.config.data_dir.join(FILE), &unrepaired)
         {
             log::warn!(error:%; "after a restart, damaged values are unknown until they are read again");
         }
-        left
+        unrepaired
     });
-    if let Ok(left) = pass.await {
-        *saved = left;
+    if let Ok(unrepaired) = pass.await {
+        *saved = unrepaired;
     }
 }
 

@@ -23,8 +23,8 @@ pub fn update(state: &ActiveState, damage: &Damage, lost: BTreeSet<Vec<u8>>) -> 
     let state = state.get();
     let applied = state.applied()?.index;
     let started_at = Instant::now();
-    let last = *damage.owner_search.lock().unwrap();
-    let is_due = last.is_none_or(|last| last.applied != applied && started_at >= last.pause_ends);
+    let last_search = *damage.owner_search.lock().unwrap();
+    let is_due = last_search.is_none_or(|last| last.applied != applied && started_at >= last.pause_ends);
     let has_unnamed = lost.iter().any(|record_key| damage.hash_of_lost(record_key).is_none());
     if !is_due && !has_unnamed {
         return Ok(());

@@ -15,14 +15,14 @@ use proto::v1 as wire;
 use replica::INLINE_VALUE_MAX_BYTES;
 
 /// A step hangs after this time.
-const HANG: Duration = Duration::from_secs(10);
+const HANGS_AFTER: Duration = Duration::from_secs(10);
 /// A client that leaves after this time has given up waiting. Cameras do so after a few seconds.
-const GIVEN_UP: Duration = Duration::from_secs(1);
+const GIVEN_UP_AFTER: Duration = Duration::from_secs(1);
 /// Both times grow with the size of the file, by what a slow card needs to sync it.
 const SYNC_BYTES_PER_S: u64 = 1 << 20;
 /// A streak ends this long after its last failure.
 const STREAK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-const HUNG: &str = "uploads hang";
+const HUNG_CAUSE: &str = "uploads hang";
 
 #[derive(Debug, Default)]
 pub struct UploadOutcomes(Mutex<OutcomesState>);
@@ -38,7 +38,7 @@ struct OutcomesState {
 
 #[derive(Clone, Debug, Default)]
 struct SizeClass {
-    stored: Option<Instant>,
+    stored_at: Option<Instant>,
     streak: Option<Streak>,
 }
 
@@ -61,7 +61,7 @@ pub struct Failure {
 #[derive(Clone, Copy, Debug)]
 pub struct Step {
     id: u64,
-    began: Instant,
+    began_at: Instant,
     /// Of the file so far.
     bytes: u64,
 }
@@ -82,21 +82,21 @@ impl Step {
     }
 
     fn has_waited(self, time: Duration, now: Instant) -> bool {
-        now - self.began >= time + Duration::from_secs(self.bytes / SYNC_BYTES_PER_S)
+        now - self.began_at >= time + Duration::from_secs(self.bytes / SYNC_BYTES_PER_S)
     }
 }
 
 impl Failure {
     fn hung() -> Failure {
-        Failure { cause: HUNG.into(), is_local: true }
+        Failure { cause: HUNG_CAUSE.into(), is_local: true }
     }
 }
 
 impl SizeClass {
-    fn fail(&mut self, began: Instant, failure: Failure, now: Instant) {
-        let began = self.stored.map_or(began, |stored| stored.max(began));
-        let known = self.streak.take().filter(|streak| now - streak.last < STREAK_TIMEOUT);
-        let first = known.map_or(began, |streak| streak.first.min(began));
+    fn record_failure(&mut self, began_at: Instant, failure: Failure, now: Instant) {
+        let began_at = self.stored_at.map_or(began_at, |stored_at| stored_at.max(began_at));
+        let ongoing = self.streak.take().filter(|streak| now - streak.last < STREAK_TIMEOUT);
+        let first = ongoing.map_or(began_at, |streak| streak.first.min(began_at));
         self.streak = Some(Streak { first, last: now, failure });
     }
 }
@@ -106,7 +106,7 @@ impl UploadOutcomes {
     pub fn begin(&self, bytes: u64, now: Instant) -> Step {
         let mut inner = self.0.lock().unwrap();
         inner.next_id += 1;
-        let step = Step { id: inner.next_id, began: now, bytes };
+        let step = Step { id: inner.next_id, began_at: now, bytes };
         inner.steps.insert(step.id, step);
         step
     }
@@ -116,16 +116,16 @@ impl UploadOutcomes {
         inner.steps.remove(&step.id);
         let failure = match end {
             StepEnd::Failed(failure) => failure,
-            StepEnd::Dropped if step.has_waited(GIVEN_UP, now) => Failure::hung(),
+            StepEnd::Dropped if step.has_waited(GIVEN_UP_AFTER, now) => Failure::hung(),
             StepEnd::Dropped | StepEnd::Neutral => return,
         };
-        inner.classes[step.class()].fail(step.began, failure, now);
+        inner.classes[step.class()].record_failure(step.began_at, failure, now);
     }
 
     /// A large file has also passed all that a small one must.
     pub fn record_stored(&self, bytes: u64, now: Instant) {
-        let class = Step { id: 0, began: now, bytes }.class();
-        self.0.lock().unwrap().classes[..=class].fill(SizeClass { stored: Some(now), streak: None });
+        let class = Step { id: 0, began_at: now, bytes }.class();
+        self.0.lock().unwrap().classes[..=class].fill(SizeClass { stored_at: Some(now), streak: None });
     }
 
     pub fn streaks(&self, now: Instant) -> impl Iterator<Item = Streak> {
@@ -134,9 +134,9 @@ impl UploadOutcomes {
 
     pub(crate) fn to_wire(&self, now: Instant) -> Vec<wire::UploadOutcomes> {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let to_wire = |(SizeClass { stored, streak }, large)| wire::UploadOutcomes {
+        let to_wire = |(SizeClass { stored_at, streak }, large)| wire::UploadOutcomes {
             large,
-            stored_ms_ago: stored.map(|at| ms(now - at)),
+            stored_ms_ago: stored_at.map(|at| ms(now - at)),
             failed_ms_ago: streak.as_ref().map(|streak| ms(now - streak.last)),
             failing_ms: streak.as_ref().map_or(0, |streak| ms(streak.last - streak.first)),
             cause: streak.map(|streak| streak.failure.cause).unwrap_or_default(),
@@ -148,10 +148,10 @@ impl UploadOutcomes {
     fn classes(&self, now: Instant) -> [SizeClass; 2] {
         let inner = self.0.lock().unwrap();
         let mut classes = inner.classes.clone();
-        for step in inner.steps.values().filter(|step| step.has_waited(HANG, now)) {
+        for step in inner.steps.values().filter(|step| step.has_waited(HANGS_AFTER, now)) {
             let class = &mut classes[step.class()];
-            if class.stored.is_none_or(|stored| now - stored >= HANG) {
-                class.fail(step.began, Failure::hung(), now);
+            if class.stored_at.is_none_or(|stored_at| now - stored_at >= HANGS_AFTER) {
+                class.record_failure(step.began_at, Failure::hung(), now);
             }
         }
         for class in &mut classes {

@@ -68,7 +68,7 @@ impl Fixture {
         self.dir.join("checksums").join(self.hash.to_string())
     }
 
-    fn flip(&self, at: usize) {
+    fn flip_bit(&self, at: usize) {
         let mut bytes = self.value.clone();
         bytes[at] ^= 1;
         fs::write(self.blob_file(), bytes).unwrap();
@@ -80,7 +80,7 @@ impl Fixture {
 }
 
 /// The error has the bytes that came before it.
-async fn all(mut chunks: mpsc::Receiver<Result<Bytes, Error>>) -> Result<Vec<u8>, Vec<u8>> {
+async fn receive_all(mut chunks: mpsc::Receiver<Result<Bytes, Error>>) -> Result<Vec<u8>, Vec<u8>> {
     let mut bytes = Vec::new();
     while let Some(chunk) = chunks.recv().await {
         let Ok(chunk) = chunk else { return Err(bytes) };
@@ -110,7 +110,7 @@ async fn no_damage_lets_a_wrong_byte_out() {
             let [one, other] = [(); 2].map(|()| random_position(&mut random, size));
             let range = if random.u64(..5) == 0 { 0..size } else { one.min(other)..one.max(other) + 1 };
             let expected = &fixture.value[range.start as usize..range.end as usize];
-            match all(fixture.serve(range)).await {
+            match receive_all(fixture.serve(range)).await {
                 Ok(bytes) => {
                     assert!(bytes == expected, "seed {seed}: wrong bytes");
                     served_beside_damage += u32::from(is_damaged);
@@ -134,12 +134,12 @@ async fn only_the_first_seek_reads_the_whole_blob() {
         [(SMALL_BLOB_MAX_BYTES, true, false), (LARGE_BYTES, true, true), (LARGE_BYTES, false, false)]
     {
         let fixture = Fixture { has_space, ..Fixture::without_checksums(size) };
-        assert!(all(fixture.serve(5..9)).await.is_ok());
+        assert!(receive_all(fixture.serve(5..9)).await.is_ok());
         assert_eq!(fixture.checksums_file().exists(), is_saved);
         // Another full read would find this.
-        fixture.flip(0);
-        assert!(all(fixture.serve(size - 9..size)).await.is_ok());
-        assert_eq!(all(fixture.serve(5..9)).await, Err(Vec::new()));
+        fixture.flip_bit(0);
+        assert!(receive_all(fixture.serve(size - 9..size)).await.is_ok());
+        assert_eq!(receive_all(fixture.serve(5..9)).await, Err(Vec::new()));
     }
 }
 
@@ -147,12 +147,12 @@ async fn only_the_first_seek_reads_the_whole_blob() {
 async fn long_download_without_checksums_starts_at_once_and_is_verified_at_its_end() {
     for size in [VERIFIED_FIRST_MAX_BYTES, VERIFIED_FIRST_MAX_BYTES + 1] {
         let fixture = Fixture::without_checksums(size);
-        assert!(all(fixture.serve(0..size)).await.is_ok_and(|bytes| bytes == fixture.value));
+        assert!(receive_all(fixture.serve(0..size)).await.is_ok_and(|bytes| bytes == fixture.value));
         fs::remove_file(fixture.checksums_file()).expect("the download has saved them");
-        fixture.flip(0);
-        let sent = all(fixture.serve(0..size)).await.map(drop).unwrap_err().len() as u64;
+        fixture.flip_bit(0);
+        let sent = receive_all(fixture.serve(0..size)).await.map(drop).unwrap_err().len() as u64;
         assert_eq!(sent, if size > VERIFIED_FIRST_MAX_BYTES { size - 1 } else { 0 });
-        assert_eq!(all(fixture.serve(1..size)).await, Err(Vec::new()));
+        assert_eq!(receive_all(fixture.serve(1..size)).await, Err(Vec::new()));
         assert!(!fixture.checksums_file().exists());
     }
 }
@@ -162,9 +162,9 @@ async fn parallel_requests_share_one_full_read() {
     let fixture = Fixture::without_checksums(LARGE_BYTES);
     let other = fixture.local_blobs.full_reads.join(fixture.hash);
     other.set(Err("another request found damage".into())).unwrap();
-    assert!(all(fixture.serve(5..9)).await.is_err());
+    assert!(receive_all(fixture.serve(5..9)).await.is_err());
     drop(other);
-    assert!(all(fixture.serve(5..9)).await.is_ok());
+    assert!(receive_all(fixture.serve(5..9)).await.is_ok());
 }
 
 #[tokio::test]
@@ -193,8 +193,11 @@ fn a_reader_that_pauses_occupies_no_thread() {
     let runtime = runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
     runtime.unwrap().block_on(async {
         let pausing = fixture.serve(0..size);
-        let other = timeout(Duration::from_secs(30), all(fixture.serve(1..size))).await;
+        let other = timeout(Duration::from_secs(30), receive_all(fixture.serve(1..size))).await;
         assert!(other.expect("the only thread is free").is_ok_and(|bytes| bytes == fixture.value[1..]));
-        assert!(all(pausing).await.is_ok_and(|bytes| bytes == fixture.value), "other bytes after the pause");
+        assert!(
+            receive_all(pausing).await.is_ok_and(|bytes| bytes == fixture.value),
+            "other bytes after the pause"
+        );
     });
 }

@@ -46,7 +46,7 @@ const UNSET_DAYS: [std::ops::Range<i64>; 3] = [0..365, 3_652..3_653, 10_957..10_
 /// the name has the time of day.
 pub fn time_of(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) -> (FileTime, bool) {
     let time = own_time(key, metadata, kind, read).unwrap_or_else(|| fallback_time(metadata));
-    (time, named(key, metadata).is_some_and(|time| !is_day(&time)))
+    (time, time_in_path(key, metadata).is_some_and(|time| !is_day(&time)))
 }
 
 /// `metadata` for a copy under another name. The copy keeps its own time, unless the new path states another one. Any other
@@ -77,22 +77,22 @@ pub fn keep_time(from: (&str, &Metadata), key: &str, mut metadata: Metadata, rea
 
 /// Whether a file had only a day, and its new path has a time on that day. Uploads under a temporary name end that way.
 fn adds_time_of_day((old_key, old): (&str, &Metadata), key: &str) -> bool {
-    let Some(NameTime::Day(midnight)) = named(old_key, old) else { return false };
-    let new_time = named(key, old).and_then(with_time_of_day);
+    let Some(NameTime::Day(midnight)) = time_in_path(old_key, old) else { return false };
+    let new_time = time_in_path(key, old).and_then(with_time_of_day);
     former_time(old).is_none()
         && new_time.is_some_and(|time| (midnight..midnight + DAY_MS).contains(&time.ms()))
 }
 
 /// The time from its contents, or from its present or a former name.
 fn own_time(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) -> Option<FileTime> {
-    let named = named(key, metadata);
-    let is_dated = named.is_some_and(|time| !is_day(&time));
-    let by_name = match (former_own_time(metadata), named) {
+    let path_time = time_in_path(key, metadata);
+    let is_dated = path_time.is_some_and(|time| !is_day(&time));
+    let by_name = match (former_own_time(metadata), path_time) {
         (Some(former), _) => stated_time(key, metadata).or(Some(former)),
         (None, Some(NameTime::Day(midnight))) => {
             minute_in_name(key, metadata).or(Some(on_day(midnight, metadata)))
         }
-        (None, Some(named)) => with_time_of_day(named),
+        (None, Some(path_time)) => with_time_of_day(path_time),
         (None, None) => minute_in_name(key, metadata),
     };
     let by_contents = if kind == Some(Kind::Video) {
@@ -104,18 +104,18 @@ fn own_time(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) 
         // Reading the pictures of cameras would take days on a card, and their names are as good.
         let is_worth_reading =
             !is_dated || type_of(key).is_some_and(|known| LATE_EXIF_TYPES.contains(&known));
-        let exact = by_name.filter(|_| is_dated || former_own_time(metadata).is_some());
+        let exact = if is_dated || former_own_time(metadata).is_some() { by_name } else { None };
         exif_time(metadata, (kind.is_some() && is_worth_reading).then_some(read), exact)
     };
     by_contents.or(by_name)
 }
 
 fn fallback_time(metadata: &Metadata) -> FileTime {
-    former_time(metadata).or_else(|| modified(metadata)).unwrap_or_else(|| written(metadata))
+    former_time(metadata).or_else(|| modification_time(metadata)).unwrap_or_else(|| write_time(metadata))
 }
 
-fn named(key: &str, metadata: &Metadata) -> Option<NameTime> {
-    in_name(key).filter(|time| !is_ahead(name_ms(*time), metadata)).min_by_key(is_day)
+fn time_in_path(key: &str, metadata: &Metadata) -> Option<NameTime> {
+    times_in_path(key).filter(|time| !is_ahead(name_ms(*time), metadata)).min_by_key(is_day)
 }
 
 /// Four digits after a date may be a counter, so a modification time on that day wins. The time of the write does not:
@@ -124,7 +124,7 @@ fn minute_in_name(key: &str, metadata: &Metadata) -> Option<FileTime> {
     let minute =
         with_time_of_day(NameTime::find_minute(key)?).filter(|time| !is_ahead(time.ms(), metadata))?;
     let midnight = minute.ms() - minute.ms() % DAY_MS;
-    Some(modified(metadata).filter(|time| is_on_day(*time, midnight)).unwrap_or(minute))
+    Some(modification_time(metadata).filter(|time| is_on_day(*time, midnight)).unwrap_or(minute))
 }
 
 /// A date and a time of day that belong together: in one name, or from a date folder on. In
@@ -152,8 +152,8 @@ pub(super) fn taken(key: &str, metadata: &Metadata) -> CaptureTime {
         metadata.written.ms < CLOCK_SET_FROM_MS
             || earliest_ms <= written_ms(metadata).saturating_add(MINUTE_MS)
     };
-    let found = in_name(&key[camera_of(key.as_bytes()).len()..]).chain(exif).filter(is_possible);
-    match found.min_by_key(is_day) {
+    let candidates = times_in_path(&key[camera_of(key.as_bytes()).len()..]).chain(exif).filter(is_possible);
+    match candidates.min_by_key(is_day) {
         Some(NameTime::Day(ms)) => CaptureTime::Day(ms.cast_unsigned()),
         Some(NameTime::Local(ms)) => CaptureTime::Local(ms.cast_unsigned()),
         Some(NameTime::Utc(ms)) => CaptureTime::Utc(ms.cast_unsigned()),
@@ -182,7 +182,7 @@ pub fn with_mtime(mut metadata: Metadata, mtime_ns: Option<i64>) -> Metadata {
 }
 
 /// The file's own name comes before its folders.
-fn in_name(path: &str) -> impl Iterator<Item = NameTime> {
+fn times_in_path(path: &str) -> impl Iterator<Item = NameTime> {
     let name = path.rsplit('/').next().unwrap_or_default();
     [name, path].into_iter().filter_map(|text| NameTime::find(text, NAME_YEARS))
 }
@@ -197,13 +197,13 @@ fn name_ms((NameTime::Day(ms) | NameTime::Local(ms) | NameTime::Utc(ms)): NameTi
 
 /// A name in UTC that has the same time is better. A Pi camera that is set to another zone than its viewer would
 /// otherwise seem hours behind.
-fn exif_time(metadata: &Metadata, read: Option<Read<'_>>, named: Option<FileTime>) -> Option<FileTime> {
+fn exif_time(metadata: &Metadata, read: Option<Read<'_>>, name_time: Option<FileTime>) -> Option<FileTime> {
     let ms = match metadata.header(EXIF_TIME) {
         Some(text) => name_ms(NameTime::find(text, 1_000..=9_999)?),
         None => exif::read_taken(read?)?.assume_utc().unix_timestamp() * 1_000,
     };
-    let is_same = matches!(named, Some(FileTime::Utc(named)) if {
-        let apart = (ms - named).abs() + MINUTE_MS;
+    let is_same = matches!(name_time, Some(FileTime::Utc(utc_ms)) if {
+        let apart = (ms - utc_ms).abs() + MINUTE_MS;
         apart < AHEAD_MAX_MS + ZONE_STEP_MS && apart % ZONE_STEP_MS <= 2 * MINUTE_MS
     });
     (is_from_set_clock(ms, metadata) && !is_same).then_some(FileTime::Local(ms))
@@ -251,12 +251,12 @@ fn former_own_time(metadata: &Metadata) -> Option<FileTime> {
 }
 
 /// In whole seconds, so that files that were copied together are in the order of their names.
-fn modified(metadata: &Metadata) -> Option<FileTime> {
+fn modification_time(metadata: &Metadata) -> Option<FileTime> {
     let ms = mtime_ns(metadata)?.div_euclid(SECOND_NS.cast_signed()) * 1_000;
     is_from_set_clock(ms, metadata).then_some(FileTime::Utc(ms))
 }
 
-fn written(metadata: &Metadata) -> FileTime {
+fn write_time(metadata: &Metadata) -> FileTime {
     let is_known = is_plausible(metadata.written) && SHOWN_MS.contains(&written_ms(metadata));
     if is_known { FileTime::Utc(written_ms(metadata)) } else { FileTime::Unknown }
 }
