@@ -1,4 +1,8 @@
-//! The program `rusty-kvd`: the command line, start and end of a [`node`], and its log output.
+//! The program `rusty-kvd`, which runs a [`node`].
+//!
+//! - `process` has the command line, the node's start and end, and its log output;
+//! - `wiring` connects the node to RocksDB, and to gRPC, HTTP and FTP;
+//! - `failover` keeps the cluster's shared address on a healthy board.
 
 pub mod failover;
 pub mod process;

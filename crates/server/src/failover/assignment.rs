@@ -1,7 +1,8 @@
 //! Tells the address service which address to hold, and tells the node how that service is doing.
 //!
-//! Each side writes when it connects, and then only at a change: the node five bytes (the address and the router id, or
-//! zeros), and the service its [`AddressService`] as one byte. While the node is down, the last assignment stays.
+//! Each side writes once the connection is open, and then only at a change. The node sends five bytes: the
+//! address and the router id, or zeros if there is no address. The service sends its [`AddressService`] state
+//! as one byte. While the node is down, the service keeps the last assignment.
 
 use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -24,6 +25,7 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(500);
 
 type Message = [u8; 5];
 
+/// The address to hold, and the VRRP router id under which the boards compete for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Assignment {
     pub address: Ipv4Addr,
@@ -31,6 +33,7 @@ pub(super) struct Assignment {
 }
 
 impl Assignment {
+    /// Returns `None` if the settings have no shared address.
     fn of(shared: &FailoverConfig) -> Option<Assignment> {
         Some(Assignment { address: shared.address?, router_id: shared.effective_router_id()? })
     }
@@ -40,13 +43,16 @@ impl Assignment {
         [a, b, c, d, self.router_id]
     }
 
+    /// Parses and validates a message. Returns `None` for zeros, and for an unusable address or router id.
     fn decode([address @ .., router_id]: Message) -> Option<Assignment> {
         let address = Ipv4Addr::from(address);
         (is_shared_address(&address.to_string()) && router_id != 0)
             .then_some(Assignment { address, router_id })
     }
 
-    /// The board's own values, and otherwise those that the node has told.
+    /// Merges the board's own settings, which win, with the node's assignment. The assignment is ignored if
+    /// the board names another address or has turned the address off. `None` means that there is no address
+    /// to hold.
     fn choose(own: &Network, assigned: Option<Assignment>) -> Option<Assignment> {
         let is_allowed = |assigned: &Assignment| {
             !own.turned_off.address && own.shared.address.is_none_or(|address| address == assigned.address)
@@ -64,7 +70,7 @@ fn socket_name(config: &Config) -> String {
     format!("\0rusty-kv/{}/assignment", config.port)
 }
 
-/// The node's side. It ends when the node stops.
+/// Runs the node's side of the protocol until the node stops.
 pub async fn serve(node: Arc<Node>) {
     tokio::select! {
         () = accept(&node) => {}
@@ -72,9 +78,11 @@ pub async fn serve(node: Arc<Node>) {
     }
 }
 
+/// Serves the service's connections, and records the service as absent when the last one ends.
 async fn accept(node: &Arc<Node>) {
     let listener = socket::bind(&socket_name(node.config())).await;
     let mut connections = JoinSet::new();
+
     loop {
         tokio::select! {
             (service, _) = net::accept(|| listener.accept()) => if connections.len() < CONNECTIONS_MAX {
@@ -108,7 +116,8 @@ async fn read_states(node: &Node, mut service: ReadHalf<'_>) -> io::Result<()> {
     }
 }
 
-/// The service's side. It runs as long as the runtime.
+/// Spawns the service's side of the protocol, which sends `state` to the node and reconnects for as long as
+/// the runtime lives. Returns a channel with the assignment in effect; `None` if there is no address to hold.
 pub(super) fn follow(
     config: &Config,
     mut state: watch::Receiver<AddressService>,
@@ -116,6 +125,7 @@ pub(super) fn follow(
     let own = config.network.clone();
     let socket = NodeSocket { name: socket_name(config), data_dir: config.data_dir.clone() };
     let (sender, receiver) = watch::channel(Assignment::choose(&own, None));
+
     tokio::spawn(async move {
         let mut is_logged = false;
         loop {
@@ -137,6 +147,7 @@ pub(super) fn follow(
             sleep(CONNECT_PAUSE).await;
         }
     });
+
     receiver
 }
 

@@ -1,4 +1,5 @@
-//! This board's addresses and ARP. Changes go through `ip` of iproute2, on which keepalived's package depends.
+//! Looks for the shared address on this board and, by ARP, on others, and removes it from this board. Changes
+//! go through `ip` of iproute2, on which keepalived's package depends.
 
 use std::{io, net::Ipv4Addr, time::Duration};
 
@@ -9,7 +10,8 @@ use tokio::{
 };
 
 const IP_TIMEOUT: Duration = Duration::from_secs(5);
-/// The kernel sends three ARP requests, a second apart. These pauses end shortly after each.
+/// The pauses before each look at the ARP cache. The kernel sends three requests, a second apart, and one
+/// pause ends shortly after each.
 const ARP_PAUSES: [Duration; 3] =
     [Duration::from_millis(300), Duration::from_secs(1), Duration::from_millis(1_200)];
 
@@ -18,8 +20,8 @@ pub fn is_held(shared: Ipv4Addr) -> bool {
     assigned().is_ok_and(|all| all.iter().any(|own| own.is_shared(shared)))
 }
 
-/// The arguments of `ip` that remove the shared address. They succeed if it is absent. The scope spares a
-/// tunnel that has the same address as its own.
+/// Returns the arguments of `ip` that remove the shared address. The command also succeeds if the address is
+/// absent. `scope link` spares a tunnel that has the same address as its own.
 pub fn removal(shared: Ipv4Addr, interface: &str) -> String {
     format!("address flush dev {interface} to {shared}/32 scope link")
 }
@@ -32,11 +34,12 @@ pub async fn release(shared: Ipv4Addr) -> io::Result<()> {
     Ok(())
 }
 
-/// The MAC address of the host that answers ARP requests for `address`.
+/// Returns the MAC address of the host that answers ARP requests for `address`, or `None` if none does.
 pub async fn arp(address: Ipv4Addr, interface: &str) -> io::Result<Option<String>> {
     // The cache may still have a host that is gone.
     ip(&format!("neighbour flush to {address} dev {interface}")).await?;
     ip(&format!("neighbour replace {address} dev {interface} use")).await?;
+
     for pause in ARP_PAUSES {
         sleep(pause).await;
         let entry = ip(&format!("neighbour show to {address} dev {interface}")).await?;
@@ -47,11 +50,13 @@ pub async fn arp(address: Ipv4Addr, interface: &str) -> io::Result<Option<String
     Ok(None)
 }
 
+/// Runs `ip` with space-separated arguments, and returns its standard output.
 async fn ip(arguments: &str) -> io::Result<String> {
     let failed = |why: &str| io::Error::other(format!("`ip {arguments}` failed: {}", why.trim()));
     let running = Command::new("ip").args(arguments.split(' ')).kill_on_drop(true).output();
     let result = timeout(IP_TIMEOUT, running).await;
     let output = result.map_err(|_| failed("timeout"))?.map_err(|error| failed(&error.to_string()))?;
+
     if !output.status.success() {
         return Err(failed(&String::from_utf8_lossy(&output.stderr)));
     }

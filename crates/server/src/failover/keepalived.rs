@@ -1,5 +1,5 @@
-//! An instance of keepalived, with all its files in one directory. It reads nothing of /etc/keepalived, so the
-//! owner's instance may run beside it.
+//! Runs an instance of keepalived, with all its files in one directory. It reads nothing in /etc/keepalived,
+//! so the board's owner may run another instance beside it.
 
 use std::{
     fs, io,
@@ -23,11 +23,12 @@ use super::{
 pub const PROGRAM: &str = "/usr/sbin/keepalived";
 const CONFIGURATION_FILE: &str = "keepalived.conf";
 const PID_FILE: &str = "keepalived.pid";
-/// Of keepalived's child, which speaks VRRP.
+/// The pid file of keepalived's child process, which speaks VRRP.
 const VRRP_PID_FILE: &str = "vrrp.pid";
-/// keepalived releases the address at once, and exits a second later.
+/// How long keepalived may take after SIGTERM. It releases the address at once, and exits a second later.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A running keepalived, with the configuration and the node state that were last written for it.
 pub struct Keepalived {
     child: Child,
     dir: PathBuf,
@@ -36,13 +37,15 @@ pub struct Keepalived {
 }
 
 impl Keepalived {
+    /// Writes the configuration and the tracked files into `dir`, and spawns keepalived.
     pub fn start(dir: &Path, configuration: &str, state: NodeState) -> io::Result<Keepalived> {
         replace(dir, CONFIGURATION_FILE, configuration)?;
         write_state(dir, state)?;
-        // keepalived does not start if a process has the id in an old file.
+        // keepalived does not start if a stale pid file names a running process.
         for name in [PID_FILE, VRRP_PID_FILE] {
             let _ = fs::remove_file(dir.join(name));
         }
+
         let mut command = Command::new(PROGRAM);
         command.args(["--dont-fork", "--dont-respawn", "--log-console", "--no-syslog"]);
         // `--vrrp` leaves BFD on, and keepalived 2.3 exits if it cannot create BFD's pid file in /run.
@@ -51,10 +54,11 @@ impl Keepalived {
             command.arg(flag).arg(dir.join(name));
         }
         let child = command.env_remove("NOTIFY_SOCKET").stdin(Stdio::null()).spawn()?;
+
         Ok(Keepalived { child, dir: dir.to_owned(), configuration: configuration.to_owned(), state })
     }
 
-    /// Passes on the result of the checks, if it has changed.
+    /// Rewrites the files that keepalived tracks, if the node's state has changed.
     pub fn set_state(&mut self, state: NodeState) -> io::Result<()> {
         if state != self.state {
             write_state(&self.dir, state)?;
@@ -63,7 +67,8 @@ impl Keepalived {
         Ok(())
     }
 
-    /// Reloads keepalived if the configuration has changed. It keeps the address. It must have finished starting.
+    /// Reloads keepalived if the configuration has changed; the board keeps the address meanwhile. Call this
+    /// only once keepalived has finished starting.
     pub fn reconfigure(&mut self, configuration: String) -> io::Result<()> {
         if configuration != self.configuration {
             replace(&self.dir, CONFIGURATION_FILE, &configuration)?;
@@ -83,14 +88,15 @@ impl Keepalived {
         self.child.wait().await
     }
 
-    /// A number that grows whenever the VRRP process has run, as it does for each advertisement. keepalived
-    /// supports no watchdog.
+    /// Returns a counter that grows whenever the VRRP process runs, as it does for each advertisement; `None`
+    /// if that process is not found. This stands in for a watchdog, which keepalived does not support.
     pub fn wakeups(&self) -> Option<u64> {
         let (_, status) = self.vrrp_process()?;
         status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok())
     }
 
-    /// Ends both processes, even frozen ones. Those leave the address behind.
+    /// Ends keepalived and its VRRP process, by SIGKILL if necessary. A killed process leaves the address
+    /// assigned, so the caller must release it.
     pub async fn stop(mut self) {
         self.signal(Signal::TERM);
         let _ = timeout(STOP_TIMEOUT, self.child.wait()).await;
@@ -100,7 +106,8 @@ impl Keepalived {
         let _ = self.child.kill().await;
     }
 
-    /// Its id, and its status in /proc.
+    /// Returns the pid of the VRRP process and the text of its `/proc/PID/status`, or `None` if the pid file
+    /// names no keepalived.
     fn vrrp_process(&self) -> Option<(Pid, String)> {
         let id: i32 = fs::read_to_string(self.dir.join(VRRP_PID_FILE)).ok()?.trim().parse().ok()?;
         let status = fs::read_to_string(format!("/proc/{id}/status")).ok()?;
@@ -108,6 +115,7 @@ impl Keepalived {
     }
 }
 
+/// Writes `state` as the four files that keepalived tracks.
 fn write_state(dir: &Path, state: NodeState) -> io::Result<()> {
     let flag = |is_set| if is_set { "1\n" } else { "0\n" };
     replace(dir, UNREADY_FILE, flag(!state.serves_reads()))?;
@@ -116,7 +124,7 @@ fn write_state(dir: &Path, state: NodeState) -> io::Result<()> {
     replace(dir, DOWN_FILE, flag(state == NodeState::Down))
 }
 
-/// Writes a file so that no reader sees a part of it.
+/// Replaces a file in `dir` atomically, so that no reader sees it half written. Nothing is synced.
 pub fn replace(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let path = dir.join(name);
     let temporary = dir.join("new");
@@ -127,6 +135,7 @@ pub fn replace(dir: &Path, name: &str, text: &str) -> io::Result<()> {
         sync_file: FileSync::Skip,
         sync_directory: false,
     };
+
     replace_file(&path, text.as_bytes(), options)
         .map_err(io::Error::from)
         .map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())))

@@ -1,16 +1,26 @@
-//! The shared address. keepalived moves it between the boards, by VRRP; this module only configures and
-//! supervises keepalived, in a process of its own: `rusty-kvd --hold-address`, in rusty-kv-address.service. The node
-//! needs no capability for it.
+//! Failover of the shared address: one IPv4 address at which cameras reach whichever board is healthy.
 //!
-//! - `plan`: keepalived's configuration, as a pure function;
-//! - [`assignment`]: how the service learns the address; `socket`: how it reaches the node, and whom it trusts;
-//! - [`report`]: what the node says about itself; `readiness`: how it decides that;
-//! - `checks`: whether this board should have the address;
-//! - `ip`: ARP and the address, through iproute2; `keepalived`: its processes and files;
-//! - [`mod@unit`]: the process that joins these.
+//! keepalived moves the address between the boards, by VRRP. The *address service* only configures and
+//! supervises keepalived. It is a process of its own (`rusty-kvd --hold-address`, run by
+//! rusty-kv-address.service), so the node needs no capability for this.
 //!
-//! The service has CAP_NET_ADMIN, so it takes only an address and a router id from the node, and checks them itself. An
-//! address in the board's own configuration wins.
+//! In the node:
+//! - [`report`] tells the service how healthy the node is;
+//! - `readiness` decides which state to report.
+//!
+//! In the service:
+//! - [`mod@unit`] is the main loop;
+//! - `checks` finds out whether this board is fit to hold the address;
+//! - `plan` renders keepalived's configuration;
+//! - `keepalived` manages keepalived's processes and files;
+//! - `ip` sends ARP requests and removes the address, through iproute2.
+//!
+//! Between the two:
+//! - [`assignment`] tells the service which address to hold;
+//! - `socket` connects the service to the node, and decides which listeners to trust.
+//!
+//! The service has CAP_NET_ADMIN, so the only settings that it takes from the node are an address and a
+//! router id, and it validates both. An address in the board's own configuration wins.
 
 pub mod assignment;
 mod checks;

@@ -1,27 +1,32 @@
 //! Decides the [`NodeState`] that a node reports for the shared address. Pure: time is an argument.
 //!
-//! An idle cluster writes nothing, so the ability to store follows from the disk and from the uploads that clients send.
+//! An idle cluster writes nothing, so whether the node can store uploads is inferred from its disk, and from
+//! the outcomes of its clients' uploads.
 
 use std::time::Instant;
 
 use node::live_state::uploads::outcomes::Streak;
 use rules::health::thresholds::{ADDRESS_FAULT, ADDRESS_RETRY};
 
-/// The values are sent to the service, which may be of another version.
+/// How fit a node is to hold the shared address.
+///
+/// The numbers must not change: they are sent to the address service, which may be of another version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeState {
     /// The node belongs to no cluster, is about to stop, or does not answer.
     Down = 0,
-    /// It serves no linearizable reads.
+    /// The node serves no linearizable reads.
     Unready = 1,
+    /// The node serves reads and stores uploads.
     Ready = 2,
-    /// It serves reads, but cannot store uploads.
+    /// The node serves reads, but cannot store uploads.
     ReadOnly = 3,
-    /// It stores uploads, but some cameras would fail here, for example because it has another FTP port.
+    /// The node stores uploads, but some cameras would fail here, for example because its FTP port differs.
     Incomplete = 4,
 }
 
 impl NodeState {
+    /// Decodes a reported state. An unknown byte counts as `Down`.
     pub fn from_byte(byte: u8) -> NodeState {
         let known = [NodeState::Unready, NodeState::Ready, NodeState::ReadOnly, NodeState::Incomplete];
         known.into_iter().find(|state| *state as u8 == byte).unwrap_or(NodeState::Down)
@@ -32,33 +37,43 @@ impl NodeState {
     }
 }
 
+/// The observations of one moment, from which the state is decided.
 #[derive(Clone, Debug, Default)]
 pub struct HealthReadings {
+    /// When a linearizable read last succeeded; `None` if none has yet.
     pub last_read: Option<Instant>,
     pub is_disk_full: bool,
     pub is_disk_hung: bool,
+    /// Whether some cameras would fail at this board; see `NodeState::Incomplete`.
     pub is_incomplete: bool,
+    /// The current streaks of failed uploads.
     pub failing: Vec<Streak>,
 }
 
+/// Remembers how long conditions have lasted, so that a brief fault does not move the address.
 #[derive(Debug, Default)]
 pub struct Readiness {
+    /// Since when the node has been serving reads; `None` while it serves none.
     reading_since: Option<Instant>,
+    /// Since when the disk has been full; `None` while it has space.
     full_since: Option<Instant>,
 }
 
 impl Readiness {
-    /// With the reason, if the state is [`NodeState::ReadOnly`].
+    /// Records the readings, and returns the node's state with a reason for the log. The reason is empty
+    /// unless the state is [`NodeState::ReadOnly`].
     pub fn evaluate(&mut self, readings: &HealthReadings, now: Instant) -> (NodeState, String) {
         let is_reading = readings.last_read.is_some_and(|at| now - at < ADDRESS_FAULT);
         self.reading_since = is_reading.then(|| self.reading_since.unwrap_or(now));
         self.full_since = readings.is_disk_full.then(|| self.full_since.unwrap_or(now));
         let Some(reading_since) = self.reading_since else { return (NodeState::Unready, String::new()) };
+
         // Failures from a time without a quorum say nothing about this board.
         let is_own_fault = |streak: &&Streak| {
             let lasted = streak.last - streak.first.max(reading_since);
             streak.failure.is_local && lasted >= ADDRESS_FAULT && now - streak.last < ADDRESS_RETRY
         };
+
         if readings.is_disk_hung {
             (NodeState::ReadOnly, "its disk hangs".into())
         } else if self.full_since.is_some_and(|since| now - since >= ADDRESS_FAULT) {
@@ -81,7 +96,8 @@ mod tests {
 
     use super::{NodeState::*, *};
 
-    /// The state at each of these seconds, of a node that has served reads since second 0.
+    /// Returns the states at `times_s` of a node that has served reads since second 0. `change` alters the
+    /// healthy readings each time, and is given the instant of second 0.
     fn states<const N: usize>(
         times_s: [u64; N],
         change: impl Fn(&mut HealthReadings, Instant),
@@ -89,6 +105,7 @@ mod tests {
         let mut readiness = Readiness::default();
         let start = Instant::now();
         readiness.evaluate(&HealthReadings { last_read: Some(start), ..HealthReadings::default() }, start);
+
         times_s.map(|seconds| {
             let now = start + Duration::from_secs(seconds);
             let mut readings = HealthReadings { last_read: Some(now), ..HealthReadings::default() };
@@ -97,6 +114,7 @@ mod tests {
         })
     }
 
+    /// Returns a change for `states`: uploads have failed from `first_s` to `last_s`.
     fn failing(first_s: u64, last_s: u64, is_local: bool) -> impl Fn(&mut HealthReadings, Instant) {
         move |readings, start| {
             let [first, last] = [first_s, last_s].map(|seconds| start + Duration::from_secs(seconds));

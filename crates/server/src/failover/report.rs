@@ -1,7 +1,8 @@
-//! What a node reports to rusty-kv-address.service on its board, over an abstract Unix socket.
+//! Reports the node's health to the address service on its board, over an abstract Unix socket.
 //!
-//! The caller sends one byte, and can change nothing. After [`WATCH`], the node sends its [`NodeState`] as one byte, at
-//! each change and every [`REPORT_PERIOD`]. After [`QUERY_HOLDER`], it sends 1 if another member has the address, else 0.
+//! The caller sends a request of one byte, and can change nothing:
+//! - after [`WATCH`], the node keeps sending its [`NodeState`] as one byte, at least every [`REPORT_PERIOD`];
+//! - after [`QUERY_HOLDER`], it sends 1 if another member holds the shared address, else 0.
 
 use std::{
     io,
@@ -33,26 +34,31 @@ use super::{
 pub const WATCH: u8 = b'w';
 pub const QUERY_HOLDER: u8 = b'h';
 pub const REPORT_PERIOD: Duration = Duration::from_millis(500);
-/// For the caller's byte, and for each member's status.
+/// How long the node waits for the caller's request, and for each member's status.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// Between two comparisons of this board's settings with those of the others.
+/// The pause between two comparisons of this board's settings with those of the others.
 const COMPARE_PAUSE: Duration = Duration::from_secs(5);
+/// The pause between two probes for linearizable reads.
 const READ_PAUSE: Duration = Duration::from_secs(1);
+/// How long a stopping node waits for the service to release the address.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 const RELEASE_POLL: Duration = Duration::from_millis(10);
 
-/// An abstract name belongs to a network namespace, as the address does, and needs no directory that both
-/// services may use.
+/// Returns the name of the socket on which the node reports for the address `shared`.
+///
+/// The name is abstract, so it belongs to a network namespace, as the address does, and needs no directory
+/// that both services may use.
 pub fn socket(config: &Config, shared: Ipv4Addr) -> String {
     format!("\0rusty-kv/{}/{shared}", config.port)
 }
 
-/// Reports whenever the node has a shared address. Before the node stops, it has the address released.
+/// Serves reports whenever a shared address is set. When the node is about to stop, this closes the
+/// connections, and waits briefly for the service to release the address.
 pub async fn serve(node: Arc<Node>) {
     let address = || node.settings().shared().address;
     let (shared, is_watched) = loop {
         let shared = address();
-        // The end of its connection shows the service that this node is down.
+        // Dropping this set closes the connections, which tells the service that the node is down.
         let mut connections = JoinSet::new();
         tokio::select! {
             () = accept(&node, shared, &mut connections) => {}
@@ -60,6 +66,7 @@ pub async fn serve(node: Arc<Node>) {
             () = node.leaving() => break (shared, !connections.is_empty()),
         }
     };
+
     let Some(shared) = shared else { return };
     let released = async {
         while is_watched && ip::is_held(shared) {
@@ -71,6 +78,7 @@ pub async fn serve(node: Arc<Node>) {
     }
 }
 
+/// Accepts callers and spawns their tasks in `connections`. Never returns, and idles if `shared` is `None`.
 async fn accept(node: &Arc<Node>, shared: Option<Ipv4Addr>, connections: &mut JoinSet<io::Result<()>>) {
     let Some(shared) = shared else { return std::future::pending().await };
     let listener = bind(&socket(node.config(), shared)).await;
@@ -100,6 +108,7 @@ async fn serve_connection(node: Arc<Node>, shared: Ipv4Addr, mut caller: UnixStr
     }
 }
 
+/// Probes for linearizable reads forever, and publishes the time of each success.
 async fn keep_reading(node: &Arc<Node>, last_read: &watch::Sender<Option<Instant>>) -> io::Result<()> {
     loop {
         if metrics::ready(node).await.is_ok() {
@@ -109,13 +118,14 @@ async fn keep_reading(node: &Arc<Node>, last_read: &watch::Sender<Option<Instant
     }
 }
 
-/// A difference must be seen twice, because the boards do not apply a change in the same instant.
+/// Keeps `is_incomplete` up to date, by comparing this board's settings with those of the other members. A
+/// difference must be seen twice in a row, because the boards do not apply a change in the same instant.
 async fn keep_comparing(node: &Arc<Node>, is_incomplete: &AtomicBool) -> io::Result<()> {
     let mut poller = StatusPoller::default();
     let mut differed_before = false;
     loop {
         let differs = node::status::is_incomplete(node, &mut poller).await;
-        // A service of an older version reports no state, and would take this one for "down".
+        // A service of an older version counts as absent, and would take `Incomplete` for `Down`.
         let is_understood = node.settings().service() != AddressService::Absent;
         is_incomplete.store(differs && differed_before && is_understood, Ordering::Relaxed);
         differed_before = differs;
@@ -123,6 +133,8 @@ async fn keep_comparing(node: &Arc<Node>, is_incomplete: &AtomicBool) -> io::Res
     }
 }
 
+/// Sends the node's state after each successful probe and at least every `REPORT_PERIOD`, until the
+/// connection breaks.
 async fn report(
     node: &Node,
     mut caller: UnixStream,
@@ -144,24 +156,29 @@ async fn report(
         if node.member().is_none() || node.is_removed() {
             state = NodeState::Down;
         }
+
         if state == NodeState::ReadOnly && state != previous_state {
             log::warn!(reason = why.as_str(); "this board leaves the shared address to one that can store uploads");
         }
         previous_state = state;
+
         caller.write_u8(state as u8).await?;
         let _ = timeout(REPORT_PERIOD, last_read.changed()).await;
     }
 }
 
-/// Asks the members at their own addresses, so a device that has the shared one cannot pass for one of them.
+/// Returns whether another member says that it holds `shared`. The members are asked at their own addresses,
+/// so a foreign device that has the shared address cannot pass for one of them.
 async fn is_held_by_member(node: &Arc<Node>, shared: Ipv4Addr) -> bool {
     let Some(member) = node.member() else { return false };
+
     let mut requests = JoinSet::new();
     for id in member.engine.status().membership.members().filter(|id| *id != node.id()) {
         let node = node.clone();
         let status = async move { node::peers::status_of(&node, id).await };
         requests.spawn(timeout(REQUEST_TIMEOUT, status));
     }
+
     while let Some(response) = requests.join_next().await {
         if let Ok(Ok(Some(status))) = response
             && status

@@ -1,7 +1,7 @@
 //! The abstract Unix sockets between a node and its address service.
 //!
-//! Any local user can bind such a name while the node is down. So the service asks the kernel who listens, before it
-//! sends or reads anything.
+//! Any local user can bind such a name while the node is down. So the service asks the kernel who listens,
+//! before it sends or reads anything.
 
 use std::{
     fs, io,
@@ -15,12 +15,13 @@ use tokio::{
     time::sleep,
 };
 
-/// At each socket.
+/// The most connections that the node keeps open at each socket.
 pub const CONNECTIONS_MAX: usize = 8;
 const BIND_PAUSE: Duration = Duration::from_secs(1);
+/// The user as which the packaged service runs the node.
 const PACKAGED_USER: &str = "rusty-kv";
 
-/// Listens as soon as the name is free.
+/// Listens on `name`, retrying until that succeeds. Only the first failure is logged.
 pub async fn bind(name: &str) -> UnixListener {
     let mut is_logged = false;
     loop {
@@ -36,14 +37,16 @@ pub async fn bind(name: &str) -> UnixListener {
     }
 }
 
+/// One of the node's sockets, as the service connects to it.
 #[derive(Clone)]
 pub struct NodeSocket {
     pub name: String,
+    /// The node's data directory, whose owner is trusted as a listener.
     pub data_dir: PathBuf,
 }
 
 impl NodeSocket {
-    /// Fails with `PermissionDenied` if the listener belongs to a user who does not run the node.
+    /// Connects to the node. Fails with `PermissionDenied` if the listener's user may not run the node.
     pub async fn connect(&self) -> io::Result<UnixStream> {
         let stream = UnixStream::connect(&self.name).await?;
         let user = stream.peer_cred()?.uid();
@@ -55,6 +58,7 @@ impl NodeSocket {
     }
 }
 
+/// Returns whether `user` is root, the owner of the data directory, or the packaged user.
 fn may_run_node(user: u32, data_dir: &Path) -> bool {
     user == 0
         || fs::metadata(data_dir).is_ok_and(|metadata| metadata.uid() == user)
@@ -62,6 +66,7 @@ fn may_run_node(user: u32, data_dir: &Path) -> bool {
         || fs::read_to_string("/etc/passwd").is_ok_and(|users| packaged_user(&users) == Some(user))
 }
 
+/// Finds the uid of the packaged user in the text of /etc/passwd.
 fn packaged_user(passwd: &str) -> Option<u32> {
     let line = passwd.lines().find(|line| line.split(':').next() == Some(PACKAGED_USER))?;
     line.split(':').nth(2)?.parse().ok()

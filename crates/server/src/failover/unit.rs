@@ -1,11 +1,13 @@
-//! `rusty-kvd --hold-address DIR`: the process of rusty-kv-address.service.
+//! The main loop of the address service: `rusty-kvd --hold-address DIR`, run by rusty-kv-address.service.
 //!
-//! - It idles without an address, and begins again whenever the address or the router id changes.
-//! - It waits, for as long as it takes, until an interface is in the address's subnet, the node is up, and no
-//!   device outside the cluster answers for the address. Only then does it start keepalived.
-//! - It begins again when that interface changes, and fails when keepalived ends or freezes.
-//! - Its status says "standing by" only once keepalived's VRRP process has been seen to work.
-//! - It never ends with the address assigned. In case it is killed, the unit runs `RELEASE_FILE`.
+//! The service supervises keepalived, which moves the cluster's shared address between the boards. It:
+//! - idles while no address is set, and starts over whenever the address or the VRRP router id changes;
+//! - starts keepalived only once an interface is in the address's subnet, the node is up, and no device
+//!   outside the cluster answers for the address, however long that takes;
+//! - starts over when that interface changes, and fails when keepalived exits or freezes;
+//! - shows the status "standing by" only once keepalived's VRRP process has been seen to work;
+//! - never ends with the address assigned. In case the process is killed, the unit's `ExecStopPost` runs the
+//!   commands in `RELEASE_FILE`.
 
 use std::{
     io,
@@ -35,29 +37,31 @@ use super::{
     socket::NodeSocket,
 };
 
-/// Commands for `ip -batch` that remove the address.
+/// The file with the commands for `ip -batch` that remove the address.
 const RELEASE_FILE: &str = "release";
 const TICK: Duration = Duration::from_secs(1);
-/// Ticks in which keepalived has not run, after which it counts as frozen. It should run twice in each.
+/// keepalived counts as frozen after this many ticks in a row without running. It should run twice a tick.
 const FROZEN_TICKS: u32 = 4;
-/// Between ARP checks while another device has the address.
+/// The pause between ARP checks while another device has the address.
 const ARP_PAUSE: Duration = Duration::from_secs(2);
 const IDLE: &str = "idle: no shared address is set";
 const NODE_DOWN: &str = "the node is down, belongs to no cluster, or was not restarted with this address";
 
+/// The service's state while it competes for one shared address.
 struct AddressHolder {
     shared: Ipv4Addr,
     router_id: u8,
+    /// The directory for keepalived's files and `RELEASE_FILE`.
     dir: PathBuf,
     socket: NodeSocket,
-    /// What the node is told.
+    /// Publishes the service's state to the node.
     service: watch::Sender<AddressService>,
     checks: watch::Receiver<HealthChecks>,
     /// The last line for `systemctl status`.
     status: String,
 }
 
-/// Runs until SIGTERM or SIGINT.
+/// Runs the address service, with its files in `dir`, until SIGTERM, SIGINT or a failure.
 pub fn hold(config: &Config, dir: &Path) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime.and_then(|runtime| runtime.block_on(run(config, dir))) {
@@ -69,6 +73,7 @@ pub fn hold(config: &Config, dir: &Path) -> ExitCode {
     }
 }
 
+/// Competes for each address that is assigned in turn, until a signal stops the service.
 async fn run(config: &Config, dir: &Path) -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -78,24 +83,29 @@ async fn run(config: &Config, dir: &Path) -> io::Result<()> {
             _ = interrupt.recv() => {}
         }
     });
+
+    // The path appears unescaped in keepalived's configuration.
     let dir = path::absolute(dir)?;
     if !dir.to_str().is_some_and(subnet::is_plain) {
         return Err(io::Error::other(format!(
             "{dir:?} may have only letters, digits, '/', '.', '_' and '-'"
         )));
     }
+
     tokio::spawn(async {
         loop {
             let _ = sd_notify::notify(&[NotifyState::Watchdog]);
             sleep(TICK).await;
         }
     });
+
     let service = watch::Sender::new(AddressService::Waiting);
     let mut assignments = assignment::follow(config, service.subscribe());
     let mut is_stopped = false;
     while !is_stopped {
         keepalived::replace(&dir, RELEASE_FILE, "")?;
         service.send_replace(AddressService::Waiting);
+
         let current = *assignments.borrow();
         let stopped_or_reassigned = async {
             tokio::select! {
@@ -115,26 +125,31 @@ async fn run(config: &Config, dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Competes for one address, and releases it at the end.
+/// Competes for one address until `stopped` resolves or an error occurs, and releases it at the end.
 async fn hold_until(mut holder: AddressHolder, stopped: impl Future<Output = ()>) -> io::Result<()> {
     let mut stopped = pin!(stopped);
     let shared = holder.shared;
     ip::release(shared).await?;
+
     // Before the first results of the checks, a running node would be reported as down.
     let _ = timeout(TICK, holder.checks.wait_for(|checks| checks.state() != NodeState::Down)).await;
+
     loop {
         let interface = tokio::select! {
             interface = holder.wait_until_usable() => interface?,
             () = &mut stopped => return Ok(()),
         };
+
         let mut keepalived = holder.start(&interface)?;
         let outcome = tokio::select! {
             biased;
             () = &mut stopped => None,
             outcome = holder.supervise(&mut keepalived, &interface) => Some(outcome),
         };
+
         keepalived.stop().await;
         ip::release(shared).await?;
+
         let Some(outcome) = outcome else { return Ok(()) };
         if let Err(error) = outcome {
             holder.set_status(format!(
@@ -155,6 +170,7 @@ impl AddressHolder {
         let Assignment { address: shared, router_id } = assignment;
         let socket = NodeSocket { name: report::socket(config, shared), data_dir: config.data_dir.clone() };
         let checks = HealthChecks::spawn(socket.clone(), config.network.http.map(|http| http.port()));
+
         AddressHolder {
             shared,
             router_id,
@@ -166,10 +182,12 @@ impl AddressHolder {
         }
     }
 
-    /// Returns the interface.
+    /// Waits until keepalived may start, and returns the interface for the address. Meanwhile the service's
+    /// status names the obstacle.
     async fn wait_until_usable(&mut self) -> io::Result<String> {
         let shared = self.shared;
-        // The address may just be moving, or this node may have yet to find its peers.
+        // A conflict is reported only when it is seen again: the address may just be moving, or this node may
+        // have yet to find its peers.
         let mut has_seen_conflict = false;
         loop {
             let interface = subnet::interface(shared, &subnet::assigned()?);
@@ -197,6 +215,7 @@ impl AddressHolder {
                     }
                 }
             };
+
             self.service.send_replace(service);
             if self.set_status(format!("not taking {shared}: {why}")) {
                 log::log!(level, "{}", self.status);
@@ -205,12 +224,14 @@ impl AddressHolder {
         }
     }
 
-    /// The MAC address of a device outside the cluster that has the address.
+    /// Returns the MAC address of a device outside the cluster that has the address. `None` if no device
+    /// answers ARP for it, or if a member holds it.
     async fn foreign_holder(&self, interface: &str) -> io::Result<Option<String>> {
         let Some(mac) = ip::arp(self.shared, interface).await? else { return Ok(None) };
         Ok((!checks::is_held_by_member(&self.socket).await).then_some(mac))
     }
 
+    /// Starts keepalived. `RELEASE_FILE` is written first, so that it is ready before the address is taken.
     fn start(&self, interface: &str) -> io::Result<Keepalived> {
         log::info!(address:% = self.shared, interface; "starting keepalived");
         keepalived::replace(&self.dir, RELEASE_FILE, &(ip::removal(self.shared, interface) + "\n"))?;
@@ -221,7 +242,8 @@ impl AddressHolder {
         plan::configuration(self.shared, self.router_id, interface, &self.dir, self.state().serves_reads())
     }
 
-    /// Returns when `interface` is no longer the right one.
+    /// Passes the node's state on to keepalived, and keeps the service's status up to date. Returns when
+    /// `interface` is no longer the right one, and fails if keepalived exits or freezes.
     async fn supervise(&mut self, keepalived: &mut Keepalived, interface: &str) -> io::Result<()> {
         let shared = self.shared;
         let mut ticks = interval(TICK);
@@ -229,6 +251,7 @@ impl AddressHolder {
         let mut wakeups = None;
         let mut idle_ticks = 0;
         let mut has_worked = false;
+
         loop {
             keepalived.set_state(self.state())?;
             tokio::select! {
@@ -238,13 +261,16 @@ impl AddressHolder {
                 Ok(()) = self.checks.changed() => continue,
                 _ = ticks.tick() => {}
             }
+
             let assigned = subnet::assigned()?;
             if !subnet::interface(shared, &assigned).is_ok_and(|chosen| chosen == interface) {
                 return Ok(());
             }
             let is_held = assigned.iter().any(|own| own.is_shared(shared));
             let state = self.state();
-            // While the node is down, keepalived has nothing to do.
+
+            // Detect a frozen keepalived. While the node is down and the address is released, keepalived has
+            // nothing to do, so those ticks do not count.
             let last_wakeups = wakeups;
             let should_run = is_held || state != NodeState::Down;
             wakeups = keepalived.wakeups();
@@ -254,9 +280,11 @@ impl AddressHolder {
             if idle_ticks >= FROZEN_TICKS {
                 return Err(io::Error::other("keepalived is frozen"));
             }
+
             if is_held {
                 keepalived.reconfigure(self.configuration(interface))?;
             }
+
             let is_ready = is_held || has_worked && state != NodeState::Down;
             self.service.send_replace(if is_ready { AddressService::Ready } else { AddressService::Waiting });
             self.set_status(if is_held {
@@ -279,7 +307,7 @@ impl AddressHolder {
         self.checks.borrow().state()
     }
 
-    /// Returns whether the status is new.
+    /// Sets the line that `systemctl status` shows. Returns whether it has changed.
     fn set_status(&mut self, status: String) -> bool {
         let is_new = status != self.status;
         if is_new {

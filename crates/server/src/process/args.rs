@@ -1,7 +1,9 @@
-//! The command line of `rusty-kvd`.
+//! The entry point of `rusty-kvd`: parses the command line, loads the configuration, and runs the command.
 //!
-//! Flags that set a key come from the table of keys. Their values are checked together with all other layers,
-//! so that all errors of a configuration are reported at once. Exit codes: 0 done, 2 usage, 78 (`EX_CONFIG`)
+//! Flags that set a configuration key are generated from `config::KEYS`. Their values are checked together
+//! with the files and the environment, so that all errors of a configuration are reported at once.
+//!
+//! The exit code is 0 for success, 1 for a failure, 2 for wrong usage, and 78 (`EX_CONFIG`) for an invalid
 //! configuration, so that systemd does not restart a node that cannot start.
 
 use std::ffi::OsString;
@@ -20,7 +22,7 @@ use config::{Config, ConfigError, GivenFlag, HostEnv, KEYS, Key, Kind, Request};
 const EXIT_USAGE: u8 = 2;
 const EXIT_CONFIG: u8 = 78;
 
-/// What one command line asks for.
+/// The action that a command line asks for.
 #[derive(Debug)]
 enum Verb {
     Run,
@@ -36,25 +38,28 @@ enum Verb {
 
 /// The main function of `rusty-kvd`.
 pub fn main() -> ExitCode {
-    // A node starts this program again for each picture. No configuration counts there.
+    // A node runs this program as a child to decode each picture. That child reads no configuration.
     if std::env::args_os().nth(1).is_some_and(|first| first == decoder::FLAG) {
         return decoder::main();
     }
+
     let argv: Vec<OsString> = std::env::args_os().collect();
     if let [_, flag, dir] = &argv[..]
         && flag == manual::FLAG
     {
         return manual::main(&command(), dir.as_ref());
     }
+
     let (verb, request) = match parse(argv) {
         Ok(parsed) => parsed,
         Err(error) => {
-            // Help and version are "errors" of clap that go to stdout. It does not matter if the pipe is
-            // closed.
+            // clap returns the help and the version as errors that go to stdout. A closed pipe does not
+            // matter.
             let _ = error.print();
             return if error.use_stderr() { ExitCode::from(EXIT_USAGE) } else { ExitCode::SUCCESS };
         }
     };
+
     let config_result = config::load(&request, &HostEnv::of_process());
     if let Ok(config) = &config_result
         && !matches!(verb, Verb::CheckConfig | Verb::HoldAddress(_))
@@ -67,6 +72,7 @@ pub fn main() -> ExitCode {
         );
         return ExitCode::FAILURE;
     }
+
     match (config_result, verb) {
         (Err(error), verb) => report_invalid_config(&error, &verb),
         (Ok(config), Verb::CheckConfig) => report_valid_config(&config),
@@ -107,6 +113,7 @@ fn report_invalid_config(error: &ConfigError, verb: &Verb) -> ExitCode {
     ExitCode::from(EXIT_CONFIG)
 }
 
+/// Prints the result of a successful `--check-config`: the files that were read, and any warnings.
 fn report_valid_config(config: &Config) -> ExitCode {
     let files: Vec<String> = config.files.iter().map(|file| file.display().to_string()).collect();
     let files_read = if files.is_empty() { "no file".to_owned() } else { files.join(", ") };
@@ -114,8 +121,9 @@ fn report_valid_config(config: &Config) -> ExitCode {
     for warning in config.warnings() {
         let _ = writeln!(io::stderr(), "warning: {warning}");
     }
-    // This is not an error, because the nodes may find each other in another way, and the interface may
-    // change.
+
+    // A tunnel carries no mDNS. Naming one is not an error, because the nodes may find each other in another
+    // way, and the interface may change.
     let tunnels = config
         .network
         .mdns_when_closed
@@ -128,8 +136,11 @@ fn report_valid_config(config: &Config) -> ExitCode {
     ExitCode::SUCCESS
 }
 
+/// Parses a command line into its action, and the file and flags from which to load the configuration.
 fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<(Verb, Request), clap::Error> {
     let matches = command().try_get_matches_from(argv)?;
+
+    // One flag may set two keys, but is passed on once.
     let mut flags = Vec::new();
     for key in KEYS {
         if let Some(flag) = key.flag
@@ -139,6 +150,7 @@ fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<(Verb, Request), cl
             flags.push(GivenFlag { long: flag.long, text });
         }
     }
+
     let verb = if matches.contains_id("check-config") {
         Verb::CheckConfig
     } else if matches.get_flag("forget-formation") {
@@ -154,12 +166,14 @@ fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<(Verb, Request), cl
     } else {
         Verb::Run
     };
+
     let file_to_check = matches.get_one::<PathBuf>("check-config").cloned();
     let file = file_to_check.or_else(|| matches.get_one::<PathBuf>("config").cloned());
     Ok((verb, Request { file, flags }))
 }
 
-/// The text given for a flag. If a list's flag is repeated, its texts are joined.
+/// Returns the text given for a flag, or `None` if the flag is absent. If a list's flag is repeated, its
+/// texts are joined with commas.
 fn flag_text(matches: &ArgMatches, key: &Key, long: &str) -> Option<OsString> {
     match key.kind {
         Kind::Switch => matches.get_flag(long).then(|| OsString::from("true")),
@@ -170,13 +184,14 @@ fn flag_text(matches: &ArgMatches, key: &Key, long: &str) -> Option<OsString> {
     }
 }
 
-/// All flags, also for the manual page and completions.
+/// Defines the command line. The manual page and the shell completions are generated from this too.
 pub fn command() -> Command {
     let mut command = Command::new("rusty-kvd")
         .bin_name("rusty-kvd")
         .version(env!("CARGO_PKG_VERSION"))
         .about("A node of rusty-kv, a replicated key-value and image store for clusters of small boards")
         .after_help(AFTER_HELP);
+
     let mut added_flags: Vec<&str> = Vec::new();
     for key in KEYS {
         if let Some(flag) = key.flag
@@ -186,6 +201,7 @@ pub fn command() -> Command {
             command = command.arg(arg_for_key(key, flag));
         }
     }
+
     command
         .arg(
             path("config", "FILE").help("Read this TOML file instead of /etc/rusty-kv/rusty-kv.toml; \
@@ -237,13 +253,15 @@ fn switch(long: &'static str) -> Arg {
     Arg::new(long).long(long).action(ArgAction::SetTrue)
 }
 
+/// Builds the argument that sets `key`. Its help ends with the default, and the keys that the flag sets.
 fn arg_for_key(key: &'static Key, flag: config::Flag) -> Arg {
-    // A flag for two keys has the defaults of both, as it has their values.
+    // A flag for two keys takes `MIN-MAX`, so its default is shown in that form too.
     let defaults: Vec<&str> = config::keys_of_flag(flag.long).map(default_for_help).collect();
     let defaults = defaults.join("-");
     let default = if defaults.is_empty() { String::new() } else { format!(" [default: {defaults}]") };
     let keys = config::keys_of_flag(flag.long).map(|key| key.path).collect::<Vec<_>>().join(", ");
     let arg = Arg::new(flag.long).long(flag.long).help(format!("{}{default} [{keys}]", key.doc));
+
     let with_value = |arg: Arg| arg.value_name(flag.value_name).value_parser(clap::value_parser!(OsString));
     match key.kind {
         Kind::Switch => arg.action(ArgAction::SetTrue),
@@ -254,7 +272,7 @@ fn arg_for_key(key: &'static Key, flag: config::Flag) -> Arg {
     }
 }
 
-/// The default as the help shows it; empty if it is simply that the flag is absent.
+/// Returns a key's default as the help shows it. It is empty for a switch and for an empty list.
 fn default_for_help(key: &Key) -> &'static str {
     match (&key.default, &key.kind) {
         (config::Default::Fixed(_), Kind::Switch) | (config::Default::Fixed("[]"), _) => "",

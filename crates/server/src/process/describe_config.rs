@@ -1,4 +1,4 @@
-//! Prints the resulting configuration for programs on the same board: `rusty-kvd --describe-config`.
+//! Prints the effective configuration for programs on the same board: `rusty-kvd --describe-config`.
 //!
 //! Promises:
 //! - there is one TOML table on stdout. Fields are only ever added, and a value that cannot be determined is
@@ -20,7 +20,7 @@ struct ConfigDescription {
     cluster_name: String,
     /// Whether the node announces itself and looks for others by mDNS.
     mdns: bool,
-    /// The same for a member of a closed cluster.
+    /// Whether the node uses mDNS once it is a member of a closed cluster.
     mdns_when_closed: bool,
     /// The address of `/metrics`.
     metrics: Option<String>,
@@ -65,8 +65,9 @@ pub fn describe(config: &Config) -> ExitCode {
             && storage::is_in_memory(&config.data_dir))
         .then_some(true),
     };
+
     let text = toml::to_string(&description).expect("plain fields have a form");
-    // The program that asked may have ended.
+    // The reader may have closed the pipe.
     let _ = io::stdout().write_all(text.as_bytes());
     ExitCode::SUCCESS
 }

@@ -24,24 +24,24 @@ struct DataDescription {
     data_dir: String,
     /// The node's name in the configuration.
     node_name: String,
-    /// `in_use`, `uninhabited` or `unreadable`; absent if there is no trouble.
+    /// Why the directory cannot be described: `in_use`, `uninhabited` (it holds no node) or `unreadable`.
     trouble: Option<&'static str>,
     /// The trouble, described for users.
     message: Option<String>,
-    /// 16 hexadecimal digits.
+    /// The node's id as 16 hexadecimal digits.
     node_id: Option<String>,
     cluster_name: Option<String>,
-    /// 32 hexadecimal digits; absent if the node never belonged to a cluster.
+    /// The cluster's id as 32 hexadecimal digits; absent if the node never belonged to a cluster.
     cluster_id: Option<String>,
-    /// The index of the last entry in its log.
+    /// The index of the last entry in the node's log.
     last_index: Option<u64>,
 }
 
-/// Prints the description. The exit code shows whether there is trouble.
+/// Prints the description. Returns a failure if it has the field `trouble`.
 pub fn describe(config: &Config) -> ExitCode {
     let description = inspect(config);
     let text = toml::to_string(&description).expect("plain fields have a form");
-    // The program that asked may have ended.
+    // The reader may have closed the pipe.
     let _ = io::stdout().write_all(text.as_bytes());
     if description.trouble.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -53,6 +53,7 @@ fn inspect(config: &Config) -> DataDescription {
         node_name: config.node_name.to_string(),
         ..DataDescription::default()
     };
+
     if let Err(error) = read_into(path, config.cluster_name.as_str(), &mut description) {
         description.trouble = Some(match error {
             Error::Locked { .. } => "in_use",
@@ -64,11 +65,13 @@ fn inspect(config: &Config) -> DataDescription {
     description
 }
 
+/// Fills `description` from the data directory. After an error, the fields that were read so far stay set.
 fn read_into(path: &Path, cluster_name: &str, description: &mut DataDescription) -> Result<(), Error> {
     // Opening the directory would create a new node in it.
     if !path.join(LOG_DIR).is_dir() {
         return Err(Error::Uninhabited { path: path.into() });
     }
+
     let opened = DataDir::open(path, NodeId(0), cluster_name)?;
     let formation = &opened.formation;
     description.node_id = Some(formation.node.to_string());

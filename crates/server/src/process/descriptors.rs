@@ -5,17 +5,18 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// More than a node ever needs; some systems set no limit at all.
+/// The highest limit to ask for, as some systems set no hard limit. It is more than a node ever needs.
 const DESCRIPTORS_MAX: u64 = 65_536;
 /// Descriptors for connections of nodes, files of the database, and blobs.
 const SPARE_DESCRIPTORS: u64 = 512;
 
-/// Raises the limit as far as the system allows. Returns the limit if it is too low for this many
-/// connections.
+/// Raises the soft limit to the hard one, up to `DESCRIPTORS_MAX`. Returns the resulting limit if it is too
+/// low for `connections` clients, and `None` if it is enough.
 pub fn raise(connections: usize) -> Option<u64> {
     let limit = getrlimit(Resource::Nofile);
     let target = limit.maximum.unwrap_or(DESCRIPTORS_MAX).min(DESCRIPTORS_MAX);
     let current = limit.current.unwrap_or(DESCRIPTORS_MAX);
+
     let is_raised = current < target
         && setrlimit(Resource::Nofile, Rlimit { current: Some(target), maximum: limit.maximum }).is_ok();
     let current = if is_raised { target } else { current };

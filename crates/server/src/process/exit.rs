@@ -1,4 +1,4 @@
-//! The last step of a node's process.
+//! Ends a node's process without running exit handlers.
 //!
 //! Some threads may still be inside RocksDB at this point: they read, or they close a database, which takes
 //! seconds on a full disk. The usual exit destroys the static objects of C++ while such a thread uses them,

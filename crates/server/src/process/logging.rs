@@ -1,13 +1,14 @@
 //! Where log lines go: to the systemd journal with fields, otherwise to stderr as text.
 //!
 //! - The configuration sets the level. `RUST_LOG`, if set, overrides it, also for single modules.
-//! - Libraries that report every connection are logged only from the level of warnings. `s3s` calls each
-//!   refused request an error, so nothing of it is logged, nor are the spans that it opens for each request.
+//! - Libraries that report every connection are limited to warnings and errors. `s3s` calls each refused
+//!   request an error, so its lines are dropped, as are the spans that it opens for each request.
 //! - In the journal, the key-value pairs are fields (`journalctl TERM=7`). They are also part of the message,
 //!   because plain `journalctl` shows nothing else. Do not give a pair the name of one of the journal's own
 //!   fields (`message`, `priority`, `target`, `code_line`): the journal would keep both.
-//! - The pair `message_id` is only for the journal, see `events`. So is `NODE_ID`, which each line has there.
-//! - Text from a peer cannot begin a new line, because values are quoted if they contain anything unusual.
+//! - The pair `message_id` (see `node::events`) appears only as a field of the journal. So does `NODE_ID`,
+//!   which is added to each line once the id is known.
+//! - A peer's text in a pair cannot forge a line, because values with unusual characters are escaped.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -21,10 +22,10 @@ use systemd_journal_logger::{JournalLog, connected_to_journal};
 const IDENTIFIER: &str = "rusty-kvd";
 const MESSAGE_ID: &str = "message_id";
 
-/// Libraries whose lines are logged only from the level of warnings.
+/// Libraries of which only warnings and errors are logged.
 const NOISY_MODULES: [&str; 6] = ["h2", "hyper", "hyper_util", "mdns_sd", "tonic", "tower"];
 
-/// Not logged at all. The second target is that of the spans of libraries.
+/// Targets that are not logged unless `RUST_LOG` names them. Libraries log their spans to `tracing::span`.
 const SILENT_MODULES: [&str; 2] = ["s3s", "tracing::span"];
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
@@ -38,6 +39,7 @@ pub fn init(level: LevelFilter) {
         journal,
         node: OnceLock::new(),
     });
+
     set_level(level);
     log::set_logger(logger).expect("the logger is installed once");
 }
@@ -59,7 +61,7 @@ pub fn set_node(id: raft::NodeId) {
     }
 }
 
-/// The logger for stderr. Its filter also decides what goes to the journal.
+/// Builds the logger for stderr. The directives in `rust_log` override `level`.
 fn stderr_logger(level: LevelFilter, rust_log: Option<&str>) -> env_logger::Logger {
     let mut builder = env_logger::Builder::new();
     builder.filter_level(level);
@@ -72,6 +74,7 @@ fn stderr_logger(level: LevelFilter, rust_log: Option<&str>) -> env_logger::Logg
     if let Some(directives) = rust_log {
         builder.parse_filters(directives);
     }
+
     builder.format(|out, record| {
         let time = out.timestamp_millis();
         writeln!(out, "{time} {:5} {}: {}", record.level(), record.target(), render(record))
@@ -79,13 +82,14 @@ fn stderr_logger(level: LevelFilter, rust_log: Option<&str>) -> env_logger::Logg
     builder.build()
 }
 
-/// The message, then its pairs: `became leader term=7 votes=2`.
+/// Formats a record as its message followed by its pairs: `became leader term=7 votes=2`.
 fn render(record: &Record<'_>) -> String {
     let mut text = record.args().to_string();
     record.key_values().visit(&mut PairWriter(&mut text)).expect("writing to a string succeeds");
     text
 }
 
+/// Appends each pair that it visits to a string, as ` key=value`.
 struct PairWriter<'a>(&'a mut String);
 
 impl<'kvs> VisitSource<'kvs> for PairWriter<'_> {
@@ -93,6 +97,7 @@ impl<'kvs> VisitSource<'kvs> for PairWriter<'_> {
         if key.as_str() == MESSAGE_ID {
             return Ok(());
         }
+
         let value = value.to_string();
         let is_plain =
             !value.is_empty() && value.chars().all(|c| !c.is_whitespace() && !c.is_control() && c != '"');
@@ -103,9 +108,11 @@ impl<'kvs> VisitSource<'kvs> for PairWriter<'_> {
 }
 
 struct Logger {
-    /// Its filter also decides what goes to the journal.
+    /// Writes the lines if there is no journal. Its filter applies to the journal too.
     stderr: RwLock<env_logger::Logger>,
+    /// The connection to the journal; `None` if the lines go to stderr.
     journal: Option<JournalLog>,
+    /// The node's id, once the data directory is open.
     node: OnceLock<String>,
 }
 
@@ -127,7 +134,7 @@ impl Log for Logger {
     fn flush(&self) {}
 }
 
-/// A line's own pairs, and the id of the node.
+/// The journal fields of a line: its own pairs, and the id of the node.
 struct Fields<'a> {
     pairs: &'a dyn Source,
     node: Option<&'a String>,
@@ -163,6 +170,7 @@ mod tests {
         let heard = |level, rust_log, target, record| {
             stderr_logger(level, rust_log).enabled(&Metadata::builder().level(record).target(target).build())
         };
+
         for (level, rust_log, target, record, is_heard) in [
             (LevelFilter::Info, None, "server::run", Level::Info, true),
             (LevelFilter::Info, None, "server::run", Level::Debug, false),

@@ -1,5 +1,5 @@
-//! `rusty-kvd --write-manual DIR` writes the manual page and shell completions, so that packaging needs no second
-//! build. It reads no configuration and opens no data.
+//! `rusty-kvd --write-manual DIR` writes the manual page and shell completions, so that packaging needs no
+//! second build. It reads no configuration and opens no data.
 
 use std::fs;
 use std::io::{self, Write};

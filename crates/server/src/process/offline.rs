@@ -36,6 +36,7 @@ pub fn recover(config: &Config, cluster_name: &str) -> ExitCode {
     })
 }
 
+/// Runs `command`, logs its error if it fails, and returns the exit code for the process.
 fn exit_code(command: impl FnOnce() -> Result<(), Box<dyn std::error::Error>>) -> ExitCode {
     match command() {
         Ok(()) => ExitCode::SUCCESS,

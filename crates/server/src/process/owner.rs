@@ -10,6 +10,8 @@ use rustix::{
     thread::{set_thread_gid, set_thread_groups, set_thread_uid},
 };
 
+/// Switches from root to the user and group that own `data_dir`. Does nothing if the process is not root.
+///
 /// Call this before there is a second thread: each thread has a user of its own, inherited from the thread
 /// that starts it.
 pub fn work_as_owner_of(data_dir: &Path) -> io::Result<()> {
@@ -18,6 +20,8 @@ pub fn work_as_owner_of(data_dir: &Path) -> io::Result<()> {
     if !geteuid().is_root() || owner.uid() == 0 {
         return Ok(());
     }
+
+    // The user comes last, because only root may change the groups.
     let gid = Gid::from_raw(owner.gid());
     set_thread_groups(&[gid])?;
     set_thread_gid(gid)?;

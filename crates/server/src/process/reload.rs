@@ -1,8 +1,8 @@
-//! Changes of the configuration that a running node applies.
+//! Reloads the configuration of a running node.
 //!
-//! On SIGHUP (`systemctl reload`) all layers are read again. `log.level` and `limits.max_uploads` take effect
-//! at once; everything else waits for the next start, and the log says so. A wrong configuration changes
-//! nothing.
+//! On SIGHUP (`systemctl reload`) the whole configuration is loaded again. `log.level` and
+//! `limits.max_uploads` take effect at once; everything else waits for the next start, and the log says so.
+//! An invalid configuration changes nothing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,11 +12,14 @@ use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
 use super::logging;
 
-/// Short, because the node reacts to no other signal meanwhile, not even to one that stops it.
+/// How long loading may take. It is short, because the node reacts to no other signal meanwhile, not even to
+/// one that stops it.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Reloader {
+    /// The file and the flags with which the node was started.
     request: Request,
+    /// The configuration in effect.
     active: Config,
 }
 
@@ -25,6 +28,7 @@ impl Reloader {
         Reloader { request, active }
     }
 
+    /// Loads the configuration, and applies the settings that can change at run time. Failures are logged.
     pub async fn reload(&mut self, node: &Node) {
         let request = self.request.clone();
         let reading = spawn_blocking(move || config::load(&request, &HostEnv::of_process()));
@@ -41,10 +45,13 @@ impl Reloader {
         let uploads = new.limits.uploads;
         logging::set_level(new.log_level);
         resize(&node.blobs().uploads, self.active.limits.uploads, uploads);
+
+        // Take over everything that needs no restart, so that any remaining difference needs one.
         self.active.log_level = new.log_level;
         self.active.limits.uploads = uploads;
         self.active.files.clone_from(&new.files);
         self.active.ignored_files.clone_from(&new.ignored_files);
+
         new.warnings().for_each(|warning| log::warn!("{warning}"));
         log::info!(level:% = new.log_level, max_uploads = uploads; "configuration reloaded");
         if new != self.active {
@@ -53,7 +60,8 @@ impl Reloader {
     }
 }
 
-/// Adds permits at once; removes permits as they become free.
+/// Changes a semaphore's total of permits. New permits are added at once; surplus ones are removed as they
+/// become free.
 fn resize(permits: &Arc<Semaphore>, old_total: usize, new_total: usize) {
     match new_total.checked_sub(old_total) {
         Some(more) => permits.add_permits(more),
@@ -76,11 +84,13 @@ mod tests {
         let permits = Arc::new(Semaphore::new(3));
         let held =
             [permits.clone().try_acquire_owned().unwrap(), permits.clone().try_acquire_owned().unwrap()];
+
         resize(&permits, 3, 1);
         tokio::task::yield_now().await;
         assert!(permits.try_acquire().is_err(), "two are held, which is more than there shall be");
         drop(held);
         assert_eq!(permits.available_permits(), 1);
+
         resize(&permits, 1, 5);
         assert_eq!(permits.available_permits(), 5);
     }

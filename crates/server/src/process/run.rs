@@ -17,17 +17,19 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::{allocator, descriptors, exit::exit, logging, reload::Reloader};
 use crate::wiring;
 
-/// Threads for blocking file work. Uploads hold one each, up to eight of this node and sixteen of each peer;
-/// others hold one only while they read.
+/// The most threads for blocking file work. Each upload holds one, for up to eight uploads of this node and
+/// sixteen of each peer. Other requests hold one only while they read.
 const BLOCKING_THREADS_MAX: usize = 96;
+/// How long the exit waits for blocking work that is still running.
 const EXIT_GRACE: Duration = Duration::from_millis(200);
 const EXIT_FAILURE: u8 = 1;
 
-/// Runs the node until a signal stops it, and ends the process. `config` was made from `request`, which is
-/// kept to read the configuration again.
+/// Runs the node until a signal stops it or it fails, and ends the process. Returns only if the runtime
+/// cannot be built. `config` was loaded from `request`, which is kept for reloads.
 pub fn run(config: Config, request: Request) -> ExitCode {
     abort_on_panic();
     allocator::limit_arenas();
+
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .max_blocking_threads(BLOCKING_THREADS_MAX)
@@ -39,6 +41,7 @@ pub fn run(config: Config, request: Request) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+
     let result = runtime.block_on(serve(config, request));
     runtime.shutdown_timeout(EXIT_GRACE);
     match result {
@@ -50,9 +53,11 @@ pub fn run(config: Config, request: Request) -> ExitCode {
     }
 }
 
+/// Starts the node, and handles signals until one stops it. An error means that the node could not start; a
+/// later failure ends the process at once.
 async fn serve(config: Config, request: Request) -> Result<(), String> {
     let port = config.port;
-    // The cluster may turn FTP on at any time.
+    // FTP's sockets always count, because the cluster may turn FTP on at any time.
     let connections = config.limits.connections
         + config.network.http.map_or(0, |_| api_http::CONNECTIONS_MAX)
         + api_ftp::SOCKETS_MAX;
@@ -63,25 +68,30 @@ async fn serve(config: Config, request: Request) -> Result<(), String> {
             "the open file limit is too low for the connections of gRPC, HTTP and FTP; raise LimitNOFILE or lower max_connections"
         );
     }
+
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let mut hangup = signal(SignalKind::hangup()).map_err(|error| error.to_string())?;
     let mut reloader = Reloader::new(request, config.clone());
+
     let (prepared, listeners) = tokio::select! {
         opened = open(config) => opened?,
         // Stopping here is as safe as a power cut.
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     };
+
     let node = prepared.node().clone();
     let (mut running, listen) = wiring::start(prepared, listeners).map_err(|error| error.to_string())?;
     log::info!(listen:% = listen, node:% = node.id(), name:% = node.config().node_name; "listening");
     running.report_ready();
+
     loop {
         tokio::select! {
             _ = interrupt.recv() => break log::info!("interrupted; stopping"),
             _ = terminate.recv() => break log::info!("received SIGTERM; stopping"),
             _ = hangup.recv() => {
+                // SIGHUP asks a service to reload, but tells a program in a terminal to end.
                 if std::io::stdin().is_terminal() {
                     break log::info!("the terminal is gone; stopping");
                 }
@@ -95,6 +105,7 @@ async fn serve(config: Config, request: Request) -> Result<(), String> {
             }
         }
     }
+
     running.stop().await;
     Ok(())
 }
@@ -105,12 +116,14 @@ async fn open(config: Config) -> Result<(PreparedNode, Vec<tokio::net::TcpListen
     let prepared = PreparedNode::open(config, wiring::rocks_generations).await?;
     let node = prepared.node();
     logging::set_node(node.id());
+
     if node.tls().current().is_none() && node.listen() == Listen::Any {
         log::warn!(
             message_id = events::OPEN_TO_ALL;
             "insecure: whoever reaches this node may read and change everything; no encryption, no authentication"
         );
     }
+
     let bound =
         systemd::with_extended_timeout(Phase::Port(port), listener::bind_with_retry(node.listen(), port))
             .await;

@@ -9,15 +9,17 @@ use store::{CameraName, NewCamera};
 
 use crate::cluster::{Cluster, retry, wait_for};
 
-/// Longer than the interval at which a leader records alerts.
+/// How long the log must stay unchanged to count as idle: longer than the leader's interval for recording
+/// alerts.
 const IDLE: Duration = Duration::from_secs(6);
 
+/// Returns the incident of `alert` about `node`, as the state of node `at` records it.
 fn incident(cluster: &Cluster, at: usize, alert: &str, node: Option<u64>) -> Option<Incident> {
     let all = state::incidents(&*cluster.node(at).state()).unwrap();
     all.into_iter().find(|incident| incident.alert == alert && incident.node == node)
 }
 
-/// As `status` shows it.
+/// Returns since when the member `id` has been down, according to the status of node `at`.
 fn down_since_ms(cluster: &Cluster, at: usize, id: u64) -> Option<u64> {
     status::local(cluster.node(at)).members.iter().find(|member| member.node_id == id)?.down_since_ms
 }
@@ -27,6 +29,7 @@ async fn down_since_survives_restart_and_leader_change() {
     let mut cluster = Cluster::start().await;
     let (leader, followers) = cluster.roles().await;
     let (gone, other, id) = (followers[0], followers[1], cluster.node(followers[0]).id().0);
+
     let before_ms = store::now().ms;
     let stopped = cluster.stop(gone).await;
     let recorded =
@@ -59,6 +62,7 @@ async fn lone_board_remembers_the_outage() {
     let (id, name) = (cluster.node(1).id().0, cluster.node(1).config().node_name.to_string());
     cluster.kill(1);
     wait_for("the outage is recorded", async || incident(&cluster, 0, "board-down", Some(id))).await;
+
     cluster.kill(2);
     let file = cluster.node(0).config().data_dir.join("outages");
     let is_saved = async || std::fs::read_to_string(&file).ok().filter(|text| text.contains("no-quorum"));
@@ -70,6 +74,7 @@ async fn lone_board_remembers_the_outage() {
     cluster.start_again(0, stopped.without_state());
     let again_ms = wait_for("the board is down again", async || down_since_ms(&cluster, 0, id)).await;
     assert!(again_ms < stopped_ms - 4_000 && again_ms.abs_diff(since_ms) < 1_000, "{again_ms} {since_ms}");
+
     let report = Monitor::new(cluster.node(0).clone()).current().await;
     assert_eq!((report.has_quorum, report.alerts[0].condition), (false, Condition::NoQuorum));
     assert!(report.alerts[0].message.contains(&name), "{report:?}");
@@ -81,6 +86,7 @@ async fn report_does_not_outlast_an_election() {
     let monitor = Monitor::new(cluster.node(0).clone());
     let reports_no_leader =
         async || monitor.current().await.unchecked.iter().any(|why| why.contains("no leader"));
+
     let stopped = cluster.stop(1).await;
     cluster.kill(2);
     wait_for("the report has no leader", async || reports_no_leader().await.then_some(())).await;
@@ -106,6 +112,7 @@ async fn silent_camera_is_recorded_once() {
         request: Some(1),
     };
     retry(async || cluster.admin(0).add_camera(camera()).await).await.unwrap();
+
     wait_for("the silence is recorded", async || incident(&cluster, 0, "camera-silent", None)).await;
     let report = Monitor::new(cluster.node(0).clone()).current().await;
     assert!(report.alerts.iter().any(|alert| alert.name() == "camera-silent" && alert.subject == "front"));
@@ -122,7 +129,8 @@ async fn healthy_cluster_writes_nothing() {
     assert!(report.alerts.is_empty() && report.has_quorum, "{report:?}");
 }
 
-/// The entries of the start, and of an election on a busy machine, may still be to come.
+/// Waits until the log has not grown for `IDLE`. One look is not enough: entries from the start, or from an
+/// election on a busy machine, may still be to come.
 async fn wait_until_idle(cluster: &Cluster) {
     let last_index = || status::local(cluster.node(0)).last_index;
     let is_idle = async || {
@@ -139,11 +147,13 @@ fn every_condition_has_a_rule_and_a_row() {
     let read = |file: &str| std::fs::read_to_string(format!("{root}/{file}")).unwrap();
     let (rules, manual) = (read("packaging/prometheus/rusty-kv.rules.yml"), read("docs/alerts.md"));
     assert_eq!(rules.matches("rusty_kv_alert{").count(), Condition::ALL.len());
+
     for condition in Condition::ALL {
         let (name, severity) = (condition.name(), condition.severity().name());
         let query = format!("rusty_kv_alert{{alert=\"{name}\"}}");
         let rule = rules.split("- alert: ").find(|rule| rule.contains(&query)).expect(name);
         assert!(rule.contains(&format!("severity: {severity}")), "{rule}");
+
         let row =
             manual.lines().find(|row| row.starts_with(&format!("| `{name}` | {severity} |"))).expect(name);
         assert!(manual.contains(rule.lines().next().unwrap()), "the manual lacks the rule of {row}");

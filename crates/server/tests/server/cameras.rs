@@ -25,6 +25,7 @@ async fn retried_add_returns_the_first_key() {
             .await
             .unwrap()
     };
+
     let (first, again) = (add(0, "RK1", 7).await.unwrap(), add(1, "RK2", 7).await.unwrap());
     assert_eq!(again.key, first.key);
     assert!(again.is_bucket_new && !again.is_adopted);
@@ -67,6 +68,7 @@ async fn silence_limit_changes_without_a_new_key() {
             .await
             .unwrap()
     };
+
     for (seconds, limit_s) in
         [(Some(600), Some(600)), (Some(SILENT_AFTER_OFF_S), None), (None, Some(3 * 86_400))]
     {
@@ -74,6 +76,7 @@ async fn silence_limit_changes_without_a_new_key() {
         let listed = retry(async || cluster.admin(2).cameras().await).await.unwrap();
         assert_eq!(listed[0].silence_limit_s, limit_s);
     }
+
     assert!(!set("yard", None).await);
     assert_eq!(retry(async || cluster.admin(2).access_keys().await).await.unwrap(), [added.key]);
 }

@@ -1,7 +1,8 @@
 //! A cluster of three nodes inside the test process.
 //!
-//! Logs and states are in memory; blobs are in a temporary directory. The nodes are wired as in `rusty-kvd`, and
-//! reach each other over loopback, on ports that the system picks. Tests wait for conditions, never for a time.
+//! Logs and states are in memory; blobs are in a temporary directory. The nodes are wired as in `rusty-kvd`,
+//! and reach each other over loopback, on ports that the system picks. Tests wait for conditions, and wait
+//! for a fixed time only to show that something does not happen.
 
 use std::{
     fs,
@@ -30,61 +31,66 @@ use tokio::{
 use tokio_stream::StreamExt as _;
 
 pub const NODES: usize = 3;
-/// Only a failing test waits this long.
+/// The limit of `retry` and `wait_for`. Only a failing test waits this long.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(5);
-/// The clusters that run at once; further tests wait. Each needs about 100 of the process's 1,024 open files, and
-/// 150 MB in the temporary directory.
+/// How many clusters may run at once; further tests wait. Each needs about 100 of the process's 1,024 open
+/// files, and 150 MB in the temporary directory.
 const CLUSTERS_MAX: usize = 4;
 
 static CLUSTER_PERMITS: Semaphore = Semaphore::const_new(CLUSTERS_MAX);
 
+/// A running cluster. Its methods name a node by its index, from 0; the node's id is that index plus 1.
 pub struct Cluster {
-    /// `None` while a node is down.
+    /// The nodes by index; `None` while a node is down.
     nodes: Vec<Option<TestNode>>,
-    /// Held until the end, so that no other socket gets the port of a node that is down.
+    /// The nodes' listeners, held until the end so that no other socket gets the port of a node that is down.
     ports: Vec<TcpListener>,
     _dir: Scratch,
     /// Declared last, so that the next cluster starts only once this one's files are gone.
     _permit: SemaphorePermit<'static>,
 }
 
-/// What a node needs to start again.
+/// The configuration and the disk with which a stopped node can start again.
 pub struct StoppedNode {
     config: Config,
     disk: Disk,
 }
 
 impl StoppedNode {
-    /// As after a power cut before the first flush: only a quorum lets the node rebuild its state from its log.
+    /// Discards the state, as a power cut before the first flush does. The node then needs a quorum to
+    /// rebuild the state from its log.
     pub fn without_state(self) -> StoppedNode {
         StoppedNode { disk: (self.disk.0, Arc::new(MemGenerations::new())), ..self }
     }
 }
 
+/// A node's log and states, which are in memory but survive its restart.
 type Disk = (Arc<MemLog>, Arc<MemGenerations>);
 
 struct TestNode {
     store: Store,
     disk: Disk,
+    /// Taken by a clean stop.
     running: Option<RunningNode>,
-    /// Each node has its own, because shutting it down is what ends the node's tasks.
+    /// Each node has a runtime of its own, because shutting that down ends the node's tasks.
     runtime: Option<Runtime>,
 }
 
 impl Cluster {
-    /// Returns when a leader is elected and all nodes have the newest feature level.
+    /// Starts a cluster, and waits until a leader is elected and all nodes have the newest feature level.
     pub async fn start() -> Cluster {
         Cluster::start_with(|_| {}).await
     }
 
-    /// The same, with a change to each node's configuration.
+    /// Like `start`, but applies `change` to each node's configuration first.
     pub async fn start_with(change: impl Fn(&mut Config)) -> Cluster {
         let permit = CLUSTER_PERMITS.acquire().await.unwrap();
         let dir = Scratch::create();
         let listeners: Vec<_> = (0..NODES).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let ports: Vec<u16> =
             listeners.iter().map(|listener| listener.local_addr().unwrap().port()).collect();
+
         let start = |(index, listener): (usize, &TcpListener)| {
             let mut config = config(&dir.join(index.to_string()), ports[index], &ports);
             change(&mut config);
@@ -108,12 +114,13 @@ impl Cluster {
         self.store(index).node()
     }
 
-    /// A new request with all permissions at this node.
+    /// Returns a handle for one request at this node, with all permissions.
     pub fn admin(&self, index: usize) -> Handle {
         self.store(index).handle(Caller { remote: None, proven: ProvenIdentity::Local })
     }
 
-    /// Waits until all nodes that are up follow one of them. Returns that one and the others.
+    /// Waits until all nodes that are up follow one of them. Returns the indices of the leader and its
+    /// followers.
     pub async fn roles(&self) -> (usize, Vec<usize>) {
         let up = || (0..NODES).filter(|index| self.nodes[*index].is_some());
         let leader_of = |index| self.node(index).member()?.engine.status().leader;
@@ -141,7 +148,7 @@ impl Cluster {
         self.nodes[index] = None;
     }
 
-    /// The value of a key as this node serves it.
+    /// Reads a key's whole value through this node.
     pub async fn read(&self, index: usize, name: &str) -> Result<Vec<u8>, Error> {
         retry(async || {
             let handle = self.admin(index);
@@ -167,6 +174,7 @@ impl Cluster {
 }
 
 impl TestNode {
+    /// Starts a node on `disk`, or on an empty disk if that is `None`.
     fn start(config: Config, id: NodeId, listener: TcpListener, disk: Option<Disk>) -> TestNode {
         let OpenedDataDir { dir, anchor, formation, .. } = open_data_dir(&config, id);
         let disk =
@@ -174,16 +182,20 @@ impl TestNode {
         let (log, generations) = disk.clone();
         let image = log.load(0).unwrap();
         let state = generations.open(0).unwrap();
+
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let context = runtime.enter();
+
         let prepared =
             PreparedNode::new(config, Stores { dir, anchor, log, image, generations, state }).unwrap();
         let store = Store::new(prepared.node().clone());
+
         listener.set_nonblocking(true).unwrap();
         let listener = tokio::net::TcpListener::from_std(listener).unwrap();
         let (running, _) = server::wiring::start(prepared, vec![listener]).unwrap();
         drop(context);
+
         TestNode { store, disk, running: Some(running), runtime: Some(runtime) }
     }
 }
@@ -199,13 +211,16 @@ impl Drop for TestNode {
     }
 }
 
-/// The log is in memory, so a used directory has an anchor that its empty `raft/` contradicts. Both are created
-/// again, and all other files are kept.
+/// Opens a node's data directory, which may have been used before.
+///
+/// The log is in memory, so a used directory has an anchor that its empty `raft/` contradicts. Both are
+/// created again, and all other files are kept.
 fn open_data_dir(config: &Config, id: NodeId) -> OpenedDataDir {
     let path = &config.data_dir;
     let old_dir = config.data_dir.with_extension("used");
     let is_used = fs::rename(path, &old_dir).is_ok();
     let opened = DataDir::open(path, id, config.cluster_name.as_str()).unwrap();
+
     if is_used {
         for item in fs::read_dir(&old_dir).unwrap() {
             let name = item.unwrap().file_name();
@@ -218,11 +233,12 @@ fn open_data_dir(config: &Config, id: NodeId) -> OpenedDataDir {
     opened
 }
 
-/// A node that listens on nothing but `port`, and talks to nobody but the other `ports`.
+/// Configures a node that listens only on `port`, and talks only to the other `ports`.
 fn config(data_dir: &Path, port: u16, ports: &[u16]) -> Config {
     let vars = vec![("HOME".into(), data_dir.into())];
     let host_env = HostEnv { default_file: PathBuf::new(), vars, hostname: format!("node{port}") };
     let mut config = config::load(&Request::default(), &host_env).unwrap();
+
     let peers =
         ports.iter().filter(|peer| **peer != port).map(|peer| format!("127.0.0.1:{peer}").parse().unwrap());
     config.formation = Formation::Peers(peers.collect());
@@ -233,6 +249,7 @@ fn config(data_dir: &Path, port: u16, ports: &[u16]) -> Config {
     config.storage.low_mark_bytes = Some(1 << 20);
     // The temporary directory may be a tmpfs.
     config.storage.in_memory = config::InMemory::Allowed;
+
     let network = &mut config.network;
     network.mdns = None;
     network.mdns_when_closed = None;
@@ -246,7 +263,8 @@ pub fn key(name: &str) -> Key {
     Key::new(name).unwrap()
 }
 
-/// Repeats a request while the cluster does not carry it out, as during an election on a busy machine.
+/// Repeats a request while it fails with `Error::Node`, as during an election on a busy machine. Panics after
+/// `TIMEOUT`.
 pub async fn retry<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
     let started_at = Instant::now();
     loop {
@@ -258,6 +276,7 @@ pub async fn retry<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, 
     }
 }
 
+/// Polls `condition` until it returns a value. Panics after `TIMEOUT`, with `what` in the message.
 pub async fn wait_for<T>(what: &str, condition: impl AsyncFn() -> Option<T>) -> T {
     let started_at = Instant::now();
     loop {

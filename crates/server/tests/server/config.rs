@@ -34,6 +34,7 @@ impl Setup<'_> {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
+
         let has_file = self.files.iter().any(|(path, _)| *path == "node.toml");
         let vars = [("HOME", "/home/u")].iter().chain(self.env);
         let host_env = HostEnv {
@@ -45,12 +46,13 @@ impl Setup<'_> {
             file: has_file.then(|| folder.join("node.toml")),
             flags: self.flags.iter().map(|(long, text)| GivenFlag { long, text: text.into() }).collect(),
         };
+
         config::load(&request, &host_env)
             .map_err(|error| error.to_string().replace(&format!("{}/", folder.display()), ""))
     }
 }
 
-/// Where the node listens and announces itself while it belongs to no closed cluster.
+/// Returns where the node listens and announces itself while it belongs to no closed cluster.
 fn listen_and_mdns(config: &Config) -> (Listen, Option<Scope>) {
     (config.network.listen, config.network.mdns.clone())
 }
@@ -94,13 +96,16 @@ fn each_layer_covers_the_one_before() {
         (of_file.port, of_file.node_name.as_str(), of_file.storage.low_mark_bytes),
         (1001, "file", Some(3 << 20))
     );
+
     let of_drop_ins = Setup { files: &all, ..Setup::default() }.load().unwrap();
     assert_eq!((of_drop_ins.port, of_drop_ins.node_name.as_str()), (1020, "a"));
     let read: Vec<&str> =
         of_drop_ins.files.iter().map(|file| file.file_name().unwrap().to_str().unwrap()).collect();
     assert_eq!(read, ["node.toml", "10-a.toml", "20-b.toml"]);
+
     let of_env = Setup { files: &all, env: &env, ..Setup::default() }.load().unwrap();
     assert_eq!((of_env.port, of_env.node_name.as_str()), (2000, "a"));
+
     let of_flags = Setup { files: &all, env: &env, flags: &flags }.load().unwrap();
     assert_eq!(of_flags.port, 3000);
 }
@@ -156,6 +161,7 @@ fn every_key_is_set_by_its_variable() {
         ("RUSTY_KV_LIMITS_COLLECT_MINUTES", "7"),
         ("RUSTY_KV_LOG_LEVEL", "debug"),
     ];
+
     let config = Setup { env: &env, ..Setup::default() }.load().unwrap();
     assert_eq!(
         (config.port, config.node_name.as_str(), config.cluster_name.as_str()),
@@ -199,6 +205,7 @@ fn every_key_is_set_by_its_variable() {
     assert_eq!(config.limits.connections_per_address, 18);
     assert_eq!(config.limits.collect, Duration::from_secs(420));
     assert_eq!(config.log_level, log::LevelFilter::Debug);
+
     let unset: Vec<String> =
         KEYS.iter().map(|key| key.env()).filter(|name| env.iter().all(|(set, _)| set != name)).collect();
     assert_eq!(unset, ["RUSTY_KV_CLUSTER_PEERS"], "which excludes expect");
@@ -239,12 +246,14 @@ fn who_forms_with_whom_and_who_hears_it() {
             Setup { flags, ..Setup::default() }.load().unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!(listen_and_mdns(&config), (listen, mdns), "{name}");
     }
+
     let config = Setup { flags: &[peers_here], ..Setup::default() }.load().unwrap();
     let Formation::Peers(peers) = config.formation else { panic!("{:?}", config.formation) };
     assert_eq!(
         peers.iter().map(ToString::to_string).collect::<Vec<_>>(),
         ["127.0.0.1:50052", "localhost:50053", "[::1]:50054"]
     );
+
     let silent = Setup {
         flags: &[("insecure", "true")],
         env: &[("RUSTY_KV_NETWORK_MDNS", "false")],
@@ -449,8 +458,10 @@ fn values_that_do_not_go_together_name_each_other() {
         assert!(error.contains(expected), "{error}");
         assert!(error.starts_with("1 error in"), "{error}");
     }
+
     let at_the_edge = [("heartbeat-ms", "100"), ("election-ms", "200-240")];
     Setup { flags: &at_the_edge, ..Setup::default() }.load().unwrap();
+
     let blind = Setup {
         files: &[("node.toml", "[network]\nmdns = false\n[cluster]\nexpect = 1\n")],
         ..Setup::default()
@@ -474,6 +485,7 @@ fn all_errors_are_reported_in_order() {
         env: &[("RUSTY_KV_NODE_PORT", "b"), ("RUSTY_KV_LOG_LEVEL", "a")],
         flags: &[("port", "c"), ("election-ms", "300-300"), ("peers", "::x"), ("expect", "3")],
     };
+
     let error = setup.load().unwrap_err();
     let locations: Vec<&str> = error
         .lines()
@@ -509,12 +521,14 @@ fn file_encodings_are_accepted_or_explained() {
         config::load(&Request { file: Some(path), flags }, &HostEnv::of_process())
             .map_err(|error| error.to_string())
     };
+
     let text = "[node]\r\nport = 1001\r\nname = \"garden\"\r\n";
     let marked = format!("\u{feff}{text}");
     for (name, text) in [("crlf.toml", text), ("marked.toml", marked.as_str())] {
         let config = load(name, text.as_bytes()).unwrap();
         assert_eq!((config.port, config.node_name.as_str()), (1001, "garden"), "{name}");
     }
+
     let wrong = format!("{marked}port = 2\r\n");
     assert!(
         load("line.toml", wrong.as_bytes()).unwrap_err().contains("line.toml:4: "),
@@ -534,6 +548,7 @@ fn file_encodings_are_accepted_or_explained() {
             "{error}"
         );
     }
+
     assert!(
         load("latin1.toml", b"[node]\n# K\xfcche\n")
             .unwrap_err()
@@ -552,11 +567,13 @@ fn a_file_that_cannot_be_read_is_no_empty_one() {
     let load = |file: Option<PathBuf>| {
         config::load(&Request { file, flags: Vec::new() }, &host_env).map_err(|error| error.to_string())
     };
+
     assert!(load(Some(folder.join("absent.toml"))).unwrap_err().contains("absent.toml: cannot be read: "));
     assert!(
         load(None).unwrap_err().contains(&format!("{}: cannot be read: ", folder.display())),
         "a folder instead of the default file"
     );
+
     std::os::unix::fs::symlink("nowhere", folder.join("rusty-kv.toml")).unwrap();
     let dangling = HostEnv { default_file: folder.join("rusty-kv.toml"), ..host_env.clone() };
     assert!(
@@ -565,12 +582,15 @@ fn a_file_that_cannot_be_read_is_no_empty_one() {
             .to_string()
             .contains("rusty-kv.toml: cannot be read: ")
     );
+
     fs::write(folder.join("latin1.toml"), b"node.name = \"\xe9\"").unwrap();
     assert!(
         load(Some(folder.join("latin1.toml"))).unwrap_err().contains("latin1.toml: is not UTF-8: line 1 ")
     );
+
     fs::write(folder.join("huge.toml"), "#".repeat(2 << 20)).unwrap();
     assert!(load(Some(folder.join("huge.toml"))).unwrap_err().contains("larger than 1048576 bytes"));
+
     fs::write(folder.join("good.toml"), "").unwrap();
     fs::write(folder.join("conf.d"), "a file").unwrap();
     assert!(load(Some(folder.join("good.toml"))).unwrap_err().contains("conf.d: cannot be listed: "));
@@ -588,6 +608,7 @@ fn rusty_kvd(env: &[(&str, &str)], args: &[&str]) -> Output {
         .unwrap()
 }
 
+/// Returns the exit code, stdout and stderr of a process.
 fn outcome(output: &Output) -> (Option<i32>, String, String) {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
     (output.status.code(), text(&output.stdout), text(&output.stderr))
@@ -601,6 +622,7 @@ fn ignored_files_get_a_warning() {
     for name in ignored.iter().chain(&["node.toml", "conf.d/README", "conf.d/e.toml", "conf.d/e.toml~"]) {
         fs::write(folder.join(name), "").unwrap();
     }
+
     let file = folder.join("node.toml");
     let (code, _, stderr) = outcome(&rusty_kvd(&[], &["--check-config", file.to_str().unwrap()]));
     assert_eq!((code, stderr.lines().count()), (Some(0), ignored.len()), "{stderr}");
@@ -662,6 +684,7 @@ fn check_config_exits_78_with_what_a_start_would_say() {
         Some(2),
         "one file is named once"
     );
+
     let (code, stdout, checked) = outcome(&rusty_kvd(&[], &["--check-config", bad]));
     assert_eq!((code, stdout.as_str()), (Some(78), ""), "{checked}");
     assert!(
@@ -670,9 +693,11 @@ fn check_config_exits_78_with_what_a_start_would_say() {
         )),
         "{checked}"
     );
+
     let (code, stdout, started) = outcome(&rusty_kvd(&[], &["--config", bad]));
     assert_eq!((code, stdout.as_str()), (Some(78), ""), "{started}");
     assert!(started.starts_with(&checked), "{started}");
+
     let (code, _, stderr) =
         outcome(&rusty_kvd(&[("RUSTY_KV_NODE_PORT", "x")], &["--check-config", good, "--log-level", "y"]));
     assert_eq!(code, Some(78));
@@ -687,6 +712,7 @@ fn flags_reach_their_keys() {
     let check = |args: &[&str]| {
         outcome(&rusty_kvd(&[], &[&["--check-config", empty.to_str().unwrap()], args].concat()))
     };
+
     let all = [
         "--port=50071",
         "--expect=3",
@@ -703,6 +729,7 @@ fn flags_reach_their_keys() {
     ];
     assert_eq!(check(&all).0, Some(0), "{:?}", check(&all));
     assert_eq!(check(&["--peers", "http://127.0.0.1:50052,http://127.0.0.1:50053"]).0, Some(0));
+
     for (args, key) in [
         (&["--port", "0"][..], "node.port"),
         (&["--peers", "127.0.0.1:1", "--peers", "127.0.0.1:1"], "cluster.peers"),
@@ -735,12 +762,14 @@ fn usage_speaks_of_rusty_kvd() {
             );
         }
     }
+
     let (code, stdout, stderr) = outcome(&rusty_kvd(&[], &["--prot", "1"]));
     assert_eq!((code, stdout.as_str()), (Some(2), ""));
     assert!(
         stderr.contains("'--port'") && stderr.contains("Usage: rusty-kvd") && !stderr.contains("server"),
         "{stderr}"
     );
+
     assert_eq!(
         outcome(&rusty_kvd(&[], &["--version"])).1,
         format!("rusty-kvd {}\n", env!("CARGO_PKG_VERSION"))

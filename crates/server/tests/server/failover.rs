@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, NODES};
 
-/// Too large for the log, so it is stored as a blob.
+/// Returns a value that is too large for the log, and so is stored as a blob.
 fn large(byte: u8) -> Vec<u8> {
     vec![byte; 300_000]
 }
@@ -34,6 +34,7 @@ async fn writes_continue_after_the_leader_is_killed() {
     assert_survivors_work(&cluster).await;
 }
 
+/// Starts a cluster with the keys `small` and `large`. Also returns the leader's index.
 async fn cluster_with_data() -> (Cluster, usize) {
     let cluster = Cluster::start().await;
     let (leader, _) = cluster.roles().await;
@@ -42,6 +43,7 @@ async fn cluster_with_data() -> (Cluster, usize) {
     (cluster, leader)
 }
 
+/// Asserts that both remaining nodes serve the old values, and accept new ones.
 async fn assert_survivors_work(cluster: &Cluster) {
     let (leader, followers) = cluster.roles().await;
     for (one, other) in [(leader, followers[0]), (followers[0], leader)] {

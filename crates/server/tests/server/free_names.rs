@@ -1,4 +1,5 @@
-//! A camera's picture is not refused because its name exists, and replaces nothing.
+//! A camera's picture is not refused because its name exists, and replaces nothing. It is stored under a
+//! *free name*: the requested one, with a part of the picture's hash added.
 
 use std::net::SocketAddr;
 
@@ -16,13 +17,15 @@ use crate::{
 
 const NAME: &str = "cams/02-30-00.jpg";
 
-/// With `summer` under [`NAME`] and as `cams/notes.txt`.
+/// Starts a cluster with HTTP, FTP, and an access key that may only add. The keys [`NAME`] and
+/// `cams/notes.txt` hold `summer`.
 async fn start() -> Cluster {
     let cluster = Cluster::start_with(|config| {
         config.network.http = Some(([127, 0, 0, 2], config.port).into());
         config.network.ftp = Some(([127, 0, 0, 3], config.port).into());
     })
     .await;
+
     let key = AccessKey { allow_http: true, ..access_key(AccessRole::Add, "") };
     retry(async || cluster.admin(0).create_bucket("cams").await).await.unwrap();
     retry(async || cluster.admin(0).add_access_key(key.clone()).await).await.unwrap();
@@ -32,16 +35,18 @@ async fn start() -> Cluster {
     cluster
 }
 
+/// Returns the file name that a picture with these bytes gets because `NAME` is taken.
 fn free_name(bytes: &str) -> String {
     format!("02-30-00-{}.jpg", &blake3::hash(bytes.as_bytes()).to_hex()[..8])
 }
 
-/// Checks that the bucket has what it began with, and these pictures once.
+/// Asserts that `NAME` is unchanged, and that the bucket has gained exactly `pictures`, under free names.
 async fn assert_stored(cluster: &Cluster, pictures: &[&str]) {
     assert_eq!(cluster.read(1, NAME).await.unwrap(), b"summer");
     for bytes in pictures {
         assert_eq!(cluster.read(1, &format!("cams/{}", free_name(bytes))).await.unwrap(), bytes.as_bytes());
     }
+
     let list = async || cluster.admin(1).view(|view| view.list(b"cams/", b"", 100, usize::MAX)).await;
     assert_eq!(retry(list).await.unwrap().len(), 2 + pictures.len());
 }
@@ -51,7 +56,7 @@ async fn unsigned_put_gets_a_free_name() {
     let cluster = start().await;
     let put = async |name: &str, header: &str, body: &str| {
         let mut http = TcpStream::connect(cluster.node(0).config().network.http.unwrap()).await.unwrap();
-        // id:secret
+        // The credentials are `id:secret`.
         let request = format!(
             "PUT /{name} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic aWQ6c2VjcmV0\r\n{header}\
              Connection: close\r\nContent-Length: {}\r\n\r\n{body}",
@@ -62,6 +67,7 @@ async fn unsigned_put_gets_a_free_name() {
         http.read_to_string(&mut response).await.unwrap();
         response
     };
+
     let path = format!("/cams/{}", free_name("winter"));
     for _ in 0..2 {
         let response = put(NAME, "", "winter").await;
@@ -69,6 +75,7 @@ async fn unsigned_put_gets_a_free_name() {
         assert!(response.contains(&format!("location: {path}\r\n")), "{response}");
         assert!(response.ends_with(&format!("stored as {path}\n")), "{response}");
     }
+
     for (name, header, body, status) in [
         (NAME, "", "summer", "200"),
         (NAME, "", "", "403"),
@@ -81,6 +88,8 @@ async fn unsigned_put_gets_a_free_name() {
     assert_stored(&cluster, &["winter"]).await;
 }
 
+/// An FTP client of node 0. Each request asserts that its final reply begins with `code`, and returns that
+/// reply.
 struct Ftp {
     control: BufReader<TcpStream>,
     address: SocketAddr,
@@ -105,6 +114,7 @@ impl Ftp {
         self.send("STOR", name, bytes, code).await
     }
 
+    /// Uploads `bytes` over a passive data connection. `verb` is STOR or APPE.
     async fn send(&mut self, verb: &str, name: &str, bytes: impl AsRef<[u8]>, code: &str) -> String {
         let port: u16 = self.command("EPSV", "229").await.split('|').nth(3).unwrap().parse().unwrap();
         let mut data = TcpStream::connect((self.address.ip(), port)).await.unwrap();
@@ -119,6 +129,7 @@ impl Ftp {
 async fn stor_and_rnto_get_a_free_name() {
     let cluster = start().await;
     let mut ftp = Ftp::log_in(&cluster).await;
+
     for _ in 0..2 {
         let reply = ftp.stor(NAME, "in winter", "226").await;
         assert!(reply.contains(&free_name("in winter")), "{reply}");
@@ -128,8 +139,10 @@ async fn stor_and_rnto_get_a_free_name() {
         let reply = ftp.command(&format!("RNTO /{NAME}"), "250").await;
         assert!(reply.contains(&free_name("renamed")), "{reply}");
     }
+
     assert!(!ftp.stor(NAME, "summer", "226").await.contains("stored as"));
     ftp.command(&format!("DELE /{NAME}"), "250").await;
+
     assert!(ftp.stor("cams/notes.txt", "spring", "226").await.contains("stored as notes-"));
     ftp.command("DELE /cams/notes.txt", "250").await;
     assert_eq!(cluster.read(1, "cams/notes.txt").await.unwrap(), b"summer");
@@ -144,6 +157,7 @@ async fn rename_within_a_bucket_is_one_entry() {
     let revision = async |name: &str| {
         retry(async || cluster.admin(0).existing(&key(name)).await).await.unwrap().unwrap().meta.modified
     };
+
     ftp.stor("cams/0", "bytes", "226").await;
     let mut revisions = Vec::new();
     for n in 0..10 {
@@ -151,6 +165,7 @@ async fn rename_within_a_bucket_is_one_entry() {
         ftp.command(&format!("RNTO /cams/{}", n + 1), "250").await;
         revisions.push(revision(&format!("cams/{}", n + 1)).await);
     }
+
     // The nodes' own entries may come between some of them.
     assert!(revisions.windows(2).any(|pair| pair[1] == pair[0] + 1), "{revisions:?}");
     ftp.command("SIZE /cams/9", "550").await;
@@ -167,7 +182,8 @@ async fn file_in_pieces_is_stored_whole_and_once() {
         }
     }
     assert_stored(&cluster, &["in winter"]).await;
-    // A file that was there before is only the beginning of another one, and stays.
+
+    // An existing file stays, even if an upload begins with the same bytes and then grows.
     ftp.stor(NAME, "in winter", "226").await;
     ftp.send("APPE", NAME, " too", "226").await;
     assert_stored(&cluster, &["in winter", "in winter too"]).await;
@@ -179,6 +195,7 @@ async fn large_file_keeps_its_free_name_while_it_grows() {
     let mut ftp = Ftp::log_in(&cluster).await;
     let beginning = "x".repeat(64 << 10);
     let mut files = Vec::new();
+
     // More files begin alike than one hash has free names.
     for piece in ["1", "2", "3", "4", "5"] {
         ftp.stor(NAME, &beginning, "226").await;
@@ -187,6 +204,7 @@ async fn large_file_keeps_its_free_name_while_it_grows() {
         let name = reply.split_whitespace().last().unwrap();
         files.push((format!("cams/{name}"), format!("{beginning}{piece}end")));
     }
+
     files.push((NAME.into(), "summer".into()));
     for (name, bytes) in files {
         assert!(cluster.read(1, &name).await.unwrap() == bytes.as_bytes(), "{name}");
@@ -233,6 +251,7 @@ async fn delete_before_each_picture_loses_none() {
 async fn delete_between_pictures_loses_none() {
     let cluster = start().await;
     retry(async || cluster.admin(0).set_trash("cams", 86_400, true).await).await.unwrap();
+
     let large = "x".repeat(100 << 10);
     let connections = [(NAME, ["first", "second"]), ("cams/tmp", [large.as_str(), "fourth"])];
     for (first_name, pictures) in connections {
@@ -244,6 +263,7 @@ async fn delete_between_pictures_loses_none() {
             ftp.command(&format!("DELE /{NAME}"), "250").await;
         }
     }
+
     for picture in ["one test", "another test"] {
         let mut ftp = Ftp::log_in(&cluster).await;
         ftp.stor("cams/test.jpg", picture, "226").await;
@@ -272,11 +292,13 @@ async fn delete_between_pictures_loses_none_in_a_full_bucket() {
         };
         retry(async || cluster.admin(0).set_trash("cams", 86_400, true).await).await.unwrap();
         retry(async || cluster.admin(0).set_rules("cams", rules).await).await.unwrap();
+
         let picture = |letter: &str| letter.repeat(size as usize);
         let mut ftp = Ftp::log_in(&cluster).await;
         for older in ["a", "b", "c"] {
             ftp.stor(&format!("cams/{older}.jpg"), &picture(older), "226").await;
         }
+
         ftp.stor("cams/now.jpg", &picture("1"), "226").await;
         ftp.command("DELE /cams/now.jpg", "250").await;
         // Another camera takes the space that became free.
@@ -293,6 +315,7 @@ async fn jpeg_without_end_marker_is_stored_if_it_has_all_pixels() {
     let mut ftp = Ftp::log_in(&cluster).await;
     let file = thumbnails::encode(64, &[[200, 100, 50]; 64 * 64]);
     let whole = file.len() - 2;
+
     for (length, code) in [
         (whole - 1, "426"),
         (whole, "226"),

@@ -7,6 +7,7 @@ use store::{AccessRole, Error, Store, fixture::access_key};
 
 use crate::cluster::{Cluster, NODES, retry, wait_for};
 
+/// Returns the root certificate of node `at`, once a quorum has confirmed it.
 async fn confirmed_root(cluster: &Cluster, at: usize) -> Vec<u8> {
     let root = async || cluster.admin(at).https_root().await.ok().filter(|(_, is_confirmed)| *is_confirmed);
     wait_for("a quorum confirms the root", root).await.0
@@ -32,6 +33,7 @@ async fn rotation_reaches_every_node_and_keeps_upload_ids() {
         let handle = Store::new(cluster.node(at).clone()).local_keyring().handle(key);
         handle.upload_ids().await.unwrap().id(7)
     };
+
     let old = root(1).await;
     let (id, https) = (upload_id(1).await, HttpsCertificate::default());
     let config = async || https.config(cluster.node(1)).await.unwrap();
@@ -46,6 +48,7 @@ async fn rotation_reaches_every_node_and_keeps_upload_ids() {
     let new = root(0).await;
     assert_ne!(new, old);
     assert!(!rotate().await, "a repeated request changes nothing");
+
     for at in 0..NODES {
         assert_eq!((root(at).await, upload_id(at).await), (new.clone(), id.clone()));
     }

@@ -38,12 +38,15 @@ async fn service_starts_no_new_node_in_memory() {
         let config = config::load(&Request::default(), &host_env).unwrap();
         PreparedNode::open(config, |_| Arc::new(MemGenerations::new())).await.map(drop)
     };
+
     assert!(open("a", &service).await.unwrap_err().contains("storage.allow_memory"));
     assert!(!memory.0.exists());
     assert_eq!(open("a", &[]).await, Ok(()), "by hand");
     assert_eq!(open("a", &service).await, Ok(()), "it is no longer new");
+
     DataDir::condemn(&memory.0.join("a"), "it has lost data").unwrap();
     assert!(open("a", &service).await.unwrap_err().contains("storage.allow_memory"), "it would be new again");
+
     assert_eq!(
         open("b", &[&service[..], &[("RUSTY_KV_STORAGE_ALLOW_MEMORY", "true")]].concat()).await,
         Ok(())
@@ -60,6 +63,7 @@ async fn alert_is_critical_unless_memory_is_allowed() {
         config.data_dir = memory.0.join(config.port.to_string());
     })
     .await;
+
     let monitor = Monitor::new(cluster.node(1).clone());
     let alerts = async || {
         let mut alerts = monitor.current().await.alerts.clone();
@@ -87,11 +91,13 @@ fn overlay_is_judged_by_its_upper_layer() {
         for dir in disk container "the memory" ram pi; do judge "$dir"; done
         umount container; chmod -R u+rwx disk
     "#;
+
     // Unlike `/tmp`, the build directory is on a disk.
     let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("overlay-{}", std::process::id()));
     fs::create_dir_all(&dir).unwrap();
     let output = unshare().args([script, env!("CARGO_BIN_EXE_rusty-kvd")]).current_dir(&dir).output();
     let _ = fs::remove_dir_all(&dir);
+
     let has_namespace = unshare().arg("true").status().is_ok_and(|status| status.success());
     let Some(output) = output.ok().filter(|output| has_namespace && output.status.code() != Some(77)) else {
         return storage::testing::report_skipped("no overlay can be mounted here");

@@ -1,4 +1,5 @@
-//! Blob files that vanish from a disk are fetched again, at the latest before another member gives up its copies.
+//! Blob files that vanish from a disk are fetched again, at the latest before another member gives up its
+//! copies.
 
 use std::{fs, path::PathBuf};
 
@@ -9,11 +10,12 @@ use crate::cluster::{Cluster, NODES, wait_for};
 
 const VALUES: u8 = 5;
 
-/// Stores large values, and returns their files at `index` once all nodes are complete.
+/// Stores large values, and waits until all nodes have their blobs. Returns the blob files of node `index`.
 async fn fill(cluster: &Cluster, index: usize) -> Vec<PathBuf> {
     for byte in 0..VALUES {
         cluster.write(index, &format!("cams/{byte}"), &vec![byte; 100_000]).await.unwrap();
     }
+
     let applied = cluster.node(index).member().unwrap().engine.status().applied;
     let is_complete = |other| cluster.node(other).blobs().complete_through() >= applied;
     let files = || {
@@ -28,6 +30,7 @@ async fn fill(cluster: &Cluster, index: usize) -> Vec<PathBuf> {
         let files: Vec<PathBuf> = (0..=u8::MAX).flat_map(paths).collect();
         (files.len() == usize::from(VALUES)).then_some(files)
     };
+
     wait_for("all nodes have the blobs", async || files().filter(|_| (0..NODES).all(is_complete))).await
 }
 
@@ -35,12 +38,15 @@ async fn fill(cluster: &Cluster, index: usize) -> Vec<PathBuf> {
 async fn a_running_node_fetches_what_vanishes() {
     let cluster = Cluster::start().await;
     let files = fill(&cluster, 0).await;
+
     let elsewhere = cluster.node(0).config().data_dir.join("elsewhere");
     fs::remove_file(&files[0]).unwrap();
     fs::rename(files[1].parent().unwrap(), elsewhere).unwrap();
     let are_back = async || files.iter().all(|file| file.exists()).then_some(());
     wait_for("the files are back", are_back).await;
-    // One of these is in a new folder now. The node watches that once it reports being complete again.
+
+    // One of the files is in a new folder now. The node watches that folder once it is complete again, which
+    // `fill` waits for.
     fill(&cluster, 0).await;
     files.iter().for_each(|file| fs::remove_file(file).unwrap());
     wait_for("the files are back again", are_back).await;
@@ -52,7 +58,8 @@ async fn removal_does_not_trust_the_record_of_a_clean_stop() {
     let (_, followers) = cluster.roles().await;
     let (stays, leaves) = (followers[0], followers[1]);
     let files = fill(&cluster, stays).await;
-    // This changes no folder, so neither the running node nor its next start notices it.
+
+    // Emptying the files changes no folder, so neither the running node nor its next start notices it.
     files.iter().for_each(|file| fs::write(file, "").unwrap());
     let stopped = cluster.stop(stays).await;
     cluster.start_again(stays, stopped);

@@ -17,6 +17,7 @@ fn the_page_has_the_table_of_all_metrics() {
     let page = fs::read_to_string(&path).unwrap();
     let (prose, table) = page.split_once(TABLE_HEAD).expect("the page ends with the table");
     let generated: String = FAMILIES.iter().map(row).collect();
+
     if std::env::var_os("UPDATE_METRICS").is_some() {
         fs::write(&path, format!("{prose}{TABLE_HEAD}{generated}")).unwrap();
         return;
@@ -58,6 +59,7 @@ fn each_alert_says_what_is_wrong_and_what_to_do() {
     }
 }
 
+/// Formats a metric as a row of the table in the documentation.
 fn row(family: &Family) -> String {
     let labels: Vec<String> = family.labels.iter().map(|label| format!("`{label}`")).collect();
     format!("| `{}` | {} | {} | {} |\n", family.name, family.kind, labels.join(", "), family.help)

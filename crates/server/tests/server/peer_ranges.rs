@@ -10,6 +10,7 @@ use crate::cluster::{Cluster, wait_for};
 
 const SIZE: u64 = SMALL_BLOB_MAX_BYTES + 1;
 
+/// Reads a range of a blob from a peer of `node`. Returns `None` after any error.
 async fn read(node: &Node, hash: BlobHash, range: Range<u64>) -> Option<Vec<u8>> {
     let mut remote = RemoteRange::open(node, node.member().unwrap(), hash, range).await.ok()?;
     let mut bytes = Vec::new();
@@ -25,6 +26,7 @@ async fn range_from_a_peer_is_right_or_fails() {
     let node = cluster.node(0);
     let peer = cluster.node(1);
     wait_for("the peer is connected", async || node.book().streams.level_of(peer.id())).await;
+
     for level in [VERIFIED_RANGES, VERIFIED_RANGES - 1] {
         let _stream = node.book().streams.open(peer.id(), level);
         let mut value = vec![0; SIZE as usize];
@@ -35,6 +37,7 @@ async fn range_from_a_peer_is_right_or_fails() {
         let mut writer = blobs.create().unwrap();
         writer.write(&value).unwrap();
         writer.finish().unwrap();
+
         for range in [0..1, 0..SIZE, 300_000..900_000, BLOB_BLOCK_BYTES..2 * BLOB_BLOCK_BYTES, SIZE - 1..SIZE]
         {
             let expected = &value[range.start as usize..range.end as usize];

@@ -13,7 +13,7 @@ use crate::cluster::{Cluster, retry};
 #[tokio::test]
 async fn only_administrators_see_and_change_receivers() {
     let cluster = Cluster::start().await;
-    // Nothing is sent within an hour.
+    // With a delay of an hour, nothing is sent during the test.
     let settings =
         ReceiverSettings { url: "http://127.0.0.1:1/".into(), format: ReceiverFormat::Json, after_s: 3_600 };
     let (leader, followers) = cluster.roles().await;
@@ -45,8 +45,10 @@ fn picture_recipe_stays_within_the_limits_of_ntfy() {
             .env("RUSTY_KV_KEY", "1.jpg");
         String::from_utf8(bash.output().unwrap().stdout).unwrap()
     };
+
     assert!(request(2_000_000).contains(" -T "));
     assert_eq!(request(1), "", "during the pause");
+
     let aged = Command::new("touch").args(["-d", "21 minutes ago"]).arg(home.join(".picture-sent")).status();
     assert!(aged.unwrap().success());
     assert!(request(2_000_001).contains("1.jpg is too large"));

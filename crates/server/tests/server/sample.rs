@@ -27,6 +27,7 @@ fn the_sample_is_what_the_table_of_keys_says() {
     if std::env::var_os("UPDATE_SAMPLE").is_some() {
         std::fs::write(sample_path(), &generated).unwrap();
     }
+
     let packaged = std::fs::read_to_string(sample_path()).unwrap();
     assert!(
         packaged == generated,
@@ -39,6 +40,7 @@ fn the_sample_is_what_the_table_of_keys_says() {
 fn the_sample_is_a_configuration_for_cards_and_wifi() {
     let host_env = HostEnv { default_file: PathBuf::new(), vars: Vec::new(), hostname: "pi1".to_owned() };
     let config = config::load(&Request { file: Some(sample_path()), flags: Vec::new() }, &host_env).unwrap();
+
     assert_eq!(config.data_dir, Path::new("/var/lib/rusty-kv"));
     assert_eq!(config.timing.heartbeat, Duration::from_millis(200));
     assert_eq!(
@@ -61,12 +63,14 @@ fn every_line_of_the_sample_can_be_uncommented() {
             .nth(1)
             .unwrap_or_else(|| panic!("no section for {}", key.path));
         let section = section.split("\n[").next().unwrap();
+
         let assignment = format!("{} = ", key.name());
         let literals: Vec<&str> = section
             .lines()
             .filter_map(|line| line.trim_start_matches('#').strip_prefix(&assignment))
             .collect();
         let [literal] = literals[..] else { panic!("{} stands in the sample once: {literals:?}", key.path) };
+
         let value = DeValue::parse(literal).unwrap_or_else(|error| panic!("{}: {error}", key.path));
         assert!(key.kind.from_toml(value.get_ref()).is_some(), "{} = {literal}", key.path);
         if let (Default::Fixed(default), None) = (&key.default, key.packaged) {
@@ -80,6 +84,7 @@ fn sample_path() -> PathBuf {
     Path::new(&crate_dir).join("../../packaging/rusty-kv.toml")
 }
 
+/// Generates the text of the sample file.
 fn render() -> String {
     let mut sample = HEADER.to_owned();
     for (section, doc) in SECTIONS {
@@ -96,6 +101,7 @@ fn render() -> String {
     sample
 }
 
+/// Returns the sentence that names a key's default, and its packaged value if it has one.
 fn default_of(key: &Key) -> String {
     let default = match key.default {
         Default::Fixed(literal) => literal,
@@ -107,6 +113,7 @@ fn default_of(key: &Key) -> String {
     }
 }
 
+/// Returns the sentence that names a key's environment variable and flag.
 fn overrides_of(key: &Key) -> String {
     match (key.flag, &key.kind) {
         (Some(flag), Kind::Switch) => format!("Environment {}, flag --{}.", key.env(), flag.long),
@@ -115,6 +122,7 @@ fn overrides_of(key: &Key) -> String {
     }
 }
 
+/// Returns a key's line of TOML, which is commented out unless the package sets the key.
 fn assignment_of(key: &Key) -> String {
     match (key.packaged, &key.default) {
         (Some(packaged), _) => format!("{} = {packaged}", key.name()),

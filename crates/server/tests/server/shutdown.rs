@@ -13,10 +13,11 @@ use tokio::{
 
 use crate::cluster::{Cluster, retry, wait_for};
 
-/// Only a name for the node's socket: nothing assigns it, or connects to it.
+/// The shared address. It only names the node's socket: nothing assigns the address, or connects to it.
 const SHARED: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 50);
 
-/// HTTP and FTP use the port that is reserved for gRPC, on other loopback addresses.
+/// Starts a cluster with the bucket `cams` and an access key, and also returns node 0. HTTP and FTP use the
+/// port that is reserved for gRPC, on other loopback addresses.
 async fn start() -> (Cluster, Arc<Node>) {
     let cluster = Cluster::start_with(|config| {
         config.network.http = Some(([127, 0, 0, 2], config.port).into());
@@ -24,6 +25,7 @@ async fn start() -> (Cluster, Arc<Node>) {
         config.network.shared.address = Some(SHARED);
     })
     .await;
+
     let key = AccessKey { allow_http: true, ..access_key(AccessRole::Write, "") };
     retry(async || cluster.admin(0).create_bucket("cams").await).await.unwrap();
     retry(async || cluster.admin(0).add_access_key(key.clone()).await).await.unwrap();
@@ -31,10 +33,10 @@ async fn start() -> (Cluster, Arc<Node>) {
     (cluster, node)
 }
 
-/// Sends the first half of `halfdone`.
+/// Begins an HTTP upload of `halfdone`, sends only `half`, and waits until the upload is in flight.
 async fn begin_put(node: &Node) -> BufReader<TcpStream> {
     let mut http = TcpStream::connect(node.config().network.http.unwrap()).await.unwrap();
-    // id:secret
+    // The credentials are `id:secret`.
     let request = "PUT /cams/file HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic aWQ6c2VjcmV0\r\n\
                    Content-Length: 8\r\n\r\nhalf";
     http.write_all(request.as_bytes()).await.unwrap();
@@ -42,7 +44,7 @@ async fn begin_put(node: &Node) -> BufReader<TcpStream> {
     BufReader::new(http)
 }
 
-/// Sends `text`, and returns the next line, which begins with `expected`.
+/// Sends `text`, and returns the next line of the response. Asserts that it begins with `expected`.
 pub async fn exchange(socket: &mut BufReader<TcpStream>, text: &str, expected: &str) -> String {
     socket.write_all(text.as_bytes()).await.unwrap();
     let mut line = String::new();
@@ -51,11 +53,13 @@ pub async fn exchange(socket: &mut BufReader<TcpStream>, text: &str, expected: &
     line
 }
 
-/// Stops node 0, and runs `finish` meanwhile.
+/// Stops node 0 while `finish` completes an upload. Asserts that the node keeps reporting to the address
+/// service until then, and that the file is stored.
 async fn stop_during(mut cluster: Cluster, node: &Node, finish: impl Future<Output = ()>) {
     let mut reports = UnixStream::connect(report::socket(node.config(), SHARED)).await.unwrap();
     reports.write_u8(report::WATCH).await.unwrap();
     while NodeState::from_byte(reports.read_u8().await.unwrap()) != NodeState::Ready {}
+
     let client = async {
         // A node that did not wait would have begun to stop by now.
         sleep(Duration::from_millis(100)).await;
@@ -66,6 +70,7 @@ async fn stop_during(mut cluster: Cluster, node: &Node, finish: impl Future<Outp
         reports.read_to_end(&mut Vec::new()).await.unwrap();
     };
     tokio::join!(cluster.stop(0), client);
+
     assert_eq!(cluster.read(1, "cams/file").await.unwrap(), b"halfdone");
 }
 
@@ -84,11 +89,13 @@ async fn ftp_upload_finishes() {
     for (command, code) in [("", "220"), ("USER id\r\n", "331"), ("PASS secret\r\n", "230")] {
         exchange(&mut ftp, command, code).await;
     }
+
     let passive = exchange(&mut ftp, "EPSV\r\n", "229").await;
     let port: u16 = passive.split('|').nth(3).unwrap().parse().unwrap();
     let mut data = TcpStream::connect((address.ip(), port)).await.unwrap();
     exchange(&mut ftp, "STOR /cams/file\r\n", "150").await;
     data.write_all(b"half").await.unwrap();
+
     let finish = async {
         data.write_all(b"done").await.unwrap();
         data.shutdown().await.unwrap();

@@ -4,7 +4,8 @@ use store::{AccessRole, BucketRules, Condition, Error, Handle, Metadata, WhenFul
 
 use crate::cluster::{Cluster, NODES, key, retry, wait_for};
 
-/// A cluster with the bucket `cams` and these keys, whose values are their names. Also returns a follower.
+/// Starts a cluster with the bucket `cams` and `keys`, each with its name as its value. Also returns the
+/// index of a follower.
 async fn cluster_with(keys: &[&str]) -> (Cluster, usize) {
     let cluster = Cluster::start().await;
     let (leader, followers) = cluster.roles().await;
@@ -15,7 +16,7 @@ async fn cluster_with(keys: &[&str]) -> (Cluster, usize) {
     (cluster, followers[0])
 }
 
-/// A new request with an access key.
+/// Returns a handle at node `at` that has the permissions of an access key.
 fn with_key(cluster: &Cluster, at: usize, role: AccessRole, prefix: &str) -> Handle {
     cluster.store(at).local_keyring().handle(access_key(role, prefix))
 }
@@ -94,14 +95,17 @@ async fn small_value_larger_than_its_bucket_is_rejected() {
     // Apply checks the size from this level on. After a read, this node has applied the rules.
     retry(async || cluster.store(at).require_level(5).await).await.unwrap();
     retry(async || cluster.admin(at).bucket("cams").await).await.unwrap();
+
     let set = retry(async || cluster.admin(at).set(key("cams/a"), vec![1; 1_001], Condition::Always).await);
     assert!(matches!(set.await, Err(Error::TooLarge(_))));
     assert!(matches!(cluster.write(at, "cams/a", &[1; 1_001]).await, Err(Error::TooLarge(_))));
+
     let (leader, _) = cluster.roles().await;
     let put = |name| (key(name), store::TransactionWrite::Put { value: vec![1; 501], expires: None });
     let both =
         retry(async || cluster.admin(leader).transact(Vec::new(), vec![put("cams/a"), put("cams/b")]).await);
     assert!(matches!(both.await, Err(Error::TooLarge(_))));
+
     cluster.write(at, "cams/a", &[1; 1_000]).await.unwrap();
 }
 
@@ -135,6 +139,7 @@ async fn move_needs_both_keys_and_its_retry_gets_the_first_outcome() {
     let source = retry(async || cluster.admin(at).get(&from).await).await.unwrap().record;
     let moved =
         async |handle: Handle, to| handle.move_in_bucket(&from, source.modified, to, Condition::Absent).await;
+
     for (role, prefix) in
         [(AccessRole::Add, "cams/"), (AccessRole::Write, "cams/front/"), (AccessRole::Write, "cams/back/")]
     {
@@ -146,6 +151,7 @@ async fn move_needs_both_keys_and_its_retry_gets_the_first_outcome() {
     let attempt = async || moved(cluster.admin(cluster.roles().await.0).at_leader(Some(stamp)), &to).await;
     let first = retry(attempt).await.unwrap().unwrap();
     assert_eq!(retry(attempt).await.unwrap(), Some(first));
+
     let found = retry(async || cluster.admin(at).get(&to).await).await.unwrap().record;
     assert!(
         found.modified > source.modified && (found.value, found.metadata) == (source.value, source.metadata)
@@ -157,15 +163,17 @@ async fn move_needs_both_keys_and_its_retry_gets_the_first_outcome() {
 async fn large_download_holds_a_permit() {
     let (cluster, _) = cluster_with(&["cams/small"]).await;
     cluster.write(0, "cams/large", &[1; 300_000]).await.unwrap();
-    // Such a client does not wait for a permit.
+    // A handle from `at_leader` fails instead of waiting for a permit.
     let handle = cluster.admin(0).at_leader(None);
     let large = retry(async || handle.get(&key("cams/large")).await).await.unwrap();
     let small = handle.get(&key("cams/small")).await.unwrap();
+
     let mut downloads = Vec::new();
     while let Ok(download) = handle.download(&large, 0, 1).await {
         downloads.push(download);
         assert!(downloads.len() <= 24, "downloads are not limited");
     }
+
     handle.download(&small, 0, 1).await.expect("a small value needs no permit");
     downloads.pop().expect("one download was possible");
     handle.download(&large, 0, 1).await.expect("the permit is free again");
@@ -185,6 +193,7 @@ async fn list_dir_groups_folders_in_both_directions() {
         };
         retry(async || handle.view(names).await).await.unwrap()
     };
+
     assert_eq!(list(cluster.admin(at), false).await, ["cams/a", "cams/back/", "cams/front/", "cams/z"]);
     assert_eq!(list(cluster.admin(at), true).await, ["cams/z", "cams/front/", "cams/back/", "cams/a"]);
     for reversed in [false, true] {
@@ -211,7 +220,7 @@ async fn newest_is_the_latest_readable_picture() {
 #[tokio::test]
 async fn latest_without_a_picture_counts_as_a_read() {
     let (cluster, at) = cluster_with(&["cams/front/1.jpg"]).await;
-    // The download of a picture that was found is what counts.
+    // If a picture is found, only its later download counts as a read.
     for (folder, reads) in [("cams/front/", 0), ("cams/back/", 1)] {
         let before = cluster.node(at).counts().reads.totals().count;
         retry(async || cluster.admin(at).latest(folder.into()).await).await.unwrap();
@@ -232,6 +241,7 @@ async fn relayed_requests_are_counted_once() {
             ]
         })
     };
+
     // Retries and the leader's own writes add to some rounds. Counting twice would add to all of them.
     wait_for("one read, two writes and one upload are counted", async || {
         let before = observe();

@@ -1,4 +1,4 @@
-//! The process in which a node has pictures decoded, run as the node runs it.
+//! The sandboxed child process that decodes pictures for a node, run as the node runs it.
 
 use std::{
     fs,
@@ -20,6 +20,7 @@ fn decoder() -> Command {
     command
 }
 
+/// Feeds `picture` to a decoder, and returns its exit status and output.
 fn run_decoder(picture: &[u8]) -> (ExitStatus, Vec<u8>) {
     let mut process = decoder().spawn().unwrap();
     process.stdin.take().unwrap().write_all(picture).unwrap();
@@ -27,10 +28,11 @@ fn run_decoder(picture: &[u8]) -> (ExitStatus, Vec<u8>) {
     (output.status, output.stdout)
 }
 
-/// Twelve megapixels with details everywhere, as a phone takes them.
+/// Returns a JPEG of twelve megapixels with details everywhere, like a phone's photo.
 fn photo() -> Vec<u8> {
     const WIDTH: u32 = 4_000;
     const HEIGHT: u32 = 3_000;
+
     let mut noise = vec![0; (WIDTH * HEIGHT) as usize];
     fastrand::Rng::with_seed(1).fill(&mut noise);
     let pixel = |index: u32| {
@@ -38,6 +40,7 @@ fn photo() -> Vec<u8> {
         let grain = noise[index as usize] % 64;
         [(x / 24) as u8 + grain, (y / 18) as u8 + grain, ((x ^ y) / 32) as u8 + grain]
     };
+
     let pixels: Vec<[u8; 3]> = (0..WIDTH * HEIGHT).map(pixel).collect();
     encode(WIDTH as usize, &pixels)
 }
@@ -46,15 +49,18 @@ fn photo() -> Vec<u8> {
 fn decoder_is_small_and_sandboxed() {
     let photo = photo();
     assert!(photo.len() > 2_000_000, "a photo of {} bytes has no details", photo.len());
+
     // As nobody reads this pipe, and only one page of it is free, the process waits there with its thumbnail.
     let (mut output, mut input) = pipe().unwrap();
     let filled = 65_536 - 4_096;
     input.write_all(&vec![0; filled]).unwrap();
-    // Open here, as a node has files and sockets open.
+
+    // Like a node, this process has a file and a socket open. The decoder must inherit neither.
     let (file, socket) =
         (fs::File::open("/proc/self/status").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let own_files = [file.as_raw_fd(), socket.as_raw_fd()]
         .map(|number| fs::read_link(format!("/proc/self/fd/{number}")).unwrap());
+
     let mut process = decoder().stdout(input).spawn().unwrap();
     process.stdin.take().unwrap().write_all(&photo).unwrap();
     let metadata = format!("/proc/{}", process.id());
@@ -64,7 +70,9 @@ fn decoder_is_small_and_sandboxed() {
             text.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("{name} in {text}"));
         line[name.len()..].split_whitespace().next().unwrap().to_owned()
     };
-    // It has the lowest priority, so a busy machine may take long. Its own limit of CPU time ends this loop.
+
+    // The decoder has the lowest priority, so a busy machine may take long. Its limit of CPU time bounds this
+    // loop.
     while rustix::io::ioctl_fionread(&output).unwrap() == filled as u64 {
         assert_eq!(process.try_wait().unwrap(), None, "the photo is not decoded");
         sleep(Duration::from_millis(20));
@@ -73,6 +81,7 @@ fn decoder_is_small_and_sandboxed() {
     let peak: u64 = field(&read("status"), "VmHWM:").parse().unwrap();
     println!("peak memory: {peak} kB");
     assert!(peak <= MEMORY_MAX_KB, "{peak} kB");
+
     let limits = read("limits");
     assert_eq!(field(&limits, "Max open files"), "0");
     assert_eq!(field(&limits, "Max core file size"), "0");
@@ -80,6 +89,7 @@ fn decoder_is_small_and_sandboxed() {
     assert_eq!(field(&limits, "Max cpu time"), "20");
     assert!(field(&limits, "Max data size").parse::<u64>().unwrap() < 200 << 20);
     assert_eq!(read("oom_score_adj").trim(), "1000");
+
     let mut open =
         fs::read_dir(format!("{metadata}/fd")).unwrap().map(|file| fs::read_link(file.unwrap().path()));
     assert!(open.all(|file| !own_files.contains(&file.unwrap())), "it has inherited a file or a socket");
@@ -122,7 +132,8 @@ fn a_picture_that_takes_too_much_memory_ends_the_process() {
 fn background_work_has_idle_priority() {
     const SCHED_IDLE: &str = "5";
     let mut process = decoder().args(["320", "idle"]).spawn().unwrap();
-    // It reads only from within its sandbox, and this is more than the pipe holds.
+    // This is more than the pipe holds, so the write waits until the decoder reads, which it does only once
+    // its sandbox is set up.
     process.stdin.as_mut().unwrap().write_all(&vec![0; 70_000]).unwrap();
     let stat = fs::read_to_string(format!("/proc/{}/stat", process.id())).unwrap();
     process.kill().unwrap();

@@ -9,7 +9,8 @@ use crate::cluster::{Cluster, key, retry, wait_for};
 
 const DAY_S: u64 = 24 * 3_600;
 
-/// With a trash in `photos`, and these keys. Their values are blobs. Also returns a follower.
+/// Starts a cluster whose bucket `photos` has a trash, and stores `keys` as blobs. Also returns the index of
+/// a follower.
 async fn cluster_with(keys: &[&str]) -> (Cluster, usize) {
     let cluster = Cluster::start().await;
     let at = cluster.roles().await.1[0];
@@ -21,6 +22,7 @@ async fn cluster_with(keys: &[&str]) -> (Cluster, usize) {
     (cluster, at)
 }
 
+/// Returns the value for the key `name`, which is large enough to be a blob.
 fn contents(name: &str) -> Vec<u8> {
     name.repeat(20_000).into()
 }
@@ -29,6 +31,7 @@ fn with_key(cluster: &Cluster, at: usize, role: AccessRole, prefix: &str) -> Han
     cluster.store(at).local_keyring().handle(access_key(role, prefix))
 }
 
+/// Lists the trash. `store` makes a new handle for each attempt.
 async fn entries(store: impl Fn() -> Handle) -> Result<Vec<TrashedFile>, Error> {
     retry(async || store().view(|view| view.trashed(b"", None, 100, usize::MAX)).await).await
 }
@@ -45,15 +48,18 @@ async fn entries_have_the_permissions_of_their_keys() {
     for name in ["photos/anna/a.jpg", "photos/ben/a.jpg"] {
         cluster.write(at, name, b"noise").await.unwrap();
     }
+
     let anna = |role| with_key(&cluster, at, role, "photos/anna/");
     let all = entries(|| cluster.admin(at)).await.unwrap();
     assert_eq!(entries(|| anna(AccessRole::Read)).await.unwrap(), all[..1]);
     assert!(matches!(entries(|| anna(AccessRole::Add)).await, Err(Error::Denied(_))));
+
     for (role, entry) in
         [(AccessRole::Read, &all[0]), (AccessRole::Add, &all[0]), (AccessRole::Write, &all[1])]
     {
         assert!(matches!(restore(|| anna(role), entry).await, Err(Error::Denied(_))), "{role:?}");
     }
+
     let Ok(RestoreOutcome::At { key: beside, .. }) = restore(|| anna(AccessRole::Write), &all[0]).await
     else {
         panic!()
@@ -61,6 +67,7 @@ async fn entries_have_the_permissions_of_their_keys() {
     let name = str::from_utf8(beside.as_bytes()).unwrap();
     assert_eq!(cluster.read(at, name).await.unwrap(), contents("photos/anna/a.jpg"));
     assert_eq!(cluster.read(at, "photos/anna/a.jpg").await.unwrap(), b"noise");
+
     let again = restore(|| anna(AccessRole::Write), &all[0]).await.unwrap();
     assert_eq!(again, RestoreOutcome::At { key: beside, is_new: false });
 }
@@ -69,11 +76,13 @@ async fn entries_have_the_permissions_of_their_keys() {
 async fn write_key_cannot_get_around_the_trash() {
     let (cluster, at) = cluster_with(&["photos/a"]).await;
     let thief = || with_key(&cluster, at, AccessRole::Write, "");
+
     retry(async || thief().set_retention("photos", Some(1)).await).await.unwrap();
     let _gone_after_a_retry = retry(async || thief().delete(key("photos/a"), Condition::Always).await).await;
     let _gone_after_a_retry = retry(async || thief().delete_bucket("photos").await).await;
     let entry = entries(|| cluster.admin(at)).await.unwrap().remove(0);
     assert!(entry.by.starts_with("key "), "{entry:?}");
+
     assert!(matches!(
         retry(async || thief().set_trash("photos", 1, false).await).await,
         Err(Error::Denied(_))

@@ -4,6 +4,7 @@ use store::{Condition, Metadata};
 
 use crate::cluster::{Cluster, key, retry};
 
+/// Returns the outline of a JPEG: a scan of `scan_bytes`, the end marker, and trailing bytes.
 fn jpeg(scan_bytes: usize) -> Vec<u8> {
     [&b"\xff\xd8\xff\xda\0\x02"[..], &vec![7; scan_bytes], b"\xff\xd9 and a trailer"].concat()
 }

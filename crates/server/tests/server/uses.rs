@@ -25,15 +25,18 @@ async fn only_the_first_use_of_a_day_is_written() {
         };
         node::objects::write(cluster.node(0), Operation::Access(AccessChange::Add(key)), None).await.unwrap();
     }
+
     let last = |index: usize, id: &str| {
         state::last_use(&*cluster.node(index).state(), &Credential::AccessKey(id.into())).unwrap()
     };
+
     let follower = cluster.roles().await.1[0];
     node::requests::read_barrier(cluster.node(follower)).await.unwrap();
     cluster.node(follower).uses().record_key("busy");
     let first = wait_for("a follower's use is written", async || last(0, "busy")).await;
 
-    // A node handles its notes in the order of their ids.
+    // A node writes its pending uses in the order of their ids. So once a `later` key is written, `busy` has
+    // been handled.
     for index in 0..NODES {
         node::requests::read_barrier(cluster.node(index)).await.unwrap();
         cluster.node(index).uses().record_key("busy");
@@ -42,6 +45,7 @@ async fn only_the_first_use_of_a_day_is_written() {
     for index in 0..NODES {
         wait_for("the later use is written", async || last(0, &later(index))).await;
     }
+
     let now = last(0, "busy").unwrap();
     assert!(now == first || now.ms / DAY_MS > first.ms / DAY_MS, "{first:?}, {now:?}");
 }
