@@ -4,7 +4,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use storage::StateStore;
 
-/// Cheap to clone; all clones refer to the same state.
+/// A handle to the current state. Cheap to clone; all clones refer to the same state.
 #[derive(Clone)]
 pub struct ActiveState(Arc<RwLock<Arc<dyn StateStore>>>);
 

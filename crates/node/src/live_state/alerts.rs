@@ -1,4 +1,8 @@
-//! What status and metrics show of the alerts. The crate `alerts` evaluates them, and publishes the result here.
+//! The alert data that status and metrics show. The crate `alerts` evaluates the alerts, and publishes the
+//! result here.
+//!
+//! An *outage* is a period without a leader. A receiver of alerts is *untold* if the quorum came back before
+//! this node could send it `no-quorum`.
 
 use std::{
     collections::BTreeMap,
@@ -9,7 +13,8 @@ use std::{
 use raft::NodeId;
 use replica::state::MirrorStatus;
 
-/// The boards decide within this time of each other who reports an outage that is over.
+/// How long a receiver stays listed as untold. The boards decide within this time of each other which of them
+/// reports the outage.
 const UNTOLD_LIFETIME: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -21,7 +26,7 @@ pub struct Alerts {
     mirrors: Mutex<Vec<MirrorStatus>>,
 }
 
-/// The last time without a leader. A node's start counts as one.
+/// The last period without a leader. A node's start counts as one.
 #[derive(Debug, Default)]
 struct Outage {
     ended: Option<Instant>,
@@ -46,12 +51,12 @@ impl Alerts {
         *self.mirrors.lock().unwrap() = mirrors;
     }
 
-    /// As of the last few seconds.
+    /// Returns the status of the mirrors, which may be a few seconds old.
     pub fn mirrors(&self) -> Vec<MirrorStatus> {
         self.mirrors.lock().unwrap().clone()
     }
 
-    /// `None` while there is no leader.
+    /// Records when the last outage ended; `None` while there is no leader.
     pub fn set_outage_end(&self, ended: Option<Instant>) {
         self.outage.lock().unwrap().ended = ended;
     }
@@ -64,13 +69,14 @@ impl Alerts {
         self.untold.lock().unwrap().insert(receiver, now);
     }
 
+    /// Returns the ids of the untold receivers, and forgets those older than `UNTOLD_LIFETIME`.
     pub(crate) fn untold_receivers(&self, now: Instant) -> Vec<u64> {
         let mut untold = self.untold.lock().unwrap();
         untold.retain(|_, at| now - *at < UNTOLD_LIFETIME);
         untold.keys().copied().collect()
     }
 
-    /// The time since the last outage, unless this node has reported it.
+    /// Returns the time since the last outage ended; `None` if it continues, or this node has reported it.
     pub(crate) fn unreported_outage(&self) -> Option<Duration> {
         let Outage { ended, reported } = *self.outage.lock().unwrap();
         ended.filter(|ended| reported.is_none_or(|reported| reported < *ended)).map(|ended| ended.elapsed())

@@ -1,4 +1,7 @@
 //! The known damage of this node's database.
+//!
+//! A *record key* is a key of the database. A damaged value is *lost* if no reachable peer has a copy. Its
+//! *owner* is the user's key by which the status names it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,13 +29,14 @@ const NAMED_MAX: usize = 64;
 
 #[derive(Default)]
 pub struct Damage {
-    /// By the keys of their records. A value has an owner once no peer had a copy of it.
+    /// The damaged values by record key, each with its owner once it is known to be lost.
     pub(crate) values: Mutex<BTreeMap<Vec<u8>, Option<Owner>>>,
     pub(crate) owner_search: Mutex<Option<OwnerSearch>>,
+    /// Wakes the repair task when a damaged value is recorded.
     pub(crate) found: Notify,
-    /// What the file lists. It is locked during a repair pass.
+    /// The record keys that the file `damaged-values` lists. Locked during a repair pass.
     pub(crate) saved: tokio::sync::Mutex<BTreeSet<Vec<u8>>>,
-    /// Connections that have worked. Damage rarely affects one value only.
+    /// Connections kept for fetching further copies, because damage rarely affects one value only.
     pub(crate) peers: Mutex<BTreeMap<NodeId, RaftClient<Channel>>>,
     is_in_tables: AtomicBool,
     /// The lost files of the database, and whether each one's values have been recorded here.
@@ -45,6 +49,7 @@ pub struct Damage {
 /// The last search for the owners of lost values.
 #[derive(Clone, Copy)]
 pub(crate) struct OwnerSearch {
+    /// The applied index when the search began.
     pub applied: Index,
     pub pause_ends: Instant,
 }
@@ -60,7 +65,8 @@ impl Damage {
         self.values() > 0 || !self.unsearched_files().is_empty()
     }
 
-    /// `files`: see [`storage::StateStore::lost_files`].
+    /// Replaces the list of lost files with the result of [`storage::StateStore::lost_files`], and wakes the
+    /// search if any of them is not searched yet.
     pub(crate) fn record_lost_files(&self, files: Vec<u64>) {
         let mut known = self.lost_files.lock().unwrap();
         *known = files.into_iter().map(|file| (file, known.get(&file) == Some(&true))).collect();
@@ -69,12 +75,13 @@ impl Damage {
         }
     }
 
+    /// Returns the lost files whose values have not been searched for yet.
     pub(crate) fn unsearched_files(&self) -> Vec<u64> {
         let known = self.lost_files.lock().unwrap();
         known.iter().filter(|(_, is_searched)| !**is_searched).map(|(file, _)| *file).collect()
     }
 
-    /// The hash of a value that no peer had under its own key.
+    /// Returns the hash of a lost value; `None` until its owner has been found.
     pub(crate) fn hash_of_lost(&self, record_key: &[u8]) -> Option<[u8; 32]> {
         Some(self.values.lock().unwrap().get(record_key)?.as_ref()?.hash)
     }
@@ -91,6 +98,7 @@ impl Damage {
         *self.owner_search.lock().unwrap() = None;
     }
 
+    /// Returns whether the state is damaged as a whole, so that repairing single values is not enough.
     pub fn is_in_tables(&self) -> bool {
         self.is_in_tables.load(Ordering::Relaxed)
     }
@@ -99,7 +107,7 @@ impl Damage {
         self.is_in_tables.store(is_damaged, Ordering::Relaxed);
     }
 
-    /// Returns false if there are too many to repair them one by one.
+    /// Records a damaged value for repair. Returns false if there are too many to repair them one by one.
     pub(crate) fn record_value(&self, record_key: &[u8]) -> bool {
         let mut values = self.values.lock().unwrap();
         if !values.contains_key(record_key) && values.len() < DAMAGED_MAX {
@@ -109,6 +117,7 @@ impl Damage {
         values.contains_key(record_key)
     }
 
+    /// Returns the record keys of all damaged values.
     pub(crate) fn keys(&self) -> BTreeSet<Vec<u8>> {
         self.values.lock().unwrap().keys().cloned().collect()
     }

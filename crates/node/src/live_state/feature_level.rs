@@ -1,4 +1,5 @@
-//! The active feature level, as far as this node knows it.
+//! The active feature level, as far as this node knows it. The level is the version of what the log and the
+//! state may contain, and never decreases.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -11,11 +12,12 @@ use crate::clock;
 #[derive(Debug, Default)]
 pub struct FeatureLevel {
     active: AtomicU32,
+    /// Held while the leader raises the level or admits a node.
     pub(crate) level_lock: Mutex<()>,
 }
 
 impl FeatureLevel {
-    /// The active level, as far as this node knows. It may have just been raised.
+    /// Returns the cached level, which may lag behind a level that has just been raised.
     pub fn level(&self) -> u32 {
         self.active.load(Ordering::Relaxed)
     }
@@ -32,7 +34,7 @@ impl FeatureLevel {
         (self.level() >= levels::OBJECTS).then(clock::now)
     }
 
-    /// For a command that is made now; `None` if not all members support origins.
+    /// Returns the origin for a command that is made now; `None` if not all members support origins.
     pub fn origin(&self, actor: Actor, is_admin: bool) -> Option<Origin> {
         (self.level() >= levels::TRASH).then(|| Origin { actor, is_admin, at: clock::now(), media: None })
     }

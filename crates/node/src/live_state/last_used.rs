@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Mutex};
 use replica::state::{Credential, UsedCredential};
 use tokio::sync::Notify;
 
-/// Beyond this, a use is not recorded; a later one will be.
+/// The most credentials that are pending. Further uses are dropped; a later use will be recorded.
 const PENDING_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]

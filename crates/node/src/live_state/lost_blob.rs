@@ -14,7 +14,7 @@ pub struct LostBlob {
 }
 
 impl LostBlob {
-    /// Reads at most `max` keys, and as many uploads.
+    /// Looks up the references to a blob: at most `max` keys, and as many uploads.
     pub fn of(state: &dyn StateStore, hash: BlobHash, max: usize) -> Result<LostBlob, replica::Error> {
         let keys = state::keys_of_blob(state, &hash.0, max)?;
         Ok(LostBlob { hash, keys, uploads: state::uploads_of_blob(state, &hash.0, max)? })

@@ -1,6 +1,7 @@
 //! In-memory data that several features, or a feature and the status, reach through [`Node`](crate::Node).
 //!
-//! Nothing here starts work or knows the node. Data that only one feature uses belongs in that feature's module.
+//! Nothing here knows the node, and only `relay_stream` spawns a task, to read the leader's responses. Data
+//! that only one feature uses belongs in that feature's module.
 
 pub mod active_state;
 pub mod alerts;

@@ -1,4 +1,7 @@
-//! What relayed writes reuse: sessions, and the connection to the leader.
+//! The sessions and the connection that a node reuses when it relays its clients' writes to the leader.
+//!
+//! A session lets the state recognize a retried write by its *stamp* (session id and serial number), so that
+//! the write executes once.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,15 +14,19 @@ use tokio::sync::{OnceCell, Semaphore};
 use super::relay_stream::RelayStream;
 use crate::{Error, error::not_executed};
 
-/// Idle sessions kept for later writes. The state remembers 10,000, and each new one beyond that evicts another.
+/// Idle sessions kept for later writes. The state remembers 10,000, and each new one beyond that evicts
+/// another.
 const SESSIONS_KEPT_MAX: usize = 1_024;
-/// Writes of gRPC clients that are relayed at a time. Further ones are refused. The other sessions are for HTTP and FTP.
+/// Writes of gRPC clients that are relayed at a time. Further ones are refused. The other sessions are for
+/// HTTP and FTP.
 const CALLS_MAX: usize = 768;
 
-/// What this node reuses for later writes.
+/// The resources that this node's relayed writes share.
 #[derive(Debug)]
 pub struct Relay {
+    /// The last stamp of each idle session.
     sessions: Mutex<Vec<Stamp>>,
+    /// One permit for each write of a gRPC client that may be relayed at a time.
     pub calls: Arc<Semaphore>,
     pub leader: Mutex<Option<Arc<LeaderConnection>>>,
     /// Held during a dial, so that hundreds of writes share one new connection.
@@ -32,13 +39,14 @@ pub struct Relay {
 pub struct LeaderConnection {
     pub leader: NodeId,
     pub client: RaftClient<Channel>,
-    /// Opened by the first write after all members support it.
+    /// The stream that carries the writes. The first write opens it once all members support it.
     pub stream: OnceCell<RelayStream>,
 }
 
-/// The stamp of one write.
+/// A session that is borrowed for one write. It becomes idle again when dropped.
 ///
-/// Its session is reused even if the write was abandoned: once a later write of it is applied, that one never is.
+/// The session is reused even if the write was abandoned. That is safe: once the state has applied a later
+/// write of the session, it never applies the abandoned one.
 pub struct Session<'a> {
     relay: &'a Relay,
     pub stamp: Stamp,
@@ -57,6 +65,7 @@ impl Default for Relay {
 }
 
 impl Relay {
+    /// Returns the cached connection if it leads to `leader` and its stream has not broken.
     pub fn connection_to(&self, leader: NodeId) -> Option<Arc<LeaderConnection>> {
         let is_broken =
             |connection: &LeaderConnection| connection.stream.get().is_some_and(RelayStream::is_broken);
@@ -73,7 +82,7 @@ impl Relay {
         (id == leader).then(|| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// An idle session, or a new one that is opened at this applied index.
+    /// Borrows an idle session, or opens a new one at this applied index.
     pub fn session(&self, applied: Index) -> Result<Session<'_>, Error> {
         let stamp = match self.sessions.lock().unwrap().pop() {
             Some(last) => Stamp { serial: last.serial + 1, ..last },
@@ -100,6 +109,7 @@ impl Drop for Session<'_> {
     }
 }
 
+/// Returns the first stamp of a new session with a random id.
 fn first_stamp(opened: Index) -> Result<Stamp, Error> {
     let session = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
     Ok(Stamp { session, opened, serial: 1 })

@@ -1,6 +1,7 @@
 //! A follower's end of the stream that carries its relayed writes to the leader.
 //!
-//! Writes that wait together leave in one frame, and a lone one leaves at once.
+//! Writes that are queued together are sent in one frame, and a lone one is sent at once. Each write gets a
+//! *tag*, a number that the leader repeats in its response.
 //!
 //! Invariants:
 //! - each write gets its own response, whatever the others wait for;
@@ -27,20 +28,23 @@ use crate::{
     error::{not_executed, unknown},
 };
 
-/// Commands that are queued or await their responses. Further writes wait, and a larger one goes alone.
+/// The limit on the bytes of commands that are queued or await their responses. Further writes wait, and a
+/// command above the limit is sent alone.
 const IN_FLIGHT_MAX_BYTES: usize = 8 << 20;
 
 #[derive(Debug)]
 pub struct RelayStream {
-    /// Bounded by `budget`.
+    /// The writes that are not sent yet. `budget` bounds their size.
     queue: mpsc::UnboundedSender<(RelayRequest, Waiter)>,
+    /// One permit for each byte that may be in flight. Closed when the stream breaks.
     budget: Arc<Semaphore>,
     sent_writes: SentWrites,
 }
 
-/// By their tags; `None` once the stream has broken.
+/// The sent writes that await their responses, by tag; `None` once the stream has broken.
 type SentWrites = Arc<Mutex<Option<BTreeMap<u64, Waiter>>>>;
 
+/// A write's channel back to its caller, and its share of the budget.
 #[derive(Debug)]
 struct Waiter {
     reply: oneshot::Sender<RelayResponse>,
@@ -48,7 +52,8 @@ struct Waiter {
 }
 
 impl RelayStream {
-    /// The stream ends when the result is dropped.
+    /// Opens a stream whose first message is `header`, and spawns the task that delivers the responses. The
+    /// stream ends when the result is dropped.
     pub async fn open(mut client: RaftClient<Channel>, header: RelayRequest) -> Result<RelayStream, Status> {
         let (stream, requests) = RelayStream::new();
         let responses = client.relay(tokio_stream::once(header).chain(requests)).await?.into_inner();
@@ -56,12 +61,13 @@ impl RelayStream {
         Ok(stream)
     }
 
-    /// Also returns the messages for the leader.
+    /// Creates an unconnected stream, and returns it with the tagged requests to send to the leader.
     fn new() -> (RelayStream, impl Stream<Item = RelayRequest>) {
         let (queue, queued) = mpsc::unbounded_channel();
         let sent = Arc::new(Mutex::new(Some(BTreeMap::new())));
         let budget = Arc::new(Semaphore::new(IN_FLIGHT_MAX_BYTES));
         let stream = RelayStream { queue, budget, sent_writes: sent.clone() };
+
         let mut tag = 0;
         let requests = UnboundedReceiverStream::new(queued).filter_map(move |(request, waiter)| {
             if waiter.reply.is_closed() {
@@ -88,6 +94,8 @@ impl RelayStream {
                     let _caller_gone = waiter.reply.send(response);
                 }
             }
+
+            // The stream has broken: refuse new writes, and fail those that await a response.
             budget.close();
             sent.lock().unwrap().take();
         }
@@ -97,13 +105,14 @@ impl RelayStream {
         self.budget.is_closed()
     }
 
-    /// Returns the encoded outcome. The caller must set a deadline.
+    /// Relays one write, and returns its encoded outcome. The caller must set a deadline.
     pub async fn send(&self, request: RelayRequest) -> Result<Bytes, Error> {
         let unsent = || not_executed(Reason::NoLeader, "the connection to the leader is lost");
         let bytes = request.command.len().min(IN_FLIGHT_MAX_BYTES) as u32;
         let permit = self.budget.clone().acquire_many_owned(bytes).await.map_err(|_| unsent())?;
         let (reply, response) = oneshot::channel();
         self.queue.send((request, Waiter { reply, _bytes: permit })).map_err(|_| unsent())?;
+
         let response = response.await.map_err(|_| no_response())?;
         let Some(error) = response.error else { return Ok(response.outcome) };
         let status = Status::with_details(response.code.into(), &error.message, details::bare(&error).into());
@@ -111,7 +120,7 @@ impl RelayStream {
     }
 }
 
-/// What the leader sends for the write with this tag.
+/// Builds the leader's response to the write with this tag.
 pub fn response(tag: u64, result: Result<Bytes, Error>) -> RelayResponse {
     match result {
         Ok(outcome) => RelayResponse { tag, outcome, ..Default::default() },
@@ -122,6 +131,7 @@ pub fn response(tag: u64, result: Result<Bytes, Error>) -> RelayResponse {
     }
 }
 
+/// Returns the error for a write whose outcome is unknown because no response arrived.
 pub fn no_response() -> Error {
     unknown(Reason::LeaderChanged, "the leader did not answer")
 }
@@ -133,7 +143,7 @@ mod tests {
     use super::*;
     use crate::{error::Kind, security::caller::revoked};
 
-    /// A write that has been polled once.
+    /// Starts a write of this size, and polls it once.
     fn begin(stream: &RelayStream, bytes: usize) -> impl Future<Output = Result<Bytes, Error>> {
         let mut write =
             Box::pin(stream.send(RelayRequest { command: vec![0; bytes].into(), ..Default::default() }));
@@ -141,6 +151,7 @@ mod tests {
         write
     }
 
+    /// Takes the requests that are ready to be sent, and returns the sizes of their commands.
     fn sent_sizes(requests: &mut (impl Stream<Item = RelayRequest> + Unpin)) -> Vec<usize> {
         std::iter::from_fn(|| requests.next().now_or_never()?).map(|request| request.command.len()).collect()
     }
@@ -151,6 +162,7 @@ mod tests {
         let [unanswered, refused, done, abandoned] = [1, 2, 3, 4].map(|bytes| begin(&stream, bytes));
         drop(abandoned);
         assert_eq!(sent_sizes(&mut requests), [1, 2, 3]);
+
         let responses = [response(3, Ok("done".into())), response(2, Err(revoked()))];
         stream.deliver(tokio_stream::iter(responses.map(Ok))).await;
         assert_eq!(done.await.unwrap(), "done");

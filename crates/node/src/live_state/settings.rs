@@ -1,7 +1,8 @@
-//! The shared address and name and the FTP port that are in effect: this board's own values, or else the cluster's.
+//! The shared address and name and the FTP port that are in effect: this board's own values, or else the
+//! cluster's.
 //!
-//! The apply thread flushes the state and updates this copy before it reports a change as applied. So readers need no
-//! disk, and a node that restarts without a quorum has the same values.
+//! The apply thread flushes the state and updates this copy before it reports a change as applied. So readers
+//! need no disk, and a node that restarts without a quorum has the same values.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
@@ -19,14 +20,16 @@ use crate::convert::settings::to_wire;
 
 #[derive(Debug, Default)]
 pub struct LiveSettings {
+    /// This board's own values, which override the cluster's. An empty string or port 0 turns a setting off.
     own: SharedSettings,
+    /// A copy of the settings in the replicated state.
     stored: watch::Sender<Settings>,
     service: Mutex<Option<AddressService>>,
     ftp_problem: Mutex<Option<String>>,
     name_status: Mutex<NameStatus>,
 }
 
-/// What this node does about the shared name.
+/// Whether this node announces the shared name, and whether another host has it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NameStatus {
     pub is_announced: bool,
@@ -48,10 +51,12 @@ impl LiveSettings {
             ftp_port: network.turned_off.ftp.then_some(0),
             router_id: None,
         };
+
         LiveSettings { own: configured.or(off), ..LiveSettings::default() }
     }
 
-    /// Blocks on the disk. If the state cannot be read, the values stay as they are.
+    /// Reloads the stored settings, and notifies the subscribers if they have changed. Blocks on the disk. If
+    /// the state cannot be read, the values stay as they are.
     pub(crate) fn load(&self, state: &dyn StateStore) {
         match state::settings(state) {
             Ok(new) if new != *self.stored.borrow() => drop(self.stored.send_replace(new)),
@@ -64,6 +69,7 @@ impl LiveSettings {
         &self.own
     }
 
+    /// Subscribes to the settings in the replicated state.
     pub(crate) fn stored(&self) -> watch::Receiver<Settings> {
         self.stored.subscribe()
     }
@@ -79,10 +85,12 @@ impl LiveSettings {
         all.any(|values| to_wire(values).address().parse() == Ok(address))
     }
 
+    /// Returns this board's values, or else the cluster's, without those that are turned off.
     fn in_effect(&self) -> SharedSettings {
         self.own.clone().or(self.of_cluster()).enabled()
     }
 
+    /// Returns the shared address, name and router id that are in effect.
     pub fn shared(&self) -> FailoverConfig {
         let values = self.in_effect();
         FailoverConfig {
@@ -92,6 +100,7 @@ impl LiveSettings {
         }
     }
 
+    /// Returns the FTP port that is in effect; `None` if FTP is off.
     pub(crate) fn ftp_port(&self) -> Option<u16> {
         self.in_effect().ftp_port?.try_into().ok()
     }
@@ -106,11 +115,12 @@ impl LiveSettings {
         *self.name_status.lock().unwrap()
     }
 
-    /// Returns the previous status.
+    /// Sets the status of the shared name, and returns the previous one.
     pub(crate) fn replace_name_status(&self, status: NameStatus) -> NameStatus {
         std::mem::replace(&mut *self.name_status.lock().unwrap(), status)
     }
 
+    /// Returns the state of `rusty-kv-address.service` on this board.
     pub fn service(&self) -> AddressService {
         self.service.lock().unwrap().unwrap_or(AddressService::Absent)
     }
@@ -119,7 +129,7 @@ impl LiveSettings {
         *self.service.lock().unwrap() = Some(service);
     }
 
-    /// Why FTP does not listen although it is on.
+    /// Records why FTP does not listen although it is on. `None` clears the problem.
     pub fn set_ftp_problem(&self, problem: Option<String>) {
         *self.ftp_problem.lock().unwrap() = problem;
     }
@@ -143,7 +153,8 @@ impl LiveSettings {
     }
 }
 
-/// Where a node listens for the cluster's FTP port. One that keeps to its machine goes no further than with HTTP.
+/// Returns the address on which a node listens for the cluster's FTP port. A node that listens on loopback
+/// uses its IPv4 address for HTTP, or else 127.0.0.1, so that FTP is no more exposed than HTTP.
 pub(crate) fn ftp_listener(network: &Network, listen: Listen, port: u16) -> SocketAddr {
     let http = network.http.map(|http| http.ip()).filter(IpAddr::is_ipv4);
     let ip = match listen {

@@ -1,9 +1,9 @@
-//! Tells tasks that the node stops. It first *leaves*: it still serves, but sends its clients elsewhere. Then it
-//! *stops*. Neither step is ever taken back.
+//! Tells tasks that the node stops. It first *leaves*: it still serves, but sends its clients elsewhere. Then
+//! it *stops*. Neither step is ever taken back.
 
 use tokio::sync::watch;
 
-/// Cheap to clone; all clones refer to the same node.
+/// The signals for both steps. Cheap to clone; all clones refer to the same node.
 #[derive(Clone, Default)]
 pub struct Shutdown {
     leaving: watch::Sender<bool>,

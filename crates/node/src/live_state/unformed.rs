@@ -19,8 +19,8 @@ pub struct FormationState {
     tunnels: Mutex<String>,
 }
 
-/// A member of a formed cluster has addressed this node by its id. Either this node has promised to form that
-/// cluster, or it is to be added to it.
+/// The greeting of a formed cluster's member that has addressed this node by its id. Either this node has
+/// promised to form that cluster, or it is to be added to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
     pub from: NodeId,
@@ -29,7 +29,7 @@ pub struct Hello {
 }
 
 impl FormationState {
-    /// Makes the promise known to other nodes. It must be durable.
+    /// Publishes this node's promise to form a cluster with `ids`. The promise must be durable already.
     pub fn record_promise(&self, ids: Vec<NodeId>) {
         *self.promised.lock().unwrap() = Some(ids);
     }

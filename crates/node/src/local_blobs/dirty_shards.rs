@@ -1,10 +1,12 @@
 //! The shards of stored contents whose holders have changed since `retention` last counted them.
+//!
+//! A *shard* is a group of contents whose hashes begin with the same bits.
 
 use std::{collections::BTreeSet, sync::Mutex};
 
 use replica::state::Shard;
 
-/// It has at most [`Shard::COUNT`] items.
+/// The shards to count again: at most [`Shard::COUNT`].
 #[derive(Debug, Default)]
 pub struct DirtyShards(Mutex<BTreeSet<Shard>>);
 

@@ -1,4 +1,6 @@
 //! How blobs share the link to this node: a slow link carries few at a time, and none twice.
+//!
+//! A blob arrives by a *fetch*, which this node requests, or by a *push*, which a peer starts.
 
 use std::{
     sync::{
@@ -10,7 +12,7 @@ use std::{
 
 use tokio::time::Instant;
 
-/// Blobs that are fetched at a time.
+/// The most blobs that are fetched at a time.
 pub const FETCHES_MAX: usize = 16;
 /// A link is busy if a chunk takes this long. More transfers would only starve each other, and the log.
 const SLOW_CHUNK: Duration = Duration::from_secs(1);
@@ -23,7 +25,7 @@ pub struct Downlink {
     pushes: Mutex<Vec<Weak<Mutex<PushProgress>>>>,
 }
 
-/// A blob that a peer is sending. It counts until this is dropped.
+/// A blob that a peer is sending. The push counts as running until this is dropped.
 pub struct IncomingPush(Arc<Mutex<PushProgress>>);
 
 #[derive(Debug)]
@@ -45,7 +47,8 @@ impl Downlink {
         self.fetches_max.load(Ordering::Relaxed)
     }
 
-    /// Records how long a fetch has waited for a chunk.
+    /// Records how long a fetch has waited for a chunk. A short wait allows one more fetch at a time, and a
+    /// long one halves their number.
     pub fn record_wait(&self, waited: Duration) {
         let before = self.fetches_max();
         let after = if waited < SLOW_CHUNK { before + 1 } else { before / 2 };
@@ -64,7 +67,8 @@ impl Downlink {
         self.pushes.lock().unwrap().iter().any(|push| push.strong_count() > 0)
     }
 
-    /// Whether a push that began by `due` may be bringing a blob of this size. A push names its blob only at its end.
+    /// Whether a push that began by `due` may be bringing a blob of this size. A push names its blob only at
+    /// its end.
     pub fn may_bring(&self, size: u64, due: Instant, now: Instant) -> bool {
         self.pushes.lock().unwrap().iter().filter_map(Weak::upgrade).any(|push| {
             let push = push.lock().unwrap();

@@ -1,4 +1,5 @@
-//! The blobs that are being read in full to compute their block checksums. Requests for one blob share one read.
+//! The blobs that are being read in full to compute their block checksums. Requests for one blob share one
+//! read.
 
 use std::{
     collections::BTreeMap,
@@ -8,8 +9,8 @@ use std::{
 use storage::{BlobHash, BlockChecksums};
 use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
 
-/// Reads that continue after their clients have left. Otherwise a client whose timeout is shorter than the read
-/// would never get its range.
+/// How many reads may continue after their clients have left. If none did, a client whose timeout is shorter
+/// than the read would never get its range.
 pub const ABANDONED_MAX_READS: usize = 4;
 
 /// The checksums, or how the blob is damaged.
@@ -27,7 +28,8 @@ impl Default for FullReads {
 }
 
 impl FullReads {
-    /// Returns the same cell for a blob for as long as a request holds it.
+    /// Returns the cell for the result of a blob's full read. All requests get the same cell for as long as
+    /// one of them holds it.
     pub fn join(&self, hash: BlobHash) -> Arc<OnceCell<FullReadResult>> {
         let mut running = self.running.lock().unwrap();
         running.retain(|_, read| read.strong_count() > 0);
@@ -36,7 +38,7 @@ impl FullReads {
         read
     }
 
-    /// A permit to continue without a client.
+    /// Returns a permit to continue a read whose client has left; `None` if too many do so already.
     pub fn permit_to_continue(&self) -> Option<SemaphorePermit<'_>> {
         self.abandoned.try_acquire().ok()
     }

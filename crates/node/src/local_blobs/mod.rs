@@ -1,7 +1,8 @@
-//! The blobs that this node holds, and what is known of those that it lacks.
+//! The blobs that this node holds, and what is known of those that it lacks. A *blob* is a large value, or
+//! one part of a multipart upload, stored as a file named by its hash.
 //!
-//! [`BlobWriter`] writes a blob to this disk, and [`serve()`] reads one from it. Work that involves the peers or the
-//! log is in [`blobs`](crate::blobs).
+//! [`BlobWriter`] writes a blob to this disk, and [`serve()`] reads one from it. Work that involves the peers
+//! or the log is in [`blobs`](crate::blobs).
 
 pub mod dirty_shards;
 pub mod downlink;
@@ -46,8 +47,9 @@ pub const CHUNK_BYTES: usize = 256 << 10;
 pub(crate) const CHUNKS_QUEUED: usize = 4;
 /// Limit on the lost blobs that are listed; there may be more.
 const LOST_MAX: usize = 64;
-/// Limit on the blobs in transfer to one peer, for each upload allowed at a time. Transfers to a peer with a slow
-/// card continue after the quorum has confirmed; without a limit they would fill the memory of both nodes.
+/// Limit on the blobs in transfer to one peer, for each upload allowed at a time. Transfers to a peer with a
+/// slow card continue after the quorum has confirmed; without a limit they would fill the memory of both
+/// nodes.
 const PUSHES_PER_UPLOAD: usize = 2;
 
 pub struct LocalBlobs {
@@ -58,12 +60,13 @@ pub struct LocalBlobs {
     pub uploads: Arc<Semaphore>,
     /// As many permits again, for plain gRPC uploads that wait until their login is confirmed.
     pub waiting_uploads: Arc<Semaphore>,
-    /// Connections for the next blobs.
+    /// Idle connections to peers, kept for sending the next blobs.
     pub links: Arc<PushLinks>,
     pub downlink: Downlink,
     full_reads: FullReads,
     uploads_max: usize,
     pushes_max: usize,
+    /// For each peer, `pushes_max` permits to send it a blob.
     pushes: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
     refill: Mutex<Refill>,
     damaged: AtomicU64,
@@ -111,6 +114,7 @@ impl LocalBlobs {
             log::warn!(error:%; "the next start will not know that a blob is damaged");
             true
         });
+
         if is_new {
             self.damaged.fetch_add(1, Ordering::Relaxed);
             log::error!(
@@ -131,6 +135,7 @@ impl LocalBlobs {
         self.refill().missing()
     }
 
+    /// Returns the progress of fetching the missing blobs; `None` if there is none to report.
     pub fn refill_progress(&self) -> Option<proto::v1::Refill> {
         self.refill().to_wire(Instant::now())
     }
@@ -162,6 +167,7 @@ impl LocalBlobs {
         }
     }
 
+    /// Returns the blobs that no voter has, at most `LOST_MAX`.
     pub fn lost(&self) -> Vec<BlobHash> {
         self.lost.lock().unwrap().iter().copied().collect()
     }

@@ -42,6 +42,7 @@ impl PushLink {
 }
 
 impl PushLinks {
+    /// Takes the most recently used idle connection to `peer`, if there is one.
     pub fn take(&self, peer: NodeId) -> Option<PushLink> {
         self.idle.lock().unwrap().get_mut(&peer)?.pop()
     }
@@ -51,6 +52,7 @@ impl PushLinks {
         if link.opened_at.elapsed() >= AGE_MAX {
             return;
         }
+
         let mut idle = self.idle.lock().unwrap();
         if idle.is_empty() {
             tokio::spawn(self.clone().close_idle());
@@ -58,16 +60,16 @@ impl PushLinks {
         idle.entry(link.peer).or_default().push(PushLink { idle_since: Instant::now(), ..link });
     }
 
-    /// Drops the idle connections to a peer after one has failed. If the peer restarted, all are dead, and each
-    /// would cost an upload one more attempt.
+    /// Drops the idle connections to a peer after one has failed. If the peer restarted, all are dead, and
+    /// each would cost an upload one more attempt.
     pub fn forget(&self, peer: NodeId) {
-        // The entry itself stays, because the task below ends when there is none.
+        // The entry stays: with an empty map, `keep` would spawn a second `close_idle` task.
         if let Some(links) = self.idle.lock().unwrap().get_mut(&peer) {
             links.clear();
         }
     }
 
-    /// Runs as long as there are idle connections.
+    /// Closes the connections that have been idle for `IDLE_MAX`. Ends when there are no idle ones left.
     async fn close_idle(self: Arc<PushLinks>) {
         loop {
             sleep(IDLE_MAX).await;

@@ -1,7 +1,7 @@
 //! Reads a blob's file block by block, and verifies what it reads. Everything here blocks on the disk.
 //!
-//! With block checksums, a [`VerifyingReader`] returns no wrong byte. Without them it covers the whole blob, and
-//! returns the last chunk only if the hash matches.
+//! With block checksums, a [`VerifyingReader`] returns no wrong byte. Without them it covers the whole blob,
+//! and returns the last chunk only if the hash matches.
 
 use std::{ops::Range, sync::Arc};
 
@@ -25,13 +25,15 @@ pub struct VerifyingReader {
     checksums: Option<Arc<BlockChecksums>>,
     /// Present if the whole blob is compared with its hash.
     hasher: Option<BlobHasher>,
-    /// What was read is dropped from the page cache.
+    /// Whether each block is dropped from the page cache after it was read.
     evicts_from_cache: bool,
 }
 
 impl BlobFile {
-    /// A file that the disk cannot even open is damaged. Other errors, such as too many open files, say nothing
-    /// about it.
+    /// Opens a blob; `None` if it is not on this disk.
+    ///
+    /// A file that the disk cannot even open is damaged. Other errors, such as too many open files, say
+    /// nothing about it.
     pub fn open(blobs: &Blobs, hash: BlobHash) -> Result<Option<BlobFile>, Error> {
         let reader = blobs.open_blob(&hash).map_err(|error| match &error {
             Error::Io { source, .. }
@@ -48,6 +50,7 @@ impl BlobFile {
         self.reader.len()
     }
 
+    /// Reads the block that begins at `offset`. An error or a short read counts as damage.
     fn read_block(&self, offset: u64) -> Result<Bytes, Error> {
         let mut block = vec![0; BLOB_BLOCK_BYTES.min(self.size() - offset) as usize];
         match self.reader.read_at(offset, &mut block) {
@@ -59,6 +62,7 @@ impl BlobFile {
 }
 
 impl VerifyingReader {
+    /// Creates a reader of the whole blob, which verifies its hash, and each block if there are `checksums`.
     pub(super) fn whole(file: BlobFile, checksums: Option<Arc<BlockChecksums>>) -> VerifyingReader {
         let unread = 0..file.size();
         VerifyingReader {
@@ -70,6 +74,7 @@ impl VerifyingReader {
         }
     }
 
+    /// Creates a reader of the part of `range` within the blob, which verifies each block.
     pub(super) fn range(
         file: BlobFile,
         range: Range<u64>,
@@ -79,7 +84,8 @@ impl VerifyingReader {
         VerifyingReader { file, unread, checksums: Some(checksums), hasher: None, evicts_from_cache: false }
     }
 
-    /// Reads the whole blob from the disk, bypassing the page cache. Returns `None` if it is not here.
+    /// Creates a reader of the whole blob that bypasses the page cache. Returns `None` if the blob is not on
+    /// this disk.
     pub fn uncached(blobs: &Blobs, blob: BlobRef) -> Result<Option<VerifyingReader>, Error> {
         let Some(file) = BlobFile::open(blobs, BlobHash(blob.hash))? else { return Ok(None) };
         if file.size() != blob.size {
@@ -100,7 +106,8 @@ impl VerifyingReader {
         Ok(chunk)
     }
 
-    /// The checksums that a reader without any has computed, once it is at its end.
+    /// Returns the block checksums computed while reading; `None` before the end, or if the reader was given
+    /// checksums.
     pub fn new_checksums(&self) -> Option<BlockChecksums> {
         if !self.unread.is_empty() || self.checksums.is_some() {
             return None;
@@ -108,6 +115,7 @@ impl VerifyingReader {
         self.hasher.as_ref().map(BlobHasher::checksums)
     }
 
+    /// Reads and checks the next whole block, and returns the part of it that lies within the range.
     fn read_chunk(&mut self) -> Result<Bytes, Error> {
         let skipped_bytes = self.unread.start % BLOB_BLOCK_BYTES;
         let offset = self.unread.start - skipped_bytes;
@@ -115,17 +123,20 @@ impl VerifyingReader {
         if self.evicts_from_cache {
             self.file.reader.evict_from_page_cache(offset, block.len() as u64);
         }
+
         if self.checksums.as_ref().is_some_and(|checksums| !checksums.matches(offset, &block)) {
             return Err(damaged(self.file.hash, format!("the block at byte {offset} has a wrong checksum")));
         }
         if let Some(hasher) = &mut self.hasher {
             hasher.update(&block);
         }
+
         self.unread.start = self.unread.end.min(offset + block.len() as u64);
         Ok(block.slice(skipped_bytes as usize..(self.unread.start - offset) as usize))
     }
 }
 
+/// Returns the error for a damaged blob.
 pub fn damaged(hash: BlobHash, detail: impl Into<String>) -> Error {
     Error::Corrupt { what: format!("blob {hash}"), detail: detail.into() }
 }

@@ -1,13 +1,14 @@
-//! How far this node is with fetching its missing blobs, and how long the rest will take. Pure.
+//! Tracks the *refill*, in which this node fetches its missing blobs, and estimates the time left. No I/O.
 //!
-//! Blobs are fetched in the order of their hashes, which is unrelated to their sizes. So their number is a fair measure.
+//! Blobs are fetched in the order of their hashes, which is unrelated to their sizes. So their number is a
+//! fair measure.
 
 use std::{collections::VecDeque, time::Duration};
 
 use proto::v1 as wire;
 use tokio::time::Instant;
 
-/// The rate is that of this last stretch of time. Without a blob in it, there is no estimate.
+/// The period over which the rate is measured. If no blob arrived in it, there is no estimate.
 const RATE_WINDOW: Duration = Duration::from_secs(120);
 /// The least time between two samples, and so before the first estimate.
 const SAMPLE_GAP: Duration = Duration::from_secs(2);
@@ -21,7 +22,7 @@ pub struct Refill {
     is_counted: bool,
     /// Blobs that became durable since nothing was missing.
     fetched: u64,
-    /// The sum of both when the missing blobs were last counted.
+    /// `fetched + missing` when the missing blobs were last counted.
     total: u64,
     /// Earlier values of `fetched`, oldest first.
     samples: VecDeque<(Instant, u64)>,
@@ -32,6 +33,8 @@ impl Refill {
         self.missing
     }
 
+    /// Sets the number of missing blobs. `is_counted` says whether it covers all folders; if so, 0 ends the
+    /// refill.
     pub fn set_missing(&mut self, missing: u64, is_counted: bool) {
         if missing == 0 && is_counted {
             *self = Refill::default();
@@ -49,8 +52,8 @@ impl Refill {
         }
     }
 
-    /// `None` before the first blob is fetched, because a blob whose upload is still arriving is missing too, and
-    /// while the total is not known.
+    /// Returns the progress; `None` if nothing is missing, or the total is not known. Also `None` before the
+    /// first fetch, because a blob whose upload is still arriving counts as missing too.
     pub fn to_wire(&self, now: Instant) -> Option<wire::Refill> {
         (self.is_counted && self.missing > 0 && self.fetched > 0).then(|| wire::Refill {
             fetched: self.fetched,
@@ -59,6 +62,7 @@ impl Refill {
         })
     }
 
+    /// Estimates the seconds left; `None` if the refill has stalled, or there are too few samples.
     fn left_s(&self, now: Instant) -> Option<u64> {
         let (since, before) = *self.samples.iter().find(|(at, _)| now <= *at + RATE_WINDOW)?;
         let elapsed = now - since;

@@ -1,11 +1,12 @@
 //! Sends a range of a blob from this disk to a client or a peer. A stream with wrong bytes never completes.
 //!
-//! Each block is compared with its checksum before it is sent, because clients keep the bytes of an aborted download
-//! when they resume it. If the checksums are not cached, one full read computes them first. The exception is a whole
-//! blob above [`VERIFIED_FIRST_MAX_BYTES`]: it is sent during that read, and its last chunk only if the hash matches.
+//! Each block is compared with its checksum before it is sent, because clients keep the bytes of an aborted
+//! download when they resume it. If the checksums are not cached, one full read computes them first. The
+//! exception is a whole blob above [`VERIFIED_FIRST_MAX_BYTES`]: it is sent during that read, and its last
+//! chunk only if the hash matches.
 //!
-//! A thread is occupied only while the disk is read, and not while the receiver is slow. Otherwise slow clients
-//! could exhaust the blocking thread pool, which everything else shares.
+//! A thread is occupied only while the disk is read, and not while the receiver is slow. Otherwise slow
+//! clients could exhaust the blocking thread pool, which everything else shares.
 
 #[cfg(test)]
 mod tests;
@@ -31,7 +32,8 @@ use super::{
 
 /// A whole blob that fits into the queue anyway is verified in memory, and needs no checksums.
 const READ_ONCE_MAX_BYTES: u64 = CHUNKS_QUEUED as u64 * storage::BLOB_BLOCK_BYTES;
-/// With a larger blob, clients would time out while they wait for the first byte of a whole download.
+/// The largest blob that is verified before a whole download begins. With a larger one, clients would time
+/// out while they wait for the first byte.
 const VERIFIED_FIRST_MAX_BYTES: u64 = 32 << 20;
 const _: () =
     assert!(thumbnails::FILE_MAX_BYTES as u64 <= VERIFIED_FIRST_MAX_BYTES, "a decoder may stop early");
@@ -43,27 +45,31 @@ struct RangeRequest {
     local_blobs: Arc<LocalBlobs>,
     hash: BlobHash,
     range: Range<u64>,
+    /// Whether the disk has space for new checksums.
     has_space: bool,
 }
 
 enum OpenedBlob {
-    /// All of its chunks, which have its hash.
+    /// All chunks of a small blob, already verified against its hash.
     Verified(Vec<Bytes>),
+    /// A reader whose chunks can be sent at once.
     Ready(Box<VerifyingReader>),
+    /// The block checksums must be computed before anything is sent.
     NeedsFullRead(BlobFile),
 }
 
 /// Why a full read has no result. The next request that waits for it starts over.
 enum FullReadError {
+    /// The receiver is gone.
     Abandoned,
     Failed(Error),
 }
 
 /// Sends the part of `range` that lies within the blob. New checksums are saved only if the disk `has_space`.
 ///
-/// If the bytes are wrong, the stream ends with an error. From then on this node counts the blob as missing: it reads
-/// the copy of a peer, and fetches it. The same happens if a worn card returns no bytes. Otherwise other nodes that
-/// lack the blob would ask this one over and over.
+/// If the bytes are wrong, the stream ends with an error. From then on this node counts the blob as missing:
+/// it reads the copy of a peer, and fetches it. The same happens if a worn card returns no bytes. Otherwise
+/// other nodes that lack the blob would ask this one over and over.
 pub fn serve(
     local_blobs: Arc<LocalBlobs>,
     hash: BlobHash,
@@ -74,6 +80,7 @@ pub fn serve(
     if range.is_empty() {
         return queue;
     }
+
     let request = RangeRequest { local_blobs, hash, range, has_space };
     tokio::spawn(async move {
         if let Err(error) = request.send(&chunks).await {
@@ -89,6 +96,7 @@ pub fn serve(
 }
 
 impl RangeRequest {
+    /// Sends the range chunk by chunk. A receiver that leaves is no error.
     async fn send(&self, chunks: &ChunkSender) -> Result<(), Error> {
         let request = self.clone();
         let mut reader = match on_disk(self.hash, move || request.open()).await? {
@@ -104,6 +112,7 @@ impl RangeRequest {
                 VerifyingReader::range(file, self.range.clone(), checksums)
             }
         };
+
         // Reserve queue space before reading. An error means that the receiver is gone.
         while let Ok(permit) = chunks.reserve().await {
             let chunk;
@@ -111,22 +120,25 @@ impl RangeRequest {
             let Some(chunk) = chunk else { break };
             permit.send(Ok(chunk));
         }
+
         if let Some(checksums) = reader.new_checksums() {
             self.save_checksums(Arc::new(checksums)).await;
         }
         Ok(())
     }
 
-    /// Blocks on the disk.
+    /// Opens the blob, and chooses how to verify it. Blocks on the disk.
     fn open(&self) -> Result<OpenedBlob, Error> {
         let file = BlobFile::open(&self.local_blobs.files, self.hash)?;
         let file = file.ok_or_else(|| damaged(self.hash, "it is not on this disk"))?;
+
         let is_whole = self.is_whole(&file);
         if is_whole && file.size() <= READ_ONCE_MAX_BYTES {
             let mut reader = VerifyingReader::whole(file, None);
             let chunks: Result<_, _> = iter::from_fn(|| reader.next().transpose()).collect();
             return chunks.map(OpenedBlob::Verified);
         }
+
         let reader = match self.local_blobs.files.checksums(&self.hash, file.size()) {
             Some(checksums) if is_whole => VerifyingReader::whole(file, Some(checksums)),
             Some(checksums) => VerifyingReader::range(file, self.range.clone(), checksums),
@@ -142,7 +154,8 @@ impl RangeRequest {
         Ok(OpenedBlob::Ready(Box::new(reader)))
     }
 
-    /// Joins the blob's full read, or starts one. Returns `None` if that was given up because the receiver is gone.
+    /// Joins the blob's full read, or starts one. Returns `None` if that was given up because the receiver is
+    /// gone.
     async fn wait_for_checksums(
         &self,
         file: &BlobFile,
@@ -154,6 +167,8 @@ impl RangeRequest {
             is_reading.store(true, Ordering::Relaxed);
             self.read_in_full(file, chunks)
         });
+
+        // A request that only waits ends with its receiver. For the one that reads, `read_in_full` decides.
         let left_while_waiting = async {
             chunks.closed().await;
             !is_reading.load(Ordering::Relaxed)
@@ -163,6 +178,7 @@ impl RangeRequest {
             result = full_read => result,
             true = left_while_waiting => Err(FullReadError::Abandoned),
         };
+
         match result {
             Ok(result) => result.clone().map(Some).map_err(|detail| damaged(self.hash, detail)),
             Err(FullReadError::Abandoned) => Ok(None),
@@ -170,6 +186,8 @@ impl RangeRequest {
         }
     }
 
+    /// Reads the whole blob to compute its checksums, and saves them. Damage is the inner error, which all
+    /// waiting requests share. If the receiver leaves, the read continues only with a permit.
     async fn read_in_full(
         &self,
         file: &BlobFile,
@@ -182,6 +200,7 @@ impl RangeRequest {
                 permit =
                     Some(self.local_blobs.full_reads.permit_to_continue().ok_or(FullReadError::Abandoned)?);
             }
+
             let chunk;
             (chunk, full_reader) = on_disk(self.hash, move || Ok((full_reader.next(), full_reader)))
                 .await
@@ -193,11 +212,13 @@ impl RangeRequest {
                 Err(error) => return Err(FullReadError::Failed(error)),
             }
         }
+
         let checksums = self.finish_full_read(file, &full_reader);
         self.save_checksums(checksums.clone()).await;
         Ok(Ok(checksums))
     }
 
+    /// Returns the checksums of a reader that is at its end, and caches them if only a part was requested.
     fn finish_full_read(&self, file: &BlobFile, full_reader: &VerifyingReader) -> Arc<BlockChecksums> {
         let checksums = Arc::new(full_reader.new_checksums().expect("the blob was read to its end"));
         // Further ranges usually follow. Whole downloads would only displace their checksums.
@@ -229,7 +250,10 @@ pub async fn report_damage(local_blobs: &Arc<LocalBlobs>, hash: BlobHash, error:
     recorded.await.unwrap_or_else(|stopped| stopped)
 }
 
-/// Fails if the node stops before the work is done: ending without an error would look like the end of the blob.
+/// Runs `work` on a blocking thread.
+///
+/// Fails if the node stops before the work is done: ending without an error would look like the end of the
+/// blob.
 pub async fn on_disk<T: Send + 'static>(
     hash: BlobHash,
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,

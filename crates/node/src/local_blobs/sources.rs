@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use raft::NodeId;
 use tokio::time::Instant;
 
-/// How long a peer comes last. Asking one that is switched off costs a connection timeout.
+/// How long a peer comes last after a failure. Asking one that is switched off costs a connection timeout.
 const PENALTY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub struct FetchSources {
 }
 
 impl FetchSources {
-    /// The peers in the order in which to ask them.
+    /// Returns the peers in the order in which to ask them, and advances the turn.
     pub fn order(&mut self, peers: impl Iterator<Item = NodeId>, now: Instant) -> Vec<NodeId> {
         self.failed.retain(|_, at| now < *at + PENALTY);
         let (failed, mut order): (Vec<_>, Vec<_>) = peers.partition(|peer| self.failed.contains_key(peer));
@@ -25,6 +25,7 @@ impl FetchSources {
         order
     }
 
+    /// Records that a fetch from `peer` has failed.
     pub fn failed(&mut self, peer: NodeId, now: Instant) {
         self.failed.insert(peer, now);
     }

@@ -1,7 +1,8 @@
-//! How many bytes the next collection of blobs will free on this disk. Nothing is evicted for those.
+//! Counts the bytes that the next collection of blobs will free on this disk, so that no files are evicted to
+//! gain that space.
 //!
-//! Only blobs that were released since the last collection began are counted. So those that cannot be removed do not
-//! pass for free space for ever.
+//! Only blobs that were released (lost a reference) since the last collection began are counted. So blobs
+//! that cannot be removed do not count as free space for ever.
 
 use std::{
     collections::BTreeMap,
@@ -10,9 +11,9 @@ use std::{
 
 use replica::{blobs::Hash, state::Applied};
 
-/// Blobs that are tracked. Further ones are not counted; these already have 4 GiB or more.
+/// The most blobs that are tracked, which amount to 4 GiB or more. Further ones are not counted.
 const BLOBS_MAX: usize = 65_536;
-/// Blobs whose sizes one measurement looks up. The others wait for the next one.
+/// The most sizes that one measurement looks up. The other blobs wait for the next one.
 const LOOKUPS_MAX: usize = 4_096;
 
 #[derive(Debug, Default)]
@@ -20,13 +21,14 @@ pub struct UncollectedBytes(Mutex<ReleasedBlobs>);
 
 #[derive(Debug, Default)]
 struct ReleasedBlobs {
-    /// With their sizes, once these are known.
+    /// The released blobs, with their sizes once these are known.
     released: BTreeMap<Hash, Option<u64>>,
-    /// What the running collection frees.
+    /// The bytes that the running collection frees.
     collecting_bytes: u64,
 }
 
 impl UncollectedBytes {
+    /// Tracks the blobs that the applied entries released, and forgets those that they refer to again.
     pub fn applied(&self, applied: &Applied) {
         let released = &mut self.blobs().released;
         for blob in &applied.blobs {
@@ -36,7 +38,10 @@ impl UncollectedBytes {
         released.extend(applied.released.iter().take(free_slots).map(|hash| (*hash, None)));
     }
 
-    /// `garbage_size`: the size of a blob's file, unless something still refers to it. No lock is held meanwhile.
+    /// Returns the bytes that the running and the next collection will free, as far as they are known.
+    ///
+    /// `garbage_size` returns the size of a blob's file, or `None` if something still refers to the blob. It
+    /// is called without the lock.
     pub fn measure(&self, garbage_size: impl Fn(&Hash) -> Option<u64>) -> u64 {
         let unknown: Vec<Hash> = {
             let blobs = self.blobs();
@@ -47,6 +52,7 @@ impl UncollectedBytes {
             let size = garbage_size(&hash).unwrap_or(0);
             self.blobs().released.entry(hash).and_modify(|known| *known = Some(size));
         }
+
         let blobs = self.blobs();
         blobs.collecting_bytes + blobs.released.values().flatten().sum::<u64>()
     }

@@ -1,7 +1,8 @@
 //! Writes a blob to this disk, chunk by chunk. The result is a durable file or nothing.
 //!
-//! The writer's thread starts only when the blob is complete or has outgrown [`DEFERRED_MAX_BYTES`]. So a usual
-//! picture costs one switch to that thread instead of one for each chunk, and a slow camera occupies no thread.
+//! The writer's thread starts only when the blob is complete or has outgrown [`DEFERRED_MAX_BYTES`]. So a
+//! usual picture costs one switch to that thread instead of one for each chunk, and a slow camera occupies no
+//! thread.
 
 use std::sync::Arc;
 
@@ -14,11 +15,11 @@ use crate::fatal::FatalErrors;
 
 const DEFERRED_MAX_BYTES: usize = 2 * CHUNK_BYTES;
 
-/// If it is dropped without `finish`, it leaves nothing behind.
+/// Writes one blob. If it is dropped without `finish`, it leaves nothing behind.
 pub struct BlobWriter {
     steps: mpsc::Sender<WriteStep>,
     bytes: usize,
-    /// The writer, until it is started.
+    /// The data that the thread needs; `None` once it has started.
     deferred: Option<WriterThread>,
     thread: Option<JoinHandle<Result<Option<bool>, storage::Error>>>,
 }
@@ -28,12 +29,14 @@ pub struct BlobWriter {
 pub enum BlobWriteError {
     #[error(transparent)]
     Storage(#[from] storage::Error),
+    /// The thread ended without a result.
     #[error("the writer was lost")]
     Lost,
 }
 
 enum WriteStep {
     Chunk(Bytes),
+    /// The arguments of `BlobWriter::finish`: the expected hash, and `promise`.
     Finish(BlobHash, Box<dyn FnOnce() -> bool + Send>),
 }
 
@@ -56,7 +59,7 @@ impl BlobWriter {
         BlobWriter { steps, bytes: 0, deferred: Some(writer), thread: None }
     }
 
-    /// Waits while the disk cannot keep up.
+    /// Queues a chunk. Waits while the disk cannot keep up.
     pub async fn write(&mut self, chunk: Bytes) -> Result<(), BlobWriteError> {
         self.bytes = self.bytes.saturating_add(chunk.len());
         self.send(WriteStep::Chunk(chunk)).await?;
@@ -66,8 +69,8 @@ impl BlobWriter {
         Ok(())
     }
 
-    /// Verifies the hash, syncs the file, renames it and syncs the directory. If all that succeeds, calls `promise`
-    /// on the same thread, where it may block, and returns its result.
+    /// Verifies the hash, syncs the file, renames it and syncs the directory. If all that succeeds, calls
+    /// `promise` on the same thread, where it may block, and returns its result.
     pub async fn finish(
         mut self,
         hash: BlobHash,
@@ -78,7 +81,9 @@ impl BlobWriter {
         self.join().await
     }
 
+    /// Queues a step, or returns the thread's error if it has ended.
     async fn send(&mut self, step: WriteStep) -> Result<(), BlobWriteError> {
+        // Only the thread can make room in a full queue.
         if self.steps.capacity() == 0 {
             self.start();
         }
@@ -88,6 +93,7 @@ impl BlobWriter {
         }
     }
 
+    /// Starts the thread, unless it has started already.
     fn start(&mut self) {
         if let Some(WriterThread { blobs, inventory, fatal, queue }) = self.deferred.take() {
             self.thread = Some(tokio::task::spawn_blocking(move || {
@@ -96,12 +102,15 @@ impl BlobWriter {
         }
     }
 
+    /// Waits for the thread, and returns the result of `promise`.
     async fn join(&mut self) -> Result<bool, BlobWriteError> {
         let join_result = self.thread.take().ok_or(BlobWriteError::Lost)?.await;
         join_result.map_err(|_| BlobWriteError::Lost)??.ok_or(BlobWriteError::Lost)
     }
 }
 
+/// Executes the queued steps on the writer's thread. Returns the result of `promise`, or `None` if the writer
+/// was dropped without `finish`.
 fn write(
     blobs: &Blobs,
     inventory: &Inventory,

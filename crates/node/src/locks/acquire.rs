@@ -22,14 +22,15 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AcquireResult {
     Taken(Lock),
-    /// Somebody else holds it, or is about to.
+    /// Somebody else holds the lock or, with `None`, is about to.
     Held(Option<Lock>),
 }
 
-/// A ticket in the wait queue, removed however the call ends.
+/// A ticket that leaves the wait queue when it is dropped, however the call ends.
 struct QueuedTicket<'a> {
     locks: &'a Locks,
     ticket: Ticket,
+    /// Whether the caller got the lock, and so gives up its position.
     is_served: bool,
 }
 
@@ -56,6 +57,7 @@ pub async fn take(
     let deadline = Instant::now() + wait;
     leads(node)?;
     let mut waiting = if wait.is_zero() { None } else { Some(queue_up(locks, &wanted)?) };
+
     loop {
         let is_last_attempt = Instant::now() >= deadline;
         let held = read_lock(node, &wanted.name).await?;
@@ -70,10 +72,12 @@ pub async fn take(
             }
             None => None,
         };
+
         if let Some(acquired_lock) = acquired_lock {
             waiting.iter_mut().for_each(|waiting| waiting.is_served = true);
             return Ok(AcquireResult::Taken(acquired_lock));
         }
+
         match &waiting {
             Some(waiting) if !is_last_attempt => {
                 let _ = timeout_at(deadline, waiting.ticket.wakeup.notified()).await;
@@ -104,6 +108,7 @@ pub async fn renew(node: &Arc<Node>, locks: &Locks, name: &str, fence: Index) ->
     if !locks.leases.lock().unwrap().renew(term.0, fence, Instant::now()) {
         return Ok(false);
     }
+
     let held = read_lock(node, name).await?;
     // Another leader may have served the read, and that one does not know of this renewal.
     if leads(node)? != term {
@@ -112,7 +117,8 @@ pub async fn renew(node: &Arc<Node>, locks: &Locks, name: &str, fence: Index) ->
     Ok(held.is_some_and(|held| held.fence == fence))
 }
 
-/// Returns false if the lock was not held with this fencing number.
+/// Releases a lock, and wakes its next waiter. Returns false if the lock was not held with this fencing
+/// number.
 pub async fn free(node: &Arc<Node>, locks: &Locks, name: String, fence: Index) -> Result<bool, Error> {
     leads(node)?;
     let outcome = change_lock(node, LockChange::Free { name: name.clone(), fence }).await;
@@ -120,7 +126,7 @@ pub async fn free(node: &Arc<Node>, locks: &Locks, name: String, fence: Index) -
     Ok(outcome? == LockOutcome::Freed)
 }
 
-/// The lock's current state.
+/// Reads a lock linearizably at the leader; `None` if it is free.
 async fn read_lock(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Error> {
     read_barrier(node).await?;
     leads(node)?;
@@ -128,6 +134,7 @@ async fn read_lock(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Error> 
     read_state(node, move |state| state::lock(state, &name)).await
 }
 
+/// Writes the change to the log, and returns its outcome.
 async fn change_lock(node: &Arc<Node>, change: LockChange) -> Result<LockOutcome, Error> {
     match write(node, Command { session: None, operation: Operation::Lock(change), origin: None }, None)
         .await?

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 #[derive(Debug, Default)]
 pub struct Leases {
     term: u64,
-    /// By fencing number, which is unique to each lock.
+    /// The holders by fencing number, which is unique to each acquisition of a lock.
     holders: HashMap<Index, Holder>,
 }
 
@@ -34,12 +34,13 @@ impl Leases {
     /// Records which locks are held, as read by this leader of `term`. The lease of a lock that is new here
     /// starts now.
     ///
-    /// `now` is called here, because it must not be earlier than any call of [`Leases::renew`] that did not find
-    /// the lock.
+    /// `now` is called here, because it must not be earlier than any call of [`Leases::renew`] that did not
+    /// find the lock.
     pub fn set_held_locks(&mut self, term: u64, held: Vec<Lock>, now: impl FnOnce() -> Instant) {
         if term != self.term {
             *self = Leases { term, holders: HashMap::new() };
         }
+
         let now = now();
         let new_holder = |lock: Lock| Holder {
             name: lock.name,
@@ -55,11 +56,12 @@ impl Leases {
     /// Records a renewal of this fencing number at the leader of `term`. False if it is too late, because the
     /// lock is being freed.
     pub fn renew(&mut self, term: u64, fence: Index, now: Instant) -> bool {
-        // A lock that expired in an earlier term may not have been freed, and another leader may have renewed it
-        // since.
+        // A lock that expired in an earlier term may not have been freed, and another leader may have renewed
+        // it since.
         if term != self.term {
             return true;
         }
+
         // The lease of a lock that is not known here starts later.
         let Some(holder) = self.holders.get_mut(&fence) else { return true };
         holder.renewed_at = holder.renewed_at.max(now);

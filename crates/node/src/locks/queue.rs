@@ -1,7 +1,7 @@
 //! The wait queues of locks, in order of arrival at the leader.
 //!
-//! A caller waits for a limited time and then asks again. It keeps its position if it returns soon. Meanwhile, a
-//! lock that becomes free goes to the next waiter that is present.
+//! A caller waits for a limited time and then asks again. It keeps its position if it returns soon.
+//! Meanwhile, a lock that becomes free goes to the next waiter that is present.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -11,7 +11,7 @@ use std::{
 
 use tokio::{sync::Notify, time::Instant};
 
-/// Waiters in all queues together.
+/// The most waiters in all queues together.
 const WAITERS_MAX: usize = 1_000;
 /// How long an absent caller keeps its position.
 const POSITION_KEPT: Duration = Duration::from_secs(5);
@@ -20,8 +20,9 @@ pub type HolderId = [u8; 16];
 
 #[derive(Debug, Default)]
 pub struct WaitQueues {
-    /// No queue is empty.
+    /// The queues by lock name. No queue is empty.
     waiters: HashMap<String, VecDeque<Waiter>>,
+    /// The number of the latest call of `join`. It tells a holder's calls apart.
     last_call: u64,
 }
 
@@ -31,13 +32,14 @@ struct Waiter {
     caller: Presence,
 }
 
+/// Whether a waiter has a call in progress, or else when its last call ended.
 #[derive(Debug)]
 enum Presence {
     Here { call: u64, wakeup: Arc<Notify> },
     Gone(Instant),
 }
 
-/// A caller that waits.
+/// Identifies one waiting call in the queue of the lock `name`.
 #[derive(Debug)]
 pub struct Ticket {
     pub name: String,
@@ -53,6 +55,7 @@ impl WaitQueues {
         let call = self.last_call;
         let wakeup = Arc::new(Notify::new());
         let caller = Presence::Here { call, wakeup: wakeup.clone() };
+
         let waiter_count = self.waiters.values().map(VecDeque::len).sum::<usize>();
         let waiters = self.waiters.get_mut(name);
         match waiters.and_then(|waiters| waiters.iter_mut().find(|waiter| waiter.holder == holder)) {
@@ -81,13 +84,15 @@ impl WaitQueues {
         self.waiters.get(name).and_then(next).is_none_or(|next| next == holder)
     }
 
-    /// The caller no longer waits. `is_served`: it gives up its position.
+    /// Ends a caller's wait. If it `is_served`, it gives up its position; otherwise it keeps that for
+    /// `POSITION_KEPT`.
     pub fn leave(&mut self, ticket: &Ticket, is_served: bool, now: Instant) {
         let Some(waiters) = self.waiters.get_mut(&ticket.name) else { return };
         let is_of_call =
             |waiter: &Waiter| matches!(waiter.caller, Presence::Here { call, .. } if call == ticket.call);
         // If the same holder has asked again meanwhile, the position belongs to that call.
         let Some(at) = waiters.iter().position(is_of_call) else { return };
+
         if is_served {
             waiters.remove(at);
             if waiters.is_empty() {
@@ -107,7 +112,7 @@ impl WaitQueues {
         }
     }
 
-    /// The same for all locks that are free.
+    /// Wakes the first present waiter of each free lock.
     pub fn wake_free(&self, is_free: impl Fn(&str) -> bool) {
         self.waiters.keys().filter(|name| is_free(name)).for_each(|name| self.wake(name));
     }
@@ -132,6 +137,7 @@ impl WaitQueues {
         });
     }
 
+    /// Returns the call number and the wake-up signal of the first waiter that is present.
     fn first_present(&self, name: &str) -> Option<(u64, &Arc<Notify>)> {
         self.waiters.get(name)?.iter().find_map(|waiter| match &waiter.caller {
             Presence::Here { call, wakeup } => Some((*call, wakeup)),
@@ -159,12 +165,14 @@ mod tests {
         queue.wake("a");
         assert!(is_woken(&first).await && !is_woken(&second).await && !is_woken(&other).await);
         assert!(queue.is_first(&first) && !queue.is_first(&second) && queue.is_first(&other));
+
         queue.leave(&first, false, now);
         assert!(is_woken(&second).await, "the first one may have left the free lock behind");
         let again = queue.join("a", [1; 16]).unwrap();
         assert!(queue.is_first(&again), "it was back soon");
         queue.leave(&first, false, now);
         assert!(queue.is_first(&again), "the end of its old call changes nothing");
+
         queue.leave(&again, true, now);
         assert!(queue.is_first(&second));
         queue.wake_free(|name| name == "b");

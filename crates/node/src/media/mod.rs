@@ -1,7 +1,7 @@
 //! Decides whether a file is a picture or a video, which album it is in, and what its time is.
 //!
-//! The node that receives a file decides once, from that file alone, and the result travels in the command. Apply never
-//! calls this, so these rules may change without a feature level.
+//! The node that receives a file decides once, from that file alone, and the result travels in the command.
+//! Apply never calls this, so these rules may change without a feature level.
 
 pub mod picture_index;
 mod times;
@@ -24,10 +24,11 @@ pub use self::{
 
 /// The header that marks a picture whose name and type do not say so. It is never served.
 pub const SIGNATURE: &str = "picture-signature";
-/// Enough to recognize a format.
+/// How many bytes from the start of a file are enough to recognize its format.
 pub const SIGNATURE_BYTES: usize = 12;
 
-/// `read` is called only for what the headers lack.
+/// Classifies a value as a picture or a video, and determines its album and time. Returns `None` for any
+/// other value. `read` fetches bytes of the value, and is called only for what the headers lack.
 pub fn decide(key: &[u8], metadata: &Metadata, read: Read<'_>) -> Option<Media> {
     let key = str::from_utf8(key).ok()?;
     let kind = kind_of(key, metadata, read)?;
@@ -37,9 +38,12 @@ pub fn decide(key: &[u8], metadata: &Metadata, read: Read<'_>) -> Option<Media> 
     Some(Media { is_video, album_bytes, time, is_dated, taken: times::taken(key, metadata) })
 }
 
+/// Tells pictures from videos by name, content type or first bytes. Returns `None` for other files, for other
+/// programs' thumbnails, and for keys without a folder.
 fn kind_of(key: &str, metadata: &Metadata, read: Read<'_>) -> Option<Kind> {
     let (_, name) = key.rsplit_once('/').filter(|(_, name)| !name.is_empty())?;
     let content_type = known_type(metadata.header("content-type"));
+
     let kind = match Kind::of(name, content_type) {
         Some(_) if is_ambiguous(name) && content_type.is_none() && camera_name(key).is_none() => None,
         // `rusty-kv upload holiday/beach beach.jpg` leaves nothing but the bytes to go by.
@@ -50,21 +54,24 @@ fn kind_of(key: &str, metadata: &Metadata, read: Read<'_>) -> Option<Kind> {
         }
         kind => kind,
     };
+
     let kind = kind?;
     if is_sidecar(key) || is_camera_thumbnail(key) { None } else { Some(kind) }
 }
 
-/// Allsky keeps a small copy of each picture in `DAY/thumbnails/`.
+/// Returns whether the key is a camera's own thumbnail. Allsky keeps a small copy of each picture in
+/// `DAY/thumbnails/`.
 fn is_camera_thumbnail(key: &str) -> bool {
     camera_name(key).is_some() && from_date_folder(key).is_some_and(|path| path.contains("/thumbnails/"))
 }
 
-/// The rest of a key from the first folders on that are exactly a date.
+/// Returns the rest of a key, starting at the first folders that are exactly a date, such as `2026/12/20/`.
 fn from_date_folder(key: &str) -> Option<&str> {
     key.match_indices('/').map(|(slash, _)| &key[slash + 1..]).find(|path| starts_with_date_folder(path))
 }
 
-/// The camera of a key in `cams/`. Elsewhere its folder, up to the first complete date. It ends with a slash.
+/// Returns the prefix of a key that is its album, including the final slash. In `cams/` that is the camera's
+/// folder, and elsewhere the file's folder. It ends before the first folders that are a complete date.
 pub fn album_of(key: &str) -> &str {
     let max_depth = if camera_name(key).is_some() { 2 } else { usize::MAX };
     let mut end = 0;
@@ -77,6 +84,7 @@ pub fn album_of(key: &str) -> &str {
     &key[..end]
 }
 
+/// Returns `NAME` for a key below `cams/NAME/`.
 fn camera_name(key: &str) -> Option<&str> {
     Some(key.strip_prefix(CAMERA_BUCKET)?.strip_prefix('/')?.split_once('/')?.0)
 }

@@ -1,4 +1,4 @@
-//! Applies the decision to the values of commands, and to those that are stored already.
+//! Classifies values as pictures or videos: those in commands, and those that are stored already.
 
 use std::cell::OnceCell;
 
@@ -11,12 +11,17 @@ use storage::{BlobHash, Blobs, StateStore};
 
 use super::decide;
 
-/// For [`replica::Origin::media`]. It reads no disk, so `None` is returned for commands whose values are stored already.
+/// Classifies the values that an operation carries, for [`replica::Origin::media`]. The number is the write's
+/// position in a transaction, from 1, or 0 outside a transaction.
+///
+/// It reads no disk, so it returns `None` for other operations, even if they use values that are stored
+/// already.
 pub fn of_operation(operation: &Operation) -> Option<Vec<(u16, Media)>> {
     let classify_single = |key: &Key, value: &Value, metadata: &Metadata| {
         let bytes = if let Value::Inline(bytes) = value { &bytes[..] } else { &[] };
         Vec::from_iter(decide(key.as_bytes(), metadata, &reader(bytes)).map(|media| (0, media)))
     };
+
     match operation {
         Operation::Put { key, value, .. } => Some(classify_single(key, value, &Metadata::default())),
         Operation::Store { key, value, metadata, .. }
@@ -33,7 +38,7 @@ pub fn of_operation(operation: &Operation) -> Option<Vec<(u16, Media)>> {
     }
 }
 
-/// Decides about a key as it is listed.
+/// Classifies a stored value, which is loaded only if its name and headers are not enough.
 pub fn of_stored(state: &dyn StateStore, blobs: Option<&Blobs>, key: &[u8], head: &Head) -> Option<Media> {
     let value = OnceCell::new();
     let load = || match &head.value {
@@ -47,11 +52,12 @@ pub fn of_stored(state: &dyn StateStore, blobs: Option<&Blobs>, key: &[u8], head
     decide(key, head.metadata.as_ref().unwrap_or(&Metadata::default()), &read)
 }
 
-/// For a decision by name and headers alone.
+/// A reader that returns no bytes, for classifying a value by its name and headers alone.
 pub fn unread(_: u64, _: usize) -> Vec<u8> {
     Vec::new()
 }
 
+/// Reads ranges of a value on this disk, whether it is inline, a blob, or a list of parts.
 pub struct StoredValue<'a> {
     pub state: &'a dyn StateStore,
     pub blobs: Option<&'a Blobs>,
@@ -59,7 +65,8 @@ pub struct StoredValue<'a> {
 }
 
 impl StoredValue<'_> {
-    /// Blocks on the disk. What this board lacks reads as nothing, so the file is then dated without it.
+    /// Reads up to `length` bytes at offset `at`. Blocks on the disk. Bytes that this board lacks read as
+    /// nothing, so the file is then dated without them.
     pub fn read(&self, at: u64, length: usize) -> Vec<u8> {
         // A damaged file may name any offset.
         if at >= self.value.size() {
@@ -78,6 +85,7 @@ impl StoredValue<'_> {
             if at < part.size {
                 let piece = self.read_blob(part.hash, at, length - bytes.len());
                 bytes.extend_from_slice(&piece);
+                // Either `length` is reached, or the rest of this part cannot be read.
                 if at + (piece.len() as u64) < part.size {
                     break;
                 }

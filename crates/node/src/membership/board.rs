@@ -1,4 +1,6 @@
 //! Finds the failed member that ran on a board before its card was wiped, by the board hint.
+//!
+//! The *board hint* is a hash that identifies a board whatever its disk holds.
 
 use raft::{Membership, NodeId};
 
@@ -9,10 +11,10 @@ pub fn of(node: &Node, id: NodeId) -> Option<u64> {
     if id == node.id { node.board } else { node.book.board_of(id) }
 }
 
-/// The silent voter that ran on the board with this hint before it was wiped.
+/// Returns the silent voter that ran on the board with this hint before it was wiped.
 ///
-/// How long a voter must be silent depends on what follows from the result, so the caller decides it. The result
-/// is `None` if another member reports the same hint and `contradicts` it.
+/// How long a voter must be silent depends on what follows from the result, so the caller decides it. The
+/// result is `None` if another member reports the same hint and `contradicts` it.
 pub fn predecessor(
     node: &Node,
     members: &Membership,

@@ -1,4 +1,5 @@
-//! Membership changes that an operator asks for. One that would leave the cluster without a quorum is rejected.
+//! Membership changes that an operator asks for. One that would leave the cluster without a quorum is
+//! rejected.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
@@ -52,6 +53,7 @@ pub(crate) fn leader_status(node: &Node) -> Result<Arc<EngineStatus>, Error> {
     }
 }
 
+/// Returns the node that the request is about. For a replacement, that is the new one.
 fn subject_of(request: &MemberRequest) -> NodeId {
     match request {
         MemberRequest::Add(add) => NodeId(add.node_id),
@@ -61,10 +63,11 @@ fn subject_of(request: &MemberRequest) -> NodeId {
     }
 }
 
-/// The next change that the request needs; `None` if everything is as requested, or will be.
+/// Returns the next change that the request needs; `None` if the membership is as requested, or will be.
 fn next_step(membership: &Membership, request: &MemberRequest) -> Result<Option<Change>, Error> {
     let id = subject_of(request);
     let intent = membership.learners.get(&id).copied();
+
     let step = match request {
         MemberRequest::Add(_) if membership.is_voter(id) => None,
         MemberRequest::Add(add) => {
@@ -104,6 +107,8 @@ fn next_step(membership: &Membership, request: &MemberRequest) -> Result<Option<
     Ok(step)
 }
 
+/// Describes how far the change has come. `index` is its log entry, or 0 if none was needed. `final_stage` is
+/// reported unless the node is still to become a voter, or the membership is in a joint phase.
 fn response(
     membership: &Membership,
     request: &MemberRequest,
@@ -132,12 +137,15 @@ fn response(
     wire::ChangeMemberResponse { stage: stage.into(), index, next }
 }
 
-/// The last index on a member's disk, as far as the leader `me` knows.
+/// Returns the last index on a member's disk, as far as the leader `me` knows; `None` if it is unknown, or
+/// the member has lost acknowledged entries.
 pub(crate) fn durable(status: &EngineStatus, me: NodeId, id: NodeId) -> Option<u64> {
     let peer = || status.peers.iter().find(|peer| peer.id == id && !peer.forgot);
     if id == me { Some(status.durable) } else { peer()?.durable }
 }
 
+/// Returns why no voter may be added now; `None` if one may.
+///
 /// With one more voter, the responding voters must still be a majority if the new one fails at once. If not
 /// even all present voters would be one, as with a single voter, waiting gains nothing and the change is
 /// allowed.
@@ -155,7 +163,8 @@ fn why_not_add(status: &EngineStatus, node: &Node, is_working: impl Fn(NodeId) -
     })
 }
 
-/// `is_working`: whether a voter is up and its disk accepts writes.
+/// Returns why the voter `id` may not be removed now; `None` if it may. `is_working` says whether a voter is
+/// up and its disk accepts writes.
 fn why_not_remove(
     status: &EngineStatus,
     node: &Node,
@@ -173,6 +182,7 @@ fn why_not_remove(
             names(&down)
         ));
     }
+
     let others = |ids: &[NodeId]| ids.iter().copied().filter(|other| *other != id).collect::<Vec<_>>();
     let up = others(&up);
     let down = others(&down);
@@ -186,12 +196,14 @@ fn why_not_remove(
     })
 }
 
-/// Makes the change. This node must be the leader.
+/// Checks and makes a membership change. This node must be the leader. If it is to be removed itself, it
+/// hands over the lead, and returns an error that sends the client to the new leader.
 pub async fn change_member(
     node: &Arc<Node>,
     request: MemberRequest,
 ) -> Result<wire::ChangeMemberResponse, Error> {
     let status = leader_status(node)?;
+
     if let MemberRequest::Remove(remove) = &request {
         // Removals are serialized, because each is checked against the voters that the previous one has left.
         let guard = timeout(BUSY_TIMEOUT, node.removal.of_another.lock()).await;
@@ -203,6 +215,7 @@ pub async fn change_member(
         }
         return change(node, &request, None).await;
     }
+
     let (MemberRequest::Add(wire::AddMember { address, .. })
     | MemberRequest::Replace(wire::ReplaceMember { address, .. })) = &request
     else {
@@ -211,6 +224,7 @@ pub async fn change_member(
     if !address.is_empty() {
         node.book.suggest(Address::from(address.clone()), Origin::Heard);
     }
+
     let new = subject_of(&request);
     check_not_removed(node, new).await?;
     if node.tls.current().is_some() && !status.membership.contains(new) {
@@ -224,9 +238,11 @@ pub async fn change_member(
         let message = format!("no node {new} is in sight; `rusty-kv discover` shows who is");
         return Err(rejected(Reason::UnknownNode, message));
     }
+
     add_or_promote(node, &request).await
 }
 
+/// Rejects the id of a removed node. The check passes if the state cannot be read.
 pub(crate) async fn check_not_removed(node: &Arc<Node>, id: NodeId) -> Result<(), Error> {
     let state = node.state.get();
     let removed = spawn_blocking(move || state::is_removed(&*state, id)).await;
@@ -245,7 +261,8 @@ pub(crate) async fn check_not_removed(node: &Arc<Node>, id: NodeId) -> Result<()
 /// nothing can be changed, and the removal would happen at some later time, when others are back.
 ///
 /// Recent contact with a voter is not enough, because it may have died since. Nor is a response, which a node
-/// also sends while its disk hangs. So the check writes an entry now and waits until it is on the voters' disks.
+/// also sends while its disk hangs. So the check writes an entry now and waits until it is on the voters'
+/// disks.
 async fn check_removal(node: &Arc<Node>, id: NodeId) -> Result<(), Error> {
     let before = leader_status(node)?;
     if !before.membership.voters.contains(&id) || before.membership.voters.len() == 1 {
@@ -265,6 +282,7 @@ async fn add_or_promote(
     if next_step(&before.membership, request)?.is_none() {
         return change(node, request, None).await;
     }
+
     let adds_voter = matches!(
         request,
         MemberRequest::Add(wire::AddMember { as_voter: true, .. }) | MemberRequest::Promote(_)
@@ -273,6 +291,7 @@ async fn add_or_promote(
         check_working_voters(node, before, |status, is_working| why_not_add(status, node, is_working))
             .await?;
     }
+
     let given_address = match request {
         MemberRequest::Add(wire::AddMember { address, .. })
         | MemberRequest::Replace(wire::ReplaceMember { address, .. }) => Some(address.clone()),
@@ -283,8 +302,8 @@ async fn add_or_promote(
     change(node, request, Some(&level_guard)).await
 }
 
-/// Returns an error if `why_not` gives a reason once it is known which voters are responding, that is,
-/// which are up and have disks that accept writes.
+/// Writes a no-op entry to find out which voters work: those that get it onto their disks. Fails if `why_not`
+/// still gives a reason after `BUSY_TIMEOUT`. `before` is the leader's status before the entry.
 async fn check_working_voters(
     node: &Arc<Node>,
     before: Arc<EngineStatus>,
@@ -300,6 +319,7 @@ async fn check_working_voters(
             _ => pending().await,
         }
     };
+
     let has_entry =
         |status: &EngineStatus, other: NodeId| durable(status, node.id, other) > Some(before.last.index);
     let why_not = |status: &EngineStatus| why_not(status, &|other| has_entry(status, other));
@@ -309,6 +329,7 @@ async fn check_working_voters(
         _ = timeout_at(Instant::now() + BUSY_TIMEOUT, written) => {}
         failure = refusal => return Err(refused(node, failure)),
     }
+
     let status = leader_status(node)?;
     if status.term != before.term {
         return Err(not_executed(
@@ -319,7 +340,8 @@ async fn check_working_voters(
     why_not(&status).map_or(Ok(()), |why| Err(rejected(Reason::WouldLoseQuorum, why)))
 }
 
-/// `level_guard`: present if the change admits a node.
+/// Proposes the change that the request needs, and waits for its commit. Retries for `BUSY_TIMEOUT` while the
+/// leader is new or busy. `level_guard` is present if the change admits a node.
 async fn change(
     node: &Arc<Node>,
     request: &MemberRequest,
@@ -334,6 +356,7 @@ async fn change(
         let Some(step) = next_step(&status.membership, request)? else {
             return Ok(response(&status.membership, request, 0, wire::ChangeStage::Unchanged));
         };
+
         let removes_last_voter =
             matches!(step, Change::Remove(id) if status.membership.voters.iter().eq([&id]));
         let reply = request_from_engine(node, CHANGE_TIMEOUT, |reply| engine::Request::Change {
@@ -342,6 +365,7 @@ async fn change(
             reply,
         })
         .await?;
+
         return match reply {
             Reply::Changed(id) => {
                 let membership = membership_after(node, id.index).await.unwrap_or(status.membership.clone());
@@ -367,8 +391,9 @@ async fn change(
     }
 }
 
-/// Hands the leadership over, so that another node makes the change. A leader that removed itself would strand
-/// clients with writes in flight.
+/// Hands the leadership over, so that another node makes the change. A leader that removed itself would
+/// strand clients with writes in flight. Returns the error for the client, which names the new leader if
+/// there is one.
 async fn hand_over_for_removal(node: &Arc<Node>) -> Error {
     let Some(member) = node.member() else { return not_leader(node, None) };
     match member.engine.hand_over(BUSY_TIMEOUT).await {
@@ -383,7 +408,7 @@ async fn hand_over_for_removal(node: &Arc<Node>) -> Error {
     }
 }
 
-/// The membership, once this node's status has reached `index`.
+/// Returns the membership once this node's status shows `index` as committed; `None` if it does not in time.
 async fn membership_after(node: &Arc<Node>, index: u64) -> Option<Membership> {
     let mut statuses = member(node).ok()?.engine.watch();
     let status =
@@ -391,6 +416,7 @@ async fn membership_after(node: &Arc<Node>, index: u64) -> Option<Membership> {
     Some(status.await.ok()?.ok()?.membership.clone())
 }
 
+/// Sends a request to the engine, and waits for the reply. After `limit`, the outcome is unknown.
 pub(crate) async fn request_from_engine(
     node: &Arc<Node>,
     limit: Duration,

@@ -1,5 +1,5 @@
-//! Handles a running node whose state is damaged in a part that it does not need to keep running. The node exits
-//! to repair itself as soon as the others can do without it.
+//! Handles a running node whose state is damaged in a part that it does not need to keep running. The node
+//! exits to repair itself as soon as the others can do without it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,20 +17,24 @@ use super::{
 use crate::{Node, events};
 
 const CHECK_PERIOD: Duration = Duration::from_secs(5);
-/// Pause after a leader has handed over in vain. Two damaged nodes would otherwise pass the lead back and forth.
+/// The pause after a damaged leader was not allowed to stop. Each attempt hands over the lead, so two damaged
+/// nodes would otherwise pass it back and forth.
 const REFUSED_PAUSE: Duration = Duration::from_secs(60);
-/// The longest pause after a start that could not repair the state. Each attempt stops the node and wears its card.
+/// The longest pause after a start that could not repair the state. Each attempt stops the node and wears its
+/// card.
 const FAILED_REPAIR_PAUSE: Duration = Duration::from_secs(3_600);
 const BLOCKED_DETAIL: &str = "a log entry needs a damaged value, and no other node has a copy";
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Runs until the node stops.
+/// Checks the state for damage periodically, and ends the process once the leader agrees to a repair.
 pub async fn watch_for_damage(node: Arc<Node>) {
+    // Damage that is known this early means that this start could not repair it.
     let dir = node.config.data_dir.clone();
     let lacked_leader = spawn_blocking(move || repairs::lacked_leader(&dir)).await.unwrap_or(false);
     if check_for_damage(&node).await.is_some() && !lacked_leader {
         pause_after_failed_repair(&node).await;
     }
+
     let mut is_reported = false;
     let mut logged_reason = String::new();
     loop {
@@ -44,6 +48,7 @@ pub async fn watch_for_damage(node: Arc<Node>) {
             );
             is_reported = true;
         }
+
         let was_leader = node.member().is_some_and(|member| member.engine.status().role == RoleName::Leader);
         match prepare_to_stop(&node).await {
             Ok(()) => {
@@ -67,9 +72,11 @@ pub async fn watch_for_damage(node: Arc<Node>) {
     }
 }
 
+/// Waits until another repair is worth trying, for at most `FAILED_REPAIR_PAUSE`.
 async fn pause_after_failed_repair(node: &Node) {
     let dir = node.config.data_dir.clone();
     let space_wait = spawn_blocking(move || repairs::space_wait(&dir)).await.ok().flatten();
+
     let started_at = Instant::now();
     while started_at.elapsed() < FAILED_REPAIR_PAUSE {
         let is_over = match space_wait {
@@ -84,10 +91,12 @@ async fn pause_after_failed_repair(node: &Node) {
     }
 }
 
+/// Returns whether a damaged value keeps this node from applying the next log entry.
 fn is_blocked(node: &Node) -> bool {
     node.member().is_some_and(|member| member.engine.is_blocked())
 }
 
+/// Returns a description of the damage, or `None` if none is known. Also updates the node's status.
 async fn check_for_damage(node: &Node) -> Option<String> {
     let state = node.state.get();
     let damage = spawn_blocking(move || state.damage()).await.ok().flatten();
@@ -96,6 +105,8 @@ async fn check_for_damage(node: &Node) -> Option<String> {
     damage
 }
 
+/// Hands over the lead if this node has it, and asks the leader to reserve a transfer of the state. The error
+/// says why this node may not stop yet.
 async fn prepare_to_stop(node: &Node) -> Result<(), String> {
     let member = node.member().ok_or("this node belongs to no cluster")?;
     if member.engine.status().role == RoleName::Leader
@@ -103,6 +114,7 @@ async fn prepare_to_stop(node: &Node) -> Result<(), String> {
     {
         return Err("no other node can take the lead".into());
     }
+
     let leader = member.engine.status().leader.ok_or("no leader is known")?;
     let requester = Requester { cluster_id: member.cluster_id, node: node.id };
     let mut reason = "the leader's address is not known".to_owned();

@@ -6,18 +6,19 @@ use storage::LogImage;
 /// The sender's description of its copy.
 #[derive(Clone, Copy, Debug)]
 pub struct StateOffer {
-    /// The position of the copy.
+    /// The last entry that the copy includes.
     pub mark: LogId,
     /// The sender is leader in this term.
     pub term: Term,
+    /// The node that sends the copy.
     pub giver: NodeId,
 }
 
-/// The batch that activates the state of `generation` in the log that `image` shows. `reached`: the last entry
-/// that is known to have been committed and durable here.
+/// Builds the batch that activates the state of `generation` in the log that `image` shows. `reached` is the
+/// last entry that is known to have been committed and durable here.
 ///
-/// A copy that lacks entries that this log knows to be committed is refused. No leader has such a copy, so the
-/// sender has a different history.
+/// A copy that lacks entries that this log knows to be committed is refused. No leader has such a copy, so
+/// the sender has a different history.
 pub fn batch(image: &LogImage, reached: LogId, offer: StateOffer, generation: u64) -> Result<Batch, String> {
     let StateOffer { mark, term, giver } = offer;
     for known in [image.mark, reached] {
@@ -31,6 +32,8 @@ pub fn batch(image: &LogImage, reached: LogId, offer: StateOffer, generation: u6
             term.0
         ));
     }
+
+    // Enter the sender's term with a vote for it, but never lower the term or change a vote within one.
     let current = image.hard;
     let votes_for_giver = current.term < term || current.term == term && current.vote.is_none();
     Ok(Batch {
@@ -69,6 +72,7 @@ mod tests {
         log
     }
 
+    /// Installs a copy at `mark` from the leader of `term`, and returns the resulting log.
     fn recovered(log: &MemLog, reached: LogId, mark: LogId, term: u64) -> Result<LogImage, String> {
         let offer = StateOffer { mark, term: Term(term), giver: GIVER };
         let batch = batch(&log.load(0).unwrap(), reached, offer, 1)?;

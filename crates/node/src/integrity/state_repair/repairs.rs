@@ -1,16 +1,18 @@
 //! Remembers when this board's state was fetched again, because a card that damages it often is worn out.
 //!
-//! The file is only informational, so a failed write is only logged.
+//! Also keeps, across restarts, why the last repair was given up. These files affect only warnings and the
+//! timing of repairs, so a failed write is no error.
 
 use std::{fs, path::Path};
 
 use crate::{clock, snapshots::SpaceWait};
 
+/// Lists the times of recent repairs, one per line, in seconds since 1970.
 const FILE: &str = "repairs";
 /// Exists if the last attempt was given up because no leader offered its state.
 const NO_LEADER_FILE: &str = "repair-postponed";
-/// Exists if the last attempt was given up for lack of space. The node restarts for the next one, which has to know of
-/// the earlier failures.
+/// Exists if the last attempt was given up for lack of space. The node restarts for the next one, which has
+/// to know of the earlier failures.
 const NO_SPACE_FILE: &str = "repair-lacks-space";
 /// This many repairs within [`PERIOD_S`] are no coincidence.
 const MANY: usize = 3;
@@ -19,8 +21,8 @@ const PERIOD_S: u64 = 7 * 86_400;
 const TOO_MANY: usize = 6;
 const REST_S: u64 = 3_600;
 
-/// Whether the state was fetched so often, and so recently, that the next repair has to wait. Whatever damages it
-/// would otherwise wear out the card within days.
+/// Whether the state was fetched so often, and so recently, that the next repair has to wait. Whatever
+/// damages it would otherwise wear out the card within days.
 pub fn are_too_many(data_dir: &Path) -> bool {
     let history = fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
     is_too_soon(&history, clock::now_s())
@@ -28,6 +30,7 @@ pub fn are_too_many(data_dir: &Path) -> bool {
 
 fn is_too_soon(history: &str, now: u64) -> bool {
     let times = recent_and_now(history, now);
+    // The last item is `now`, so the one before it is the latest repair.
     times.len() > TOO_MANY && now - times[times.len() - 2] < REST_S
 }
 
@@ -43,16 +46,18 @@ pub fn record(data_dir: &Path) -> Option<usize> {
     (times.len() >= MANY).then_some(times.len())
 }
 
+/// Returns whether the last repair was given up because no leader offered its state.
 pub fn lacked_leader(data_dir: &Path) -> bool {
     data_dir.join(NO_LEADER_FILE).exists()
 }
 
-/// A failure only delays the next attempt.
+/// Records whether the repair was given up for lack of a leader. A failed write only delays the next attempt.
 pub fn set_lacked_leader(data_dir: &Path, lacked_leader: bool) {
     let path = data_dir.join(NO_LEADER_FILE);
     let _ = if lacked_leader { fs::write(path, "") } else { fs::remove_file(path) };
 }
 
+/// Returns the free space that the next repair waits for; `None` if there is no readable record.
 pub fn space_wait(data_dir: &Path) -> Option<SpaceWait> {
     let text = fs::read_to_string(data_dir.join(NO_SPACE_FILE)).ok()?;
     let mut lines = text.lines();
@@ -63,7 +68,7 @@ pub fn space_wait(data_dir: &Path) -> Option<SpaceWait> {
     })
 }
 
-/// A failure only delays the next attempt.
+/// Saves the wait for free space, or clears it with `None`. A failed write only delays the next attempt.
 pub fn set_space_wait(data_dir: &Path, wait: Option<SpaceWait>) {
     let path = data_dir.join(NO_SPACE_FILE);
     let _ = match wait {
@@ -74,7 +79,8 @@ pub fn set_space_wait(data_dir: &Path, wait: Option<SpaceWait>) {
     };
 }
 
-/// The recent timestamps plus this one. Older ones are dropped, so the file stays small.
+/// Returns the times in `history` that are within `PERIOD_S`, followed by `now`. Dropping the older ones
+/// keeps the file small.
 fn recent_and_now(history: &str, now: u64) -> Vec<u64> {
     let times = history.lines().filter_map(|line| line.parse().ok());
     // A board without a clock may have recorded a time in the future.

@@ -16,7 +16,7 @@ use crate::{
 };
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
-/// The leader confirms that it leads, and flushes its state to copy it.
+/// How long to wait for the offer. The leader first confirms that it leads, and flushes its state to copy it.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The requesting node.
@@ -26,7 +26,10 @@ pub struct Requester {
     pub node: NodeId,
 }
 
-/// Returns the offer and the pages that follow it, or why there is none, in words for the operator.
+/// Requests the state from the node at `address`, and returns its offer and the pages that follow. The error
+/// is worded for the operator.
+///
+/// With `asks_only`, the leader only reserves the transfer, and sends no pages.
 pub async fn request_state(
     tls: &Tls,
     address: &Address,
@@ -38,6 +41,7 @@ pub async fn request_state(
         .await
         .map_err(|_| failure("no answer"))?
         .map_err(|error| error.to_string())?;
+
     let request = wire::RenewStateRequest {
         cluster_id: requester.cluster_id.to_vec().into(),
         from: requester.node.0,
@@ -55,6 +59,7 @@ pub async fn request_state(
                 _ => failure(status.message()),
             }
         })?;
+
     let offer = first.and_then(|first| first.offer).ok_or_else(|| failure("an answer without an offer"))?;
     let mark = offer
         .mark

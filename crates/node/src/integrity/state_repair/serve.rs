@@ -19,9 +19,9 @@ use crate::{
     snapshots,
 };
 
-/// A board that was allowed to stop has restarted and requested the state by then.
+/// How long the slot is reserved for a board that may stop: enough to restart and request the state.
 const RESERVATION_TIME: Duration = Duration::from_secs(120);
-/// Another board waits no longer than this, however slow the transfer is.
+/// The time limit of a transfer, so that a slow one does not keep other boards waiting.
 const TRANSFER_TIME_MAX: Duration = Duration::from_secs(3_600);
 /// How long the entries that are in the log now may take to be applied.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,8 +30,8 @@ const SILENT_AFTER: Duration = Duration::from_secs(3);
 /// Pages read from the copy and not yet sent.
 const PAGES_QUEUED: usize = 1;
 
-/// Offers the state to the member `to`, and sends it unless the member `asks_only` whether it may stop for
-/// it.
+/// Sends the member `to` an offer, followed by the pages of the state. With `asks_only`, the member only asks
+/// whether it may stop for a repair: it gets the offer alone, and the slot is reserved for it.
 pub async fn serve_state(
     node: &Arc<Node>,
     transfer_slot: &TransferSlot,
@@ -40,7 +40,8 @@ pub async fn serve_state(
 ) -> Result<ResponseStream<wire::RenewStateResponse>, Error> {
     settled_leader_status(node)?;
     read_barrier(node).await?;
-    // What `to` has acknowledged in this term is in the log by now.
+
+    // Every entry that `to` has acknowledged in this term is in the log by now.
     let status_at_request = settled_leader_status(node)?;
     if !can_spare(node, &status_at_request, to) {
         return Err(not_executed(
@@ -51,10 +52,12 @@ pub async fn serve_state(
     if *node.disk.transfers.paused.borrow() {
         return Err(not_executed(Reason::Busy, "the leader first makes space for the transfer"));
     }
+
     let lifetime = if asks_only { RESERVATION_TIME } else { TRANSFER_TIME_MAX };
     let permit = transfer_slot.take(to, Instant::now(), lifetime).ok_or_else(|| {
         not_executed(Reason::Busy, "another board is receiving the state; this one is next")
     })?;
+
     let offer = |mark| wire::RenewStateResponse {
         offer: Some(wire::renew_state_response::Offer {
             mark: Some(crate::convert::log_id_to_wire(mark)),
@@ -69,11 +72,14 @@ pub async fn serve_state(
         let _ = parts.send(Ok(offer(status_at_request.last))).await;
         return Ok(stream);
     }
+
+    // The copy must include every entry that was in the log at the time of the request.
     let mut statuses = node.member().expect("it leads").engine.watch();
     let applied = statuses.wait_for(|status| status.applied >= status_at_request.last.index);
     if timeout(APPLY_TIMEOUT, applied).await.is_err() {
         return Err(not_executed(Reason::TimedOut, "the latest writes are not committed yet"));
     }
+
     let (copy, mark) = read_state(node, move |state| {
         let copy = state.freeze()?;
         let mark = copy.applied()?;
@@ -83,6 +89,7 @@ pub async fn serve_state(
     if settled_leader_status(node)?.term != status_at_request.term {
         return Err(not_executed(Reason::LeaderChanged, "the leader changed; ask again"));
     }
+
     log::info!(to:% = to, mark:% = mark; "sending the state to a board with a damaged database");
     let (pages, queued_pages) = mpsc::channel(PAGES_QUEUED);
     tokio::spawn(snapshots::send_copy(node.disk.clone(), copy, Vec::new(), pages));

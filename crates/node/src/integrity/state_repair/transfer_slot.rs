@@ -7,12 +7,13 @@ use std::{
 
 use raft::NodeId;
 
-/// Cheap to clone; all clones share the same slot.
+/// The right to receive the state from this node. Cheap to clone; all clones share the same slot.
 #[derive(Clone, Default)]
 pub struct TransferSlot(Arc<Mutex<SlotState>>);
 
 #[derive(Default)]
 struct SlotState {
+    /// The board that has the slot, and when its permit expires.
     holder: Option<(NodeId, Instant)>,
     /// Counts the permits, so that the end of an earlier one does not end the current one.
     number: u64,
@@ -25,7 +26,8 @@ pub struct TransferPermit {
 }
 
 impl TransferSlot {
-    /// `None` if another board has the slot. A board that asks again gets a new permit.
+    /// Gives `node` the slot for at most `lifetime`. Returns `None` if another board has it. A board that
+    /// asks again gets a new permit.
     pub fn take(&self, node: NodeId, now: Instant, lifetime: Duration) -> Option<TransferPermit> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if state.holder.is_some_and(|(holder, until)| holder != node && now < until) {

@@ -18,7 +18,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a peer waits until it has applied as much as the node that asks.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The state's fallback: the other members.
+/// Supplies the state with another member's copy when a read hits a damaged record.
 pub struct PeerFallback {
     node: Weak<Node>,
     runtime: Handle,
@@ -37,25 +37,30 @@ impl Fallback for PeerFallback {
         if !node.damage.record_value(record_key) {
             return FallbackResult::StateDamaged;
         }
+
         let (sender, receiver) = mpsc::channel();
         let copy = find_copy(node, record_key.to_vec(), applied);
         self.runtime.spawn(async move { sender.send(timeout(FETCH_TIMEOUT, copy).await.ok().flatten()) });
         match (receiver.recv_timeout(FETCH_TIMEOUT).ok().flatten(), kind) {
             (Some(record), _) => FallbackResult::Copy(record),
             (None, ValueRecord::Separate) => FallbackResult::NoCopy,
+            // Every write of the key reads this record, so the state cannot do without it.
             (None, ValueRecord::WithKey) => FallbackResult::StateDamaged,
         }
     }
 }
 
+/// Asks the peers for a record, both under its own key and where the next entry may have moved its value.
 async fn find_copy(node: Arc<Node>, record_key: Vec<u8>, applied: Index) -> Option<Vec<u8>> {
     let hash = node.damage.hash_of_lost(&record_key);
-    // Apply may be waiting at a move that the peers have completed. Below feature level 9, that stores the value anew.
+    // Apply may be waiting at a move that the peers have completed. Below feature level 9, that stores the
+    // value anew.
     let moved_value = async {
         let hash = hash?;
         let value = from_any_peer(node.clone(), state::copy_destination(applied + 1), applied).await?;
         (blake3::hash(&value) == hash).then_some(value)
     };
+
     tokio::select! {
         Some(record) = from_any_peer(node.clone(), record_key, applied) => Some(record),
         Some(value) = moved_value => Some(value),
@@ -63,16 +68,18 @@ async fn find_copy(node: Arc<Node>, record_key: Vec<u8>, applied: Index) -> Opti
     }
 }
 
-/// Asks all other members at once, so that one that is off delays nothing.
+/// Returns the first intact copy that a peer sends. All are asked at once, so one that is off delays nothing.
 async fn from_any_peer(node: Arc<Node>, record_key: Vec<u8>, applied_index: Index) -> Option<Vec<u8>> {
     let member = node.member()?;
     let cluster_id = member.cluster_id.to_vec().into();
     let request =
         FetchValueRequest { cluster_id, from: node.id.0, record_key: record_key.into(), applied_index };
+
     let mut requests = JoinSet::new();
     for peer in member.engine.status().membership.members().filter(|id| *id != node.id) {
         requests.spawn(from_peer(node.clone(), peer, request.clone()));
     }
+
     while let Some(response) = requests.join_next().await {
         if let Ok(Some(record)) = response {
             return Some(record);
@@ -81,6 +88,8 @@ async fn from_any_peer(node: Arc<Node>, record_key: Vec<u8>, applied_index: Inde
     None
 }
 
+/// Fetches the record from one peer. Returns `None` if the call fails, the peer has no copy, or the hash does
+/// not match.
 async fn from_peer(node: Arc<Node>, peer: NodeId, request: FetchValueRequest) -> Option<Vec<u8>> {
     let cached_client = node.damage.peers.lock().unwrap().remove(&peer);
     let mut client = match cached_client {
@@ -92,7 +101,8 @@ async fn from_peer(node: Arc<Node>, peer: NodeId, request: FetchValueRequest) ->
     record.filter(|record| blake3::hash(record).as_bytes()[..] == hash[..]).map(Vec::from)
 }
 
-/// Responds to a peer from this disk alone: two nodes with the same damage must not ask each other in circles.
+/// Responds to a peer from this disk alone: two nodes with the same damage must not ask each other in
+/// circles.
 pub async fn serve_copy(
     node: &Arc<Node>,
     member: &Member,
@@ -101,6 +111,7 @@ pub async fn serve_copy(
     let FetchValueRequest { record_key, applied_index, .. } = request;
     let mut statuses = member.engine.watch();
     let _ = timeout(CATCH_UP_TIMEOUT, statuses.wait_for(|status| status.applied >= applied_index)).await;
+
     let node = node.clone();
     let record =
         blocking(move || match state::copy_for_peer(&*node.state.get(), &record_key, applied_index) {
@@ -111,6 +122,7 @@ pub async fn serve_copy(
             read => read,
         })
         .await?;
+
     let hash = record.as_ref().map(|record| blake3::hash(record).as_bytes().to_vec()).unwrap_or_default();
     Ok(FetchValueResponse { record: record.map(Into::into), hash: hash.into() })
 }

@@ -1,10 +1,12 @@
 //! Serves and repairs values in the database that the disk has damaged, from the copies of peers.
 //!
-//! A read that hits such a value gets a peer's copy (`fetch`), so no caller has to know of damage. The value is
-//! recorded, and [`repair_damaged_values`] has the apply thread overwrite it with the copy. Each value is repaired
-//! individually, so this also works when every node has some damage. Damaged tables are handled by `state_repair`.
+//! A read that hits such a value gets a peer's copy (`fetch`), so no caller has to know of damage. The value
+//! is recorded, and [`repair_damaged_values`] has the apply thread overwrite it with the copy. Each value is
+//! repaired individually, so this also works when every node has some damage. Damaged tables are handled by
+//! `state_repair`.
 //!
-//! The recorded values are listed in the file `damaged-values`, so that `status` still shows them after a restart.
+//! The recorded values are listed in the file `damaged-values`, so that `status` still shows them after a
+//! restart.
 
 mod fetch;
 mod owners;
@@ -25,10 +27,11 @@ const FILE: &str = "damaged-values";
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Pause between two checks that all files of the database exist.
 const FILE_CHECK_PAUSE: Duration = Duration::from_secs(60);
+/// The limits of one page in the scan for the values of lost files.
 const SEARCH_ITEMS: usize = 1_024;
 const SEARCH_BYTES: usize = 1 << 20;
 
-/// Runs as long as the node.
+/// Repairs damaged values as they are recorded, and retries those without a copy. Runs as long as the node.
 pub async fn repair_damaged_values(node: Arc<Node>) {
     let path = node.config.data_dir.join(FILE);
     let saved = spawn_blocking(move || load(&path)).await.unwrap_or_default();
@@ -36,16 +39,17 @@ pub async fn repair_damaged_values(node: Arc<Node>) {
         node.damage.record_value(record_key);
     }
     *node.damage.saved.lock().await = saved;
+
     while !node.is_stopping() {
         let _ = timeout(RETRY_PAUSE, node.damage.found.notified()).await;
         repair_all(&node).await;
-        // It reports this node as complete only while no repair is pending.
+        // The blob fetcher reports this node as complete only while no repair is pending.
         node.blobs.inventory.wakes_fetcher.notify_one();
     }
 }
 
-/// Reads all records when a file with values has vanished, which records those values for repair. Runs as long as the
-/// node.
+/// Reads all records when a file with values has vanished, which records those values for repair. Runs as
+/// long as the node.
 pub async fn watch_for_lost_files(node: Arc<Node>) {
     while !node.is_stopping() {
         let search_node = node.clone();
@@ -54,12 +58,15 @@ pub async fn watch_for_lost_files(node: Arc<Node>) {
     }
 }
 
+/// Records the values of newly lost files as damaged, and marks the files as searched, even if the scan
+/// fails.
 fn search_lost_files(node: &Node) {
     node.damage.record_lost_files(node.state.get().lost_files());
     let files = node.damage.unsearched_files();
     if files.is_empty() {
         return;
     }
+
     log::warn!(message_id = events::VALUES_DAMAGED, files = files.len(); "files of the database are lost");
     if let Err(error) = read_all(node) {
         log::warn!(error:%; "cannot find out which values were in the lost files");
@@ -67,6 +74,7 @@ fn search_lost_files(node: &Node) {
     node.damage.lost_files.lock().unwrap().extend(files.into_iter().map(|file| (file, true)));
 }
 
+/// Reads every record, only so that the state's fallback records the damaged ones.
 fn read_all(node: &Node) -> Result<(), Error> {
     let mut start = Vec::new();
     while !node.is_stopping() {
@@ -87,6 +95,7 @@ pub async fn repair_all(node: &Arc<Node>) {
     if node.damage.values() == 0 && saved.is_empty() {
         return;
     }
+
     let node = node.clone();
     let before = saved.clone();
     let pass = spawn_blocking(move || {
@@ -101,13 +110,17 @@ pub async fn repair_all(node: &Arc<Node>) {
         }
         unrepaired
     });
+
     if let Ok(unrepaired) = pass.await {
         *saved = unrepaired;
     }
 }
 
+/// Repairs the recorded values that a peer has, and looks up the owners of the others. Blocks on the disk and
+/// on the peers.
 fn repair_pass(node: &Node) -> Result<(), replica::Error> {
     let Some(member) = node.member() else { return Ok(()) };
+
     let mut repaired = Vec::new();
     let mut lost = BTreeSet::new();
     for record_key in node.damage.keys() {
@@ -115,12 +128,13 @@ fn repair_pass(node: &Node) -> Result<(), replica::Error> {
         match state.get_local(&record_key) {
             Err(Error::DamagedValue { .. }) => {}
             Err(error) => return Err(error.into()),
-            // It was replaced or deleted, or the damage was in a frozen copy.
+            // The value was replaced or deleted, or the damage was in a frozen copy.
             Ok(_) => {
                 node.damage.forget(&record_key);
                 continue;
             }
         }
+
         // The apply thread is held up only for a value that a peer is known to have.
         if state.get(&record_key).is_ok() && member.engine.repair(record_key.clone()) {
             repaired.push(record_key);
@@ -128,8 +142,9 @@ fn repair_pass(node: &Node) -> Result<(), replica::Error> {
             lost.insert(record_key);
         }
     }
+
     if !repaired.is_empty() {
-        // The log cannot replay a repair.
+        // Flush, because the log cannot replay a repair.
         node.state.get().flush().inspect_err(|error| node.fatal.report("the state", error))?;
         log::warn!(
             message_id = events::VALUES_DAMAGED, values = repaired.len();
@@ -140,10 +155,11 @@ fn repair_pass(node: &Node) -> Result<(), replica::Error> {
         node.damage.repaired.add_one();
         node.damage.forget(&record_key);
     }
+
     owners::update(&node.state, &node.damage, lost)
 }
 
-/// The file is only a hint, so unreadable parts are skipped.
+/// Reads the record keys of the damaged values. The file is only a hint, so unreadable parts are skipped.
 fn load(path: &Path) -> BTreeSet<Vec<u8>> {
     let text = fs::read_to_string(path).unwrap_or_default();
     text.lines().filter_map(|line| STANDARD.decode(line).ok()).collect()

@@ -1,7 +1,8 @@
-//! Finds the keys by which `status` names lost values.
+//! Finds the owners of lost values: the user's keys by which `status` names them.
 //!
-//! Several keys and trash entries may share a stored value, so it can outlast the key that was found for it. The search
-//! is therefore repeated after writes. It may read the records of all keys, so it gets only a small share of the time.
+//! Several keys and trash entries may share a stored value, so it can outlast the key that was found for it.
+//! The search is therefore repeated after writes. It may read the records of all keys, so it gets only a
+//! small share of the time.
 
 use std::{collections::BTreeSet, time::Instant};
 
@@ -18,7 +19,8 @@ use crate::{
 /// The pause after a search is this many times as long as the search.
 const PAUSE_FACTOR: u32 = 50;
 
-/// `lost`: the record keys of the values that no peer has. It blocks.
+/// Records an owner for each value in `lost`, if one lacks an owner or a new search is due. `lost` holds the
+/// record keys of the values that no peer has. Blocks on the disk.
 pub fn update(state: &ActiveState, damage: &Damage, lost: BTreeSet<Vec<u8>>) -> Result<(), replica::Error> {
     let state = state.get();
     let applied = state.applied()?.index;
@@ -29,6 +31,7 @@ pub fn update(state: &ActiveState, damage: &Damage, lost: BTreeSet<Vec<u8>>) -> 
     if !is_due && !has_unnamed {
         return Ok(());
     }
+
     for (record_key, owner) in state::owners(&*state, lost)? {
         let former = damage.values.lock().unwrap().insert(record_key, Some(owner.clone())).flatten();
         if former.as_ref() != Some(&owner) {
@@ -38,6 +41,7 @@ pub fn update(state: &ActiveState, damage: &Damage, lost: BTreeSet<Vec<u8>>) -> 
             );
         }
     }
+
     let pause_ends = Instant::now() + started_at.elapsed() * PAUSE_FACTOR;
     *damage.owner_search.lock().unwrap() = Some(OwnerSearch { applied, pause_ends });
     Ok(())

@@ -1,7 +1,8 @@
 //! The uploads that this node has refused to each camera since that camera's last picture.
 //!
-//! The next picture may arrive at another board. So the refusals name the picture that they follow, and whoever evaluates
-//! them compares that with the replicated state. Time is an argument, and nothing here reads or writes a disk.
+//! The next picture may arrive at another board. So the refusals name the picture that they follow, and
+//! whoever evaluates them compares that with the replicated state. Time is an argument, and nothing here
+//! reads or writes a disk.
 
 use std::{
     collections::BTreeMap,
@@ -15,22 +16,26 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Refusals are forgotten this long after the last one. A camera that detects motion may pause for a night.
 const STREAK_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 const CAUSE_MAX_CHARS: usize = 200;
-/// Refusals whose camera is being looked up. Further ones are not counted, so that a slow disk holds few threads.
+/// Refusals whose camera is being looked up. Further ones are not counted, so that a slow disk holds few
+/// threads.
 const LOOKUPS_MAX: usize = 8;
 
 #[derive(Debug)]
 pub struct CameraRefusals {
-    /// Only cameras of the state get here, which bounds it.
+    /// The streaks by camera name. Only cameras that the state knows are recorded, which bounds the map.
     streaks: Mutex<BTreeMap<String, Streak>>,
     lookups: Arc<Semaphore>,
 }
 
+/// The refusals of one camera without a stored picture between them.
 #[derive(Debug)]
 struct Streak {
+    /// The time of the picture that these refusals follow.
     last_picture_ms: u64,
     count: u64,
     first: Instant,
     last: Instant,
+    /// The cause of the latest refusal.
     cause: String,
 }
 
@@ -41,20 +46,24 @@ impl Default for CameraRefusals {
 }
 
 impl CameraRefusals {
+    /// Returns a permit to look up a camera in the state; `None` if too many lookups are running.
     pub fn begin_lookup(&self) -> Option<OwnedSemaphorePermit> {
         self.lookups.clone().try_acquire_owned().ok()
     }
 
+    /// Counts a refusal. The count restarts if the camera's last picture has changed, or its streak has
+    /// expired.
     pub fn record(&self, camera: String, last_picture_ms: u64, cause: &str, now: Instant) {
         let mut streaks = self.streaks.lock().unwrap();
         streaks.retain(|_, streak| streak.is_recent(now));
+
         let earlier = streaks.get(&camera).filter(|streak| streak.last_picture_ms == last_picture_ms);
         let streak = Streak {
             last_picture_ms,
             count: earlier.map_or(1, |streak| streak.count + 1),
             first: earlier.map_or(now, |streak| streak.first),
             last: now,
-            // It may quote the client, and ends up on terminals.
+            // The cause may quote the client, and ends up on terminals.
             cause: cause.chars().filter(|c| !c.is_control()).take(CAUSE_MAX_CHARS).collect(),
         };
         streaks.insert(camera, streak);

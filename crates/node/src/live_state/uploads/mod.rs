@@ -1,5 +1,5 @@
-//! The uploads in flight over HTTP, S3 and FTP, which a stopping node waits for. Their clients send their data
-//! only once, whereas gRPC clients retry at another node.
+//! The uploads in flight over HTTP, S3 and FTP, which a stopping node waits for. Their clients send their
+//! data only once, whereas gRPC clients retry at another node.
 
 mod camera_refusals;
 pub mod outcomes;
@@ -10,14 +10,14 @@ use tokio::{sync::watch, time::timeout};
 
 use self::{camera_refusals::CameraRefusals, outcomes::UploadOutcomes};
 
-/// After the last upload: its response has to reach the client, which may also rename the file, or send the next
-/// part.
+/// How long to wait after the last upload. Its response has to reach the client, which may also rename the
+/// file, or send the next part.
 const QUIET_TIME: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Default)]
 pub struct Uploads {
     in_flight: watch::Sender<usize>,
-    /// Of all protocols.
+    /// The outcomes of the uploads of all protocols, including gRPC.
     pub outcomes: UploadOutcomes,
     pub refusals: CameraRefusals,
 }

@@ -1,8 +1,10 @@
-//! How the uploads at this node end, whatever the cause. The alerts and the shared address follow that.
+//! Tracks whether the uploads at this node succeed or fail, whatever the cause. The alerts and the choice of
+//! the board with the shared address depend on it.
 //!
-//! - Failures form a streak until an upload is stored. Small and large files have a streak each, because a board
-//!   can fail at one kind alone.
-//! - Only time in which an upload waits for this node counts, not time in which the node waits for the client.
+//! - Failures form a streak until an upload is stored. Small and large files have a streak each, because a
+//!   board can fail at one kind alone.
+//! - Only time in which an upload waits for this node counts, not time in which the node waits for the
+//!   client.
 //! - Time is an argument, and nothing here reads or writes a disk.
 
 use std::{
@@ -14,11 +16,11 @@ use std::{
 use proto::v1 as wire;
 use replica::INLINE_VALUE_MAX_BYTES;
 
-/// A step hangs after this time.
+/// A step that takes this long counts as hung.
 const HANGS_AFTER: Duration = Duration::from_secs(10);
 /// A client that leaves after this time has given up waiting. Cameras do so after a few seconds.
 const GIVEN_UP_AFTER: Duration = Duration::from_secs(1);
-/// Both times grow with the size of the file, by what a slow card needs to sync it.
+/// The rate at which a slow card syncs. Both limits above grow by the time that the file needs at this rate.
 const SYNC_BYTES_PER_S: u64 = 1 << 20;
 /// A streak ends this long after its last failure.
 const STREAK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -31,13 +33,15 @@ pub struct UploadOutcomes(Mutex<OutcomesState>);
 struct OutcomesState {
     /// Small files, and large ones.
     classes: [SizeClass; 2],
-    /// At most one for each upload in flight.
+    /// The running steps by id: at most one for each upload in flight.
     steps: BTreeMap<u64, Step>,
     next_id: u64,
 }
 
+/// The recent outcomes of either small or large files.
 #[derive(Clone, Debug, Default)]
 struct SizeClass {
+    /// When an upload last succeeded.
     stored_at: Option<Instant>,
     streak: Option<Streak>,
 }
@@ -47,13 +51,14 @@ struct SizeClass {
 pub struct Streak {
     pub first: Instant,
     pub last: Instant,
+    /// The latest failure.
     pub failure: Failure,
 }
 
 #[derive(Clone, Debug)]
 pub struct Failure {
     pub cause: String,
-    /// Another board might have stored the upload.
+    /// Whether the cause lies with this board, so that another might have stored the upload.
     pub is_local: bool,
 }
 
@@ -62,14 +67,14 @@ pub struct Failure {
 pub struct Step {
     id: u64,
     began_at: Instant,
-    /// Of the file so far.
+    /// The size of the file so far.
     bytes: u64,
 }
 
 /// How a step has ended.
 #[derive(Debug)]
 pub enum StepEnd {
-    /// It says nothing about this node: the upload continues, or is the client's mistake.
+    /// The step says nothing about this node: the upload continues, or failed by the client's mistake.
     Neutral,
     Failed(Failure),
     /// The client has left.
@@ -77,10 +82,12 @@ pub enum StepEnd {
 }
 
 impl Step {
+    /// Returns the index of the size class: 0 for a value that is stored inline, 1 for a larger one.
     fn class(self) -> usize {
         usize::from(self.bytes > INLINE_VALUE_MAX_BYTES as u64)
     }
 
+    /// Returns whether the step has lasted for `time`, plus the time allowed for syncing its file.
     fn has_waited(self, time: Duration, now: Instant) -> bool {
         now - self.began_at >= time + Duration::from_secs(self.bytes / SYNC_BYTES_PER_S)
     }
@@ -93,6 +100,7 @@ impl Failure {
 }
 
 impl SizeClass {
+    /// Extends the streak, or starts one. A streak never reaches back beyond the last stored upload.
     fn record_failure(&mut self, began_at: Instant, failure: Failure, now: Instant) {
         let began_at = self.stored_at.map_or(began_at, |stored_at| stored_at.max(began_at));
         let ongoing = self.streak.take().filter(|streak| now - streak.last < STREAK_TIMEOUT);
@@ -102,7 +110,8 @@ impl SizeClass {
 }
 
 impl UploadOutcomes {
-    /// The caller must pass the step to [`UploadOutcomes::end`].
+    /// Starts a step for a file that has `bytes` so far. The caller must pass the step to
+    /// [`UploadOutcomes::end`].
     pub fn begin(&self, bytes: u64, now: Instant) -> Step {
         let mut inner = self.0.lock().unwrap();
         inner.next_id += 1;
@@ -111,6 +120,7 @@ impl UploadOutcomes {
         step
     }
 
+    /// Ends a step. It counts as a failure if it failed, or if the client gave up waiting.
     pub fn end(&self, step: Step, end: StepEnd, now: Instant) {
         let mut inner = self.0.lock().unwrap();
         inner.steps.remove(&step.id);
@@ -122,7 +132,8 @@ impl UploadOutcomes {
         inner.classes[step.class()].record_failure(step.began_at, failure, now);
     }
 
-    /// A large file has also passed all that a small one must.
+    /// Records a stored upload, which ends the streak of its size class. A large file ends both streaks,
+    /// because it has also passed every stage that a small one must.
     pub fn record_stored(&self, bytes: u64, now: Instant) {
         let class = Step { id: 0, began_at: now, bytes }.class();
         self.0.lock().unwrap().classes[..=class].fill(SizeClass { stored_at: Some(now), streak: None });
@@ -144,16 +155,19 @@ impl UploadOutcomes {
         self.classes(now).into_iter().zip([false, true]).map(to_wire).collect()
     }
 
-    /// With the steps that hang as failures of this moment.
+    /// Returns the size classes as of `now`, without expired streaks. A hung step counts as a failure at
+    /// `now`, unless an upload of its class was stored recently.
     fn classes(&self, now: Instant) -> [SizeClass; 2] {
         let inner = self.0.lock().unwrap();
         let mut classes = inner.classes.clone();
+
         for step in inner.steps.values().filter(|step| step.has_waited(HANGS_AFTER, now)) {
             let class = &mut classes[step.class()];
             if class.stored_at.is_none_or(|stored_at| now - stored_at >= HANGS_AFTER) {
                 class.record_failure(step.began_at, Failure::hung(), now);
             }
         }
+
         for class in &mut classes {
             class.streak.take_if(|streak| now - streak.last >= STREAK_TIMEOUT);
         }
@@ -169,6 +183,7 @@ mod tests {
     const LARGE: u64 = SMALL + 1;
     const NONE: [u64; 0] = [];
 
+    /// A node's outcomes, and the instant from which the test counts its seconds.
     struct Node(UploadOutcomes, Instant);
 
     impl Node {

@@ -1,3 +1,5 @@
+//! Tests that serving a blob detects damage, and limits its full reads and threads.
+
 use std::{fs, path::PathBuf, time::Duration};
 
 use fastrand::Rng;
@@ -9,18 +11,19 @@ use crate::local_blobs::full_reads::ABANDONED_MAX_READS;
 
 const LARGE_BYTES: u64 = SMALL_BLOB_MAX_BYTES + 1;
 
-/// Every other position is at the edge of a block.
+/// Returns a position below `size`, half of the time at the edge of a block.
 fn random_position(random: &mut Rng, size: u64) -> u64 {
     let anywhere = random.u64(..size);
     let edge = (anywhere.next_multiple_of(BLOB_BLOCK_BYTES) + random.u64(..3)).saturating_sub(1);
     if random.bool() { anywhere } else { edge.min(size - 1) }
 }
 
-/// Returns whether the file has changed.
+/// Damages the file in a random way. Returns whether it has changed.
 fn damage(random: &mut Rng, path: PathBuf) -> bool {
     let Ok(intact) = fs::read(&path) else { return false };
     let mut bytes = intact.clone();
     let at = random_position(random, bytes.len().max(1) as u64) as usize;
+
     match random.u64(..8) {
         0 => bytes.truncate(at),
         1 => bytes.clear(),
@@ -29,6 +32,7 @@ fn damage(random: &mut Rng, path: PathBuf) -> bool {
         4 => bytes.rotate_left(at),
         _ => bytes.get_mut(at).into_iter().for_each(|byte| *byte ^= 1 << random.u64(..8)),
     }
+
     fs::write(path, &bytes).unwrap();
     bytes != intact
 }
@@ -79,7 +83,7 @@ impl Fixture {
     }
 }
 
-/// The error has the bytes that came before it.
+/// Collects the bytes of a stream. If the stream fails, the error holds the bytes received until then.
 async fn receive_all(mut chunks: mpsc::Receiver<Result<Bytes, Error>>) -> Result<Vec<u8>, Vec<u8>> {
     let mut bytes = Vec::new();
     while let Some(chunk) = chunks.recv().await {
@@ -107,6 +111,7 @@ async fn no_damage_lets_a_wrong_byte_out() {
                 4 => fixture.local_blobs = Arc::new(LocalBlobs::new(Blobs::open(&fixture.dir).unwrap(), 1)),
                 _ => fixture.has_space = !fixture.has_space,
             }
+
             let [one, other] = [(); 2].map(|()| random_position(&mut random, size));
             let range = if random.u64(..5) == 0 { 0..size } else { one.min(other)..one.max(other) + 1 };
             let expected = &fixture.value[range.start as usize..range.end as usize];
@@ -125,6 +130,7 @@ async fn no_damage_lets_a_wrong_byte_out() {
             }
         }
     }
+
     assert!(failed > 50 && served_beside_damage > 10, "{failed} failed, {served_beside_damage} served");
 }
 
@@ -136,6 +142,7 @@ async fn only_the_first_seek_reads_the_whole_blob() {
         let fixture = Fixture { has_space, ..Fixture::without_checksums(size) };
         assert!(receive_all(fixture.serve(5..9)).await.is_ok());
         assert_eq!(fixture.checksums_file().exists(), is_saved);
+
         // Another full read would find this.
         fixture.flip_bit(0);
         assert!(receive_all(fixture.serve(size - 9..size)).await.is_ok());
@@ -149,6 +156,7 @@ async fn long_download_without_checksums_starts_at_once_and_is_verified_at_its_e
         let fixture = Fixture::without_checksums(size);
         assert!(receive_all(fixture.serve(0..size)).await.is_ok_and(|bytes| bytes == fixture.value));
         fs::remove_file(fixture.checksums_file()).expect("the download has saved them");
+
         fixture.flip_bit(0);
         let sent = receive_all(fixture.serve(0..size)).await.map(drop).unwrap_err().len() as u64;
         assert_eq!(sent, if size > VERIFIED_FIRST_MAX_BYTES { size - 1 } else { 0 });
@@ -180,6 +188,7 @@ async fn few_full_reads_outlast_their_clients() {
             range: 5..9,
             has_space: true,
         };
+
         request.send(&chunks).await.unwrap();
         assert_eq!(fixture.checksums_file().exists(), others < ABANDONED_MAX_READS);
     }

@@ -1,5 +1,9 @@
-//! The time of a file. Its sources besides the name are kept among the headers, so copies and backups have them. No
-//! retention rule and no condition reads them.
+//! Determines the time of a file. The first of these that exists counts: its *own time*, which comes from its
+//! contents or its name; its *former time*, which it had before a move or copy; its modification time; the
+//! time of its write.
+//!
+//! The sources besides the name are kept among the headers, so copies and backups have them. No retention
+//! rule and no condition reads them.
 
 use replica::{
     Metadata, WallTime,
@@ -16,53 +20,61 @@ use thumbnails::exif;
 
 use super::{Read, camera_name, from_date_folder, kind_of};
 
-/// Apple's creation date of a video, as the file has it. It is never served.
+/// The header with Apple's creation date of a video, as the file has it. It is never served.
 pub const RECORDING_TIME: &str = "recording-time";
-/// The time in a video's movie header, in milliseconds since 1970. It is never served.
+/// The header with the time from a video's movie header, in milliseconds since 1970. It is never served.
 pub const VIDEO_TIME: &str = "video-time";
-/// The time that a file had under its former name: milliseconds, with a `Z` in UTC. It is never served.
+/// The header with the time that a file had under its former name: milliseconds, followed by `Z` if in UTC.
+/// It is never served.
 const FORMER_TIME: &str = "former-time";
-/// Repeats [`FORMER_TIME`] if that came from a name or the contents. It counts only while both are equal, because a node
-/// of version 0.4.0 updates only the other one. It is never served.
+/// Repeats [`FORMER_TIME`] if that came from a name or the contents. It counts only while both are equal,
+/// because a node of version 0.4.0 updates only the other one. It is never served.
 const FORMER_OWN_TIME: &str = "former-own-time";
-/// The types whose EXIF time may be missing from the headers: version 0.4.0 did not find it, and it may be in any part of
-/// an upload.
+/// The types whose EXIF time may be missing from the headers: version 0.4.0 did not find it, and it may be in
+/// any part of an upload.
 const LATE_EXIF_TYPES: [&str; 4] = ["image/heic", "image/heif", "image/avif", "image/webp"];
 
 const SECOND_NS: u64 = 1_000_000_000;
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 const DAY_MS: i64 = 24 * HOUR_MS;
-/// Time zones differ from UTC by multiples of the first, within the other two.
+/// Time zones differ from UTC by multiples of this, and by at most `AHEAD_MAX_MS` or `BEHIND_MAX_MS`.
 const ZONE_STEP_MS: i64 = 15 * MINUTE_MS;
 const AHEAD_MAX_MS: i64 = 14 * HOUR_MS;
 const BEHIND_MAX_MS: i64 = 12 * HOUR_MS;
-/// The years 1000 to 9999.
+/// The times that can be shown: the years 1000 to 9999.
 const SHOWN_MS: std::ops::Range<i64> = -30_610_224_000_000..253_402_300_800_000;
-/// 1970, and 1 January of 1980 and 2000: what a device shows whose clock was never set.
+/// The days since 1970 that a device shows if its clock was never set: all of 1970, and 1 January of 1980 and
+/// 2000.
 const UNSET_DAYS: [std::ops::Range<i64>; 3] = [0..365, 3_652..3_653, 10_957..10_958];
 
-/// The first of: its own time, that under its former name, of its last modification, of its write. Also returns whether
-/// the name has the time of day.
+/// Returns the time of a file, and whether its path has a time of day.
 pub fn time_of(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) -> (FileTime, bool) {
     let time = own_time(key, metadata, kind, read).unwrap_or_else(|| fallback_time(metadata));
     (time, time_in_path(key, metadata).is_some_and(|time| !is_day(&time)))
 }
 
-/// `metadata` for a copy under another name. The copy keeps its own time, unless the new path states another one. Any other
-/// time also gives way to a day in the new path. A new modification time under the same name replaces what was kept.
+/// Returns `metadata` with the headers that preserve a file's time when it is copied to `key`. `from` is the
+/// source's key and metadata.
+///
+/// The copy keeps its own time, unless the new path states another one. Any other time also gives way to a
+/// day in the new path. A new modification time under the same name replaces the kept time.
 pub fn keep_time(from: (&str, &Metadata), key: &str, mut metadata: Metadata, read: Read<'_>) -> Metadata {
     let (old_key, old) = from;
     let kind = kind_of(key, &metadata, read);
     let is_modified = mtime_ns(&metadata).is_some() && mtime_ns(&metadata) != mtime_ns(old) && old_key == key;
+
     metadata.set_header(FORMER_TIME, None);
     metadata.set_header(FORMER_OWN_TIME, None);
     if kind.is_none() || is_modified || adds_time_of_day(from, key) {
         return metadata;
     }
+
     let newly_stated = stated_time(key, &metadata).filter(|time| Some(*time) != stated_time(old_key, old));
     let own = newly_stated.or_else(|| own_time(old_key, old, kind, read));
     let time = own.unwrap_or_else(|| fallback_time(old));
+
+    // The headers are needed only if the copy would not get that time without them.
     let is_lost = match own {
         Some(_) => own_time(key, &metadata, kind, read) != own,
         None => time != FileTime::Unknown && time_of(key, &metadata, kind, read).0 != time,
@@ -75,7 +87,8 @@ pub fn keep_time(from: (&str, &Metadata), key: &str, mut metadata: Metadata, rea
     metadata
 }
 
-/// Whether a file had only a day, and its new path has a time on that day. Uploads under a temporary name end that way.
+/// Whether a file had only a day, and its new path has a time on that day. Uploads under a temporary name end
+/// that way.
 fn adds_time_of_day((old_key, old): (&str, &Metadata), key: &str) -> bool {
     let Some(NameTime::Day(midnight)) = time_in_path(old_key, old) else { return false };
     let new_time = time_in_path(key, old).and_then(with_time_of_day);
@@ -83,7 +96,7 @@ fn adds_time_of_day((old_key, old): (&str, &Metadata), key: &str) -> bool {
         && new_time.is_some_and(|time| (midnight..midnight + DAY_MS).contains(&time.ms()))
 }
 
-/// The time from its contents, or from its present or a former name.
+/// Returns the time from a file's contents, or else from its present or a former name.
 fn own_time(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) -> Option<FileTime> {
     let path_time = time_in_path(key, metadata);
     let is_dated = path_time.is_some_and(|time| !is_day(&time));
@@ -95,6 +108,7 @@ fn own_time(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) 
         (None, Some(path_time)) => with_time_of_day(path_time),
         (None, None) => minute_in_name(key, metadata),
     };
+
     let by_contents = if kind == Some(Kind::Video) {
         // Many cameras write local time into the movie header. A former time has won over it before.
         let is_overruled = is_dated && camera_name(key).is_some() || former_time(metadata).is_some();
@@ -107,19 +121,26 @@ fn own_time(key: &str, metadata: &Metadata, kind: Option<Kind>, read: Read<'_>) 
         let exact = if is_dated || former_own_time(metadata).is_some() { by_name } else { None };
         exif_time(metadata, (kind.is_some() && is_worth_reading).then_some(read), exact)
     };
+
     by_contents.or(by_name)
 }
 
+/// Returns the time of a file without an own time: its former time, or else that of its modification or
+/// write.
 fn fallback_time(metadata: &Metadata) -> FileTime {
     former_time(metadata).or_else(|| modification_time(metadata)).unwrap_or_else(|| write_time(metadata))
 }
 
+/// Returns the time in a file's name or folders, unless it is in the future. A time of day wins over a mere
+/// date.
 fn time_in_path(key: &str, metadata: &Metadata) -> Option<NameTime> {
     times_in_path(key).filter(|time| !is_ahead(name_ms(*time), metadata)).min_by_key(is_day)
 }
 
-/// Four digits after a date may be a counter, so a modification time on that day wins. The time of the write does not:
-/// a webcam's pictures may all be uploaded in the evening.
+/// Returns the time for a name with only hours and minutes, such as `2026-12-20_1930.jpg`.
+///
+/// Four digits after a date may be a counter, so a modification time on that day wins. The time of the write
+/// does not: a webcam's pictures may all be uploaded in the evening.
 fn minute_in_name(key: &str, metadata: &Metadata) -> Option<FileTime> {
     let minute =
         with_time_of_day(NameTime::find_minute(key)?).filter(|time| !is_ahead(time.ms(), metadata))?;
@@ -127,7 +148,7 @@ fn minute_in_name(key: &str, metadata: &Metadata) -> Option<FileTime> {
     Some(modification_time(metadata).filter(|time| is_on_day(*time, midnight)).unwrap_or(minute))
 }
 
-/// A date and a time of day that belong together: in one name, or from a date folder on. In
+/// Finds a date and a time of day that belong together: in one name, or from a date folder on. In
 /// `Burglary 2026-11-21/23-30-05.jpg` they meet by chance.
 fn stated_time(key: &str, metadata: &Metadata) -> Option<FileTime> {
     let texts = key.rsplit('/').chain(from_date_folder(key));
@@ -135,6 +156,7 @@ fn stated_time(key: &str, metadata: &Metadata) -> Option<FileTime> {
     times.find(|time| !is_ahead(time.ms(), metadata))
 }
 
+/// Converts a time from a name; `None` if it is only a date.
 fn with_time_of_day(time: NameTime) -> Option<FileTime> {
     match time {
         NameTime::Day(_) => None,
@@ -143,8 +165,11 @@ fn with_time_of_day(time: NameTime) -> Option<FileTime> {
     }
 }
 
-/// For the order of `latest`: the time in the name, the EXIF time, or the day in the name. It believes an uncertain clock
-/// of a board unless that was never set: if it lags, pictures merely count in the order of their writes.
+/// Returns the time by which `latest` orders pictures: the time in the name, or else the EXIF time, or else
+/// the day in the name.
+///
+/// Times after the write are ignored. For that, even an uncertain clock of a board is believed, unless it was
+/// never set: if it lags, pictures merely count in the order of their writes.
 pub(super) fn taken(key: &str, metadata: &Metadata) -> CaptureTime {
     let exif = metadata.header(EXIF_TIME).and_then(|text| NameTime::find(text, NAME_YEARS));
     let is_possible = |time: &NameTime| {
@@ -152,6 +177,7 @@ pub(super) fn taken(key: &str, metadata: &Metadata) -> CaptureTime {
         metadata.written.ms < CLOCK_SET_FROM_MS
             || earliest_ms <= written_ms(metadata).saturating_add(MINUTE_MS)
     };
+
     let candidates = times_in_path(&key[camera_of(key.as_bytes()).len()..]).chain(exif).filter(is_possible);
     match candidates.min_by_key(is_day) {
         Some(NameTime::Day(ms)) => CaptureTime::Day(ms.cast_unsigned()),
@@ -171,6 +197,7 @@ pub fn mtime_ns(metadata: &Metadata) -> Option<i64> {
     mtime::parse_ns(metadata.header(MTIME)?)
 }
 
+/// Sets the modification time, in rclone's format of decimal seconds. `None` leaves `metadata` unchanged.
 pub fn with_mtime(mut metadata: Metadata, mtime_ns: Option<i64>) -> Metadata {
     if let Some(ns) = mtime_ns {
         let sign = if ns < 0 { "-" } else { "" };
@@ -181,7 +208,7 @@ pub fn with_mtime(mut metadata: Metadata, mtime_ns: Option<i64>) -> Metadata {
     metadata
 }
 
-/// The file's own name comes before its folders.
+/// Returns the first time in the file's own name, and then the first one in its whole path.
 fn times_in_path(path: &str) -> impl Iterator<Item = NameTime> {
     let name = path.rsplit('/').next().unwrap_or_default();
     [name, path].into_iter().filter_map(|text| NameTime::find(text, NAME_YEARS))
@@ -195,13 +222,17 @@ fn name_ms((NameTime::Day(ms) | NameTime::Local(ms) | NameTime::Utc(ms)): NameTi
     ms
 }
 
-/// A name in UTC that has the same time is better. A Pi camera that is set to another zone than its viewer would
-/// otherwise seem hours behind.
+/// Returns the EXIF time from the headers, or else from the file if `read` is given.
+///
+/// Returns `None` if `name_time` is the same moment in UTC, because EXIF has no zone here. A Pi camera that
+/// is set to another zone than its viewer would otherwise seem hours behind.
 fn exif_time(metadata: &Metadata, read: Option<Read<'_>>, name_time: Option<FileTime>) -> Option<FileTime> {
     let ms = match metadata.header(EXIF_TIME) {
         Some(text) => name_ms(NameTime::find(text, 1_000..=9_999)?),
         None => exif::read_taken(read?)?.assume_utc().unix_timestamp() * 1_000,
     };
+
+    // The times count as the same if they differ by a zone's offset, give or take a minute.
     let is_same = matches!(name_time, Some(FileTime::Utc(utc_ms)) if {
         let apart = (ms - utc_ms).abs() + MINUTE_MS;
         apart < AHEAD_MAX_MS + ZONE_STEP_MS && apart % ZONE_STEP_MS <= 2 * MINUTE_MS
@@ -209,14 +240,16 @@ fn exif_time(metadata: &Metadata, read: Option<Read<'_>>, name_time: Option<File
     (is_from_set_clock(ms, metadata) && !is_same).then_some(FileTime::Local(ms))
 }
 
-/// In the local time of the recording, like EXIF, so that a journey's videos stay among its photographs.
+/// Returns Apple's creation date of a video. It stays in the local time of the recording, like EXIF, so that
+/// a journey's videos stay among its photographs.
 fn recording_time(metadata: &Metadata, read: Read<'_>) -> Option<FileTime> {
     let text = metadata.header(RECORDING_TIME).map(String::from).or_else(|| video::recording_time(read))?;
     with_time_of_day(NameTime::find(&text, 1_000..=9_999)?)
         .filter(|time| is_from_set_clock(time.ms(), metadata))
 }
 
-/// Some cameras write their local time there. That shows when it is after the write.
+/// Returns the UTC time in a video's movie header. Some cameras write their local time there, so a time well
+/// after the write is ignored.
 fn video_time(metadata: &Metadata, read: Read<'_>) -> Option<FileTime> {
     let ms =
         metadata.header(VIDEO_TIME).map_or_else(|| video::header_time_ms(read), |text| text.parse().ok())?;
@@ -225,13 +258,17 @@ fn video_time(metadata: &Metadata, read: Read<'_>) -> Option<FileTime> {
     (is_from_set_clock(ms, metadata) && !is_after_write).then_some(FileTime::Utc(ms))
 }
 
-/// A camera writes on the day in its names, in whatever time zone that is. A copy that was made the morning after cannot
-/// be told from that.
+/// Returns the time for a path with only a date: the fallback time if that is on this day, or else
+/// `midnight`.
+///
+/// A camera writes on the day in its names, in whatever time zone that is. A copy that was made the morning
+/// after cannot be told from that.
 fn on_day(midnight: i64, metadata: &Metadata) -> FileTime {
     let time = fallback_time(metadata);
     if is_on_day(time, midnight) { time } else { FileTime::Local(midnight) }
 }
 
+/// Returns whether `time` is on the day that begins at `midnight`. For a time in UTC, any zone will do.
 fn is_on_day(time: FileTime, midnight: i64) -> bool {
     let any_zone = midnight - AHEAD_MAX_MS..midnight + DAY_MS + BEHIND_MAX_MS;
     let day = if time.is_utc() { any_zone } else { midnight..midnight + DAY_MS };
@@ -244,13 +281,15 @@ fn former_time(metadata: &Metadata) -> Option<FileTime> {
     Some(if text.ends_with('Z') { FileTime::Utc(ms) } else { FileTime::Local(ms) })
 }
 
-/// Version 0.4.0 left no mark, but only names and contents give a local time of day.
+/// Returns the former time if it came from a name or the contents. Version 0.4.0 did not mark such times, but
+/// only names and contents give a local time of day.
 fn former_own_time(metadata: &Metadata) -> Option<FileTime> {
     let is_marked = metadata.header(FORMER_OWN_TIME) == metadata.header(FORMER_TIME);
     former_time(metadata).filter(|time| is_marked || matches!(time, FileTime::Local(ms) if ms % DAY_MS != 0))
 }
 
-/// In whole seconds, so that files that were copied together are in the order of their names.
+/// Returns the modification time if it is credible. It is in whole seconds, so that files that were copied
+/// together are in the order of their names.
 fn modification_time(metadata: &Metadata) -> Option<FileTime> {
     let ms = mtime_ns(metadata)?.div_euclid(SECOND_NS.cast_signed()) * 1_000;
     is_from_set_clock(ms, metadata).then_some(FileTime::Utc(ms))
@@ -265,10 +304,13 @@ fn written_ms(metadata: &Metadata) -> i64 {
     metadata.written.ms.try_into().unwrap_or(i64::MAX)
 }
 
+/// Returns whether `ms` is more than a day after the write, by a clock that was certain.
 fn is_ahead(ms: i64, metadata: &Metadata) -> bool {
     metadata.written.is_certain && ms > written_ms(metadata).saturating_add(DAY_MS)
 }
 
+/// Returns whether a device's time is credible: it can be shown, is no default date, and is not in the
+/// future.
 fn is_from_set_clock(ms: i64, metadata: &Metadata) -> bool {
     let is_unset = UNSET_DAYS.iter().any(|days| days.contains(&ms.div_euclid(DAY_MS)));
     SHOWN_MS.contains(&ms) && !is_unset && !is_ahead(ms, metadata)

@@ -9,11 +9,13 @@ use crate::media::{decide, unread};
 const NOW: i64 = 1_797_759_492_000;
 const MIDNIGHT: i64 = NOW / DAY_MS * DAY_MS;
 
+/// Returns the metadata of a file that was written at `ms`, by a clock that was certain.
 fn metadata(ms: i64, headers: &[(&str, &str)]) -> Metadata {
     let headers = headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
     Metadata { headers, ..Metadata::written(WallTime { ms: ms as u64, is_certain: true }) }
 }
 
+/// Returns the time of a camera's file with this name.
 fn time(name: &str, metadata: &Metadata) -> FileTime {
     decide(format!("cams/a/{name}").as_bytes(), metadata, &unread).unwrap().time
 }
@@ -40,6 +42,7 @@ fn times_of_wrong_clocks_are_ignored() {
         assert_eq!(time(name, &metadata(NOW, &[])), Utc(NOW), "{name}");
     }
     assert_eq!(time("1.mp4", &metadata(NOW, &[(VIDEO_TIME, &(NOW + HOUR_MS).to_string())])), Utc(NOW));
+
     let mut uncertain = metadata(NOW, &[next_week]);
     uncertain.written.is_certain = false;
     assert_eq!(time("1.jpg", &uncertain), Local(MIDNIGHT + 7 * DAY_MS), "the board may be the wrong one");
@@ -79,6 +82,7 @@ fn four_digits_are_a_time_only_after_the_date_in_the_own_name_and_ten_never() {
         assert_eq!(time(&format!("2026-12-20{rest}.jpg"), &metadata), Utc(NOW), "{rest}");
     }
     assert!((0..2_400).map(|count| time(&format!("2026-12-20_{count:04}.jpg"), &metadata).ms()).is_sorted());
+
     let latest_order = taken("cams/a/2026-12-20_1930.jpg", &metadata);
     assert_eq!(latest_order, CaptureTime::Day(MIDNIGHT as u64), "a counter goes on after 2359");
 }
@@ -108,6 +112,7 @@ fn rename_keeps_the_time_unless_the_new_name_has_one() {
         assert_eq!(time(name, &metadata), expected, "{name}");
         file = (key, metadata);
     }
+
     let touched = keep_time((&file.0, &file.1), &file.0, metadata(NOW, &[(MTIME, "1797759400")]), &unread);
     assert_eq!(time("d.jpg", &touched), Utc(1_797_759_400_000));
 }
