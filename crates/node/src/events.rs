@@ -74,11 +74,11 @@ mod tests {
     }
 
     /// Appends the text of all source files below `dir`.
-    fn source(dir: &Path, text: &mut String) {
+    fn append_sources(dir: &Path, text: &mut String) {
         for item in fs::read_dir(dir).unwrap() {
             let path = item.unwrap().path();
             if path.is_dir() {
-                source(&path, text)
+                append_sources(&path, text)
             } else {
                 text.push_str(&fs::read_to_string(path).unwrap())
             }
@@ -91,7 +91,7 @@ mod tests {
     fn every_line_has_the_fields_that_its_explanation_shows() {
         let mut text = String::new();
         for sources in ["src", "../server/src"] {
-            source(&Path::new(env!("CARGO_MANIFEST_DIR")).join(sources), &mut text);
+            append_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(sources), &mut text);
         }
         let names: Vec<(&str, &str)> =
             text.lines().filter_map(|line| line.trim().strip_suffix("\";")?.split_once(" = \"")).collect();

@@ -171,11 +171,11 @@ pub fn message_from_wire(
     let log_id = |id: Option<wire::LogId>| id.map(log_id_from_wire).ok_or(Malformed("log id"));
     let read_id = |id: Option<wire::ReadId>| id.map(read_id_from_wire).ok_or(Malformed("read id"));
     let body = match message.kind.ok_or(Malformed("message"))? {
-        Kind::PreVote(ask) => Message::PreVote { last: log_id(ask.last)? },
+        Kind::PreVote(request) => Message::PreVote { last: log_id(request.last)? },
         Kind::PreVoteReply(reply) => {
             Message::PreVoteReply { granted: reply.granted, asked: Term(reply.asked_term) }
         }
-        Kind::Vote(ask) => Message::RequestVote { last: log_id(ask.last)? },
+        Kind::Vote(request) => Message::RequestVote { last: log_id(request.last)? },
         Kind::VoteReply(reply) => Message::RequestVoteReply { granted: reply.granted },
         Kind::Append(append) => Message::Append(append_from_wire(append, Term(message.term))?),
         Kind::AppendAccepted(reply) => {
@@ -188,7 +188,7 @@ pub fn message_from_wire(
         }
         Kind::Campaign(_) => Message::TimeoutNow,
         Kind::Forgot(forgot) => Message::Forgot { durable: forgot.durable },
-        Kind::ReadIndex(ask) => Message::ReadIndex { id: read_id(ask.id)? },
+        Kind::ReadIndex(request) => Message::ReadIndex { id: read_id(request.id)? },
         Kind::ReadIndexReply(reply) => {
             Message::ReadIndexReply { id: read_id(reply.id)?, index: (!reply.refused).then_some(reply.index) }
         }
@@ -235,19 +235,19 @@ pub fn meta_to_wire(meta: &Meta) -> wire::Meta {
 
 fn append_from_wire(append: wire::peer_message::Append, term: Term) -> Result<Append, Malformed> {
     let prev = log_id_from_wire(append.prev.ok_or(Malformed("append"))?);
-    let mut before = prev;
+    let mut previous = prev;
     let mut entries = Vec::with_capacity(append.entries.len());
     for entry in append.entries {
         let entry = entry_from_wire(entry)?;
         // The Raft core relies on entries that follow each other without gaps and have no term later than the
         // message's.
-        if Some(entry.id.index) != before.index.checked_add(1)
-            || entry.id.term < before.term
+        if Some(entry.id.index) != previous.index.checked_add(1)
+            || entry.id.term < previous.term
             || entry.id.term > term
         {
             return Err(Malformed("run of entries"));
         }
-        before = entry.id;
+        previous = entry.id;
         entries.push(entry);
     }
     let offer = append.offer.map(log_id_from_wire);

@@ -11,7 +11,7 @@ pub struct Digest {
 
 impl Digest {
     pub fn update(&mut self, pairs: &[Pair]) {
-        each_part(pairs, |bytes| {
+        feed_pairs(pairs, |bytes| {
             self.hasher.update(bytes);
         });
         self.pairs += pairs.len() as u64;
@@ -26,15 +26,15 @@ impl Digest {
 /// The CRC-32 of one page, so that damage in transit is detected at once.
 pub fn crc_of(pairs: &[Pair]) -> u32 {
     let mut crc = crc32fast::Hasher::new();
-    each_part(pairs, |bytes| crc.update(bytes));
+    feed_pairs(pairs, |bytes| crc.update(bytes));
     crc.finalize()
 }
 
-fn each_part(pairs: &[Pair], mut take: impl FnMut(&[u8])) {
+fn feed_pairs(pairs: &[Pair], mut feed: impl FnMut(&[u8])) {
     for (key, value) in pairs {
         for part in [key, value] {
-            take(&(part.len() as u32).to_le_bytes());
-            take(part);
+            feed(&(part.len() as u32).to_le_bytes());
+            feed(part);
         }
     }
 }

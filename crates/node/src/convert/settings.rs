@@ -27,6 +27,6 @@ pub fn from_wire(settings: SharedSettings) -> SettingValues {
 /// The cluster's settings, with unset ones taken from the boards' own. A backup needs both, because the boards'
 /// configuration files may be lost too.
 pub fn for_backup(settings: &Settings) -> SharedSettings {
-    let of_boards = settings.boards.iter().map(|(_, values)| to_wire(values));
-    of_boards.fold(to_wire(&settings.cluster), SharedSettings::or)
+    let board_settings = settings.boards.iter().map(|(_, values)| to_wire(values));
+    board_settings.fold(to_wire(&settings.cluster), SharedSettings::or)
 }

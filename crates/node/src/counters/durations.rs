@@ -32,20 +32,20 @@ pub struct HistogramTotals {
 }
 
 impl DurationHistogram {
-    pub fn add(&self, took: Duration) {
-        let bucket = BOUNDS_US.partition_point(|bound| Duration::from_micros(*bound) < took);
+    pub fn add(&self, duration: Duration) {
+        let bucket = BOUNDS_US.partition_point(|bound| Duration::from_micros(*bound) < duration);
         self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
-        self.sum_ns.fetch_add(u64::try_from(took.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.sum_ns.fetch_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     pub fn totals(&self) -> HistogramTotals {
         let mut count = 0;
-        let mut through = |bucket: &AtomicU64| {
+        let mut accumulate = |bucket: &AtomicU64| {
             count += bucket.load(Ordering::Relaxed);
             count
         };
-        let within = array::from_fn(|bucket| through(&self.buckets[bucket]));
-        through(&self.buckets[BOUNDS_US.len()]);
+        let within = array::from_fn(|bucket| accumulate(&self.buckets[bucket]));
+        accumulate(&self.buckets[BOUNDS_US.len()]);
         HistogramTotals {
             within,
             count,

@@ -52,14 +52,16 @@ struct AllowanceState {
 impl Allowance {
     pub fn reserve(&self, reservation: Reservation) {
         let mut account = self.0.lock().unwrap();
-        account.left_bytes = account.left_bytes.filter(|_| !reservation.buckets.is_empty());
+        if reservation.buckets.is_empty() {
+            account.left_bytes = None;
+        }
         account.reservation = reservation;
     }
 
     /// Continues from a measurement that began at `began`.
-    pub fn measured(&self, bytes: i64, began: Instant) {
+    pub fn measured(&self, bytes: i64, started_at: Instant) {
         let mut account = self.0.lock().unwrap();
-        account.recent.retain(|(at, _)| began.saturating_duration_since(*at) < READING_LAG);
+        account.recent.retain(|(at, _)| started_at.saturating_duration_since(*at) < READING_LAG);
         let unmeasured = account.recent.iter().map(|(_, bytes)| bytes).sum();
         let is_reserved = !account.reservation.buckets.is_empty();
         account.left_bytes = is_reserved.then_some(bytes.saturating_sub_unsigned(unmeasured));
@@ -76,15 +78,16 @@ impl Allowance {
         if account.left_bytes.is_none() {
             return true;
         }
-        let added = |key: &[u8], size: u64| if account.is_other(key) { key.len() as u64 + size } else { 0 };
+        let added_bytes =
+            |key: &[u8], size: u64| if account.is_other_key(key) { key.len() as u64 + size } else { 0 };
         let bytes = match operation.spec().new_data {
             NewData::None | NewData::Rewrite => 0,
-            NewData::Value { key, value } => added(key, value.size()),
+            NewData::Value { key, value } => added_bytes(key, value.size()),
             // The node that reads the source of a copy accounts for its value.
-            NewData::Key(key) => added(key, 0),
+            NewData::Key(key) => added_bytes(key, 0),
             NewData::Writes(transaction) => {
                 let sizes = transaction.writes().iter().map(|(key, write)| match write {
-                    TransactionWrite::Put { value, .. } => added(key.as_bytes(), value.len() as u64),
+                    TransactionWrite::Put { value, .. } => added_bytes(key.as_bytes(), value.len() as u64),
                     TransactionWrite::Delete => 0,
                 });
                 sizes.sum()
@@ -98,25 +101,28 @@ impl Allowance {
                 size
             }
         };
-        account.take(bytes, now)
+        account.try_charge(bytes, now)
     }
 
     /// Like [`Allowance::admits`], for the value of a copy. Sharing the bytes of its source costs
     /// space only if the source's bucket could have freed them.
     pub fn admits_copy(&self, from: &[u8], to: &[u8], size: u64, is_shared: bool, now: Instant) -> bool {
         let mut account = self.0.lock().unwrap();
-        !account.is_other(to) || is_shared && account.is_other(from) || account.take(size, now)
+        !account.is_other_key(to) || is_shared && account.is_other_key(from) || account.try_charge(size, now)
     }
 }
 
 impl AllowanceState {
-    fn is_other(&self, key: &[u8]) -> bool {
+    fn is_other_key(&self, key: &[u8]) -> bool {
         bucket_of(key).is_none_or(|name| !self.reservation.buckets.contains(name))
     }
 
     /// A large value is on the disks already, and may have been measured. So its size is not compared.
-    fn take(&mut self, bytes: u64, now: Instant) -> bool {
-        let Some(left) = self.left_bytes.filter(|_| bytes > 0) else { return true };
+    fn try_charge(&mut self, bytes: u64, now: Instant) -> bool {
+        let Some(left) = self.left_bytes else { return true };
+        if bytes == 0 {
+            return true;
+        }
         let working = self.reservation.working_bytes;
         let overdraft = if bytes <= TINY_MAX_BYTES { working - working / TINY_LEAVE_DIVISOR } else { 0 };
         let is_allowed = left.saturating_add_unsigned(overdraft) >= 0;
@@ -168,7 +174,8 @@ mod tests {
         let condition = Condition::Always;
         let metadata = Metadata::default;
         let size = bytes - name.len() as u64;
-        let (small, large) = (|| vec![0; size as usize], Value::Blob { hash: [1; 32], size });
+        let small = || vec![0; size as usize];
+        let large = Value::Blob { hash: [1; 32], size };
         let put = TransactionWrite::Put { value: small(), expires: None };
         vec![
             Operation::Put { key: key(), value: Value::Inline(small()), condition, expires: None },

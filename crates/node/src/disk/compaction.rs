@@ -27,7 +27,7 @@ pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: FatalErr
         sleep(PERIOD).await;
         let state = state.get();
         let space = disk.space_for_compaction(*disk.space.borrow());
-        let compacted = spawn_blocking(move || {
+        let compaction = spawn_blocking(move || {
             if !timer.is_due(state.has_reclaimable_space(&space), state.deferrable_bytes(&space)) {
                 return Ok((timer, None));
             }
@@ -36,7 +36,7 @@ pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: FatalErr
             Ok::<_, storage::Error>((CompactionTimer::default(), Some(applied.index)))
         });
         let through;
-        (timer, through) = match compacted.await {
+        (timer, through) = match compaction.await {
             Ok(Ok(result)) => result,
             Ok(Err(error)) => return fatal.report("the state", &error),
             Err(_) => return,
@@ -61,8 +61,8 @@ struct CompactionTimer {
 
 impl CompactionTimer {
     /// Called once a period. `can_wait`: see [`storage::StateStore::deferrable_bytes`].
-    fn is_due(&mut self, is_worthwhile: bool, can_wait: Option<u64>) -> bool {
-        let Some(deleted_bytes) = can_wait else { return is_worthwhile };
+    fn is_due(&mut self, is_worthwhile: bool, deferrable_bytes: Option<u64>) -> bool {
+        let Some(deleted_bytes) = deferrable_bytes else { return is_worthwhile };
         let is_still_deleting = deleted_bytes > self.deleted_bytes;
         self.deleted_bytes = deleted_bytes;
         self.quiet_in = if is_still_deleting { QUIET_TIME } else { self.quiet_in.saturating_sub(PERIOD) };

@@ -10,9 +10,9 @@ use tokio::time::Instant;
 const READING_PERIOD: Duration = Duration::from_secs(600);
 /// One day of readings.
 const READINGS_MAX: usize = 144;
-const KNOWN_AFTER: Duration = Duration::from_secs(3_600);
+const HISTORY_MIN: Duration = Duration::from_secs(3_600);
 /// Forecasts beyond this are not reported.
-const FAR_AWAY_S: u64 = 5 * 365 * 86_400;
+const HORIZON_S: u64 = 5 * 365 * 86_400;
 
 #[derive(Debug, Default)]
 pub struct Forecast {
@@ -34,13 +34,13 @@ impl Forecast {
 
     /// Time until only `mark_bytes` are free.
     pub fn reaches_in_s(&self, mark_bytes: u64) -> Option<u64> {
-        let (began, before) = self.readings.front()?;
+        let (oldest_at, oldest_free) = self.readings.front()?;
         let (now, free) = self.latest?;
-        let passed = now.duration_since(*began);
-        let lost = before.checked_sub(free).filter(|lost| *lost > 0 && passed >= KNOWN_AFTER)?;
+        let elapsed = now.duration_since(*oldest_at);
+        let lost = oldest_free.checked_sub(free).filter(|lost| *lost > 0 && elapsed >= HISTORY_MIN)?;
         let left = u128::from(free.saturating_sub(mark_bytes));
-        let seconds = left * u128::from(passed.as_secs()) / u128::from(lost);
-        u64::try_from(seconds).ok().filter(|seconds| *seconds < FAR_AWAY_S)
+        let seconds = left * u128::from(elapsed.as_secs()) / u128::from(lost);
+        u64::try_from(seconds).ok().filter(|seconds| *seconds < HORIZON_S)
     }
 }
 

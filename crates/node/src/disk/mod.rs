@@ -183,8 +183,10 @@ impl Disk {
 
     /// What fills the disk; `None` unless it is short of space.
     pub fn usage(&self) -> Option<DiskUsage> {
-        let is_short = self.is_full();
-        self.usage.lock().unwrap().filter(|_| is_short).map(|(usage, _)| usage)
+        if !self.is_full() {
+            return None;
+        }
+        self.usage.lock().unwrap().map(|(usage, _)| usage)
     }
 
     /// The size at which the store would reach the low mark; `None` unless it was measured.

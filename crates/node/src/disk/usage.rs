@@ -42,25 +42,25 @@ pub async fn measure_usage(disk: Arc<Disk>, data_dir: PathBuf) {
 fn measure(data_dir: &Path, low_mark_bytes: u64) -> io::Result<(DiskUsage, i64)> {
     let before = rustix::fs::statvfs(data_dir)?;
     let parts = fs::read_dir(data_dir)?.flatten().filter(|item| DataDir::is_store(&item.file_name()));
-    let mut linked = BTreeSet::new();
-    let store_bytes = parts.map(|item| allocated_bytes(&item, &mut linked)).sum();
-    let disk = rustix::fs::statvfs(data_dir)?;
-    let used_bytes = disk.f_blocks.saturating_sub(disk.f_bfree) * disk.f_frsize;
+    let mut seen_inodes = BTreeSet::new();
+    let store_bytes = parts.map(|item| allocated_bytes(&item, &mut seen_inodes)).sum();
+    let after = rustix::fs::statvfs(data_dir)?;
+    let used_bytes = after.f_blocks.saturating_sub(after.f_bfree) * after.f_frsize;
     let usage = DiskUsage { store_bytes, other_bytes: used_bytes.saturating_sub(store_bytes) };
     // On a card that is filling, the scan sees about half of the blobs that arrive meanwhile.
-    let free_bytes = before.f_bavail.midpoint(disk.f_bavail) * disk.f_frsize;
+    let free_bytes = before.f_bavail.midpoint(after.f_bavail) * after.f_frsize;
     Ok((usage, free_bytes.cast_signed() - low_mark_bytes.cast_signed()))
 }
 
 /// Files may be created or deleted during the scan. Those that a checkpoint shares with its state count once, even if
 /// the scan misses the checkpoint: a board that joins causes both at the same moment. `linked` has their inodes.
-fn allocated_bytes(item: &fs::DirEntry, linked: &mut BTreeSet<u64>) -> u64 {
+fn allocated_bytes(item: &fs::DirEntry, seen_inodes: &mut BTreeSet<u64>) -> u64 {
     match item.metadata() {
         Ok(meta) if meta.is_dir() => {
             let items = fs::read_dir(item.path()).into_iter().flatten().flatten();
-            items.map(|item| allocated_bytes(&item, linked)).sum()
+            items.map(|item| allocated_bytes(&item, seen_inodes)).sum()
         }
-        Ok(meta) if meta.nlink() == 1 || linked.insert(meta.ino()) => meta.blocks() * BLOCK_BYTES,
+        Ok(meta) if meta.nlink() == 1 || seen_inodes.insert(meta.ino()) => meta.blocks() * BLOCK_BYTES,
         _ => 0,
     }
 }

@@ -89,11 +89,11 @@ pub fn start(mut apply: ApplyThread, fatal: FatalErrors) -> Worker<Job> {
                     }
                 }
             };
-            let done = match job {
-                ApplyJob::Entries(entries) => apply.entries(&entries),
+            let result = match job {
+                ApplyJob::Entries(entries) => apply.apply_entries(&entries),
                 ApplyJob::FromLog { first, last, max_bytes } => {
                     match apply.log.entries(first, last, max_bytes) {
-                        Ok(entries) => apply.entries(&entries),
+                        Ok(entries) => apply.apply_entries(&entries),
                         // A snapshot has replaced these entries in the meantime. If there is none, the
                         // replica treats the missing entries as a bug.
                         Err(Error::NotInLog { .. }) => Ok(Input::NothingApplied),
@@ -102,7 +102,7 @@ pub fn start(mut apply: ApplyThread, fatal: FatalErrors) -> Worker<Job> {
                 }
                 ApplyJob::Switch { generation } => apply.switch(generation),
             };
-            match done {
+            match result {
                 Ok(input) => {
                     apply.inbox.complete([input]);
                     // A node that joins later must get a snapshot: from the log it would execute the skipped entry.
@@ -118,10 +118,10 @@ pub fn start(mut apply: ApplyThread, fatal: FatalErrors) -> Worker<Job> {
 }
 
 impl ApplyThread {
-    fn entries(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
-        match self.try_entries(entries) {
+    fn apply_entries(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
+        match self.try_apply(entries) {
             Err(error) if error.is_damaged_value() => {}
-            done => return done.inspect(|_| self.unblock()),
+            result => return result.inspect(|_| self.unblock()),
         }
         if self.status.borrow().membership.members().count() == 1 {
             return self.skip(&entries[0]);
@@ -145,13 +145,13 @@ impl ApplyThread {
             message_id = events::VALUES_DAMAGED, revision = entry.id.index;
             "a value on this disk is damaged, so its copy or move has no effect; the value is lost"
         );
-        let applied = self.try_entries(&[Entry { id: entry.id, payload: Payload::Noop }])?;
+        let applied = self.try_apply(&[Entry { id: entry.id, payload: Payload::Noop }])?;
         self.unblock();
         self.has_skipped = true;
         Ok(applied)
     }
 
-    fn try_entries(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
+    fn try_apply(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
         let mut applied = self.applier.apply(entries)?;
         if !applied.revoked_logins.is_empty() || applied.changes_access {
             self.revocations.add(applied.revoked_logins.iter().copied());
@@ -174,8 +174,8 @@ impl ApplyThread {
         self.applier = Applier::new(Rules::default(), new.clone());
         let old = self.state.replace(new);
         self.changes.begin(position.applied.index);
-        let before = std::mem::replace(&mut self.generation, generation);
-        remove_when_unused(old, before, self.generations.clone());
+        let old_generation = std::mem::replace(&mut self.generation, generation);
+        remove_when_unused(old, old_generation, self.generations.clone());
         self.blobs.replaced(position.applied.index);
         self.unblock();
         log::info!(generation, applied:% = position.applied; "a snapshot is installed");

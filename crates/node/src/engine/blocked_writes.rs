@@ -75,8 +75,8 @@ impl BlockedWrites {
     /// The writes whose wait has ended: all of them once nothing is refused any more.
     pub fn take_unblocked(&mut self, is_refusing: impl FnOnce() -> bool, now: Instant) -> Vec<Request> {
         let overdue = self.writes.iter().take_while(|(since, _)| now.duration_since(*since) >= SPACE_TIMEOUT);
-        let ended = if self.writes.is_empty() || is_refusing() { overdue.count() } else { self.writes.len() };
-        self.writes.drain(..ended).map(|(_, request)| request).collect()
+        let count = if self.writes.is_empty() || is_refusing() { overdue.count() } else { self.writes.len() };
+        self.writes.drain(..count).map(|(_, request)| request).collect()
     }
 }
 
@@ -117,7 +117,8 @@ mod tests {
     }
 
     fn put() -> Request {
-        let (key, value) = (Key::new(b"front".to_vec()).unwrap(), Value::Inline(vec![7; 100]));
+        let key = Key::new(b"front".to_vec()).unwrap();
+        let value = Value::Inline(vec![7; 100]);
         request(Operation::Put { key, value, condition: Condition::Always, expires: None })
     }
 

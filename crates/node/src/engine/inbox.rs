@@ -159,10 +159,10 @@ impl Inbox {
     pub fn requests(&self, mut batch: Vec<Request>) {
         let mut pending = self.pending.lock().unwrap();
         let capacity = self.requests_max.saturating_sub(pending.requests.len());
-        let beyond = batch.split_off(capacity.min(batch.len()));
+        let overflow = batch.split_off(capacity.min(batch.len()));
         pending.requests.append(&mut batch);
         drop(pending);
-        for request in beyond {
+        for request in overflow {
             request.refuse(Failure::Overloaded);
         }
         self.try_run_if_quiet();
@@ -197,11 +197,11 @@ impl Inbox {
             {
                 let Ok(mut engine) = self.engine.try_lock() else { return };
                 let Some(engine) = &mut *engine else { return };
-                let planned = engine.ticker.wake_at();
+                let planned_wake_at = engine.ticker.wake_at();
                 if !self.run_once(engine) {
                     return;
                 }
-                if engine.ticker.wake_at() < planned {
+                if engine.ticker.wake_at() < planned_wake_at {
                     self.wake();
                 }
             }
@@ -239,11 +239,11 @@ impl Inbox {
             if self.run_once(running) {
                 wake_at = running.ticker.wake_at();
             } else {
-                let ended = engine.take().expect("only this thread ends it");
+                let stopped_engine = engine.take().expect("only this thread ends it");
                 drop(engine);
                 // Dropping the queued requests fails their callers at once.
                 drop(std::mem::take(&mut *self.pending.lock().unwrap()));
-                ended.end();
+                stopped_engine.end();
                 return;
             }
         }

@@ -41,10 +41,10 @@ pub(super) struct EngineLoop {
     pub had_requests: bool,
     /// The last entry that is committed and durable here, for the anchor.
     pub settled: Arc<Mutex<LogId>>,
-    pub jobs: DiskWorkers,
+    pub workers: DiskWorkers,
     pub apply_pace: ApplyPace,
     pub outbound: OutboundQueues,
-    pub publish: watch::Sender<Arc<EngineStatus>>,
+    pub status_sender: watch::Sender<Arc<EngineStatus>>,
     pub tickets: BTreeMap<Ticket, ReplyTo>,
     pub next_ticket: Ticket,
     pub blocked_writes: BlockedWrites,
@@ -99,10 +99,10 @@ impl EngineLoop {
         self.execute_effects(effects);
         if ticked || was_sleeping {
             self.update_streams();
-            let has_changed = self.publish();
+            let has_changed = self.publish_status();
             self.plan_sleep(has_changed);
-        } else if self.publish.borrow().is_stale(self.replica.node()) {
-            self.publish();
+        } else if self.status_sender.borrow().is_stale(self.replica.node()) {
+            self.publish_status();
         }
     }
 
@@ -113,10 +113,10 @@ impl EngineLoop {
 
     /// Waits until the threads that do the disk work have finished.
     pub fn end(self) {
-        self.jobs.persist.join();
-        self.jobs.apply.join();
-        self.jobs.log_reads.join();
-        self.jobs.maintenance.join();
+        self.workers.persist.join();
+        self.workers.apply.join();
+        self.workers.log_reads.join();
+        self.workers.maintenance.join();
     }
 
     fn tick(&mut self, ticks: u32) {
@@ -142,7 +142,7 @@ impl EngineLoop {
         }
         let ticket = self.next_ticket;
         self.next_ticket += 1;
-        let overloaded = self.tickets.len() >= TICKETS_MAX;
+        let is_overloaded = self.tickets.len() >= TICKETS_MAX;
         let (reply, input) = match request {
             Request::Write { command, acks, reply, .. } => (reply, Input::Write { ticket, command, acks }),
             Request::Read { reply } => (reply, Input::Read { ticket }),
@@ -150,7 +150,7 @@ impl EngineLoop {
             Request::Transfer { to, reply, .. } => (reply, Input::Transfer { ticket, to }),
             Request::Compact { reply } => (reply, Input::Compact { ticket }),
         };
-        if overloaded {
+        if is_overloaded {
             reply.send(Reply::NotExecuted(replica::Failure::Overloaded));
             return;
         }
@@ -192,25 +192,25 @@ impl EngineLoop {
     fn execute_effects(&mut self, effects: Effects) {
         *self.settled.lock().unwrap() = self.replica.settled();
         if let Some((seq, batch)) = effects.persist {
-            self.jobs.persist.submit(persist::Job { seq, batch });
+            self.workers.persist.submit(persist::Job { seq, batch });
         }
         self.outbound.send(effects.send);
         if let Some(job) = self.apply_pace.next(effects.apply, !self.tickets.is_empty()) {
             if let replica::ApplyJob::Switch { generation } = job {
                 self.generation = generation;
             }
-            self.jobs.apply.submit(apply::Job::Replica(job));
+            self.workers.apply.submit(apply::Job::Replica(job));
         }
         if let Some(index) = effects.flush {
-            self.jobs.maintenance.submit(maintenance::Job::Flush(index));
+            self.workers.maintenance.submit(maintenance::Job::Flush(index));
         }
         if effects.checkpoint {
-            self.jobs.maintenance.submit(maintenance::Job::Checkpoint { generation: self.generation });
+            self.workers.maintenance.submit(maintenance::Job::Checkpoint { generation: self.generation });
         }
         if effects.release_checkpoint
             && let Some(copy) = self.offered.take()
         {
-            self.jobs.maintenance.submit(maintenance::Job::Remove(copy));
+            self.workers.maintenance.submit(maintenance::Job::Remove(copy));
         }
         if let Some(fetch) = effects.fetch {
             let _ = self.snapshot_requests.try_send(SnapshotRequest {
@@ -236,7 +236,7 @@ impl EngineLoop {
             self.fatal.report("this node", contradiction);
         }
         for need in effects.need_entries {
-            self.jobs.log_reads.submit(need);
+            self.workers.log_reads.submit(need);
         }
         for (ticket, reply) in effects.replies {
             if let Some(reply_to) = self.tickets.remove(&ticket) {
@@ -251,9 +251,9 @@ impl EngineLoop {
     }
 
     /// Returns whether the status has changed.
-    fn publish(&self) -> bool {
+    fn publish_status(&self) -> bool {
         let status = EngineStatus::of(&self.replica);
-        self.publish.send_if_modified(|current| {
+        self.status_sender.send_if_modified(|current| {
             let changed = **current != status;
             if changed {
                 *current = Arc::new(status);

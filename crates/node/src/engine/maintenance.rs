@@ -28,7 +28,7 @@ pub fn start(
 ) -> Worker<Job> {
     Worker::spawn("maintenance", move |jobs| {
         for job in jobs {
-            let done = match job {
+            let result = match job {
                 Job::Flush(index) => state.get().flush_up_to(index).map(Input::Flushed),
                 Job::Checkpoint { generation } => generations
                     .checkpoint(generation)
@@ -39,7 +39,7 @@ pub fn start(
                     continue;
                 }
             };
-            match done {
+            match result {
                 Ok(input) => inbox.complete([input]),
                 Err(error) => return fatal.report("the state", &error),
             }

@@ -96,7 +96,7 @@ pub struct Engine {
     thread: Mutex<Option<thread::JoinHandle<()>>>,
     log: Weak<dyn LogStore>,
     /// The index in the anchor at the start.
-    anchored: Index,
+    anchored_index: Index,
     offered: Arc<OfferedSnapshot>,
     alarm: Arc<Mutex<String>>,
 }
@@ -128,10 +128,10 @@ impl Engine {
     /// Starts the threads. `replica` must have been opened on the same stores.
     pub fn start(replica: Replica, stores: Stores, context: EngineContext) -> Engine {
         let inbox = Arc::new(Inbox::new(context.requests_max));
-        let (publish, status) = watch::channel(Arc::new(EngineStatus::of(&replica)));
+        let (status_sender, status) = watch::channel(Arc::new(EngineStatus::of(&replica)));
         let Stores { log, generations, state, generation, anchor } = stores;
         let weak_log = Arc::downgrade(&log);
-        let anchored = anchor.read().reached.index;
+        let anchored_index = anchor.read().reached.index;
         let fatal = context.fatal;
         let is_blocked = Arc::new(AtomicBool::new(false));
         let offered = Arc::new(OfferedSnapshot::default());
@@ -155,7 +155,7 @@ impl Engine {
         let watchdog = Arc::new(Watchdog::default());
         let sync_watchdog = Arc::new(Watchdog::default());
         let settled = Arc::new(Mutex::new(replica.settled()));
-        let jobs = DiskWorkers {
+        let workers = DiskWorkers {
             persist: persist::start(
                 log.clone(),
                 (anchor, settled.clone()),
@@ -174,16 +174,16 @@ impl Engine {
                 fatal.clone(),
             ),
         };
-        let repairs = Mutex::new(Some(jobs.apply.jobs.clone()));
+        let repairs = Mutex::new(Some(workers.apply.jobs.clone()));
         let main_loop = EngineLoop {
             replica,
             ticker: Ticker::new(Instant::now()),
             had_requests: false,
             settled,
-            jobs,
+            workers,
             apply_pace: ApplyPace::default(),
             outbound: context.outbound,
-            publish,
+            status_sender,
             tickets: BTreeMap::new(),
             next_ticket: 1,
             blocked_writes: BlockedWrites::new(context.is_reclaiming),
@@ -215,7 +215,7 @@ impl Engine {
             repairs,
             thread: Mutex::new(Some(thread)),
             log: weak_log,
-            anchored,
+            anchored_index,
             offered,
             alarm,
         }
@@ -228,7 +228,7 @@ impl Engine {
 
     /// The last index known to be committed. After a restart, the core learns that only from a leader.
     pub fn known_commit(&self) -> Index {
-        self.status().commit.max(self.anchored)
+        self.status().commit.max(self.anchored_index)
     }
 
     /// The frozen copy of the state that peers may fetch.
@@ -294,9 +294,9 @@ impl Engine {
                 Ok(Reply::Transferring(_)) => {}
                 _ => return Err(HandOverError::Nobody),
             }
-            let another =
+            let new_status =
                 statuses.wait_for(|status| status.role != RoleName::Leader && status.leader.is_some()).await;
-            another.ok().and_then(|status| status.leader).ok_or(HandOverError::TooSlow)
+            new_status.ok().and_then(|status| status.leader).ok_or(HandOverError::TooSlow)
         };
         timeout(limit, handed_over).await.unwrap_or(Err(HandOverError::TooSlow))
     }

@@ -31,8 +31,8 @@ pub struct OutboundQueues {
 #[derive(Debug)]
 struct Queue {
     messages: mpsc::Sender<Envelope>,
-    member: bool,
-    used: Instant,
+    is_member: bool,
+    last_used: Instant,
 }
 
 impl OutboundQueues {
@@ -47,23 +47,23 @@ impl OutboundQueues {
     /// exchanged.
     pub fn retain(&mut self, members: impl Iterator<Item = NodeId>) {
         for queue in self.queues.values_mut() {
-            queue.member = false;
+            queue.is_member = false;
         }
         for id in members {
-            self.queue(id).member = true;
+            self.queue(id).is_member = true;
         }
-        self.queues.retain(|_, queue| queue.member || queue.used.elapsed() < NON_MEMBER_IDLE);
+        self.queues.retain(|_, queue| queue.is_member || queue.last_used.elapsed() < NON_MEMBER_IDLE);
     }
 
     pub fn send(&mut self, envelopes: Vec<Envelope>) {
         for envelope in envelopes {
-            let non_members = self.queues.values().filter(|queue| !queue.member).count();
+            let non_members = self.queues.values().filter(|queue| !queue.is_member).count();
             if non_members >= NON_MEMBERS_MAX && !self.queues.contains_key(&envelope.to) {
                 continue;
             }
             let queue = self.queue(envelope.to);
-            if !queue.member {
-                queue.used = Instant::now();
+            if !queue.is_member {
+                queue.last_used = Instant::now();
             }
             let _ = queue.messages.try_send(envelope);
         }
@@ -72,9 +72,9 @@ impl OutboundQueues {
     fn queue(&mut self, id: NodeId) -> &mut Queue {
         let new_peers = &self.new_peers;
         self.queues.entry(id).or_insert_with(|| {
-            let (messages, end) = mpsc::channel(OUTBOUND_MAX);
-            let _ = new_peers.send((id, end));
-            Queue { messages, member: false, used: Instant::now() }
+            let (messages, receiver) = mpsc::channel(OUTBOUND_MAX);
+            let _ = new_peers.send((id, receiver));
+            Queue { messages, is_member: false, last_used: Instant::now() }
         })
     }
 }

@@ -44,12 +44,12 @@ pub fn start(
         hard: None,
         settled,
         last: LogId::ZERO,
-        entries: 0,
-        written: Instant::now(),
-        dirty: false,
+        entries_since_write: 0,
+        written_at: Instant::now(),
+        is_dirty: false,
     };
     Worker::spawn("persist", move |jobs| {
-        if let Err(error) = (PersistThread { log, anchor, inbox, watchdog, counts, jobs }).until_closed() {
+        if let Err(error) = (PersistThread { log, anchor, inbox, watchdog, counts, jobs }).run() {
             fatal.report("the log", &error);
         }
     })
@@ -65,7 +65,7 @@ struct PersistThread {
 }
 
 impl PersistThread {
-    fn until_closed(mut self) -> Result<(), storage::Error> {
+    fn run(mut self) -> Result<(), storage::Error> {
         loop {
             let first = match self.jobs.try_recv() {
                 Err(TryRecvError::Empty) => {
@@ -73,7 +73,7 @@ impl PersistThread {
                     self.watchdog.set_idle();
                     self.anchor.wait(&self.jobs)
                 }
-                waited => waited.map_err(|_| RecvTimeoutError::Disconnected),
+                result => result.map_err(|_| RecvTimeoutError::Disconnected),
             };
             self.watchdog.begin_step();
             let first = match first {
@@ -87,14 +87,14 @@ impl PersistThread {
             let group = self.gather(first);
             let (seqs, batches): (Vec<Seq>, Vec<Batch>) =
                 group.into_iter().map(|job| (job.seq, job.batch)).unzip();
-            log_before(&batches);
+            journal_truncation(&batches);
             let started_at = Instant::now();
             self.log.persist(&batches)?;
             self.counts.log_syncs.add(started_at.elapsed());
             let entries = batches.iter().flat_map(|batch| &batch.entries);
             self.counts.logged_bytes.add(entries.map(|entry| entry.size_bytes() as u64).sum());
             self.log.check()?;
-            log_synced(&batches);
+            journal_synced(&batches);
             self.inbox.complete(seqs.into_iter().map(Input::Persisted));
             self.anchor.follow(&batches);
             if self.anchor.is_due() {
@@ -119,7 +119,7 @@ impl PersistThread {
 
 /// Logged before the write: as soon as the batch may be on the disk, earlier log lines about the
 /// replaced entries no longer hold.
-fn log_before(batches: &[Batch]) {
+fn journal_truncation(batches: &[Batch]) {
     if let Some(from) =
         batches.iter().filter(|batch| batch.install.is_none()).filter_map(|batch| batch.truncate).min()
     {
@@ -129,7 +129,7 @@ fn log_before(batches: &[Batch]) {
 
 /// Logged after the sync and before anything that follows from it: a restart must never undo what is logged
 /// here.
-fn log_synced(batches: &[Batch]) {
+fn journal_synced(batches: &[Batch]) {
     if let Some(hard) = batches.iter().rev().find_map(|batch| batch.hard) {
         let vote = hard.vote.map_or("nobody".into(), |id| id.to_string());
         log::info!(term = hard.term.0, vote = vote.as_str(); "term and vote are on the disk");
@@ -158,14 +158,14 @@ struct AnchorWriter {
     settled: Arc<Mutex<LogId>>,
     /// The last entry of the log, or zero if it is not known.
     last: LogId,
-    entries: usize,
-    written: Instant,
-    dirty: bool,
+    entries_since_write: usize,
+    written_at: Instant,
+    is_dirty: bool,
 }
 
 impl AnchorWriter {
     fn wait(&self, jobs: &Receiver<Job>) -> Result<Job, RecvTimeoutError> {
-        if self.dirty {
+        if self.is_dirty {
             jobs.recv_timeout(ANCHOR_PERIOD)
         } else {
             jobs.recv().map_err(|_| RecvTimeoutError::Disconnected)
@@ -175,21 +175,21 @@ impl AnchorWriter {
     fn follow(&mut self, batches: &[Batch]) {
         for batch in batches {
             self.hard = batch.hard.or(self.hard);
-            self.entries += batch.entries.len();
+            self.entries_since_write += batch.entries.len();
             if batch.truncate.is_some() || batch.install.is_some() {
                 self.last = LogId::ZERO;
             }
             self.last = batch.entries.last().map_or(self.last, |entry| entry.id);
         }
-        self.dirty = true;
+        self.is_dirty = true;
     }
 
     fn is_due(&self) -> bool {
-        self.entries >= ANCHOR_ENTRIES || self.written.elapsed() >= ANCHOR_PERIOD
+        self.entries_since_write >= ANCHOR_ENTRIES || self.written_at.elapsed() >= ANCHOR_PERIOD
     }
 
     fn write(&mut self) -> Result<(), storage::Error> {
-        if !self.dirty {
+        if !self.is_dirty {
             return Ok(());
         }
         let mut record = self.anchor.read().clone();
@@ -201,9 +201,9 @@ impl AnchorWriter {
         if record != *self.anchor.read() {
             self.anchor.write(&record)?;
         }
-        self.entries = 0;
-        self.written = Instant::now();
-        self.dirty = !is_complete;
+        self.entries_since_write = 0;
+        self.written_at = Instant::now();
+        self.is_dirty = !is_complete;
         Ok(())
     }
 }

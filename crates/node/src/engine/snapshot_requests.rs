@@ -28,16 +28,16 @@ pub struct SnapshotRequests {
 
 impl SnapshotRequests {
     pub fn channel() -> (mpsc::Sender<SnapshotRequest>, SnapshotRequests) {
-        let (wanted, queue) = mpsc::channel(REQUESTS_QUEUED);
-        (wanted, SnapshotRequests { queue, handed_over: 0 })
+        let (sender, queue) = mpsc::channel(REQUESTS_QUEUED);
+        (sender, SnapshotRequests { queue, handed_over: 0 })
     }
 
     /// `None` when the engine has stopped.
     pub async fn next(&mut self) -> Option<SnapshotRequest> {
         loop {
-            let wanted = self.queue.recv().await?;
-            if wanted.staged >= self.handed_over {
-                return Some(wanted);
+            let request = self.queue.recv().await?;
+            if request.staged >= self.handed_over {
+                return Some(request);
             }
         }
     }

@@ -25,7 +25,7 @@ const HEARTBEATS: u64 = 4;
 /// Only a failing test waits this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Long enough for the calls that are made periodically.
-const WATCHED: Duration = Duration::from_secs(8);
+const RUN_TIME_MIN: Duration = Duration::from_secs(8);
 /// Long enough that a busy machine causes no election.
 const ELECTION_TICKS: (u64, u64) = (400, 600);
 
@@ -34,7 +34,7 @@ struct Stall {
     is_on: AtomicBool,
     has_timed_out: AtomicBool,
     /// How many appends each follower has received.
-    heard: Mutex<BTreeMap<NodeId, u64>>,
+    append_counts: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 struct Stalling<S> {
@@ -44,11 +44,13 @@ struct Stalling<S> {
 
 impl<S> Stalling<S> {
     fn wait(&self) -> &S {
-        let heard = || self.stall.heard.lock().unwrap().clone();
-        let before = heard();
+        let append_counts = || self.stall.append_counts.lock().unwrap().clone();
+        let before = append_counts();
         let started_at = Instant::now();
         let is_ahead = |(id, count): &(NodeId, u64)| *count >= before.get(id).unwrap_or(&0) + HEARTBEATS;
-        while self.stall.is_on.load(Ordering::Relaxed) && heard().into_iter().filter(is_ahead).count() < 2 {
+        while self.stall.is_on.load(Ordering::Relaxed)
+            && append_counts().into_iter().filter(is_ahead).count() < 2
+        {
             if started_at.elapsed() > TIMEOUT {
                 self.stall.has_timed_out.store(true, Ordering::Relaxed);
                 self.stall.is_on.store(false, Ordering::Relaxed);
@@ -140,7 +142,7 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
                 thread::spawn(move || {
                     while let Some(envelope) = end.blocking_recv() {
                         if matches!(envelope.message, Message::Append(_)) {
-                            *stall.heard.lock().unwrap().entry(envelope.to).or_default() += 1;
+                            *stall.append_counts.lock().unwrap().entry(envelope.to).or_default() += 1;
                         }
                         target.inbox().deliver([envelope]);
                     }
@@ -152,7 +154,7 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     let term = engines[&leader].status().term;
     stall.is_on.store(true, Ordering::Relaxed);
 
-    let until = Instant::now() + WATCHED;
+    let until = Instant::now() + RUN_TIME_MIN;
     let mut written = 0;
     while Instant::now() < until || written < 3 {
         let answer = engines[&leader]
@@ -187,8 +189,9 @@ fn engine(
     let image = log.load(1 << 20).unwrap();
     let (election_min_ticks, election_max_ticks) = ELECTION_TICKS;
     let config = Config { election_min_ticks, election_max_ticks, ..Config::with_defaults(id, id.0, id.0) };
-    let nothing = Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, level: 0, membership: None };
-    let replica = Replica::open(config, Limits::default(), image, nothing).unwrap();
+    let empty_position =
+        Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, level: 0, membership: None };
+    let replica = Replica::open(config, Limits::default(), image, empty_position).unwrap();
     let anchor = Anchor::create(&dir.join(id.to_string()), AnchorRecord::blank(id)).unwrap();
     let (fatal, _) = FatalErrors::channel();
     let (snapshot_requests, _) = tokio::sync::mpsc::channel(1);

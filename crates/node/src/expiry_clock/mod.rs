@@ -39,7 +39,7 @@ const ADVANCE_PAUSES_MAX: u64 = 2;
 const TIMES_MAX: usize = 64;
 /// The clock keeps running this long after a timestamp was requested, because the value may not be in the state
 /// yet. This is longer than a write takes.
-const IN_USE: Duration = Duration::from_secs(15);
+const IN_USE_TIME: Duration = Duration::from_secs(15);
 /// Elapsed time that a paused clock keeps in reserve, so that it can be restarted at once.
 const PAUSE_RESERVE: Duration = Duration::from_secs(1);
 
@@ -54,7 +54,7 @@ pub struct ExpiryClock {
     /// A writer is waiting for an entry so that its value can be timestamped.
     is_awaited: bool,
     /// When a timestamp was last requested.
-    used: Option<Instant>,
+    last_used: Option<Instant>,
     /// The entry interval that the rules need. Times closer together than this need not be remembered.
     min_gap_s: u64,
 }
@@ -98,7 +98,7 @@ impl ExpiryClock {
             since: now,
             runs_in: None,
             is_awaited: false,
-            used: None,
+            last_used: None,
             min_gap_s: PAUSE_MIN_S,
         }
     }
@@ -118,7 +118,7 @@ impl ExpiryClock {
         }
         let time = self.time();
         let left_s = view.next_expiry.map(|next_expiry| next_expiry.saturating_sub(time));
-        let is_in_use = self.used.is_some_and(|used| now.duration_since(used) < IN_USE);
+        let is_in_use = self.last_used.is_some_and(|last_used| now.duration_since(last_used) < IN_USE_TIME);
         let pauses = [view.pause_s, left_s.map(pause_of), is_in_use.then_some(PAUSE_MAX_S)];
         let pause_s = pauses.into_iter().flatten().min();
         if pause_s.is_none() {
@@ -133,9 +133,9 @@ impl ExpiryClock {
             return None;
         }
         let pause_s = if self.runs_in.is_some() { PAUSE_MAX_S } else { pause_s.unwrap_or(PAUSE_MIN_S) };
-        let most_s = ADVANCE_PAUSES_MAX * pause_s;
-        let until = if passed_s > most_s { now } else { self.since + Duration::from_secs(passed_s) };
-        Some(DueTime { at: time.saturating_add(passed_s.min(most_s)), until })
+        let advance_max_s = ADVANCE_PAUSES_MAX * pause_s;
+        let until = if passed_s > advance_max_s { now } else { self.since + Duration::from_secs(passed_s) };
+        Some(DueTime { at: time.saturating_add(passed_s.min(advance_max_s)), until })
     }
 
     /// Records that this node has written what was due, as the leader of this term. `time`: the time in the state
@@ -150,7 +150,7 @@ impl ExpiryClock {
     /// The exact time in whole seconds, rounded up, for a value that is written now by the leader of this term.
     /// `None` if an entry has to be written first; then one is due.
     pub fn date(&mut self, term: Term, now: Instant) -> Option<u64> {
-        self.used = Some(now);
+        self.last_used = Some(now);
         if self.runs_in != Some(term) {
             self.is_awaited = true;
             return None;

@@ -94,14 +94,14 @@ impl BlobChecker {
 
 /// Runs `work` at idle I/O priority, if the system and the disk's scheduler support that.
 pub fn at_idle_priority<T>(work: impl FnOnce() -> T) -> T {
-    let usual = io_priority();
+    let previous_priority = io_priority();
     let is_idle = set_io_priority(IOPRIO_IDLE);
-    let done = work();
+    let result = work();
     // The thread does other work afterwards.
     if is_idle {
-        set_io_priority(usual);
+        set_io_priority(previous_priority);
     }
-    done
+    result
 }
 
 #[allow(unsafe_code)]

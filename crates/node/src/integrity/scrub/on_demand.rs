@@ -34,7 +34,7 @@ const REPAIR_POLL_PERIOD: Duration = Duration::from_millis(500);
 /// Blobs looked up at a time.
 const PAGE_ITEMS: usize = 256;
 /// Maximum number of damaged or missing blobs to wait for. More means that the whole disk is failing.
-const LEFT_MAX: usize = 4_096;
+const UNREPAIRED_MAX: usize = 4_096;
 /// Limits on the report of blobs that could not be replaced.
 const NAMED_MAX: usize = 64;
 const KEYS_MAX: usize = 4;
@@ -55,15 +55,15 @@ pub fn verify_now(node: &Arc<Node>, scrub: &Arc<Scrub>) -> watch::Receiver<Scrub
 async fn run_while_watched(node: Arc<Node>, scrub: Arc<Scrub>, sender: Arc<watch::Sender<ScrubProgress>>) {
     let mut run = pin!(ScrubRun::new(&node, &sender).verify_all());
     loop {
-        let ended = tokio::select! {
-            ended = &mut run => Some(ended),
+        let final_progress = tokio::select! {
+            final_progress = &mut run => Some(final_progress),
             () = sender.closed() => None,
         };
         let mut shared = scrub.run.lock().unwrap();
         // A new caller may have subscribed since the last one left.
-        if ended.is_some() || sender.receiver_count() == 0 {
+        if final_progress.is_some() || sender.receiver_count() == 0 {
             *shared = None;
-            sender.send_replace(ended.unwrap_or_default());
+            sender.send_replace(final_progress.unwrap_or_default());
             return;
         }
     }
@@ -102,31 +102,31 @@ impl<'a> ScrubRun<'a> {
         (0..=u8::MAX).for_each(|folder| self.node.blobs.inventory.check(folder));
         self.checker.remove_orphaned_checksums().await;
         // The state comes last, because a node with damaged tables soon restarts.
-        let mut ended = self.verify_blobs().await;
-        if ended.is_ok() {
-            ended = self.verify_database(repaired_before).await;
+        let mut result = self.verify_blobs().await;
+        if result.is_ok() {
+            result = self.verify_database(repaired_before).await;
         }
-        if let Err(replica::Error::Storage(storage::Error::DamagedTables { .. })) = ended {
+        if let Err(replica::Error::Storage(storage::Error::DamagedTables { .. })) = result {
             self.node.damage.set_in_tables(true);
-            ended = Ok(());
+            result = Ok(());
         }
         if self.node.damage.is_in_tables() {
             self.progress.has_damaged_tables = true;
             self.progress.damaged += 1;
             self.progress.not_repaired += 1;
         }
-        ScrubProgress { ended: Some(ended.map_err(|error| error.to_string())), ..self.progress }
+        ScrubProgress { ended: Some(result.map_err(|error| error.to_string())), ..self.progress }
     }
 
     async fn verify_blobs(&mut self) -> Result<(), replica::Error> {
         let mut after = None;
-        while let Some(page) = self.page(&mut after).await? {
+        while let Some(page) = self.next_page(&mut after).await? {
             self.progress.blobs += page.len() as u64;
             self.progress.bytes += page.iter().map(|blob| blob.size).sum::<u64>();
             self.report();
         }
         let mut after = None;
-        while let Some(page) = self.page(&mut after).await? {
+        while let Some(page) = self.next_page(&mut after).await? {
             for blob in page {
                 self.verify(blob).await;
                 self.progress.read_blobs += 1;
@@ -139,37 +139,37 @@ impl<'a> ScrubRun<'a> {
     async fn verify_database(&mut self, repaired_before: u64) -> Result<(), replica::Error> {
         let node = self.node;
         let state = self.node.state.get();
-        let _ = self.reporting(spawn_blocking(move || state.drop_caches())).await;
+        let _ = self.report_during(spawn_blocking(move || state.drop_caches())).await;
         let mut next = Some(Vec::new());
         while let Some(start) = next {
-            let step = self.reporting(database::step(&node.state, &node.damage, start)).await?;
+            let step = self.report_during(database::step(&node.state, &node.damage, start)).await?;
             self.progress.database_bytes += step.bytes;
             next = step.next;
         }
         node.damage.expire_owners();
-        self.reporting(repair_all(node)).await;
+        self.report_during(repair_all(node)).await;
         let repaired = node.damage.repaired.get() - repaired_before;
-        let left = node.damage.values();
-        self.progress.damaged += repaired + left;
+        let unrepaired = node.damage.values();
+        self.progress.damaged += repaired + unrepaired;
         self.progress.repaired += repaired;
-        self.progress.not_repaired += left;
+        self.progress.not_repaired += unrepaired;
         self.progress.named.extend(node.damage.lost());
         Ok(())
     }
 
     /// Keeps reporting during `work`, so that the client does not time out while peers are slow.
-    async fn reporting<T>(&mut self, work: impl Future<Output = T>) -> T {
+    async fn report_during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {
             self.report();
-            if let Ok(done) = timeout(REPORT_PERIOD, &mut work).await {
-                return done;
+            if let Ok(output) = timeout(REPORT_PERIOD, &mut work).await {
+                return output;
             }
         }
     }
 
     /// The next blobs that the state refers to.
-    async fn page(&self, after: &mut Option<[u8; 32]>) -> Result<Option<Vec<BlobRef>>, replica::Error> {
+    async fn next_page(&self, after: &mut Option<[u8; 32]>) -> Result<Option<Vec<BlobRef>>, replica::Error> {
         let state = self.node.state.get();
         let from = *after;
         let page = spawn_blocking(move || state::blobs(&*state, from, PAGE_ITEMS)).await;
@@ -180,8 +180,8 @@ impl<'a> ScrubRun<'a> {
     }
 
     async fn verify(&mut self, blob: BlobRef) {
-        let before = self.progress.read_bytes;
-        let found = self
+        let read_bytes_before = self.progress.read_bytes;
+        let status = self
             .checker
             .check(blob, |bytes| {
                 self.progress.read_bytes += bytes;
@@ -189,7 +189,7 @@ impl<'a> ScrubRun<'a> {
                 Duration::ZERO
             })
             .await;
-        match found {
+        match status {
             BlobStatus::Intact => drop(self.unread.remove(&blob)),
             BlobStatus::Damaged => {
                 self.unread.remove(&blob);
@@ -199,11 +199,11 @@ impl<'a> ScrubRun<'a> {
             // It may have just been written, and be on its way here.
             BlobStatus::Unread => self.track_unrepaired(blob, false),
         }
-        self.progress.read_bytes = before + blob.size;
+        self.progress.read_bytes = read_bytes_before + blob.size;
     }
 
     fn track_unrepaired(&mut self, blob: BlobRef, is_damaged: bool) {
-        if self.damaged.len() + self.unread.len() == LEFT_MAX {
+        if self.damaged.len() + self.unread.len() == UNREPAIRED_MAX {
             self.progress.not_repaired += 1;
         } else if is_damaged {
             self.damaged.insert(blob);
@@ -215,8 +215,8 @@ impl<'a> ScrubRun<'a> {
     /// Waits while the fetcher fetches what is missing.
     async fn wait_for_repairs(&mut self) {
         let started_at = Instant::now();
-        let mut before = (0, 0);
-        let mut since = started_at;
+        let mut last_progress = (0, 0);
+        let mut last_progress_at = started_at;
         loop {
             for blob in self.damaged.clone() {
                 if is_here(self.node, blob).await {
@@ -230,28 +230,28 @@ impl<'a> ScrubRun<'a> {
                 if is_unreferenced(self.node, blob).await {
                     self.unread.remove(&blob);
                 } else if is_here(self.node, blob).await {
-                    let counted = self.progress.read_bytes;
+                    let read_bytes = self.progress.read_bytes;
                     self.verify(blob).await;
-                    self.progress.read_bytes = counted;
+                    self.progress.read_bytes = read_bytes;
                 }
             }
             self.report();
-            let left = self.unrepaired();
+            let unrepaired = self.unrepaired();
             let lost = self.node.blobs.lost();
             let is_certain = started_at.elapsed() > LOST_CERTAIN_AFTER;
-            if left.is_empty() || is_certain && left.iter().all(|hash| lost.contains(hash)) {
+            if unrepaired.is_empty() || is_certain && unrepaired.iter().all(|hash| lost.contains(hash)) {
                 return;
             }
             let files = self.node.blobs.files.clone();
-            let count = left.len();
-            let fetched = spawn_blocking(move || {
-                left.iter().map(|hash| files.pulled_bytes(hash).unwrap_or(0)).sum::<u64>()
+            let count = unrepaired.len();
+            let fetched_bytes = spawn_blocking(move || {
+                unrepaired.iter().map(|hash| files.pulled_bytes(hash).unwrap_or(0)).sum::<u64>()
             });
-            let progress = (count, fetched.await.unwrap_or(0));
-            if progress != before {
-                before = progress;
-                since = Instant::now();
-            } else if since.elapsed() > REPAIR_TIMEOUT {
+            let progress = (count, fetched_bytes.await.unwrap_or(0));
+            if progress != last_progress {
+                last_progress = progress;
+                last_progress_at = Instant::now();
+            } else if last_progress_at.elapsed() > REPAIR_TIMEOUT {
                 return;
             }
             sleep(REPAIR_POLL_PERIOD).await;
@@ -264,11 +264,11 @@ impl<'a> ScrubRun<'a> {
     }
 
     async fn report_unrepaired(&mut self) -> Result<(), replica::Error> {
-        let left = self.unrepaired();
-        self.progress.not_repaired += left.len() as u64;
+        let unrepaired = self.unrepaired();
+        self.progress.not_repaired += unrepaired.len() as u64;
         let state = self.node.state.get();
         let named = spawn_blocking(move || {
-            left.into_iter().take(NAMED_MAX).map(|hash| LostBlob::of(&*state, hash, KEYS_MAX)).collect()
+            unrepaired.into_iter().take(NAMED_MAX).map(|hash| LostBlob::of(&*state, hash, KEYS_MAX)).collect()
         });
         self.progress.named = named.await.unwrap_or_else(|_| Ok(Vec::new()))?;
         Ok(())

@@ -109,7 +109,7 @@ impl DamagedMember {
             with_extended_timeout(Phase::Waiting(waiting.into()), sleep(WORN_PAUSE)).await;
         }
         let started_at = Instant::now();
-        let mut logged = String::new();
+        let mut logged_reason = String::new();
         let mut was_offered = false;
         loop {
             let SpaceReport { free_bytes, low_mark_bytes, .. } = read_space(config).await?;
@@ -151,7 +151,7 @@ impl DamagedMember {
                 repairs::set_lacked_leader(self.dir.path(), !was_offered);
                 return Ok(RepairOutcome::NotNow);
             }
-            if reason != logged {
+            if reason != logged_reason {
                 log::warn!(
                     reason = reason.as_str();
                     "the database is damaged, and no leader with a majority gives the state yet; waiting. \
@@ -161,7 +161,7 @@ impl DamagedMember {
             }
             let waiting =
                 format!("the database is damaged; waiting for a leader to send the state: {reason}");
-            logged = reason;
+            logged_reason = reason;
             with_extended_timeout(Phase::Waiting(waiting), peer_access.discover_peers(config, PAUSE)).await;
             if !self.opens && started_at.elapsed() > TIMEOUT {
                 log::info!("no node can supply the state; trying to open the damaged one again");
@@ -269,18 +269,18 @@ impl PeerAccess {
     async fn discover_peers(&self, config: &Config, pause: Duration) {
         let network = &config.network;
         let scope = if self.tls.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
-        let waited = Instant::now() + pause;
+        let deadline = Instant::now() + pause;
         if let Some(scope) = scope.clone()
-            && let Ok(seen) = discovery::find(scope, DISCOVERY_TIME, |_| false).await
+            && let Ok(sightings) = discovery::find(scope, DISCOVERY_TIME, |_| false).await
         {
-            let ours = |cluster_id: Option<[u8; 16]>| cluster_id == Some(self.requester.cluster_id);
-            for sighting in seen.into_iter().filter(|seen| ours(seen.record.cluster_id)) {
+            let is_our_cluster = |cluster_id: Option<[u8; 16]>| cluster_id == Some(self.requester.cluster_id);
+            for sighting in sightings.into_iter().filter(|seen| is_our_cluster(seen.record.cluster_id)) {
                 for address in sighting.addresses {
                     self.book.suggest(Address::from(address), Origin::Heard);
                 }
             }
         }
-        tokio::time::sleep_until(waited).await;
+        tokio::time::sleep_until(deadline).await;
     }
 }
 
@@ -309,6 +309,6 @@ async fn read_space(config: &Config) -> Result<SpaceReport, String> {
 async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static,
 ) -> Result<T, AttemptError> {
-    let done = run_blocking(work).await;
-    done.map_err(|error| AttemptError::Disk(error.to_string()))
+    let result = run_blocking(work).await;
+    result.map_err(|error| AttemptError::Disk(error.to_string()))
 }
