@@ -12,6 +12,7 @@ pub const SPACE_RESERVED: &str = "the remaining disk space is reserved for the b
      cameras can go on; delete files of other buckets, use larger disks, or lower `--max` of such a bucket if \
      `rusty-kv bucket list` shows that it is large";
 
+/// The failure of a request. The free functions of this module construct it.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}", detail.message)]
 pub struct Error {
@@ -19,6 +20,7 @@ pub struct Error {
     detail: Box<ErrorDetail>,
 }
 
+/// The class of an error, from which each protocol derives its status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// The request was not executed and will not be. It is safe to repeat.
@@ -28,7 +30,9 @@ pub enum Kind {
     BucketFull,
     /// The request itself is wrong.
     Invalid,
+    /// The caller lacks the necessary permission.
     Forbidden,
+    /// The caller's token or login is not accepted.
     Unauthenticated,
     /// The write may or may not take effect.
     Unknown,
@@ -44,13 +48,14 @@ impl Error {
             Kind::Invalid | Kind::Forbidden | Kind::Unauthenticated => Outcome::Rejected,
             Kind::Unknown | Kind::DeadlineExceeded => Outcome::Unknown,
         };
+
         let outcome = outcome.into();
         let reason = reason.into();
         let message = message.into();
         Error { kind, detail: Box::new(ErrorDetail { outcome, reason, message, ..Default::default() }) }
     }
 
-    /// The error that another node has reported; `None` if the status comes from the transport.
+    /// Decodes the error that another node has reported; `None` if the status comes from the transport.
     pub fn from_peer(status: &tonic::Status) -> Option<Error> {
         let mut detail = details::read(status.details())?;
         let kind = match (detail.outcome(), status.code()) {
@@ -61,11 +66,12 @@ impl Error {
             (_, Code::DeadlineExceeded) => Kind::DeadlineExceeded,
             _ => Kind::Unknown,
         };
+
         detail.message = status.message().to_owned();
         Some(Error { kind, detail: Box::new(detail) })
     }
 
-    /// Names the field of the request that has caused this error.
+    /// Prefixes the message with the field of the request that has caused this error.
     pub fn in_field(mut self, field: &str) -> Error {
         self.detail.message = format!("`{field}`: {}", self.detail.message);
         self
@@ -104,7 +110,8 @@ impl From<Error> for ErrorDetail {
     }
 }
 
-/// The details are in the bare form here. The gRPC listener converts them to the form that the caller understands.
+/// Converts an error to a gRPC status with its details in the bare form. The gRPC listener converts them to
+/// the form that the caller understands.
 impl From<Error> for tonic::Status {
     fn from(error: Error) -> tonic::Status {
         let code = match (error.kind, error.reason()) {
@@ -119,6 +126,7 @@ impl From<Error> for tonic::Status {
             (Kind::Unknown, _) => Code::Unknown,
             (Kind::DeadlineExceeded, _) => Code::DeadlineExceeded,
         };
+
         let bytes = details::bare(&error.detail).into();
         tonic::Status::with_details(code, error.detail.message, bytes)
     }

@@ -5,6 +5,7 @@
 //! `systemd/rusty-kv.catalog` (`journalctl -x`). Numbers are never changed or reused;
 //! `systemd-id128 new` creates one.
 
+/// Defines a constant for each event, and the list `ALL` for the tests.
 macro_rules! events {
     ($($(#[$doc:meta])* $name:ident = $id:literal;)*) => {
         $($(#[$doc])* pub const $name: &str = $id;)*
@@ -22,16 +23,21 @@ events! {
     LEADS = "8eea94c3c2d64b84a88a28ae2bc64914";
     FOLLOWS = "7dc1afd9fdff4d25b96eca0839b1b582";
     LEADERLESS = "7512b160434840d7a0ba5c08a4ae8136";
+    /// The node has lost its connection to a peer.
     PEER_LOST = "94bbc8d2f6af4da8811d09979103dec1";
+    /// The disk is low on space.
     DISK_SHORT = "7b258dd919d741b49a5238fcf5e6d226";
     /// A write or sync failed, or data that was read is invalid: the process ends.
     FAILED = "c8eda14ebf92414ba6bcc00cc3e4dc77";
     CANNOT_START = "f491f311442f4b6e9ec60f144a765e47";
+    /// The disk has lost data, so the node's id is retired.
     DISK_FORGOT = "4fac6cfa12de45f38f5881f72a77371b";
     DATA_IN_MEMORY = "75198e46d23949dc97a86eb58a1593a4";
     /// RocksDB has found damage in the tables of the state.
     STATE_DAMAGED = "5a8bab027c774344ad6de55eb38214cd";
+    /// The members of the cluster hold different data.
     STATES_DIFFER = "fbb117830c51455fa33740fcb83449a3";
+    /// A blob is missing from all boards.
     BLOB_LOST = "bd16442f32554b30ae26134551b849ca";
     /// The copy of a blob on this disk is damaged, and another node's is fetched.
     BLOB_DAMAGED = "2318592197ea4d5795af2e376d6138f3";
@@ -95,6 +101,7 @@ mod tests {
         }
         let names: Vec<(&str, &str)> =
             text.lines().filter_map(|line| line.trim().strip_suffix("\";")?.split_once(" = \"")).collect();
+
         let mut logged = BTreeSet::new();
         // The first part is the text before the first such line.
         for line in text.split("message_id = events::").skip(1) {
@@ -104,6 +111,7 @@ mod tests {
             let Some((_, id)) = names.iter().find(|(name, _)| *name == event) else { continue };
             let fields: Vec<String> =
                 pairs.filter_map(|pair| pair.split([' ', ':', '=']).next()).map(str::to_uppercase).collect();
+
             let (_, explanation) = CATALOG.split_once(&format!("-- {id}\n")).unwrap();
             let explanation = explanation.split("\n-- ").next().unwrap();
             for shown in explanation.split('@').skip(1).step_by(2) {
@@ -114,6 +122,7 @@ mod tests {
             }
             logged.insert(*id);
         }
+
         assert_eq!(logged, ALL.iter().copied().collect(), "every event is logged somewhere");
     }
 }

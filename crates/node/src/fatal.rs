@@ -25,10 +25,12 @@ pub fn abort_on_panic() {
     }));
 }
 
+/// A handle through which any thread can report an error that ends the process.
 #[derive(Clone, Debug)]
 pub struct FatalErrors(UnboundedSender<String>);
 
 impl FatalErrors {
+    /// Returns a handle, and the receiver of the messages for the main task.
     pub fn channel() -> (FatalErrors, UnboundedReceiver<String>) {
         let (sender, receiver) = unbounded_channel();
         (FatalErrors(sender), receiver)
@@ -42,6 +44,7 @@ impl FatalErrors {
         }
     }
 
+    /// Tells the main task that `part`, such as "the log", has failed. Returns without waiting for the exit.
     pub fn report(&self, part: &str, error: &dyn std::error::Error) {
         let _ = self.0.send(format!("{part} cannot go on: {error}"));
     }

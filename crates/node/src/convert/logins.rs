@@ -1,4 +1,4 @@
-//! Logins in protobuf.
+//! Converts logins and their roles between the stored form and protobuf.
 
 use proto::v1 as wire;
 use replica::state::{self, Credential, LOGIN_NAME_MAX_BYTES, Login};
@@ -7,7 +7,7 @@ use trust::Role;
 
 use super::{Malformed, time_from_wire, time_to_wire, token_role};
 
-/// The logins that are current, revoked or not, the oldest first.
+/// Returns the logins whose certificates TLS may still accept, revoked or not, oldest first.
 pub fn current(state: &dyn StateStore) -> Result<Vec<wire::Login>, replica::Error> {
     let Some(trust) = state::trust(state)? else { return Ok(Vec::new()) };
     let mut logins = state::logins(state)?;
@@ -16,11 +16,13 @@ pub fn current(state: &dyn StateStore) -> Result<Vec<wire::Login>, replica::Erro
     logins.into_iter().map(|login| to_wire(state, login)).collect()
 }
 
-/// For a backup. It has all revocations, because it may be restored into a cluster with an older authority.
+/// Returns all stored logins, for a backup. A backup needs all revocations, because it may be restored into a
+/// cluster with an older authority.
 pub fn saved(state: &dyn StateStore) -> Result<Vec<wire::Login>, replica::Error> {
     state::logins(state)?.into_iter().map(|login| to_wire(state, login)).collect()
 }
 
+/// Converts a login, and adds the time of its last use from `state`.
 pub fn to_wire(state: &dyn StateStore, login: Login) -> Result<wire::Login, replica::Error> {
     Ok(wire::Login {
         id: login.id,
@@ -40,6 +42,7 @@ pub fn from_wire(login: wire::Login) -> Result<Login, Malformed> {
     if login.name.len() > LOGIN_NAME_MAX_BYTES || login.prefix.len() > trust::PREFIX_MAX_BYTES {
         return Err(Malformed("login"));
     }
+
     Ok(Login {
         id: login.id,
         role: token_role(login.role)?.ok_or(Malformed("role"))?,
@@ -64,7 +67,8 @@ pub fn stored_role(stored: u8) -> Result<Role, replica::Error> {
     }
 }
 
-/// On the wire, each role's number is higher by one, because 0 stands for a board there.
+/// Converts the number of a stored role. On the wire, each role's number is higher by one, because 0 stands
+/// for a board there.
 pub fn role_to_wire(stored: u8) -> Result<wire::ClientRole, replica::Error> {
     Ok(match stored_role(stored)? {
         Role::Read => wire::ClientRole::Read,

@@ -57,6 +57,7 @@ pub fn identity_from_wire(identity: wire::Identity) -> Result<Identity, Malforme
     if identity.promised.len() > IDS_MAX {
         return Err(Malformed("promise"));
     }
+
     let promised: Vec<NodeId> = identity.promised.into_iter().map(NodeId).collect();
     Ok(Identity {
         protocol_version: identity.protocol_version,
@@ -93,9 +94,10 @@ pub fn hash_of(value: &Value) -> [u8; 32] {
     }
 }
 
-/// The role of the client that a token is requested for; `None` if it is for a board. An unknown role, from a
-/// newer version, is refused: if it were treated as the default, the token would admit a board instead of a
-/// client, which is more than any client role allows.
+/// Converts the role that a token is requested for to its stored number; `None` if the token is for a board.
+///
+/// An unknown role, from a newer version, is refused. Treated as the default, it would admit a board instead
+/// of a client, which is more than any client role allows.
 pub fn token_role(role: i32) -> Result<Option<u8>, Malformed> {
     match wire::ClientRole::try_from(role) {
         Ok(wire::ClientRole::Unspecified) => Ok(None),
@@ -168,6 +170,7 @@ pub fn message_from_wire(
     if message.term > TERM_MAX {
         return Err(Malformed("term"));
     }
+
     let log_id = |id: Option<wire::LogId>| id.map(log_id_from_wire).ok_or(Malformed("log id"));
     let read_id = |id: Option<wire::ReadId>| id.map(read_id_from_wire).ok_or(Malformed("read id"));
     let body = match message.kind.ok_or(Malformed("message"))? {
@@ -193,9 +196,11 @@ pub fn message_from_wire(
             Message::ReadIndexReply { id: read_id(reply.id)?, index: (!reply.refused).then_some(reply.index) }
         }
     };
+
     Ok(Envelope { from, to, term: Term(message.term), message: body })
 }
 
+/// Converts the condition of a write. A missing condition means "always", but an empty one is refused.
 pub fn condition(condition: Option<wire::Condition>) -> Result<Condition, Malformed> {
     match condition {
         None => Ok(Condition::Always),
@@ -209,8 +214,10 @@ pub fn condition(condition: Option<wire::Condition>) -> Result<Condition, Malfor
     }
 }
 
-/// A session of zeros, as in a request template, is no session. Otherwise all writes with it would count as retries
-/// of the first one. The library's serial numbers have begun at 1 in every release.
+/// Converts a request's session to the stamp that identifies retries; `None` if there is no session.
+///
+/// A session of zeros, as in a request template, counts as no session. Otherwise all writes with it would be
+/// retries of the first one. The client library's serial numbers begin at 1 in every release.
 pub fn stamp(session: Option<wire::Session>) -> Option<Stamp> {
     let session = session.filter(|session| *session != wire::Session::default())?;
     Some(Stamp { session: session.id, opened: session.opened, serial: session.serial })
@@ -233,8 +240,10 @@ pub fn meta_to_wire(meta: &Meta) -> wire::Meta {
     }
 }
 
+/// Converts and validates an append. `term` is the term of the message that carries it.
 fn append_from_wire(append: wire::peer_message::Append, term: Term) -> Result<Append, Malformed> {
     let prev = log_id_from_wire(append.prev.ok_or(Malformed("append"))?);
+
     let mut previous = prev;
     let mut entries = Vec::with_capacity(append.entries.len());
     for entry in append.entries {
@@ -250,12 +259,14 @@ fn append_from_wire(append: wire::peer_message::Append, term: Term) -> Result<Ap
         previous = entry.id;
         entries.push(entry);
     }
+
     let offer = append.offer.map(log_id_from_wire);
     // After the offered snapshot is fetched, the log starts at its position, and no entry may have a later term
     // than its node has adopted.
     if offer.is_some_and(|offer| offer.term > term || offer.index > INDEX_MAX) {
         return Err(Malformed("offer"));
     }
+
     Ok(Append {
         prev,
         entries,
@@ -279,6 +290,7 @@ fn entry_to_wire(entry: &Entry) -> wire::LogEntry {
             learners: members.learners.iter().map(|(id, intent)| learner_to_wire(*id, *intent)).collect(),
         }),
     };
+
     wire::LogEntry {
         term: entry.id.term.0,
         index: entry.id.index,
@@ -287,6 +299,7 @@ fn entry_to_wire(entry: &Entry) -> wire::LogEntry {
     }
 }
 
+/// Converts a log entry, and verifies its checksum.
 fn entry_from_wire(entry: wire::LogEntry) -> Result<Entry, Malformed> {
     use wire::log_entry::Payload as Wire;
     let ids = |list: Vec<u64>| list.into_iter().map(NodeId).collect();
@@ -299,6 +312,7 @@ fn entry_from_wire(entry: wire::LogEntry) -> Result<Entry, Malformed> {
             learners: members.learners.into_iter().map(learner_from_wire).collect(),
         }),
     };
+
     let parsed = Entry { id: LogId::new(Term(entry.term), entry.index), payload };
     if entry_crc(&parsed) != entry.crc {
         return Err(Malformed("entry: its checksum does not match"));
@@ -381,7 +395,8 @@ fn disk_space_to_wire(space: DiskSpace) -> i32 {
     space.into()
 }
 
-/// An unknown value, from a newer version, becomes `Unknown`, which cautiously counts as no free space.
+/// Converts a peer's reported disk space. An unknown value, from a newer version, becomes `Unknown`, which
+/// cautiously counts as no free space.
 fn disk_space_from_wire(space: i32) -> DiskSpace {
     match wire::Room::try_from(space) {
         Ok(wire::Room::Enough) => DiskSpace::Enough,
@@ -402,6 +417,7 @@ pub fn bucket_to_wire(bucket: Bucket) -> wire::Bucket {
         counting,
     });
     let trash_s = bucket.trash.map_or(0, |trash| trash.keep_s);
+
     wire::Bucket {
         name: bucket.name,
         created: Some(time_to_wire(bucket.made)),
@@ -423,7 +439,7 @@ pub fn rules_to_wire(rules: BucketRules) -> wire::BucketRules {
     }
 }
 
-/// An access key without its secret.
+/// Converts an access key, leaving out its secret.
 pub fn access_key_to_wire(key: &AccessKey) -> wire::AccessKey {
     let role = match key.role {
         AccessRole::Read => wire::AccessRole::Read,

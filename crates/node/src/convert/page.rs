@@ -17,7 +17,7 @@ impl Digest {
         self.pairs += pairs.len() as u64;
     }
 
-    /// The number of pairs and the hash.
+    /// Returns the number of pairs and their hash.
     pub fn finish(&self) -> (u64, [u8; 32]) {
         (self.pairs, self.hasher.finalize().into())
     }
@@ -30,6 +30,7 @@ pub fn crc_of(pairs: &[Pair]) -> u32 {
     crc.finalize()
 }
 
+/// Passes the bytes that a checksum covers to `feed`: each key and each value, preceded by its length.
 fn feed_pairs(pairs: &[Pair], mut feed: impl FnMut(&[u8])) {
     for (key, value) in pairs {
         for part in [key, value] {

@@ -1,4 +1,5 @@
-//! Receivers of notifications in protobuf. The messages contain URLs, so they are for administrators only.
+//! Converts the receivers of notifications to protobuf. The messages contain the receivers' URLs, so they are
+//! for administrators only.
 
 use proto::v1 as wire;
 use replica::state::{Receiver, ReceiverFormat};
@@ -15,6 +16,7 @@ pub fn to_wire(receiver: Receiver) -> wire::Receiver {
         ReceiverFormat::Discord => wire::ReceiverFormat::Discord,
         ReceiverFormat::Telegram => wire::ReceiverFormat::Telegram,
     };
+
     wire::Receiver {
         id,
         url: settings.url,
@@ -29,7 +31,7 @@ pub fn to_wire(receiver: Receiver) -> wire::Receiver {
     }
 }
 
-/// `None` for a format of a later version.
+/// Converts a receiver's format, which defaults to JSON. Returns `None` for a format of a later version.
 pub fn format_from_wire(format: i32) -> Option<ReceiverFormat> {
     Some(match wire::ReceiverFormat::try_from(format).ok()? {
         wire::ReceiverFormat::Unspecified | wire::ReceiverFormat::Json => ReceiverFormat::Json,

@@ -1,10 +1,10 @@
-//! The settings that cameras rely on, between the protocol and the state.
+//! Converts the settings that cameras rely on between protobuf and their stored form, which is text.
 
 use config::{is_shared_address, is_shared_name};
 use proto::v1::SharedSettings;
 use replica::state::{Setting, SettingValues, Settings};
 
-/// Leaves out values that this version does not accept.
+/// Converts stored settings, leaving out values that this version does not accept.
 pub fn to_wire(values: &SettingValues) -> SharedSettings {
     SharedSettings {
         address: values.get(&Setting::Address).filter(|text| is_shared_address(text)).cloned(),

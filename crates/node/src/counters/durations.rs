@@ -14,7 +14,7 @@ pub const BOUNDS_US: [u64; 15] = [
 ];
 const BUCKETS: usize = BOUNDS_US.len() + 1;
 
-/// Recording a duration costs two additions.
+/// A lock-free histogram with the buckets of `BOUNDS_US`. Recording a duration costs two atomic additions.
 #[derive(Debug, Default)]
 pub struct DurationHistogram {
     /// The last bucket counts the durations beyond all bounds.
@@ -38,6 +38,7 @@ impl DurationHistogram {
         self.sum_ns.fetch_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
+    /// Returns the cumulative counts, and the sum of all durations.
     pub fn totals(&self) -> HistogramTotals {
         let mut count = 0;
         let mut accumulate = |bucket: &AtomicU64| {
@@ -46,6 +47,7 @@ impl DurationHistogram {
         };
         let within = array::from_fn(|bucket| accumulate(&self.buckets[bucket]));
         accumulate(&self.buckets[BOUNDS_US.len()]);
+
         HistogramTotals {
             within,
             count,

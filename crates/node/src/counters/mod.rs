@@ -11,6 +11,7 @@ use replica::state::Bucket;
 
 use self::durations::DurationHistogram;
 
+/// The node's statistics since the process started.
 #[derive(Debug, Default)]
 pub struct Counters {
     /// Changes from one known leader to another.
@@ -19,12 +20,14 @@ pub struct Counters {
     pub log_syncs: DurationHistogram,
     /// The size of the entries that were written to the log.
     pub logged_bytes: Counter,
-    /// Latency of executed requests, from arrival to response.
+    /// Latency of executed reads, from arrival to response.
     pub reads: DurationHistogram,
+    /// Latency of executed writes, from arrival to response.
     pub writes: DurationHistogram,
-    /// Measured from the first byte.
+    /// Latency of uploads, including the time that their bytes took to arrive.
     pub uploads: DurationHistogram,
     pub writes_not_executed: Counter,
+    /// Writes that ended with an unknown outcome.
     pub writes_unknown: Counter,
     /// Blobs fetched from another node, because they were missing or damaged here.
     pub blobs_repaired: Counter,
@@ -41,11 +44,13 @@ impl Counters {
         self.buckets.lock().unwrap().clone()
     }
 
+    /// Replaces the cached buckets with those of `all` whose usage is tracked.
     pub fn set_buckets(&self, all: &[Bucket]) {
         *self.buckets.lock().unwrap() = all.iter().filter(|bucket| bucket.usage.is_some()).cloned().collect();
     }
 }
 
+/// A count that only grows, shared between threads.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 

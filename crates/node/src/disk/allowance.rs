@@ -1,12 +1,14 @@
-//! How much other keys may still grow before they take the working space of the buckets with `delete-oldest`.
+//! The allowance: how many bytes other keys may still add before they take the working space of the buckets
+//! with `delete-oldest`. *Other keys* are the keys outside those buckets. The *working space* is the space
+//! above the disk's low mark that they must leave free.
 //!
-//! `retention` measures it: the leader from all disks, the others by asking the leader. The leader's engine checks
-//! every command, so no protocol gets around it. A node that receives a large value checks it before that, so that
-//! refused bytes do not fill the disks.
+//! `retention` measures the allowance: on the leader from all disks, elsewhere by asking the leader. The
+//! leader's engine checks every command, so no protocol gets around the limit. A node that receives a large
+//! value checks it earlier, so that refused bytes do not fill the disks.
 //!
 //! Invariants:
 //! - without such a bucket nothing is refused, and neither is a write into one, a delete or a move within a bucket;
-//! - what was accepted counts as used until a measurement must have included it.
+//! - accepted bytes count as used until a measurement must have included them.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -19,37 +21,42 @@ use replica::{
     state::{TransactionWrite, bucket_of},
 };
 
-/// Writes up to this size are settings and sensor values rather than files. They are refused later.
+/// The size up to which a write is *tiny*: a setting or a sensor value rather than a file. Tiny writes may
+/// overdraw the allowance, so they are refused later than files.
 pub const TINY_MAX_BYTES: u64 = 4 << 10;
-/// They leave 1/n of the working space.
+/// Tiny writes must leave only 1/n of the working space free.
 const TINY_LEAVE_DIVISOR: u64 = 4;
-/// A reading of the free space may lack the writes of this long.
+/// How long a write may take to show in a reading of the free space.
 const READING_LAG: Duration = Duration::from_secs(2);
-/// Writes within this time are counted together, which bounds their list.
+/// Writes within this time share one item of `AllowanceState::recent`, which bounds its length.
 const SLOT: Duration = Duration::from_millis(100);
 
-/// For whom space is reserved, and how much.
+/// The buckets for which space is reserved, and how much.
 #[derive(Debug, Default)]
 pub struct Reservation {
     /// The names of the buckets with `delete-oldest`.
     pub buckets: BTreeSet<Vec<u8>>,
-    /// The open multipart uploads for keys outside of them.
+    /// The ids of the open multipart uploads for other keys.
     pub other_uploads: BTreeSet<u64>,
+    /// The size of the working space.
     pub working_bytes: u64,
 }
 
+/// The running account of the allowance: the last measurement, minus the writes that it may lack.
 #[derive(Debug, Default)]
 pub struct Allowance(Mutex<AllowanceState>);
 
 #[derive(Debug, Default)]
 struct AllowanceState {
     reservation: Reservation,
-    /// `None` before the first measurement, and while nothing is reserved.
+    /// The remaining allowance; `None` before the first measurement, and while nothing is reserved.
     left_bytes: Option<i64>,
+    /// The times and sizes of recently accepted writes, oldest first.
     recent: VecDeque<(Instant, u64)>,
 }
 
 impl Allowance {
+    /// Replaces the reservation. One without buckets lifts the limit.
     pub fn reserve(&self, reservation: Reservation) {
         let mut account = self.0.lock().unwrap();
         if reservation.buckets.is_empty() {
@@ -58,7 +65,8 @@ impl Allowance {
         account.reservation = reservation;
     }
 
-    /// Continues from a measurement that began at `began`.
+    /// Resets the allowance to the measured `bytes`, minus the recent writes that a measurement begun at
+    /// `started_at` may have missed.
     pub fn measured(&self, bytes: i64, started_at: Instant) {
         let mut account = self.0.lock().unwrap();
         account.recent.retain(|(at, _)| started_at.saturating_duration_since(*at) < READING_LAG);
@@ -67,17 +75,19 @@ impl Allowance {
         account.left_bytes = is_reserved.then_some(bytes.saturating_sub_unsigned(unmeasured));
     }
 
-    /// Negative once other keys are refused; `None` if they are not limited.
+    /// Returns the remaining allowance: negative once it is overdrawn, and `None` if other keys are not
+    /// limited.
     pub fn left_bytes(&self) -> Option<i64> {
         self.0.lock().unwrap().left_bytes
     }
 
-    /// Whether the leader may propose this. If so, its bytes count as used.
+    /// Returns whether the leader may propose `operation`. If so, its bytes count as used.
     pub fn admits(&self, operation: &Operation, now: Instant) -> bool {
         let mut account = self.0.lock().unwrap();
         if account.left_bytes.is_none() {
             return true;
         }
+
         let added_bytes =
             |key: &[u8], size: u64| if account.is_other_key(key) { key.len() as u64 + size } else { 0 };
         let bytes = match operation.spec().new_data {
@@ -101,6 +111,7 @@ impl Allowance {
                 size
             }
         };
+
         account.try_charge(bytes, now)
     }
 
@@ -113,16 +124,22 @@ impl Allowance {
 }
 
 impl AllowanceState {
+    /// Returns whether `key` is outside the buckets with `delete-oldest`.
     fn is_other_key(&self, key: &[u8]) -> bool {
         bucket_of(key).is_none_or(|name| !self.reservation.buckets.contains(name))
     }
 
-    /// A large value is on the disks already, and may have been measured. So its size is not compared.
+    /// Charges a write of `bytes` unless the allowance is overdrawn, and returns whether the write is
+    /// allowed.
+    ///
+    /// The write need not fit into what is left: a large value is on the disks already, and the last
+    /// measurement may include it.
     fn try_charge(&mut self, bytes: u64, now: Instant) -> bool {
         let Some(left) = self.left_bytes else { return true };
         if bytes == 0 {
             return true;
         }
+
         let working = self.reservation.working_bytes;
         let overdraft = if bytes <= TINY_MAX_BYTES { working - working / TINY_LEAVE_DIVISOR } else { 0 };
         let is_allowed = left.saturating_add_unsigned(overdraft) >= 0;
@@ -132,10 +149,12 @@ impl AllowanceState {
         is_allowed
     }
 
+    /// Subtracts `bytes` from the allowance, and records them for the next measurement.
     fn charge(&mut self, bytes: u64, now: Instant) {
         // A larger value took so long to arrive that the measurements have most of it.
         let bytes = bytes.min(self.reservation.working_bytes);
         self.left_bytes = self.left_bytes.map(|left| left.saturating_sub_unsigned(bytes));
+
         while self
             .recent
             .pop_front_if(|(at, _)| now.saturating_duration_since(*at) > 2 * READING_LAG)
@@ -159,6 +178,7 @@ mod tests {
     const WORKING_BYTES: u64 = 1 << 20;
     const FILE_BYTES: u64 = TINY_MAX_BYTES + 1;
 
+    /// Returns an allowance with `bytes` left that protects the bucket `cams`. Upload 7 is for another key.
     fn with_left(bytes: i64) -> Allowance {
         let allowance = Allowance::default();
         let buckets = [b"cams".to_vec()].into();
@@ -168,7 +188,7 @@ mod tests {
         allowance
     }
 
-    /// Every kind of write of a value. Each adds `bytes` with its key.
+    /// Returns one write of each kind to the key `name`. In each, key and value add up to `bytes`.
     fn writes(name: &str, bytes: u64) -> Vec<Operation> {
         let key = || Key::new(name).unwrap();
         let condition = Condition::Always;
@@ -177,6 +197,7 @@ mod tests {
         let small = || vec![0; size as usize];
         let large = Value::Blob { hash: [1; 32], size };
         let put = TransactionWrite::Put { value: small(), expires: None };
+
         vec![
             Operation::Put { key: key(), value: Value::Inline(small()), condition, expires: None },
             Operation::Store {
@@ -244,6 +265,7 @@ mod tests {
             [7, 8].map(|upload| allowance.admits(&Operation::Upload(part(upload)), now)),
             [false, true]
         );
+
         let copy = |from: &str, to: &str, is_shared| {
             allowance.admits_copy(from.as_bytes(), to.as_bytes(), FILE_BYTES, is_shared, now)
         };

@@ -25,8 +25,10 @@ pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: FatalErr
     let mut timer = CompactionTimer::default();
     while !shutdown.is_stopping() {
         sleep(PERIOD).await;
+
         let state = state.get();
         let space = disk.space_for_compaction(*disk.space.borrow());
+        // Hands the timer back, with the applied index if a compaction has run.
         let compaction = spawn_blocking(move || {
             if !timer.is_due(state.has_reclaimable_space(&space), state.deferrable_bytes(&space)) {
                 return Ok((timer, None));
@@ -35,6 +37,7 @@ pub async fn compact_tables(state: ActiveState, disk: Arc<Disk>, fatal: FatalErr
             state.reclaim_space(&space)?;
             Ok::<_, storage::Error>((CompactionTimer::default(), Some(applied.index)))
         });
+
         let through;
         (timer, through) = match compaction.await {
             Ok(Ok(result)) => result,
@@ -60,7 +63,8 @@ struct CompactionTimer {
 }
 
 impl CompactionTimer {
-    /// Called once a period. `can_wait`: see [`storage::StateStore::deferrable_bytes`].
+    /// Advances the timer by one `PERIOD`, and returns whether to compact now. `deferrable_bytes` comes from
+    /// [`storage::StateStore::deferrable_bytes`], and is `None` if the disk is too full to wait.
     fn is_due(&mut self, is_worthwhile: bool, deferrable_bytes: Option<u64>) -> bool {
         let Some(deleted_bytes) = deferrable_bytes else { return is_worthwhile };
         let is_still_deleting = deleted_bytes > self.deleted_bytes;
@@ -75,7 +79,8 @@ impl CompactionTimer {
 mod tests {
     use super::*;
 
-    /// The second at which the compaction starts. It is worthwhile from 10 bytes on.
+    /// Returns the second at which the compaction starts, if it does. It is worthwhile from 10 bytes on, and
+    /// the disk is short of space from the second `is_short_from` on.
     fn begins_at(deleted_bytes_at: impl Fn(u64) -> u64, is_short_from: u64) -> Option<u64> {
         let mut timer = CompactionTimer::default();
         (1..1_000).find(|second| {

@@ -10,14 +10,17 @@ use tokio::time::Instant;
 const READING_PERIOD: Duration = Duration::from_secs(600);
 /// One day of readings.
 const READINGS_MAX: usize = 144;
+/// The time that the readings must span before there is a forecast.
 const HISTORY_MIN: Duration = Duration::from_secs(3_600);
 /// Forecasts beyond this are not reported.
 const HORIZON_S: u64 = 5 * 365 * 86_400;
 
+/// Extrapolates the free space linearly from the oldest and the latest reading.
 #[derive(Debug, Default)]
 pub struct Forecast {
-    /// Readings of the free bytes, in order.
+    /// Readings of the free bytes, oldest first, at least `READING_PERIOD` apart.
     readings: VecDeque<(Instant, u64)>,
+    /// The latest reading, whether or not it was added to `readings`.
     latest: Option<(Instant, u64)>,
 }
 
@@ -32,12 +35,14 @@ impl Forecast {
         }
     }
 
-    /// Time until only `mark_bytes` are free.
+    /// Returns the seconds until only `mark_bytes` are free. Returns `None` if the history is too short, the
+    /// free space is not shrinking, or the result is beyond `HORIZON_S`.
     pub fn reaches_in_s(&self, mark_bytes: u64) -> Option<u64> {
         let (oldest_at, oldest_free) = self.readings.front()?;
         let (now, free) = self.latest?;
         let elapsed = now.duration_since(*oldest_at);
         let lost = oldest_free.checked_sub(free).filter(|lost| *lost > 0 && elapsed >= HISTORY_MIN)?;
+
         let left = u128::from(free.saturating_sub(mark_bytes));
         let seconds = left * u128::from(elapsed.as_secs()) / u128::from(lost);
         u64::try_from(seconds).ok().filter(|seconds| *seconds < HORIZON_S)

@@ -1,30 +1,37 @@
-//! The space that is free without deleting anything. Only this may be taken by a move or a restore that has to store a
-//! value a second time, as it does below feature level 9.
+//! The headroom: the space that is free without deleting anything.
+//!
+//! Below feature level 9, a move or a restore has to store a value a second time. Such a *second copy* may
+//! take only the headroom.
 
 use std::{
     sync::Mutex,
     time::{Duration, Instant},
 };
 
-/// Second copies that take 1/n of the low mark are always allowed, so that a few files can be moved on a full card.
+/// The grace: second copies are always allowed up to a total of 1/n of the low mark, so that a few files can
+/// be moved on a full card.
 const GRACE_DIVISOR: u64 = 64;
 /// The grace is renewed after this long without a second copy.
 const GRACE_PAUSE: Duration = Duration::from_secs(600);
-/// The most that the readings of free space may lack of these copies: write buffers, and a few seconds of writes.
+/// The most bytes of second copies that a reading of the free space may lack: the write buffers, and a few
+/// seconds of writes.
 const UNMEASURED_MAX_BYTES: u64 = 512 << 20;
 
+/// Decides whether second copies fit, and keeps count of the admitted ones.
 #[derive(Debug, Default)]
 pub struct Headroom(Mutex<Budget>);
 
 #[derive(Debug, Default)]
 struct Budget {
-    /// Of the fullest disk, if the leader has measured it.
+    /// The headroom of the fullest disk; `None` unless the leader has measured it.
     cluster_bytes: Option<i64>,
+    /// The size of the copies admitted since the last pause of `GRACE_PAUSE`.
     spent_bytes: u64,
     last_spent: Option<Instant>,
 }
 
 impl Headroom {
+    /// Records the headroom of the cluster's fullest disk. With `None`, only this node's disk counts.
     pub fn measured(&self, cluster_bytes: Option<i64>) {
         self.0.lock().unwrap().cluster_bytes = cluster_bytes;
     }
@@ -33,16 +40,19 @@ impl Headroom {
         self.0.lock().unwrap().cluster_bytes
     }
 
-    /// Whether a copy of `bytes` fits. If so, it counts as made. `local_bytes`: the headroom of this node's disk.
+    /// Returns whether a second copy of `bytes` is allowed, and if so counts its bytes as spent.
+    /// `local_bytes` is the headroom of this node's disk.
     pub fn admits(&self, bytes: u64, local_bytes: i64, low_mark_bytes: u64, now: Instant) -> bool {
         let mut budget = self.0.lock().unwrap();
         if budget.last_spent.is_some_and(|last| now.saturating_duration_since(last) >= GRACE_PAUSE) {
             budget.spent_bytes = 0;
         }
+
         let spent = budget.spent_bytes + bytes;
         let headroom = budget.cluster_bytes.map_or(local_bytes, |cluster| cluster.min(local_bytes));
         let fits = headroom.saturating_sub_unsigned(spent.min(UNMEASURED_MAX_BYTES)) >= 0;
         let is_admitted = fits || spent <= low_mark_bytes / GRACE_DIVISOR;
+
         if is_admitted {
             budget.spent_bytes = spent;
             budget.last_spent = Some(now);

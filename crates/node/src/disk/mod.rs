@@ -1,5 +1,8 @@
-//! What is known about the disk: its free space, and how well it keeps up. Two tasks measure what fills it,
-//! and reclaim the space of deleted small values.
+//! Tracks this node's disk: its free space, and how well it keeps up. Two tasks measure what fills it, and
+//! reclaim the space of deleted small values.
+//!
+//! A *reading* is one measurement of the free space. Below the *low mark* of free space, new data is refused.
+//! The *spare bytes* are the free bytes minus the low mark, and may be negative.
 
 pub mod allowance;
 mod compaction;
@@ -34,24 +37,28 @@ pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a request for the capacity holds. The leader repeats it with each check.
 const CAPACITY_REQUEST_LIFETIME: Duration = Duration::from_secs(15);
 
-/// What the tasks that manage the space have found, for the status. `SpaceFindings` describes the fields.
+/// The findings of the tasks that manage the space, for the node's status.
 #[derive(Debug, Default)]
 pub struct Findings {
     pub review: DiskReview,
+    /// Whether the node cannot make space for the data that arrives while it sends a snapshot.
     pub transfer_does_not_fit: bool,
+    /// The total size of the parts of all open multipart uploads.
     pub unfinished_upload_bytes: u64,
 }
 
-/// What this node has found about the members' disks, while it leads.
+/// The leader's findings about the members' disks. Empty on other nodes.
 #[derive(Debug, Default)]
 pub struct DiskReview {
+    /// The voters that fill up first, and have so many other files that nothing is evicted for them.
     pub crowded_voters: Vec<NodeId>,
     pub unfit: Vec<UnfitDisk>,
     pub stalled: Vec<StalledVoter>,
-    /// The quorum needs a disk that is full and does not fit, so waiting for space is of no use.
+    /// Whether the quorum needs a disk that is full and unfit, so that waiting for space is of no use.
     pub blocks_quorum: bool,
+    /// The voter whose other files have displaced a tenth of the pictures, if any.
     pub shortened_by: Option<NodeId>,
-    /// No measurement is outstanding.
+    /// Whether the review has all the measurements that it needs.
     pub is_complete: bool,
 }
 
@@ -59,7 +66,9 @@ pub struct DiskReview {
 #[derive(Debug)]
 pub struct UnfitDisk {
     pub id: NodeId,
+    /// The space that the disk lacks, including the working space.
     pub needed_bytes: u64,
+    /// Advice on what to delete, for display. May be empty.
     pub remedy: String,
 }
 
@@ -71,18 +80,20 @@ pub struct StalledVoter {
     pub other_bytes: Option<u64>,
 }
 
+/// The latest measurements of this node's disk, shared between the tasks that take and use them.
 pub struct Disk {
+    /// The current reading.
     pub space: watch::Sender<SpaceReport>,
-    /// A snapshot did not fit, and is not fetched again before more space is free.
+    /// Set if a snapshot did not fit. It is not fetched again before more space is free.
     pub is_short_for_snapshot: AtomicBool,
-    /// The leader had found this disk too small for all data, and now finds that it fits.
+    /// Notified when the leader, which had found this disk too small for all data, finds that the data fits.
     pub has_come_to_fit: Notify,
     was_too_small: AtomicBool,
-    /// Buckets evict their oldest values when disks are nearly full, so new data waits for the space.
+    /// Whether buckets evict their oldest values when disks are nearly full. If so, new data waits for space.
     pub is_reclaiming: Arc<AtomicBool>,
-    /// What those buckets keep, however full the disks are.
+    /// The bytes that the evicting buckets keep, however full the disks are.
     pub protected_bytes: AtomicU64,
-    /// How far the eviction of a whole file has taken them below that.
+    /// How far the eviction of a whole file has taken those buckets below `protected_bytes`.
     pub overshoot_bytes: AtomicU64,
     /// By how much the sizes of those buckets and of the trashes exceed what deleting them would free.
     pub shared_bytes: AtomicI64,
@@ -98,7 +109,7 @@ pub struct Disk {
     reclaimed: AtomicU64,
     uncollected_bytes: AtomicU64,
     forecast: Mutex<Forecast>,
-    /// With the spare bytes at the time of the measurement.
+    /// The last measurement of what fills the disk, with the spare bytes at that time.
     usage: Mutex<Option<(DiskUsage, i64)>>,
 }
 
@@ -134,7 +145,7 @@ impl Disk {
         self.space.borrow().state != SpaceState::Enough
     }
 
-    /// Whether new data is accepted. Waits a while if space is being reclaimed.
+    /// Returns whether there is space for new data. Waits up to `SPACE_TIMEOUT` if space is being reclaimed.
     pub async fn accepts_data(&self) -> bool {
         let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;
         if has_space(&self.space.borrow()) || !self.is_reclaiming.load(Ordering::Relaxed) {
@@ -144,7 +155,7 @@ impl Disk {
         timeout(SPACE_TIMEOUT, readings.wait_for(has_space)).await.is_ok()
     }
 
-    /// Records a new reading. `reclaimed`: everything deleted up to this entry had been reclaimed before the reading.
+    /// Records a new reading. Everything deleted up to the log index `reclaimed` had been freed before it.
     pub fn record_space(&self, space: SpaceReport, cache_bytes: u64, reclaimed: Index, now: Instant) {
         // The cache of thumbnails is bounded, and is freed before the disk is full.
         self.forecast.lock().unwrap().record(space.free_bytes + cache_bytes, now);
@@ -152,12 +163,12 @@ impl Disk {
         self.reclaimed.store(reclaimed, Ordering::Release);
     }
 
-    /// The current reading includes the space of everything deleted up to this entry.
+    /// Returns the log index up to which the current reading includes the space freed by deletions.
     pub fn reclaimed(&self) -> Index {
         self.reclaimed.load(Ordering::Acquire)
     }
 
-    /// What was deleted, and was about to be freed at the time of the current reading.
+    /// Returns the size of the deleted data that was about to be freed at the time of the current reading.
     pub fn uncollected_bytes(&self) -> u64 {
         self.uncollected_bytes.load(Ordering::Acquire)
     }
@@ -166,7 +177,7 @@ impl Disk {
         self.uncollected_bytes.store(bytes, Ordering::Release);
     }
 
-    /// The state's tables no longer hold values that were deleted as of this entry.
+    /// Returns the log index up to which deleted values have been compacted out of the state's tables.
     pub fn compacted(&self) -> Index {
         self.compacted.load(Ordering::Relaxed)
     }
@@ -181,7 +192,8 @@ impl Disk {
         self.forecast.lock().unwrap().reaches_in_s(self.space.borrow().low_mark_bytes)
     }
 
-    /// What fills the disk; `None` unless it is short of space.
+    /// Returns how much of the disk the store and other files take; `None` unless the disk is short of space
+    /// and has been measured.
     pub fn usage(&self) -> Option<DiskUsage> {
         if !self.is_full() {
             return None;
@@ -194,14 +206,15 @@ impl Disk {
         self.usage.lock().unwrap().map(|(usage, spare)| spare.saturating_add_unsigned(usage.store_bytes))
     }
 
-    /// Has [`Disk::capacity_bytes`] measured, although the disk may not be short of space.
+    /// Asks the usage task to measure [`Disk::capacity_bytes`], even if the disk is not short of space.
     pub fn request_capacity(&self) {
         *self.capacity_requested_at.lock().unwrap() = Some(Instant::now());
     }
 
-    /// The reading that decides whether deleted small values are worth a compaction. While another disk is compared
-    /// with this one, it is that of a full card. With plenty of space, evictions for that disk would free nothing here,
-    /// and so be repeated.
+    /// Returns the reading that decides whether deleted small values are worth a compaction.
+    ///
+    /// While the leader compares another disk with this one, this disk counts as nearly full. With plenty of
+    /// space, evictions for the other disk would free nothing here, and so be repeated.
     pub fn space_for_compaction(&self, space: SpaceReport) -> SpaceReport {
         if !self.is_capacity_requested() {
             return space;
@@ -210,7 +223,8 @@ impl Disk {
         SpaceReport { free_bytes: space.free_bytes.min(nearly_full_bytes), ..space }
     }
 
-    /// Takes the leader's word on whether all data fits on this disk.
+    /// Records the leader's verdict on whether all data fits on this disk, and notifies `has_come_to_fit` if
+    /// it did not fit before.
     pub fn record_fit(&self, fits: bool) {
         if self.was_too_small.swap(!fits, Ordering::Relaxed) && fits {
             self.has_come_to_fit.notify_one();
@@ -221,7 +235,7 @@ impl Disk {
         self.capacity_requested_at.lock().unwrap().is_some_and(|at| at.elapsed() < CAPACITY_REQUEST_LIFETIME)
     }
 
-    /// The frozen copies of the state at the time of the current reading.
+    /// Returns the size of the state's frozen copies at the time of the current reading.
     pub fn frozen(&self) -> FrozenSize {
         *self.frozen.lock().unwrap()
     }
@@ -242,6 +256,7 @@ impl Disk {
             .stalled
             .iter()
             .map(|voter| wire::StalledVoter { node_id: voter.id.0, other_bytes: voter.other_bytes });
+
         SpaceFindings {
             stalled_voters: stalled_voters.collect(),
             crowded_voters: review.crowded_voters.iter().map(|id| id.0).collect(),

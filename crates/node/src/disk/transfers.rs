@@ -1,5 +1,5 @@
-//! What the transfers of the state to peers share with `snapshots::space_guard`, which stops them when the disk
-//! needs space.
+//! State shared between the transfers of snapshots to peers and `snapshots::space_guard`, which stops them
+//! when the disk needs space.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,13 +7,13 @@ use tokio::sync::watch;
 
 #[derive(Debug, Default)]
 pub struct Transfers {
-    /// Each running transfer has a receiver, and ends when this becomes true.
+    /// The signal to stop. Each running transfer holds a receiver, and ends when the value becomes true.
     pub paused: watch::Sender<bool>,
-    /// How far a transfer has read its copy, since the guard last reset this.
+    /// The furthest that a transfer has read into its snapshot since the guard last reset this.
     pub read_bytes: AtomicU64,
-    /// How many have reached their end.
+    /// The number of transfers that have finished since the guard last reset this.
     pub completed: AtomicU64,
-    /// What retention is to free on this disk for the next attempt, beyond its usual margin.
+    /// The bytes that retention is to free on this disk for the next attempt, beyond its usual margin.
     pub reserve_bytes: AtomicU64,
 }
 

@@ -1,4 +1,4 @@
-//! Measures what fills the disk while it is short of space, or while the leader asks for that: the store, or other files.
+//! Measures how much of the disk the store takes, and how much other files do.
 
 use std::{
     collections::BTreeSet,
@@ -21,16 +21,19 @@ const PAUSE_FACTOR: u32 = 100;
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 
+/// Measures the usage repeatedly while the disk is short of space, or while the leader asks for its capacity.
 /// Runs as long as the node.
 pub async fn measure_usage(disk: Arc<Disk>, data_dir: PathBuf) {
     let mut readings = disk.space.subscribe();
     let is_wanted = |space: &SpaceReport| space.state != SpaceState::Enough || disk.is_capacity_requested();
+
     while readings.wait_for(is_wanted).await.is_ok() {
         let data_dir = data_dir.clone();
         let low_mark_bytes = disk.space.borrow().low_mark_bytes;
         let start = Instant::now();
         let Ok(usage) = spawn_blocking(move || measure(&data_dir, low_mark_bytes)).await else { return };
         *disk.usage.lock().unwrap() = usage.ok();
+
         sleep(PAUSE_MIN.max(start.elapsed() * PAUSE_FACTOR)).await;
         if !is_wanted(&disk.space.borrow()) {
             *disk.usage.lock().unwrap() = None;
@@ -38,13 +41,15 @@ pub async fn measure_usage(disk: Arc<Disk>, data_dir: PathBuf) {
     }
 }
 
-/// Also returns the spare bytes that go with this size of the store.
+/// Scans the data directory. Returns the usage, and the free bytes above the low mark that correspond to this
+/// size of the store.
 fn measure(data_dir: &Path, low_mark_bytes: u64) -> io::Result<(DiskUsage, i64)> {
     let before = rustix::fs::statvfs(data_dir)?;
     let parts = fs::read_dir(data_dir)?.flatten().filter(|item| DataDir::is_store(&item.file_name()));
     let mut seen_inodes = BTreeSet::new();
     let store_bytes = parts.map(|item| allocated_bytes(&item, &mut seen_inodes)).sum();
     let after = rustix::fs::statvfs(data_dir)?;
+
     let used_bytes = after.f_blocks.saturating_sub(after.f_bfree) * after.f_frsize;
     let usage = DiskUsage { store_bytes, other_bytes: used_bytes.saturating_sub(store_bytes) };
     // On a card that is filling, the scan sees about half of the blobs that arrive meanwhile.
@@ -52,8 +57,11 @@ fn measure(data_dir: &Path, low_mark_bytes: u64) -> io::Result<(DiskUsage, i64)>
     Ok((usage, free_bytes.cast_signed() - low_mark_bytes.cast_signed()))
 }
 
-/// Files may be created or deleted during the scan. Those that a checkpoint shares with its state count once, even if
-/// the scan misses the checkpoint: a board that joins causes both at the same moment. `linked` has their inodes.
+/// Returns the space allocated to a file or a directory tree. Unreadable items count as 0, because files may
+/// be created or deleted during the scan.
+///
+/// `seen_inodes` makes files that a checkpoint shares with its state count once, even if the scan misses the
+/// checkpoint: a board that joins causes a scan and a checkpoint at the same moment.
 fn allocated_bytes(item: &fs::DirEntry, seen_inodes: &mut BTreeSet<u64>) -> u64 {
     match item.metadata() {
         Ok(meta) if meta.is_dir() => {

@@ -39,21 +39,20 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 const COPY_RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 pub enum Job {
+    /// Apply entries or switch to a fetched snapshot, as the replica asks.
     Replica(ApplyJob),
     /// Replace a damaged record by a peer's copy, and report whether that succeeded.
-    Repair {
-        record_key: Vec<u8>,
-        done: mpsc::Sender<bool>,
-    },
+    Repair { record_key: Vec<u8>, done: mpsc::Sender<bool> },
 }
 
-/// What the thread works on.
+/// The state of the apply thread, and the parts of the node that it keeps up to date.
 pub struct ApplyThread {
     pub log: Arc<dyn LogStore>,
     pub generations: Arc<dyn StateGenerations>,
     pub state: ActiveState,
     /// The applier of the active state.
     pub applier: Applier,
+    /// The generation of the active state.
     pub generation: u64,
     pub inbox: Arc<Inbox>,
     pub blobs: Arc<Inventory>,
@@ -61,19 +60,22 @@ pub struct ApplyThread {
     pub revocations: Arc<Revocations>,
     pub settings: Arc<LiveSettings>,
     pub status: watch::Receiver<Arc<EngineStatus>>,
-    /// Since when the next entry has been waiting for a damaged value.
+    /// Since when the next entry has been waiting for the copy of a damaged value; `None` if it is not
+    /// waiting.
     pub waiting_since: Option<Instant>,
-    /// Whether that has lasted for [`COPY_TIMEOUT`].
+    /// Whether that wait has lasted for [`COPY_TIMEOUT`].
     pub is_blocked: Arc<AtomicBool>,
     /// Whether the log has yet to be compacted past an entry that was skipped.
     pub has_skipped: bool,
 }
 
+/// Starts the apply thread. It runs until its queue is closed, or until it reports an error to `fatal`.
 pub fn start(mut apply: ApplyThread, fatal: FatalErrors) -> Worker<Job> {
     match apply.state.get().applied() {
         Ok(applied) => apply.changes.begin(applied.index),
         Err(error) => fatal.report("the state", &error),
     }
+
     Worker::spawn("apply", move |jobs| {
         for job in jobs {
             let job = match job {
@@ -89,6 +91,7 @@ pub fn start(mut apply: ApplyThread, fatal: FatalErrors) -> Worker<Job> {
                     }
                 }
             };
+
             let result = match job {
                 ApplyJob::Entries(entries) => apply.apply_entries(&entries),
                 ApplyJob::FromLog { first, last, max_bytes } => {
@@ -102,6 +105,7 @@ pub fn start(mut apply: ApplyThread, fatal: FatalErrors) -> Worker<Job> {
                 }
                 ApplyJob::Switch { generation } => apply.switch(generation),
             };
+
             match result {
                 Ok(input) => {
                     apply.inbox.complete([input]);
@@ -118,14 +122,18 @@ pub fn start(mut apply: ApplyThread, fatal: FatalErrors) -> Worker<Job> {
 }
 
 impl ApplyThread {
+    /// Applies `entries`, and returns the result for the replica. If the first entry needs a damaged value,
+    /// the job is postponed, or that entry is skipped if this node is the only member.
     fn apply_entries(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
         match self.try_apply(entries) {
             Err(error) if error.is_damaged_value() => {}
             result => return result.inspect(|_| self.unblock()),
         }
+
         if self.status.borrow().membership.members().count() == 1 {
             return self.skip(&entries[0]);
         }
+
         if self.waiting_since.get_or_insert_with(Instant::now).elapsed() >= COPY_TIMEOUT {
             self.is_blocked.store(true, Ordering::Relaxed);
         }
@@ -139,7 +147,8 @@ impl ApplyThread {
         }
     }
 
-    /// A sole member cannot get a copy, and no other state has to equal its own. So it loses only this entry's value.
+    /// Applies a no-op in place of an entry that needs a damaged value. Only a sole member may do so: it
+    /// cannot get a copy, and no other state has to equal its own. It loses only this entry's value.
     fn skip(&mut self, entry: &Entry) -> Result<Input, replica::Error> {
         log::error!(
             message_id = events::VALUES_DAMAGED, revision = entry.id.index;
@@ -151,6 +160,8 @@ impl ApplyThread {
         Ok(applied)
     }
 
+    /// Applies `entries`, and passes their effects on to the revocations, the settings, the watches and the
+    /// inventory of blobs.
     fn try_apply(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
         let mut applied = self.applier.apply(entries)?;
         if !applied.revoked_logins.is_empty() || applied.changes_access {
@@ -160,20 +171,24 @@ impl ApplyThread {
             self.revocations.load(&*self.state.get())?;
             self.settings.load(&*self.state.get());
         }
+
         // Append before the entries are reported as applied: a watch that starts after that must not receive them.
         self.changes.append(std::mem::take(&mut applied.changes), applied.through.index);
         self.blobs.applied(&applied);
         Ok(Input::Applied(applied))
     }
 
+    /// Makes the snapshot that was staged as `generation` the active state.
     fn switch(&mut self, generation: u64) -> Result<Input, replica::Error> {
         let new = self.generations.open(generation)?;
         let position = state::position(&*new)?;
         self.revocations.load(&*new)?;
         self.settings.load(&*new);
+
         self.applier = Applier::new(Rules::default(), new.clone());
         let old = self.state.replace(new);
         self.changes.begin(position.applied.index);
+
         let old_generation = std::mem::replace(&mut self.generation, generation);
         remove_when_unused(old, old_generation, self.generations.clone());
         self.blobs.replaced(position.applied.index);

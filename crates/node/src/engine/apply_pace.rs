@@ -22,11 +22,13 @@ impl ApplyPace {
         self.held.is_some()
     }
 
-    /// Takes the replica's new job, if there is one. Returns the job that is to start now.
+    /// Takes the replica's new job, if there is one, and returns the job that is to start now. `is_awaited`
+    /// says whether a request is waiting at this node, in which case no job is held back.
     pub fn next(&mut self, new: Option<ApplyJob>, is_awaited: bool) -> Option<ApplyJob> {
         if let Some(new) = new {
             assert!(self.held.replace(new).is_none(), "one apply job is in progress at a time");
         }
+
         let may_wait = self.has_started && !is_awaited;
         // Other jobs occur only on a node that is catching up.
         let job = self.held.take_if(|job| !(may_wait && matches!(job, ApplyJob::Entries(_))));

@@ -25,15 +25,16 @@ use replica::{
 use super::Request;
 use crate::disk::SPACE_TIMEOUT;
 
-/// Each is at most 64 KiB, unless it is a transaction.
+/// The most writes that may wait. Each is at most 64 KiB, unless it is a transaction.
 const WRITES_MAX: usize = 512;
-/// Keys and values of the waiting transactions. They stay here even if their clients have given up.
+/// Limit on the total size of the waiting transactions, which stay here even if their clients have given up.
 const TRANSACTIONS_MAX_BYTES: usize = 16 << 20;
 
 #[derive(Debug, Default)]
 pub struct BlockedWrites {
     /// Whether space will be reclaimed without intervention.
     is_reclaiming: Arc<AtomicBool>,
+    /// The waiting writes with their times of arrival, oldest first.
     writes: VecDeque<(Instant, Request)>,
 }
 
@@ -66,13 +67,15 @@ impl BlockedWrites {
         Some(request)
     }
 
+    /// Returns whether holding `request` keeps the queue within `TRANSACTIONS_MAX_BYTES`.
     fn has_room_for(&self, request: &Request) -> bool {
         let bytes = transaction_bytes(request);
         let held = self.writes.iter().map(|(_, held)| transaction_bytes(held));
         bytes == 0 || bytes + held.sum::<usize>() <= TRANSACTIONS_MAX_BYTES
     }
 
-    /// The writes whose wait has ended: all of them once nothing is refused any more.
+    /// Removes and returns the writes whose wait has ended: those that have timed out, or all of them once
+    /// the node no longer refuses new data.
     pub fn take_unblocked(&mut self, is_refusing: impl FnOnce() -> bool, now: Instant) -> Vec<Request> {
         let overdue = self.writes.iter().take_while(|(since, _)| now.duration_since(*since) >= SPACE_TIMEOUT);
         let count = if self.writes.is_empty() || is_refusing() { overdue.count() } else { self.writes.len() };
@@ -80,11 +83,13 @@ impl BlockedWrites {
     }
 }
 
+/// Returns the size of a transaction's keys and values, or 0 for any other request.
 fn transaction_bytes(request: &Request) -> usize {
     let Request::Write { command: Command { operation: Operation::Transact(transaction), .. }, .. } = request
     else {
         return 0;
     };
+
     let conditions = transaction.conditions().iter().map(|(key, check)| match check {
         Check::Value(value) => key.as_bytes().len() + value.len(),
         _ => key.as_bytes().len(),
@@ -165,6 +170,7 @@ mod tests {
         let conditions = vec![(key.clone(), Check::Value(value.clone()))];
         let writes = vec![(key, TransactionWrite::Put { value, expires: None })];
         let large = Operation::Transact(Transaction::new(conditions, writes, Metadata::default()).unwrap());
+
         let mut waiting = BlockedWrites::new(Arc::new(AtomicBool::new(true)));
         let now = Instant::now();
         let held =

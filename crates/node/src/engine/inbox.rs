@@ -55,7 +55,7 @@ pub enum ReplyTo {
 }
 
 impl ReplyTo {
-    /// Never blocks. The reply is dropped if the client is gone.
+    /// Sends the reply without blocking. It is dropped if the client is gone.
     pub fn send(self, reply: Reply) {
         match self {
             ReplyTo::Once(waiting) => {
@@ -89,17 +89,20 @@ impl Request {
     }
 }
 
-/// Everything that was waiting for the engine.
+/// The queued input that the engine's next iteration takes.
 #[derive(Debug, Default)]
 pub struct PendingInput {
+    /// Results of work that the engine asked for.
     pub completions: Vec<Input>,
     pub messages: Vec<Envelope>,
     pub requests: Vec<Request>,
     pub stop: bool,
 }
 
+/// The engine's input queues. Adding input may run the engine on the calling thread.
 pub struct Inbox {
     pending: Mutex<PendingInput>,
+    /// Wakes the engine's own thread.
     arrived: Condvar,
     /// Whether the engine's own thread has to run although there is no input. It changes only while `pending` is locked.
     is_woken: AtomicBool,
@@ -132,6 +135,7 @@ impl Inbox {
         self.try_run();
     }
 
+    /// Delivers messages from peers. Those that do not fit into the queue are dropped.
     pub fn deliver(&self, messages: impl IntoIterator<Item = Envelope>) {
         let mut pending = self.pending.lock().unwrap();
         let capacity = MESSAGES_MAX.saturating_sub(pending.messages.len());
@@ -140,12 +144,15 @@ impl Inbox {
         self.try_run();
     }
 
+    /// Queues a client's request. If the queue is full, the request is dropped without a reply.
     pub fn request(&self, request: Request) -> Result<(), QueueFull> {
         let mut pending = self.pending.lock().unwrap();
         if pending.requests.len() >= self.requests_max {
             return Err(QueueFull);
         }
-        // Whoever has queued the first request makes the engine run, and each wakeup is a system call.
+
+        // Only the first request in the queue has to make the engine run. This saves a system call per
+        // wakeup.
         let is_first = pending.requests.is_empty();
         pending.requests.push(request);
         drop(pending);
@@ -162,6 +169,7 @@ impl Inbox {
         let overflow = batch.split_off(capacity.min(batch.len()));
         pending.requests.append(&mut batch);
         drop(pending);
+
         for request in overflow {
             request.refuse(Failure::Overloaded);
         }
@@ -182,6 +190,8 @@ impl Inbox {
         self.arrived.notify_one();
     }
 
+    /// Runs the engine on this thread if few requests are in flight, and otherwise wakes the engine's own
+    /// thread.
     fn try_run_if_quiet(&self) {
         if self.in_flight.load(Ordering::Relaxed) <= QUIET_REQUESTS_MAX {
             self.try_run()
@@ -201,15 +211,18 @@ impl Inbox {
                 if !self.run_once(engine) {
                     return;
                 }
+                // The engine's own thread would sleep past the new, earlier deadline.
                 if engine.ticker.wake_at() < planned_wake_at {
                     self.wake();
                 }
             }
+
             // Input that arrived during this iteration was left to this thread.
             if self.pending.lock().unwrap().is_empty() {
                 return;
             }
         }
+
         self.arrived.notify_one();
     }
 
@@ -222,18 +235,21 @@ impl Inbox {
             }
             std::mem::take(&mut *pending)
         };
+
         engine.run_once(pending);
         self.in_flight.store(engine.in_flight(), Ordering::Relaxed);
         true
     }
 
-    /// Runs the engine until it is stopped.
+    /// Runs the engine until it is stopped. This is the body of the engine's own thread.
     pub(super) fn run(&self, engine: EngineLoop, watchdog: &Watchdog) {
         let mut wake_at = engine.ticker.wake_at();
         *self.engine.lock().unwrap() = Some(engine);
+
         loop {
             self.wait(wake_at);
             watchdog.begin_step();
+
             let mut engine = self.engine.lock().unwrap();
             let running = engine.as_mut().expect("only this thread ends it");
             if self.run_once(running) {
@@ -283,6 +299,7 @@ mod tests {
         assert_eq!(number, 4);
         assert!(matches!(reply, Reply::NotExecuted(Failure::Overloaded)));
         assert!(inbox.request(read(5)).is_err());
+
         let pending = std::mem::take(&mut *inbox.pending.lock().unwrap());
         assert_eq!(pending.requests.len(), 3);
         inbox.request(read(6)).expect("there is space again");

@@ -10,6 +10,7 @@ use storage::{Error, LogStore};
 use super::{Inbox, Worker};
 use crate::fatal::FatalErrors;
 
+/// Starts the thread. It delivers the entries to `inbox`, and reports a failed read to `fatal`.
 pub fn start(log: Arc<dyn LogStore>, inbox: Arc<Inbox>, fatal: FatalErrors) -> Worker<NeedEntries> {
     Worker::spawn("log reads", move |jobs| {
         for NeedEntries { peer, term, first, last, max_bytes } in jobs {
@@ -19,6 +20,7 @@ pub fn start(log: Arc<dyn LogStore>, inbox: Arc<Inbox>, fatal: FatalErrors) -> W
                 Err(Error::NotInLog { .. }) => Ok(Vec::new()),
                 read => read,
             };
+
             match read {
                 Ok(entries) => inbox.complete([Input::EntriesRead(EntriesRead { peer, term, entries })]),
                 Err(error) => return fatal.report("the log", &error),

@@ -45,6 +45,7 @@ pub(super) struct EngineLoop {
     pub apply_pace: ApplyPace,
     pub outbound: OutboundQueues,
     pub status_sender: watch::Sender<Arc<EngineStatus>>,
+    /// Where to reply to each request in flight. A ticket is the number by which the replica knows a request.
     pub tickets: BTreeMap<Ticket, ReplyTo>,
     pub next_ticket: Ticket,
     pub blocked_writes: BlockedWrites,
@@ -57,20 +58,25 @@ pub(super) struct EngineLoop {
     pub snapshot_requests: tokio::sync::mpsc::Sender<SnapshotRequest>,
     /// Number of snapshots handed to the replica, whether it could use them or not.
     pub staged: u64,
-    /// `None` after it has been called: the process then exits, but not immediately.
+    /// The callback that marks this node as suspect. `None` after it has been called: the process then exits,
+    /// but not immediately.
     pub mark_suspect: Option<MarkSuspect>,
+    /// Describes how the members' states differ; empty unless they do.
     pub alarm: Arc<Mutex<String>>,
     pub fatal: FatalErrors,
 }
 
 impl EngineLoop {
-    /// Handles queued input and elapsed ticks.
+    /// Runs one iteration: feeds the queued input and the elapsed ticks to the replica, and carries out its
+    /// effects.
     pub fn run_once(&mut self, pending: PendingInput) {
         let now = Instant::now();
         let was_sleeping = self.ticker.is_sleeping();
+
         // These ticks passed before the input arrived, so they must not count against the timers that it restarts.
         let slept_ticks = self.ticker.take_slept(now);
         self.tick(slept_ticks);
+
         self.had_requests |= !pending.requests.is_empty();
         for input in pending.completions {
             self.staged += u64::from(matches!(input, Input::Staged(_)));
@@ -85,6 +91,7 @@ impl EngineLoop {
                 self.admit(request);
             }
         }
+
         let due_ticks = self.ticker.take_due(now);
         self.tick(due_ticks);
         let ticked = slept_ticks + due_ticks > 0;
@@ -95,8 +102,11 @@ impl EngineLoop {
                 self.admit(request);
             }
         }
+
         let effects = self.replica.effects();
         self.execute_effects(effects);
+
+        // Between ticks, a busy engine publishes its status only if the term or the leadership has changed.
         if ticked || was_sleeping {
             self.update_streams();
             let has_changed = self.publish_status();
@@ -125,7 +135,8 @@ impl EngineLoop {
         }
     }
 
-    /// An engine with work runs at every tick. Otherwise it sleeps until the core's next timer.
+    /// Plans the next wakeup. A busy engine runs at every tick, and an idle one sleeps until the core's next
+    /// timer. `has_changed` says whether the status has just changed, which counts as busy.
     fn plan_sleep(&mut self, has_changed: bool) {
         let had_requests = std::mem::take(&mut self.had_requests);
         let has_work =
@@ -134,12 +145,15 @@ impl EngineLoop {
         self.ticker.sleep(if is_busy { 0 } else { self.replica.node().idle_ticks() });
     }
 
+    /// Hands a request to the replica under a new ticket, unless it has to be refused because of its login,
+    /// overload or reserved space.
     fn admit(&mut self, request: Request) {
         #[cfg(feature = "planted")]
         let Some(request) = self.answer_at_once(request) else { return };
         if let Some(failure) = request.login().and_then(|login| self.login_failure(login)) {
             return request.refuse(failure);
         }
+
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         let is_overloaded = self.tickets.len() >= TICKETS_MAX;
@@ -154,7 +168,9 @@ impl EngineLoop {
             reply.send(Reply::NotExecuted(replica::Failure::Overloaded));
             return;
         }
-        // Otherwise the replica refuses the write for a better reason.
+
+        // Refuse a write that would use reserved space. On a follower, or if the disks are full, leave the
+        // refusal to the replica: `NotLeader` or `NoSpace` tells the client more.
         if let Input::Write { command, .. } = &input
             && self.replica.node().is_leader()
             && !self.allowance.admits(&command.operation, Instant::now())
@@ -163,19 +179,23 @@ impl EngineLoop {
             reply.send(Reply::NotExecuted(replica::Failure::SpaceReserved));
             return;
         }
+
         self.tickets.insert(ticket, reply);
         self.replica.handle(input);
     }
 
-    /// A new leader knows all revocations once it has applied the first entry of its term.
+    /// Returns why the leader must refuse a request of `login`; `None` if it need not, or if this node does
+    /// not lead.
     fn login_failure(&self, login: u64) -> Option<replica::Failure> {
+        // A new leader knows all revocations only once it has applied the first entry of its term.
         if self.replica.applied() < self.replica.node().leads_since()? {
             return Some(replica::Failure::NewLeader);
         }
         self.revocations.contains(login).then_some(replica::Failure::Revoked)
     }
 
-    /// The planted fault: a follower answers a read without asking the leader.
+    /// The planted fault: a follower answers a read without asking the leader. Returns the request if it was
+    /// not answered.
     #[cfg(feature = "planted")]
     fn answer_at_once(&self, request: Request) -> Option<Request> {
         match request {
@@ -189,12 +209,16 @@ impl EngineLoop {
         }
     }
 
+    /// Carries out the replica's effects: queues disk work, sends messages, reports faults and replies to
+    /// clients.
     fn execute_effects(&mut self, effects: Effects) {
         *self.settled.lock().unwrap() = self.replica.settled();
+        // The batch is handed to the persist thread before anything that depends on it is done.
         if let Some((seq, batch)) = effects.persist {
             self.workers.persist.submit(persist::Job { seq, batch });
         }
         self.outbound.send(effects.send);
+
         if let Some(job) = self.apply_pace.next(effects.apply, !self.tickets.is_empty()) {
             if let replica::ApplyJob::Switch { generation } = job {
                 self.generation = generation;
@@ -204,6 +228,7 @@ impl EngineLoop {
         if let Some(index) = effects.flush {
             self.workers.maintenance.submit(maintenance::Job::Flush(index));
         }
+
         if effects.checkpoint {
             self.workers.maintenance.submit(maintenance::Job::Checkpoint { generation: self.generation });
         }
@@ -213,15 +238,18 @@ impl EngineLoop {
             self.workers.maintenance.submit(maintenance::Job::Remove(copy));
         }
         if let Some(fetch) = effects.fetch {
+            // A full channel loses nothing, because the replica repeats its request.
             let _ = self.snapshot_requests.try_send(SnapshotRequest {
                 fetch,
                 generation: self.replica.next_generation(),
                 staged: self.staged,
             });
         }
+
         if let Some(collect) = effects.collected {
             self.blobs.collect_applied(collect);
         }
+
         if let Some(alarm) = effects.alarm {
             log::error!(message_id = events::STATES_DIFFER, alarm = alarm.as_str(); "the members' states \
                                                                                      differ");
@@ -235,6 +263,7 @@ impl EngineLoop {
         if let Some(contradiction) = &effects.contradiction {
             self.fatal.report("this node", contradiction);
         }
+
         for need in effects.need_entries {
             self.workers.log_reads.submit(need);
         }
@@ -245,12 +274,13 @@ impl EngineLoop {
         }
     }
 
+    /// Keeps a stream to each peer that the core needs to reach, and closes the idle streams to other nodes.
     fn update_streams(&mut self) {
         let me = self.replica.node().id();
         self.outbound.retain(self.replica.node().peers_to_reach().into_iter().filter(|id| *id != me));
     }
 
-    /// Returns whether the status has changed.
+    /// Publishes the status if it has changed, and returns whether it has.
     fn publish_status(&self) -> bool {
         let status = EngineStatus::of(&self.replica);
         self.status_sender.send_if_modified(|current| {

@@ -19,6 +19,7 @@ pub enum Job {
     Remove(Arc<dyn StateStore>),
 }
 
+/// Starts the thread. It puts frozen copies into `offered`, and delivers its results to `inbox`.
 pub fn start(
     generations: Arc<dyn StateGenerations>,
     state: ActiveState,
@@ -39,6 +40,7 @@ pub fn start(
                     continue;
                 }
             };
+
             match result {
                 Ok(input) => inbox.complete([input]),
                 Err(error) => return fatal.report("the state", &error),

@@ -1,5 +1,9 @@
 //! The engine: the replica, run by one thread at a time, and the threads that do disk work for it.
 //!
+//! The *replica* wraps the Raft *core*. It takes inputs, and returns effects that the engine carries out.
+//! `inbox` queues the inputs, and `main_loop` runs the replica. The disk threads are `persist`, `apply`,
+//! `log_reads` and `maintenance`.
+//!
 //! Invariants:
 //! - The thread that runs the replica does no database or file I/O meanwhile. Persist, apply and log reads are
 //!   jobs for dedicated threads, and their results come back as inputs. So ticks, heartbeats and votes never wait
@@ -80,7 +84,9 @@ pub struct Stores {
     pub log: Arc<dyn LogStore>,
     pub generations: Arc<dyn StateGenerations>,
     pub state: ActiveState,
+    /// The generation of `state`. Installing a snapshot starts a new one.
     pub generation: u64,
+    /// The file that records how far the log once reached, to detect lost data.
     pub anchor: Anchor,
 }
 
@@ -95,7 +101,7 @@ pub struct Engine {
     repairs: Mutex<Option<mpsc::Sender<apply::Job>>>,
     thread: Mutex<Option<thread::JoinHandle<()>>>,
     log: Weak<dyn LogStore>,
-    /// The index in the anchor at the start.
+    /// The log index that the anchor recorded when the engine started.
     anchored_index: Index,
     offered: Arc<OfferedSnapshot>,
     alarm: Arc<Mutex<String>>,
@@ -104,7 +110,7 @@ pub struct Engine {
 /// Called when this node has become suspect. Makes sure that it never takes part again under its id.
 pub type MarkSuspect = Box<dyn Fn(&replica::SuspectReason) + Send>;
 
-/// What an engine uses besides its stores.
+/// The parts of the node that an engine uses besides its stores.
 pub struct EngineContext {
     pub outbound: OutboundQueues,
     /// Receives the changes to the references to blobs.
@@ -118,6 +124,7 @@ pub struct EngineContext {
     pub mark_suspect: MarkSuspect,
     pub counts: Arc<Counters>,
     pub fatal: FatalErrors,
+    /// How many client requests may wait in the inbox.
     pub requests_max: usize,
     /// Whether full disks will regain space without intervention, in which case writes wait for it.
     pub is_reclaiming: Arc<AtomicBool>,
@@ -136,6 +143,7 @@ impl Engine {
         let is_blocked = Arc::new(AtomicBool::new(false));
         let offered = Arc::new(OfferedSnapshot::default());
         let alarm = Arc::new(Mutex::new(String::new()));
+
         let apply = apply::ApplyThread {
             log: log.clone(),
             generations: generations.clone(),
@@ -152,6 +160,7 @@ impl Engine {
             is_blocked: is_blocked.clone(),
             has_skipped: false,
         };
+
         let watchdog = Arc::new(Watchdog::default());
         let sync_watchdog = Arc::new(Watchdog::default());
         let settled = Arc::new(Mutex::new(replica.settled()));
@@ -175,6 +184,7 @@ impl Engine {
             ),
         };
         let repairs = Mutex::new(Some(workers.apply.jobs.clone()));
+
         let main_loop = EngineLoop {
             replica,
             ticker: Ticker::new(Instant::now()),
@@ -198,6 +208,7 @@ impl Engine {
             alarm: alarm.clone(),
             fatal,
         };
+
         let thread = thread::Builder::new()
             .name("engine".into())
             .spawn({
@@ -206,6 +217,7 @@ impl Engine {
                 move || inbox.run(main_loop, &watchdog)
             })
             .expect("the system has threads left");
+
         Engine {
             inbox,
             status,
@@ -221,7 +233,7 @@ impl Engine {
         }
     }
 
-    /// For reading; `None` once the engine has stopped.
+    /// Returns the Raft log, for reading only; `None` once the engine has stopped.
     pub fn log(&self) -> Option<Arc<dyn LogStore>> {
         self.log.upgrade()
     }
@@ -236,7 +248,7 @@ impl Engine {
         &self.offered
     }
 
-    /// Tells the operator how the members' states differ; empty unless they do.
+    /// Returns a text for the operator on how the members' states differ; empty unless they do.
     pub fn alarm(&self) -> String {
         self.alarm.lock().unwrap().clone()
     }
@@ -250,6 +262,7 @@ impl Engine {
         self.status.borrow().clone()
     }
 
+    /// Subscribes to the changes of the member's status.
     pub fn watch(&self) -> watch::Receiver<Arc<EngineStatus>> {
         self.status.clone()
     }
@@ -274,7 +287,8 @@ impl Engine {
         self.inbox.complete([Input::DiskSpace(space)]);
     }
 
-    /// Queues a request. The reply may never come, so the caller must set a deadline.
+    /// Queues the request that `make` builds, and returns the receiver of its reply. The reply may never
+    /// come, so the caller must set a deadline.
     pub fn request(
         &self,
         make: impl FnOnce(ReplyTo) -> Request,
@@ -283,12 +297,14 @@ impl Engine {
         self.inbox.request(make(ReplyTo::Once(reply))).map(|()| answer)
     }
 
-    /// Transfers leadership to a suitable voter, and waits until another node leads.
+    /// Transfers leadership to a suitable voter, and waits up to `limit` until another node leads. Returns
+    /// the new leader.
     pub async fn hand_over(&self, limit: Duration) -> Result<NodeId, HandOverError> {
         let mut statuses = self.watch();
         let answer = self
             .request(|reply| Request::Transfer { to: None, login: None, reply })
             .map_err(|_| HandOverError::TooSlow)?;
+
         let handed_over = async {
             match answer.await {
                 Ok(Reply::Transferring(_)) => {}
@@ -350,6 +366,7 @@ impl<T: Send + 'static> Worker<T> {
         let _ = self.jobs.send(job);
     }
 
+    /// Drops this end of the queue, and waits for the thread to end.
     fn join(self) {
         drop(self.jobs);
         let _ = self.thread.join();

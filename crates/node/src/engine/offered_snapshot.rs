@@ -17,7 +17,7 @@ impl OfferedSnapshot {
         Ok(mark)
     }
 
-    /// The copy, if it is at exactly this position.
+    /// Returns the offered copy, if it is at exactly the position `mark`.
     pub fn get(&self, mark: LogId) -> Option<Arc<dyn StateStore>> {
         let held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         held.as_ref().filter(|(at, _)| *at == mark).map(|(_, copy)| copy.clone())

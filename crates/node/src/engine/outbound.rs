@@ -15,8 +15,9 @@ use tokio::sync::mpsc;
 /// Messages to one peer that may wait for its stream. Further ones are dropped, which Raft treats as loss on
 /// the network.
 const OUTBOUND_MAX: usize = 1_024;
-/// Streams to nodes that are not members.
+/// Limit on the streams to nodes that are not members.
 const NON_MEMBERS_MAX: usize = 16;
+/// How long a stream to a non-member is kept without messages.
 const NON_MEMBER_IDLE: Duration = Duration::from_secs(30);
 
 /// A new peer and the queue of what is sent to it; the stream ends when the queue is closed.
@@ -32,12 +33,13 @@ pub struct OutboundQueues {
 struct Queue {
     messages: mpsc::Sender<Envelope>,
     is_member: bool,
+    /// When the queue was created, or was last sent to while its peer was not a member.
     last_used: Instant,
 }
 
 impl OutboundQueues {
-    /// The second value yields each peer that needs a stream. It is unbounded because the number of queues is
-    /// bounded.
+    /// Returns an empty set of queues, and a channel that yields each peer that needs a stream. The channel
+    /// can be unbounded because the number of queues is bounded.
     pub fn new() -> (OutboundQueues, mpsc::UnboundedReceiver<NewPeer>) {
         let (new_peers, peers) = mpsc::unbounded_channel();
         (OutboundQueues { queues: BTreeMap::new(), new_peers }, peers)
@@ -55,12 +57,15 @@ impl OutboundQueues {
         self.queues.retain(|_, queue| queue.is_member || queue.last_used.elapsed() < NON_MEMBER_IDLE);
     }
 
+    /// Queues messages without blocking. A message is dropped if its peer's queue is full, or if it needs a
+    /// new queue while `NON_MEMBERS_MAX` is reached.
     pub fn send(&mut self, envelopes: Vec<Envelope>) {
         for envelope in envelopes {
             let non_members = self.queues.values().filter(|queue| !queue.is_member).count();
             if non_members >= NON_MEMBERS_MAX && !self.queues.contains_key(&envelope.to) {
                 continue;
             }
+
             let queue = self.queue(envelope.to);
             if !queue.is_member {
                 queue.last_used = Instant::now();
@@ -69,6 +74,7 @@ impl OutboundQueues {
         }
     }
 
+    /// Returns the queue for `id`. If there is none, creates it and announces it on `new_peers`.
     fn queue(&mut self, id: NodeId) -> &mut Queue {
         let new_peers = &self.new_peers;
         self.queues.entry(id).or_insert_with(|| {

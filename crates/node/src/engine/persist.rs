@@ -1,4 +1,5 @@
-//! The thread that writes and syncs the log, and then updates the anchor.
+//! The thread that writes and syncs the Raft log, and then updates the anchor: the file that records how far
+//! the log once reached, to detect lost data.
 //!
 //! Batches that arrive during a sync are written together, with one sync (group commit). The anchor
 //! is written after the sync of the entries that it records. Under load it is written once a second
@@ -20,17 +21,21 @@ use storage::{Anchor, LogStore};
 use super::{Inbox, Watchdog, Worker};
 use crate::{counters::Counters, fatal::FatalErrors};
 
+/// A batch to write. The replica gets `seq` back once the batch is durable.
 pub struct Job {
     pub seq: Seq,
     pub batch: Batch,
 }
 
+/// Under load, the anchor is written after this time or after `ANCHOR_ENTRIES` entries, whichever comes
+/// first.
 const ANCHOR_PERIOD: Duration = Duration::from_secs(1);
 const ANCHOR_ENTRIES: usize = 1_000;
 /// A group that has reached this size accepts no more batches.
 const GROUP_MAX_BYTES: usize = 8 << 20;
 
-/// `settled` is the last entry that is committed and durable here; the engine keeps it up to date.
+/// Starts the persist thread. `settled` is the last entry that is committed and durable here; the engine
+/// keeps it up to date.
 pub fn start(
     log: Arc<dyn LogStore>,
     (anchor, settled): (Anchor, Arc<Mutex<LogId>>),
@@ -48,6 +53,7 @@ pub fn start(
         written_at: Instant::now(),
         is_dirty: false,
     };
+
     Worker::spawn("persist", move |jobs| {
         if let Err(error) = (PersistThread { log, anchor, inbox, watchdog, counts, jobs }).run() {
             fatal.report("the log", &error);
@@ -65,6 +71,7 @@ struct PersistThread {
 }
 
 impl PersistThread {
+    /// Writes batches until the queue is closed or the disk fails.
     fn run(mut self) -> Result<(), storage::Error> {
         loop {
             let first = match self.jobs.try_recv() {
@@ -75,6 +82,7 @@ impl PersistThread {
                 }
                 result => result.map_err(|_| RecvTimeoutError::Disconnected),
             };
+
             self.watchdog.begin_step();
             let first = match first {
                 Ok(job) => job,
@@ -84,6 +92,8 @@ impl PersistThread {
                 }
                 Err(RecvTimeoutError::Disconnected) => return self.anchor.write(),
             };
+
+            // Group commit: the batches that are waiting share one write and one sync.
             let group = self.gather(first);
             let (seqs, batches): (Vec<Seq>, Vec<Batch>) =
                 group.into_iter().map(|job| (job.seq, job.batch)).unzip();
@@ -93,9 +103,13 @@ impl PersistThread {
             self.counts.log_syncs.add(started_at.elapsed());
             let entries = batches.iter().flat_map(|batch| &batch.entries);
             self.counts.logged_bytes.add(entries.map(|entry| entry.size_bytes() as u64).sum());
+
+            // Only now may the replica treat the batches as durable.
             self.log.check()?;
             journal_synced(&batches);
             self.inbox.complete(seqs.into_iter().map(Input::Persisted));
+
+            // The anchor comes last, because it may record only synced entries.
             self.anchor.follow(&batches);
             if self.anchor.is_due() {
                 self.watchdog.begin_step();
@@ -104,6 +118,7 @@ impl PersistThread {
         }
     }
 
+    /// Returns `first` and the jobs that are already waiting, until the group reaches `GROUP_MAX_BYTES`.
     fn gather(&mut self, first: Job) -> Vec<Job> {
         let mut bytes = bytes_of(&first.batch);
         let mut group = vec![first];
@@ -117,8 +132,8 @@ impl PersistThread {
     }
 }
 
-/// Logged before the write: as soon as the batch may be on the disk, earlier log lines about the
-/// replaced entries no longer hold.
+/// Notes in the journal if the batches replace entries. Call it before the write: as soon as a batch may be
+/// on the disk, earlier journal lines about the replaced entries no longer hold.
 fn journal_truncation(batches: &[Batch]) {
     if let Some(from) =
         batches.iter().filter(|batch| batch.install.is_none()).filter_map(|batch| batch.truncate).min()
@@ -127,13 +142,14 @@ fn journal_truncation(batches: &[Batch]) {
     }
 }
 
-/// Logged after the sync and before anything that follows from it: a restart must never undo what is logged
-/// here.
+/// Notes a new term or vote in the journal, and at debug level the end of the Raft log. Call it after the
+/// sync and before anything that follows from it: a restart must never undo what the journal says.
 fn journal_synced(batches: &[Batch]) {
     if let Some(hard) = batches.iter().rev().find_map(|batch| batch.hard) {
         let vote = hard.vote.map_or("nobody".into(), |id| id.to_string());
         log::info!(term = hard.term.0, vote = vote.as_str(); "term and vote are on the disk");
     }
+
     if log::log_enabled!(log::Level::Debug)
         && let Some(last) = batches.iter().fold(None, |last, batch| end_after(batch).or(last))
     {
@@ -154,16 +170,21 @@ fn bytes_of(batch: &Batch) -> usize {
 /// The anchor, and what it is to record next.
 struct AnchorWriter {
     anchor: Anchor,
+    /// The latest synced term and vote; `None` if no batch has carried them yet.
     hard: Option<HardState>,
+    /// The last entry that is committed and durable here.
     settled: Arc<Mutex<LogId>>,
     /// The last entry of the log, or zero if it is not known.
     last: LogId,
     entries_since_write: usize,
     written_at: Instant,
+    /// Whether the anchor may lag behind the log.
     is_dirty: bool,
 }
 
 impl AnchorWriter {
+    /// Waits for the next job. While the anchor is dirty, times out after `ANCHOR_PERIOD` so that it gets
+    /// written.
     fn wait(&self, jobs: &Receiver<Job>) -> Result<Job, RecvTimeoutError> {
         if self.is_dirty {
             jobs.recv_timeout(ANCHOR_PERIOD)
@@ -172,6 +193,7 @@ impl AnchorWriter {
         }
     }
 
+    /// Takes note of synced batches for the next write of the anchor.
     fn follow(&mut self, batches: &[Batch]) {
         for batch in batches {
             self.hard = batch.hard.or(self.hard);
@@ -188,10 +210,13 @@ impl AnchorWriter {
         self.entries_since_write >= ANCHOR_ENTRIES || self.written_at.elapsed() >= ANCHOR_PERIOD
     }
 
+    /// Records the term, the vote and the settled entry if the anchor is dirty. Touches the disk only if they
+    /// have changed.
     fn write(&mut self) -> Result<(), storage::Error> {
         if !self.is_dirty {
             return Ok(());
         }
+
         let mut record = self.anchor.read().clone();
         record.hard = self.hard.unwrap_or(record.hard);
         record.reached = record.reached.max(*self.settled.lock().unwrap());
@@ -201,6 +226,7 @@ impl AnchorWriter {
         if record != *self.anchor.read() {
             self.anchor.write(&record)?;
         }
+
         self.entries_since_write = 0;
         self.written_at = Instant::now();
         self.is_dirty = !is_complete;

@@ -7,7 +7,7 @@
 use raft::Fetch;
 use tokio::sync::mpsc;
 
-/// One is enough, because the replica repeats a request as long as it applies.
+/// The capacity of the queue. One is enough, because the replica repeats a request as long as it applies.
 const REQUESTS_QUEUED: usize = 1;
 
 /// A snapshot to be fetched, and the generation it is to be staged as.
@@ -23,6 +23,7 @@ pub struct SnapshotRequest {
 #[derive(Debug)]
 pub struct SnapshotRequests {
     queue: mpsc::Receiver<SnapshotRequest>,
+    /// How many snapshots the fetcher has handed to the replica.
     handed_over: u64,
 }
 
@@ -32,7 +33,8 @@ impl SnapshotRequests {
         (sender, SnapshotRequests { queue, handed_over: 0 })
     }
 
-    /// `None` when the engine has stopped.
+    /// Waits for a request that the replica made after it had seen all snapshots handed to it. Returns `None`
+    /// when the engine has stopped.
     pub async fn next(&mut self) -> Option<SnapshotRequest> {
         loop {
             let request = self.queue.recv().await?;
@@ -42,8 +44,8 @@ impl SnapshotRequests {
         }
     }
 
-    /// Must be called before a snapshot is handed to the replica. Requests that the replica made before it
-    /// has seen that snapshot are then skipped.
+    /// Counts a snapshot as handed to the replica, and must be called before it is. Requests that the replica
+    /// makes before it has seen that snapshot are then skipped.
     pub fn hand_over(&mut self) {
         self.handed_over += 1;
     }

@@ -24,11 +24,12 @@ use super::*;
 const HEARTBEATS: u64 = 4;
 /// Only a failing test waits this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Long enough for the calls that are made periodically.
+/// How long the test writes at least: long enough to include the storage calls that are made periodically.
 const RUN_TIME_MIN: Duration = Duration::from_secs(8);
-/// Long enough that a busy machine causes no election.
+/// The range of the election timeout: long enough that a busy machine causes no election.
 const ELECTION_TICKS: (u64, u64) = (400, 600);
 
+/// The switch and the counters that all stalling stores share.
 #[derive(Default)]
 struct Stall {
     is_on: AtomicBool,
@@ -37,17 +38,21 @@ struct Stall {
     append_counts: Mutex<BTreeMap<NodeId, u64>>,
 }
 
+/// A store whose calls stall while the `Stall` is on.
 struct Stalling<S> {
     inner: S,
     stall: Arc<Stall>,
 }
 
 impl<S> Stalling<S> {
+    /// Blocks until both followers have received `HEARTBEATS` more appends or the stall is off, and returns
+    /// the wrapped store.
     fn wait(&self) -> &S {
         let append_counts = || self.stall.append_counts.lock().unwrap().clone();
         let before = append_counts();
         let started_at = Instant::now();
         let is_ahead = |(id, count): &(NodeId, u64)| *count >= before.get(id).unwrap_or(&0) + HEARTBEATS;
+
         while self.stall.is_on.load(Ordering::Relaxed)
             && append_counts().into_iter().filter(is_ahead).count() < 2
         {
@@ -133,6 +138,8 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
         new_peer_queues.push(new_peers);
         engines.insert(id, Arc::new(engine(id, &ids, dir.path(), outbound, stall.clone())));
     }
+
+    // The network: one thread per stream delivers the messages, and counts the appends.
     for mut new_peers in new_peer_queues {
         let engines = engines.clone();
         let stall = stall.clone();
@@ -150,6 +157,7 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
             }
         });
     }
+
     let leader = wait_for_leader(&engines);
     let term = engines[&leader].status().term;
     stall.is_on.store(true, Ordering::Relaxed);
@@ -170,6 +178,7 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     engines.values().for_each(|engine| engine.stop());
 }
 
+/// Starts the engine of the voter `id` on stalling in-memory stores. Its anchor is in `dir`.
 fn engine(
     id: NodeId,
     ids: &[NodeId],
@@ -186,12 +195,14 @@ fn engine(
     };
     let log = Stalling { inner: MemLog::create(&formation), stall: stall.clone() };
     let state = Stalling { inner: MemState::new(), stall };
+
     let image = log.load(1 << 20).unwrap();
     let (election_min_ticks, election_max_ticks) = ELECTION_TICKS;
     let config = Config { election_min_ticks, election_max_ticks, ..Config::with_defaults(id, id.0, id.0) };
     let empty_position =
         Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, level: 0, membership: None };
     let replica = Replica::open(config, Limits::default(), image, empty_position).unwrap();
+
     let anchor = Anchor::create(&dir.join(id.to_string()), AnchorRecord::blank(id)).unwrap();
     let (fatal, _) = FatalErrors::channel();
     let (snapshot_requests, _) = tokio::sync::mpsc::channel(1);
@@ -225,6 +236,7 @@ fn engine(
     engine
 }
 
+/// Waits for a leader that accepts writes.
 fn wait_for_leader(engines: &BTreeMap<NodeId, Arc<Engine>>) -> NodeId {
     let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {

@@ -3,6 +3,7 @@
 use raft::{DiskSpace, Index, LogId, Membership, Node, NodeId, RoleName, Term};
 use replica::Replica;
 
+/// A copy of the replica's status, which the engine publishes for other threads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineStatus {
     pub id: NodeId,
@@ -11,9 +12,11 @@ pub struct EngineStatus {
     pub leader: Option<NodeId>,
     /// This member leads and has committed an entry of its own term.
     pub settled_leader: bool,
+    /// This member leads, and refuses new data for lack of disk space.
     pub refusing: bool,
     /// This member follows, but gets no new entries because its disk is below the floor.
     pub is_too_full_to_follow: bool,
+    /// The last entry of the log.
     pub last: LogId,
     pub durable: Index,
     pub commit: Index,

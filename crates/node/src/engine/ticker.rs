@@ -12,6 +12,7 @@ const CAUGHT_UP_MAX_TICKS: u32 = 3;
 /// The longest sleep, whatever the timeouts are. It bounds the delay of periodic work that has no timer in the core.
 const SLEEP_MAX_TICKS: u64 = 25;
 
+/// Tracks when the next tick is due, and when the engine has to wake up.
 pub(super) struct Ticker {
     next_tick: Instant,
     /// The first tick that must not be slept through.
@@ -27,16 +28,17 @@ impl Ticker {
         self.wake_at
     }
 
+    /// Returns whether the engine plans to sleep through the next tick.
     pub fn is_sleeping(&self) -> bool {
         self.next_tick < self.wake_at
     }
 
-    /// Plans to sleep through this many ticks, in place of the previous plan.
+    /// Plans to sleep through `ticks` ticks, at most `SLEEP_MAX_TICKS`. Replaces the previous plan.
     pub fn sleep(&mut self, ticks: u64) {
         self.wake_at = self.next_tick + TICK * ticks.min(SLEEP_MAX_TICKS) as u32;
     }
 
-    /// Takes the ticks that were slept through until `now`.
+    /// Consumes the ticks of the planned sleep that have passed by `now`, and returns their number.
     pub fn take_slept(&mut self, now: Instant) -> u32 {
         let mut ticks = 0;
         while self.next_tick <= now && self.is_sleeping() {
@@ -46,13 +48,15 @@ impl Ticker {
         ticks
     }
 
-    /// Takes the ticks that are due after those.
+    /// Consumes the ticks that are still due after `take_slept`, and returns their number. Ticks beyond
+    /// `CAUGHT_UP_MAX_TICKS` are dropped.
     pub fn take_due(&mut self, now: Instant) -> u32 {
         let mut ticks = 0;
         while self.next_tick <= now && ticks < CAUGHT_UP_MAX_TICKS {
             self.next_tick += TICK;
             ticks += 1;
         }
+
         if self.next_tick <= now {
             self.next_tick = now + TICK;
         }

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// Updated by one thread, which never waits for it.
+/// Counts the steps of one thread, without ever blocking it. If the step number stays the same, the thread is
+/// stuck.
 #[derive(Debug, Default)]
 pub struct Watchdog {
     steps: AtomicU64,

@@ -5,7 +5,9 @@
 //! continues where the previous one stopped. It is paused while nothing could expire, so an idle cluster writes
 //! nothing.
 //!
-//! Values with a time to live are stamped with the exact time: the written time plus what has elapsed since.
+//! The leader advances the *written time* in the state with *time entries* in the log. Values with a time to
+//! live are stamped with the *exact time*: the written time plus what has elapsed since. In names, a `pause`
+//! is usually the interval between two time entries.
 //!
 //! Invariants:
 //! - it never runs ahead. Time that passes while all boards are off, or while there is no leader, is lost, and
@@ -34,6 +36,7 @@ const PAUSE_MIN_S: u64 = 60;
 const PAUSE_MAX_S: u64 = 3_600;
 /// Time entries per retention period. Values outlive the period by a few such intervals.
 const PAUSES_PER_KEEP: u64 = 24;
+/// The most intervals by which one entry advances the clock.
 const ADVANCE_PAUSES_MAX: u64 = 2;
 /// How many times are remembered. Older ones matter only to values kept so long that an hour is negligible.
 const TIMES_MAX: usize = 64;
@@ -43,6 +46,7 @@ const IN_USE_TIME: Duration = Duration::from_secs(15);
 /// Elapsed time that a paused clock keeps in reserve, so that it can be restarted at once.
 const PAUSE_RESERVE: Duration = Duration::from_secs(1);
 
+/// One node's view of the expiry clock. It does no I/O: callers pass in the state and the current instant.
 #[derive(Clone, Debug)]
 pub struct ExpiryClock {
     /// The times that this node has seen in the state. The last is the current one.
@@ -51,7 +55,7 @@ pub struct ExpiryClock {
     since: Instant,
     /// The term in which this node wrote the current time, if the clock has not been paused since.
     runs_in: Option<Term>,
-    /// A writer is waiting for an entry so that its value can be timestamped.
+    /// Whether a writer is waiting for a time entry so that its value can be timestamped.
     is_awaited: bool,
     /// When a timestamp was last requested.
     last_used: Option<Instant>,
@@ -64,29 +68,31 @@ pub struct ExpiryClock {
 pub struct ClockInput {
     /// The time in the state; 0 if it has not started.
     pub time: u64,
-    /// See [`pause_s`].
+    /// The interval between time entries that bucket rules and uploads need; see [`pause_s`].
     pub pause_s: Option<u64>,
     /// When the next key with a time to live expires.
     pub next_expiry: Option<u64>,
-    /// The term in which this node leads.
+    /// The term in which this node leads; `None` if it does not.
     pub leads: Option<Term>,
 }
 
 /// A time that the leader should write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DueTime {
+    /// The new time, in seconds on the expiry clock.
     pub at: u64,
     /// The new time accounts for everything up to this instant.
     until: Instant,
 }
 
-/// The interval between time entries; `None` if neither rules nor uploads need any.
+/// Returns the interval between time entries; `None` if neither bucket rules nor uploads need any.
 ///
-/// `shortest_keep_s`: of the buckets that hold values.
+/// `shortest_keep_s` is the shortest retention period among the buckets that hold values.
 pub fn pause_s(shortest_keep_s: Option<u64>, has_uploads: bool) -> Option<u64> {
     shortest_keep_s.map(pause_of).or(has_uploads.then_some(PAUSE_MAX_S))
 }
 
+/// Returns the interval between time entries for values that expire after `keep_s`.
 fn pause_of(keep_s: u64) -> u64 {
     (keep_s / PAUSES_PER_KEEP).clamp(PAUSE_MIN_S, PAUSE_MAX_S)
 }
@@ -109,6 +115,7 @@ impl ExpiryClock {
         if view.time == 0 {
             return view.leads.map(|_| DueTime { at: 1, until: now });
         }
+
         self.min_gap_s = view.pause_s.unwrap_or(PAUSE_MIN_S);
         if self.time() < view.time {
             self.set(view.time, now, None);
@@ -116,6 +123,8 @@ impl ExpiryClock {
         if self.runs_in != view.leads {
             self.runs_in = None;
         }
+
+        // Take the shortest interval that anything needs. If there is none, the clock is paused.
         let time = self.time();
         let left_s = view.next_expiry.map(|next_expiry| next_expiry.saturating_sub(time));
         let is_in_use = self.last_used.is_some_and(|last_used| now.duration_since(last_used) < IN_USE_TIME);
@@ -125,6 +134,7 @@ impl ExpiryClock {
             self.since = now.checked_sub(PAUSE_RESERVE).map_or(self.since, |since| since.max(self.since));
             self.runs_in = None;
         }
+
         let passed_s = now.duration_since(self.since).as_secs();
         let is_due = pause_s.is_some_and(|pause_s| passed_s >= pause_s)
             || left_s.is_some_and(|left_s| passed_s >= left_s)
@@ -132,14 +142,17 @@ impl ExpiryClock {
         if !is_due || view.leads.is_none() {
             return None;
         }
+
+        // Limit the advance. Elapsed time beyond the limit is lost, but a fraction of a second within it
+        // carries over to the next entry.
         let pause_s = if self.runs_in.is_some() { PAUSE_MAX_S } else { pause_s.unwrap_or(PAUSE_MIN_S) };
         let advance_max_s = ADVANCE_PAUSES_MAX * pause_s;
         let until = if passed_s > advance_max_s { now } else { self.since + Duration::from_secs(passed_s) };
         Some(DueTime { at: time.saturating_add(passed_s.min(advance_max_s)), until })
     }
 
-    /// Records that this node has written what was due, as the leader of this term. `time`: the time in the state
-    /// afterwards. It differs if an earlier entry of unknown outcome took effect late.
+    /// Records that this node has written `due` as the leader of `term`. `time` is the time in the state
+    /// afterwards. It differs from `due` if an earlier entry of unknown outcome took effect late.
     pub fn record_written(&mut self, due: DueTime, term: Term, time: u64) {
         // An entry with the same time only deletes more keys.
         if due.at == time && due.at > self.time() {
@@ -147,14 +160,15 @@ impl ExpiryClock {
         }
     }
 
-    /// The exact time in whole seconds, rounded up, for a value that is written now by the leader of this term.
-    /// `None` if an entry has to be written first; then one is due.
+    /// Returns the timestamp for a value that the leader of `term` writes now: the exact time, rounded up to
+    /// whole seconds. Returns `None` if a time entry has to be written first, and makes one due.
     pub fn date(&mut self, term: Term, now: Instant) -> Option<u64> {
         self.last_used = Some(now);
         if self.runs_in != Some(term) {
             self.is_awaited = true;
             return None;
         }
+
         let passed = now.saturating_duration_since(self.since);
         let passed_s = passed.as_secs() + u64::from(passed.subsec_nanos() > 0);
         Some(self.time().saturating_add(passed_s))
@@ -172,7 +186,7 @@ impl ExpiryClock {
         left.saturating_sub(now.saturating_duration_since(self.since))
     }
 
-    /// The current time; 0 if the clock has not started.
+    /// Returns the latest written time that this node has seen; 0 if the clock has not started.
     pub fn now(&self) -> i64 {
         signed(self.time())
     }
@@ -189,10 +203,12 @@ impl ExpiryClock {
         self.times.back().copied().unwrap_or(0)
     }
 
+    /// Makes `time` the current written time, as of the instant `since`.
     fn set(&mut self, time: u64, since: Instant, runs_in: Option<Term>) {
         self.since = since;
         self.runs_in = runs_in;
         self.is_awaited = false;
+
         // Keys that expire every second must not displace the times that the rules need. Dropping a time between
         // two others only makes values seem younger.
         let before = self.times.len().checked_sub(2).map(|index| self.times[index]);
@@ -224,7 +240,7 @@ mod tests {
         start + Duration::from_secs(seconds)
     }
 
-    /// What a leader sees.
+    /// Returns the input of a leader whose keys have no time to live.
     fn view(time: u64, pause_s: Option<u64>) -> ClockInput {
         ClockInput { time, pause_s, next_expiry: None, leads: Some(TERM) }
     }

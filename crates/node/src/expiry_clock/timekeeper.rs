@@ -6,21 +6,24 @@ use tokio::{sync::Notify, time::Instant};
 
 use super::ExpiryClock;
 
+/// The node's shared handle to the expiry clock.
 #[derive(Debug)]
 pub struct Timekeeper {
     expiry: Mutex<ExpiryState>,
-    /// Wakes the task before its next check.
+    /// Wakes the clock task before its next check is due.
     pub(crate) wake: Notify,
 }
 
+/// The clock, and the deadlines that decide when it has to advance.
 #[derive(Debug)]
 pub struct ExpiryState {
     pub(crate) clock: ExpiryClock,
-    /// The interval between time entries that rules and uploads need.
+    /// The interval between time entries that bucket rules and uploads need; `None` if they need none.
     pub(crate) pause_s: Option<u64>,
     /// When the next key expires.
     pub(crate) next_expiry: Option<u64>,
-    /// A key may expire earlier than that.
+    /// Whether a write has brought `next_expiry` forward, so that the clock task must reread the state. A
+    /// read that is in progress may have missed that key.
     pub(crate) is_stale: bool,
 }
 
@@ -37,17 +40,18 @@ impl Default for Timekeeper {
 }
 
 impl Timekeeper {
-    /// The clock as it is now.
+    /// Returns a copy of the clock.
     pub fn clock(&self) -> ExpiryClock {
         self.state().clock.clone()
     }
 
-    /// `pause_s`: see `expiry_clock::pause_s`.
+    /// Sets the interval between time entries, as computed by `expiry_clock::pause_s`.
     pub fn set_pause(&self, pause_s: Option<u64>) {
         self.state().pause_s = pause_s;
     }
 
-    /// Records that a key was written that expires at this time.
+    /// Records that a key was written that expires at `at`, and wakes the clock task if it is the next to
+    /// expire.
     pub fn schedule_expiry(&self, at: u64) {
         let mut expiry = self.state();
         if expiry.next_expiry.is_none_or(|next_expiry| at < next_expiry) {

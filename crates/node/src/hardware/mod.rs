@@ -1,4 +1,5 @@
-//! Recent measurements of the board: its supply voltage, the latency of its disk, and whether its data is on one.
+//! Recent measurements of the board: its supply voltage, the latency of its disk, and whether its data
+//! directory is only in memory.
 
 mod sampling;
 
@@ -17,17 +18,19 @@ use crate::counters::durations::{BOUNDS_US, HistogramTotals};
 
 pub use sampling::watch_hardware;
 
-/// Samples of the sync histogram, one a minute. The latency covers the time since the oldest.
+/// How many samples of the sync histogram are kept, one a minute. The latency covers the time since the
+/// oldest.
 const SYNC_SAMPLES_MAX: usize = 10;
-/// The slowest syncs that never count, however few there were. Healthy cards stall now and then.
+/// How many of the slowest syncs are ignored, however few there were. Healthy cards stall now and then.
 const OUTLIERS_MIN: u64 = 2;
 
 #[derive(Debug, Default)]
 pub struct Hardware {
-    /// `None` without a sensor; otherwise the time of the last dip, if there was one.
+    /// The time of the last voltage dip. `Some(None)` if there was no dip, and `None` without a sensor.
     voltage: Mutex<Option<Option<Instant>>>,
+    /// Samples of the histogram of log syncs, oldest first.
     syncs: Mutex<VecDeque<HistogramTotals>>,
-    /// False if the configuration allows it.
+    /// Whether the data directory is in memory although the configuration does not allow that.
     data_in_memory: AtomicBool,
 }
 
@@ -37,6 +40,7 @@ impl Hardware {
         *voltage = Some(if is_low { Some(now) } else { voltage.flatten() });
     }
 
+    /// Returns whether the voltage has dipped within `UNDER_VOLTAGE_HOLD`; `None` without a sensor.
     pub fn under_voltage(&self, now: Instant) -> Option<bool> {
         let dip = (*self.voltage.lock().unwrap())?;
         Some(dip.is_some_and(|dip| now.duration_since(dip) < UNDER_VOLTAGE_HOLD))
@@ -58,11 +62,13 @@ impl Hardware {
         samples.push_back(totals);
     }
 
-    /// The 99th percentile of the recent syncs, rounded up to a bound of the histogram.
+    /// Returns the 99th percentile of the syncs between the oldest sample and the totals `now`, rounded up to
+    /// a bound of the histogram and capped at the last one. Returns `None` if there were too few syncs.
     pub fn sync_p99_us(&self, now: &HistogramTotals) -> Option<u64> {
         let before = *self.syncs.lock().unwrap().front()?;
         let count = now.count.saturating_sub(before.count);
         let rank = count.checked_sub((count / 100).max(OUTLIERS_MIN)).filter(|rank| *rank > 0)?;
+
         let last = BOUNDS_US.len() - 1;
         let bucket = (0..last).find(|at| now.within[*at].saturating_sub(before.within[*at]) >= rank);
         Some(BOUNDS_US[bucket.unwrap_or(last)])
@@ -94,6 +100,7 @@ mod tests {
         let hardware = Hardware::default();
         let syncs = DurationHistogram::default();
         let add = |count, ms| (0..count).for_each(|_| syncs.add(Duration::from_millis(ms)));
+
         hardware.record_syncs(syncs.totals());
         add(2, 2_000);
         assert_eq!(hardware.sync_p99_us(&syncs.totals()), None);

@@ -15,20 +15,22 @@ use super::Hardware;
 use crate::{counters::Counters, live_state::shutdown::Shutdown};
 
 const SYNC_PERIOD: Duration = Duration::from_secs(60);
-/// The kernel asks the firmware every 2 s, and shows only the last result.
+/// One read every 2 s: the kernel asks the firmware that often, and shows only the last result.
 const VOLTAGE_READS_PER_PERIOD: u32 = 30;
 
-/// Runs as long as the node.
+/// Records samples of the sync latency and the voltage in `hardware`. Runs as long as the node.
 pub async fn watch_hardware(hardware: Arc<Hardware>, counts: Arc<Counters>, shutdown: Shutdown) {
     while !shutdown.is_stopping() {
         hardware.record_syncs(counts.log_syncs.totals());
+
         // The driver may be loaded after the node has started.
         let Ok(Some(alarm)) = spawn_blocking(|| voltage_alarm(Path::new(SENSORS))).await else {
             sleep(SYNC_PERIOD).await;
             continue;
         };
+
         for _ in 0..VOLTAGE_READS_PER_PERIOD {
-            // The kernel answers from memory.
+            // This read does not block, because the kernel answers from memory.
             if let Ok(value) = fs::read_to_string(&alarm) {
                 hardware.record_voltage(value.trim() == "1", Instant::now());
             }

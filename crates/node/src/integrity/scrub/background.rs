@@ -10,8 +10,8 @@
 //! The number of the next part is in the file `scrub` in the data directory. Without it a round starts at an
 //! arbitrary part.
 //!
-//! The state is read once in each round, after the blobs of as many parts as it takes. The file `scrub-state`
-//! holds the key at which that resumes.
+//! The state is read once in each round: a stretch of it after each part, until its end is reached. The file
+//! `scrub-state` holds the key at which reading resumes.
 
 use std::{
     fs::File,
@@ -34,7 +34,7 @@ const ROUND_PERIOD: Duration = Duration::from_secs(14 * 86_400);
 const PART_PERIOD: Duration = Duration::from_secs(ROUND_PERIOD.as_secs() / 256);
 /// Delay after startup, when the node is busy with other work.
 const START_DELAY: Duration = Duration::from_secs(300);
-/// A tenth of what a slow card reads.
+/// Limit on the scrub's read rate: a tenth of what a slow card can read.
 const READ_MAX_BYTES_PER_S: u64 = 2 << 20;
 /// Poll interval while waiting for uploads to finish.
 const UPLOAD_POLL_PERIOD: Duration = Duration::from_secs(1);
@@ -43,7 +43,7 @@ const PAGE_ITEMS: usize = 256;
 
 /// Longest time of each part that is spent on the state.
 const STATE_TIME_MAX: Duration = Duration::from_secs(PART_PERIOD.as_secs() / 2);
-/// In `scrub-state` when this round has read the state. It sorts after all keys.
+/// The content of `scrub-state` once this round has read the whole state. It sorts after all keys.
 const STATE_END: &[u8] = &[u8::MAX];
 
 /// The task that verifies this disk in the background.
@@ -57,12 +57,13 @@ pub struct BackgroundScrub {
 }
 
 impl BackgroundScrub {
-    /// Runs as long as the node.
+    /// Verifies one part every `PART_PERIOD`. Runs as long as the node.
     pub async fn run(self, shutdown: Shutdown) {
         let path = self.data_dir.join("scrub");
         let mut part = read_position(&path).unwrap_or(self.default_part);
         sleep(START_DELAY).await;
         self.checker.remove_orphaned_checksums().await;
+
         while !shutdown.is_stopping() {
             let next_at = Instant::now() + PART_PERIOD;
             self.checker.blobs.inventory.check(part);
@@ -72,6 +73,7 @@ impl BackgroundScrub {
                 if let Err(error) = self.verify_state(part == 0).await {
                     log::warn!(error:%; "the state could not be verified; trying again in an hour");
                 }
+
                 part = part.wrapping_add(1);
                 let path: PathBuf = path.clone();
                 if let Ok(Err(error)) = spawn_blocking(move || write_position(&path, part)).await {
@@ -79,6 +81,7 @@ impl BackgroundScrub {
                                      cannot be written");
                 }
             }
+
             sleep_until(next_at).await;
         }
     }
@@ -89,11 +92,12 @@ impl BackgroundScrub {
         loop {
             let state = self.state.get();
             let page = spawn_blocking(move || state::blobs(&*state, after, PAGE_ITEMS)).await;
-            // The node is stopping.
+            // The blocking task fails only if the node is stopping.
             let Ok(page) = page else { return Ok(()) };
             let page: Vec<BlobRef> = page?.into_iter().take_while(|blob| blob.hash[0] == part).collect();
             let Some(last) = page.last() else { return Ok(()) };
             after = Some(last.hash);
+
             for blob in page {
                 while self.checker.blobs.is_receiving() && Instant::now() < next_at {
                     sleep(UPLOAD_POLL_PERIOD).await;
@@ -103,17 +107,20 @@ impl BackgroundScrub {
         }
     }
 
-    /// Reads the next records of the state, or its first ones in a new round.
+    /// Reads records of the state for up to `STATE_TIME_MAX`, and saves where to resume. A new round starts
+    /// at the first record.
     async fn verify_state(&self, is_new_round: bool) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let path = self.data_dir.join("scrub-state");
         let saved = tokio::fs::read(&path).await.unwrap_or_default();
         let mut start = if is_new_round { Vec::new() } else { saved.clone() };
+
         let deadline = Instant::now() + STATE_TIME_MAX;
         while start != STATE_END && Instant::now() < deadline {
             let step = database::step(&self.state, &self.damage, start).await?;
             start = step.next.unwrap_or(STATE_END.to_vec());
             sleep(pause_after(step.bytes)).await;
         }
+
         if start != saved {
             tokio::fs::write(&path, start).await?;
         }
@@ -121,24 +128,26 @@ impl BackgroundScrub {
     }
 }
 
-/// The last hash before those that begin with the byte `part`.
+/// Returns the last hash before those that begin with the byte `part`; `None` for the first part.
 fn before_part(part: u8) -> Option<[u8; 32]> {
     let mut hash = [u8::MAX; 32];
     hash[0] = part.checked_sub(1)?;
     Some(hash)
 }
 
+/// Returns the pause after a read of `bytes` that keeps the rate within `READ_MAX_BYTES_PER_S`.
 fn pause_after(bytes: u64) -> Duration {
     Duration::from_micros(bytes * 1_000_000 / READ_MAX_BYTES_PER_S)
 }
 
+/// Reads the number of the next part; `None` if the file is missing or invalid.
 fn read_position(path: &Path) -> Option<u8> {
     let text = std::fs::read_to_string(path).ok()?;
     u8::from_str_radix(text.trim(), 16).ok()
 }
 
-/// Overwrites the few bytes in place, which costs the card one block, and leaves the old or the new ones after
-/// a power cut.
+/// Saves the number of the next part. Overwriting the few bytes in place costs the card one block, and leaves
+/// the old or the new number after a power cut.
 fn write_position(path: &Path, part: u8) -> std::io::Result<()> {
     let file = File::options().create(true).truncate(false).write(true).open(path)?;
     file.write_all_at(format!("{part:02x}\n").as_bytes(), 0)

@@ -18,11 +18,12 @@ const IOPRIO_IDLE: libc::c_int = 3 << 13;
 /// Stands for the calling thread.
 const SELF: libc::c_int = 0;
 
+/// The result of verifying a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlobStatus {
     Intact,
     Damaged,
-    /// It is not here, or could not be read for a reason that says nothing about the disk.
+    /// The blob is not on this disk, or could not be read for a reason that says nothing about the disk.
     Unread,
 }
 
@@ -41,6 +42,8 @@ impl BlobChecker {
         let hash = BlobHash(blob.hash);
         let mut next =
             on_disk(hash, move || at_idle_priority(|| VerifyingReader::uncached(&files, blob))).await;
+
+        // Each iteration reads one chunk. The reader moves to a blocking thread and back in `next`.
         loop {
             let mut reader = match next {
                 Ok(Some(reader)) => reader,
@@ -54,6 +57,7 @@ impl BlobChecker {
                     return BlobStatus::Unread;
                 }
             };
+
             let step = on_disk(hash, move || {
                 let chunk = at_idle_priority(|| reader.next())?;
                 Ok((chunk.map(|chunk| chunk.len() as u64), reader))
@@ -76,6 +80,8 @@ impl BlobChecker {
         }
     }
 
+    /// Caches the block checksums that `reader` has computed, if they are worth saving and the disk has
+    /// space. A failure is ignored.
     async fn save_checksums(&self, reader: &VerifyingReader) {
         if let Some(checksums) = reader.new_checksums().filter(BlockChecksums::is_worth_saving)
             && !self.disk.is_full()
@@ -104,6 +110,7 @@ pub fn at_idle_priority<T>(work: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Returns the I/O priority of the calling thread, or 0 if it cannot be read.
 #[allow(unsafe_code)]
 fn io_priority() -> libc::c_int {
     // SAFETY: the call takes two numbers, and returns one.
@@ -111,6 +118,7 @@ fn io_priority() -> libc::c_int {
     libc::c_int::try_from(priority).unwrap_or(0).max(0)
 }
 
+/// Sets the I/O priority of the calling thread, and returns whether that succeeded.
 #[allow(unsafe_code)]
 fn set_io_priority(priority: libc::c_int) -> bool {
     // SAFETY: the call takes three numbers.

@@ -1,4 +1,5 @@
-//! The damaged node's side: before it starts, it fetches the state from the leader and installs it.
+//! The damaged node's side of a state repair: before the node starts, it fetches the state from the leader
+//! and installs it. The parent module describes the protocol.
 
 use std::{fs, time::Duration};
 
@@ -28,9 +29,11 @@ use crate::{
 const PAUSE: Duration = Duration::from_secs(5);
 /// How long to search by mDNS during each pause.
 const DISCOVERY_TIME: Duration = Duration::from_secs(2);
-/// A node that can start with its damaged state does so after this time. Its vote may be what the others lack for
-/// a majority. If the state could not be opened, the node tries that again: perhaps the disks of all boards had
-/// failed briefly, and no leader can be elected while all of them wait for one.
+/// How long the node asks for a new state before it falls back on its damaged one.
+///
+/// If that state opens, the node starts with it: its vote may be what the others lack for a majority.
+/// Otherwise it tries to open the state again: perhaps the disks of all boards had failed briefly, and no
+/// leader can be elected while all of them wait for one.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A transfer fails if nothing of it arrives for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -50,17 +53,19 @@ pub struct DamagedMember {
     /// The last entry that is known to have been committed and durable here.
     pub reached: LogId,
     pub generations: std::sync::Arc<dyn StateGenerations>,
-    /// What is damaged.
+    /// A description of the damage, for the journal.
     pub detail: String,
     /// Whether the node can start with this state. It then runs until it reads a damaged part.
     pub opens: bool,
 }
 
+/// How `DamagedMember::recover` has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairOutcome {
     /// Another state is installed.
     Replaced,
-    /// No node could supply the state. The node should start with what it has, if it can.
+    /// No node could supply the state, the copy did not fit, or the disk has needed too many repairs. The
+    /// node should start with the state that it has, if it can.
     NotNow,
 }
 
@@ -86,7 +91,8 @@ struct PeerAccess {
 }
 
 impl DamagedMember {
-    /// Returns when the state is replaced, or when it is time to try the old one again.
+    /// Tries to replace the damaged state with the leader's. Returns when the state is replaced, or when it
+    /// is time to try the old one again.
     pub async fn recover(mut self, config: &Config) -> Result<RepairOutcome, String> {
         log::error!(
             message_id = events::STATE_DAMAGED, reason = self.detail.as_str();
@@ -94,9 +100,12 @@ impl DamagedMember {
              leader; this node keeps its id"
         );
         let peer_access = self.peer_access(config)?;
+
+        // Clear the notes on why the previous repair was put off, but carry over its wait for space.
         repairs::set_lacked_leader(self.dir.path(), false);
         let mut space_wait = repairs::space_wait(self.dir.path()).unwrap_or_default();
         repairs::set_space_wait(self.dir.path(), None);
+
         if repairs::are_too_many(self.dir.path()) {
             if self.opens {
                 log::warn!(
@@ -108,6 +117,7 @@ impl DamagedMember {
             log::warn!("{waiting}");
             with_extended_timeout(Phase::Waiting(waiting.into()), sleep(WORN_PAUSE)).await;
         }
+
         let started_at = Instant::now();
         let mut logged_reason = String::new();
         let mut was_offered = false;
@@ -117,6 +127,7 @@ impl DamagedMember {
                 Phase::Waiting("the database is damaged: fetching the state from the leader".into());
             let attempt = with_extended_timeout(fetching, self.attempt(&peer_access, config)).await;
             was_offered |= !matches!(attempt, Err(AttemptError::NoOffer(_)));
+
             let reason = match attempt {
                 Ok(mark) => {
                     log::info!(mark:% = mark, seconds = started_at.elapsed().as_secs(); "fetched a new copy of the state");
@@ -146,11 +157,14 @@ impl DamagedMember {
                 }
                 Err(AttemptError::NoOffer(reason) | AttemptError::Transient(reason)) => reason,
             };
+
+            // The attempt may succeed later: fall back on the damaged state, or pause and ask again.
             if self.opens && started_at.elapsed() + PAUSE > TIMEOUT {
                 log::warn!(reason = reason.as_str(); "no node can supply the state; starting with the damaged one");
                 repairs::set_lacked_leader(self.dir.path(), !was_offered);
                 return Ok(RepairOutcome::NotNow);
             }
+
             if reason != logged_reason {
                 log::warn!(
                     reason = reason.as_str();
@@ -159,6 +173,7 @@ impl DamagedMember {
                      database\" in the manual"
                 );
             }
+
             let waiting =
                 format!("the database is damaged; waiting for a leader to send the state: {reason}");
             logged_reason = reason;
@@ -170,9 +185,11 @@ impl DamagedMember {
         }
     }
 
+    /// Loads this node's TLS credentials, and the peers' addresses from the configuration and the cache.
     fn peer_access(&self, config: &Config) -> Result<PeerAccess, String> {
         let formation = &self.image.formation;
         let started = formation.started.as_ref().ok_or("a node outside any cluster has nobody to ask")?;
+
         let book = AddressBook::new(formation.node, config.network.shared.clone());
         if let Formation::Peers(peers) = &config.formation {
             for peer in peers {
@@ -180,6 +197,7 @@ impl DamagedMember {
             }
         }
         AddressCache::load(self.dir.path(), &book);
+
         let tls = Tls::open(self.dir.path(), formation.node).map_err(|error| error.to_string())?;
         Ok(PeerAccess {
             tls,
@@ -200,6 +218,7 @@ impl DamagedMember {
                 Err(reason) => reasons.push(reason),
             }
         }
+
         Err(AttemptError::NoOffer(if reasons.is_empty() {
             "no other node is known".into()
         } else {
@@ -207,6 +226,7 @@ impl DamagedMember {
         }))
     }
 
+    /// Receives the offered state as a new generation, and activates it. Returns the state's position.
     async fn receive(
         &self,
         offer: StateOffer,
@@ -218,6 +238,7 @@ impl DamagedMember {
         let generations = self.generations.clone();
         let staged = on_disk(move || generations.stage(generation)).await?;
         let mut receiver = SnapshotReceiver::new(staged, config);
+
         let position = loop {
             let part = parts.next(STALL_TIMEOUT).await;
             let part = part
@@ -226,6 +247,7 @@ impl DamagedMember {
             let page = part
                 .and_then(|part| part.page)
                 .ok_or_else(|| AttemptError::Transient("the transfer ended early".into()))?;
+
             match receiver.receive(page, offer.mark).await {
                 Ok(None) => {}
                 Ok(Some(position)) => break position,
@@ -238,13 +260,17 @@ impl DamagedMember {
             }
         };
         assert_eq!(position.applied, offer.mark, "the last page sets the position");
+
         // From here on the new state is active. The next opening removes the damaged one.
         self.log.persist(&[batch]).map_err(|error| AttemptError::Disk(error.to_string()))?;
         Ok(offer.mark)
     }
 
-    /// Removes a copy that did not fit, and the old state too if the next copy then fits. The leader has just proven
-    /// that it can read all of its state, and that a majority does without this node.
+    /// Removes a copy that did not fit, and the old state too if the next copy then fits. Returns `Discarded`
+    /// in that case, and otherwise `Full`. `Err` is a failure of the disk.
+    ///
+    /// Discarding is safe because the leader has just proven that it can read all of its state, and that a
+    /// majority does without this node.
     async fn make_space(&self, shortage: Shortage) -> Result<AttemptError, AttemptError> {
         let generations = self.generations.clone();
         let old = self.image.generation;
@@ -265,11 +291,12 @@ impl DamagedMember {
 }
 
 impl PeerAccess {
-    /// Waits, and records the addresses of nodes that announce themselves by mDNS meanwhile.
+    /// Waits for `pause`, and records the addresses of this cluster's nodes that it finds by mDNS meanwhile.
     async fn discover_peers(&self, config: &Config, pause: Duration) {
         let network = &config.network;
         let scope = if self.tls.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
         let deadline = Instant::now() + pause;
+
         if let Some(scope) = scope.clone()
             && let Ok(sightings) = discovery::find(scope, DISCOVERY_TIME, |_| false).await
         {
@@ -280,11 +307,13 @@ impl PeerAccess {
                 }
             }
         }
+
         tokio::time::sleep_until(deadline).await;
     }
 }
 
-/// Returns false if [`FULL_PAUSE_MAX`] has passed instead.
+/// Waits until `wait` allows another attempt, and returns true. Returns false if [`FULL_PAUSE_MAX`] passes
+/// first.
 async fn wait_for_space(config: &Config, wait: SpaceWait) -> Result<bool, String> {
     let started_at = Instant::now();
     let waiting = async {
@@ -296,6 +325,7 @@ async fn wait_for_space(config: &Config, wait: SpaceWait) -> Result<bool, String
         }
         Ok(false)
     };
+
     let status = "the database is damaged, and the disk has no space for another copy; free some";
     with_extended_timeout(Phase::Waiting(status.into()), waiting).await
 }
@@ -306,6 +336,7 @@ async fn read_space(config: &Config) -> Result<SpaceReport, String> {
     space.map_err(|error| error.to_string())
 }
 
+/// Runs `work` on a blocking thread, and treats its error as a failure of this disk.
 async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static,
 ) -> Result<T, AttemptError> {
