@@ -84,19 +84,18 @@ impl RaftService {
 
     /// Checks that the connection has proven the caller to be node `id`. A failure is counted.
     fn check_caller(&self, caller: &Caller, id: NodeId) -> Result<(), Error> {
-        caller.is_node(id).inspect_err(|refusal| self.count(caller, refusal.message()))
+        caller.is_node(id).inspect_err(|refusal| self.record_refusal(caller, refusal.message()))
     }
 
     fn check_recipient(&self, to: u64) -> Result<(), Error> {
-        match to == self.node.id.0 {
-            true => Ok(()),
-            false => {
-                Err(rejected(Reason::OtherCluster, format!("here is node {}, not {to:016x}", self.node.id)))
-            }
+        if to == self.node.id.0 {
+            Ok(())
+        } else {
+            Err(rejected(Reason::OtherCluster, format!("here is node {}, not {to:016x}", self.node.id)))
         }
     }
 
-    fn count(&self, caller: &Caller, why: &str) {
+    fn record_refusal(&self, caller: &Caller, why: &str) {
         if let Some(remote) = caller.remote {
             self.node.tls.record_refusal(remote.ip(), why);
         }
@@ -139,7 +138,7 @@ impl RaftService {
     }
 
     /// Records the address where a caller may itself listen.
-    fn record_caller(&self, remote: Option<SocketAddr>, port: u32) -> Option<Address> {
+    fn record_caller_address(&self, remote: Option<SocketAddr>, port: u32) -> Option<Address> {
         let port = u16::try_from(port).ok().filter(|port| *port != 0)?;
         let address = Address::from(SocketAddr::new(remote?.ip(), port));
         self.node.book.suggest(address.clone(), Origin::Heard);
@@ -156,25 +155,27 @@ impl raft_server::Raft for RaftService {
     type RenewStateStream = ResponseStream<wire::RenewStateResponse>;
 
     async fn identify(&self, request: Request<wire::IdentifyRequest>) -> Reply<wire::IdentifyResponse> {
-        let proven = Caller::of(&request);
-        let remote = proven.remote;
-        match &proven.proven {
+        let caller = Caller::of(&request);
+        let remote = caller.remote;
+        match &caller.proven {
             ProvenIdentity::Open => {}
-            ProvenIdentity::Node(id) => self.check_not_removed(&proven, *id).await?,
-            _ => self.check_caller(&proven, self.node.id)?,
+            ProvenIdentity::Node(id) => self.check_not_removed(&caller, *id).await?,
+            _ => self.check_caller(&caller, self.node.id)?,
         }
-        if let Some(caller) = request.into_inner().me {
-            let caller = crate::convert::identity_from_wire(caller).map_err(malformed)?;
-            self.check_caller(&proven, caller.id)?;
+        if let Some(identity) = request.into_inner().me {
+            let identity = crate::convert::identity_from_wire(identity).map_err(malformed)?;
+            self.check_caller(&caller, identity.id)?;
             // It may have heard this node's announcement, while this node has missed its own.
-            if let Some(remote) = remote.filter(|_| self.node.is_cloned_by(&caller)) {
-                self.node.book.clones.suspect(SocketAddr::new(remote.ip(), caller.port).into());
-            }
-            if caller.id != self.node.id
-                && !self.node.is_other_cluster(&caller.cluster_name, caller.cluster_id)
-                && let Some(address) = self.record_caller(remote, caller.port.into())
+            if let Some(remote) = remote
+                && self.node.is_cloned_by(&identity)
             {
-                self.node.book.record_caller(address, caller);
+                self.node.book.clones.suspect(SocketAddr::new(remote.ip(), identity.port).into());
+            }
+            if identity.id != self.node.id
+                && !self.node.is_other_cluster(&identity.cluster_name, identity.cluster_id)
+                && let Some(address) = self.record_caller_address(remote, identity.port.into())
+            {
+                self.node.book.record_caller(address, identity);
             }
         }
         Ok(Response::new(wire::IdentifyResponse {
@@ -183,30 +184,30 @@ impl raft_server::Raft for RaftService {
     }
 
     async fn converse(&self, request: Request<Streaming<wire::PeerFrame>>) -> Reply<Self::ConverseStream> {
-        let proven = Caller::of(&request);
-        let remote = proven.remote;
+        let caller = Caller::of(&request);
+        let remote = caller.remote;
         let mut frames = Incoming::of(request);
         let first = timeout(HELLO_TIMEOUT, frames.messages.message()).await;
         let hello = match first.map_err(|_| rejected(Reason::TooSlow, "no hello in time"))?? {
             Some(wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(hello)) }) => hello,
             _ => return Err(malformed("no hello: a stream between nodes must start with one").into()),
         };
-        if let Err(refusal) = self.admit(&proven, &hello).await {
+        if let Err(refusal) = self.admit(&caller, &hello).await {
             log::debug!(peer:% = NodeId(hello.from), reason = refusal.message(); "refused a stream");
             return Err(refusal.into());
         }
         let from = NodeId(hello.from);
-        self.record_caller(remote, hello.port);
+        self.record_caller_address(remote, hello.port);
         let (welcomes, stream) = mpsc::channel(1);
         let welcome = wire::PeerWelcome { me: Some(crate::convert::identity_to_wire(&self.node.identity())) };
         welcomes.try_send(Ok(welcome)).expect("the queue is new");
         let node = self.node.clone();
         tokio::spawn(async move {
-            let ended = tokio::select! {
-                ended = listen(&node, from, frames) => ended,
+            let result = tokio::select! {
+                result = listen(&node, from, frames) => result,
                 () = node.stopped() => Err(stopping().into()),
             };
-            if let Err(status) = ended {
+            if let Err(status) = result {
                 let _ = welcomes.send(Err(status)).await;
             }
         });
@@ -376,10 +377,10 @@ impl raft_server::Raft for RaftService {
         let copy = copy.ok_or_else(|| {
             not_executed(Reason::UnknownNode, format!("there is no snapshot at {mark} here (any more)"))
         })?;
-        let (pages, read) = mpsc::channel(PAGES_QUEUED);
+        let (pages, page_queue) = mpsc::channel(PAGES_QUEUED);
         tokio::spawn(snapshots::send_offered_copy(self.node.clone(), copy, request.after.to_vec(), pages));
         let (parts, stream) = response_stream();
-        tokio::spawn(async move { parts.send_all(read, |page| page).await });
+        tokio::spawn(async move { parts.send_all(page_queue, |page| page).await });
         Ok(Response::new(stream))
     }
 

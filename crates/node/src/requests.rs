@@ -56,16 +56,17 @@ pub fn leads(node: &Node) -> Result<raft::Term, Error> {
 
 /// Takes one of a limited number of permits; dropping it releases it.
 pub fn try_permit(permits: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Error> {
-    let taken = permits.clone().try_acquire_owned();
-    taken.map_err(|_| not_executed(Reason::Overloaded, format!("too many {what} are in progress; try again")))
+    let permit = permits.clone().try_acquire_owned();
+    permit
+        .map_err(|_| not_executed(Reason::Overloaded, format!("too many {what} are in progress; try again")))
 }
 
 /// Proposes a command and returns once it is applied here. Only the leader accepts it.
 pub async fn write(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
     let started_at = Instant::now();
-    let written = propose(node, command, acks).await;
-    count_write(node, started_at, written.as_ref().err().map(Error::detail));
-    written
+    let result = propose(node, command, acks).await;
+    count_write(node, started_at, result.as_ref().err().map(Error::detail));
+    result
 }
 
 /// Each write is counted once, when it is answered.
@@ -116,7 +117,7 @@ pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, replica::Error> + Send + 'static,
 ) -> Result<T, Error> {
     match spawn_blocking(work).await {
-        Ok(Ok(found)) => Ok(found),
+        Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => Err(unreadable(&error)),
         Err(_) => Err(stopping()),
     }

@@ -74,7 +74,7 @@ pub async fn lock_level(node: &Arc<Node>) -> Result<LevelGuard<'_>, Error> {
     let engine = &member(node)?.engine;
     let term = engine.status().term;
     // Once this is applied, so is everything before it in the log.
-    write(node, no_op(), None).await.map_err(not_begun)?;
+    write(node, no_op(), None).await.map_err(to_not_executed)?;
     let level = state::level(&*node.state.get()).map_err(|error| unreadable(&error))?;
     let level_guard = LevelGuard { _guard, level, term: Some(term) };
     if level_guard.is_valid(&engine.status()) { Ok(level_guard) } else { Err(leader_changed()) }
@@ -85,12 +85,12 @@ pub fn leader_changed() -> Error {
 }
 
 /// The caller's operation has not started, whatever happens to the entry that prepares it.
-fn not_begun(status: Error) -> Error {
-    match status.outcome() {
+fn to_not_executed(error: Error) -> Error {
+    match error.outcome() {
         Outcome::Unknown => {
             not_executed(Reason::TimedOut, "fewer than a quorum of nodes answer the leader; try again")
         }
-        _ => status,
+        _ => error,
     }
 }
 
@@ -116,7 +116,7 @@ pub async fn raise_level_when_supported(node: Arc<Node>) {
         match raise(&node).await {
             Ok(true) => continue,
             Ok(false) => {}
-            Err(status) => log::debug!(reason = status.message(); "the feature level was not raised"),
+            Err(error) => log::debug!(reason = error.message(); "the feature level was not raised"),
         }
         sleep(PERIOD).await;
     }
@@ -136,10 +136,10 @@ async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
     }
     let level_guard = lock_level(node).await?;
     let status = member.engine.status();
-    let Some(level) = higher_than(level_guard.level, &status)?.filter(|_| level_guard.is_valid(&status))
-    else {
+    let Some(level) = higher_than(level_guard.level, &status)? else { return Ok(false) };
+    if !level_guard.is_valid(&status) {
         return Ok(false);
-    };
+    }
     write(node, Command { session: None, operation: Operation::Level(level), origin: None }, None).await?;
     log::info!(level; "all members understand this feature level; it is active");
     Ok(true)
@@ -172,12 +172,13 @@ pub fn needs_upgrade(node: &Node, member: &Member, level: u32) -> Error {
     let understands = |id| node.book.streams.level_of(id).is_some_and(|known| known >= level);
     let behind = status.membership.members().filter(|id| *id != node.id && !understands(*id));
     let names = node.book.names(behind);
-    let message = match names.is_empty() {
-        true => "the cluster is still enabling this feature; try again".into(),
-        false => format!(
+    let message = if names.is_empty() {
+        "the cluster is still enabling this feature; try again".into()
+    } else {
+        format!(
             "the cluster can do this once all members understand it; these are of an earlier version, or \
              off: {names}"
-        ),
+        )
     };
     not_executed(Reason::Busy, message)
 }

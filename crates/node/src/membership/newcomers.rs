@@ -44,15 +44,15 @@ enum LevelCheck {
 pub async fn check_newcomer(
     node: &Arc<Node>,
     id: NodeId,
-    newcomer: LevelSource,
+    source: LevelSource,
 ) -> Result<LevelGuard<'_>, Error> {
     let level_guard = lock_level(node).await?;
     let is_member = member(node)?.engine.status().membership.contains(id);
-    let level = match newcomer {
+    let level = match source {
         LevelSource::Reported(level) => Some(level),
         LevelSource::ToProbe(_) if is_member => node.book.level_of(id),
         LevelSource::ToProbe(_) if level_guard.level == levels::BASE => None,
-        LevelSource::ToProbe(named) => identify(node, id, named).await.map(|identity| identity.level),
+        LevelSource::ToProbe(address) => identify(node, id, address).await.map(|identity| identity.level),
     };
     let name = || node.book.name_of(id).unwrap_or_else(|| format!("node {id}"));
     match check_level(level_guard.level, level, is_member) {

@@ -22,7 +22,7 @@ pub fn pending_nodes(node: &Node) -> Vec<Identity> {
 
 /// Discovered nodes that are not members, each listed once, however it was found.
 pub fn outside(node: &Node) -> BTreeMap<NodeId, (Address, Identity)> {
-    let everybody =
+    let sightings =
         node.book.callers(PENDING_MAX_AGE).into_iter().chain(node.book.recently_seen(PENDING_MAX_AGE, false));
     let status = node.member().map(|member| (member.cluster_id, member.engine.status()));
     // The book may still hold what a member said about itself before it became one.
@@ -30,11 +30,11 @@ pub fn outside(node: &Node) -> BTreeMap<NodeId, (Address, Identity)> {
         |other: &Identity| status.as_ref().is_some_and(|(_, status)| status.membership.contains(other.id));
     // A node may have been contacted as a member because of an entry that was lost afterwards. It then
     // believes that it belongs to this cluster, and only an operator can add it again.
-    let stranded =
+    let is_stranded =
         |other: &Identity| status.as_ref().is_some_and(|(cluster, _)| other.cluster_id == Some(*cluster));
-    let of_this_name = |other: &Identity| other.cluster_name == node.config.cluster_name.as_str();
-    let outside = everybody.filter(|(_, other)| {
-        of_this_name(other) && !is_member(other) && (other.cluster_id.is_none() || stranded(other))
+    let has_cluster_name = |other: &Identity| other.cluster_name == node.config.cluster_name.as_str();
+    let outside = sightings.filter(|(_, other)| {
+        has_cluster_name(other) && !is_member(other) && (other.cluster_id.is_none() || is_stranded(other))
     });
     outside.map(|(address, other)| (other.id, (address, other))).collect()
 }

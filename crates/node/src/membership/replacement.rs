@@ -57,9 +57,10 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
             leads_since = None;
             continue;
         }
-        let led = leads_since.get_or_insert_with(Instant::now).elapsed();
+        let time_as_leader = leads_since.get_or_insert_with(Instant::now).elapsed();
         let next_change = || {
-            (MembersView { node: &node, status: &member.engine.status(), led, replace_after }).next_change()
+            (MembersView { node: &node, status: &member.engine.status(), time_as_leader, replace_after })
+                .next_change()
         };
         let Some(change) = next_change() else { continue };
         let _level_guard = match newcomer(change) {
@@ -67,8 +68,8 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
             Some(id) => match check_newcomer(&node, id, LevelSource::ToProbe(None)).await {
                 Ok(level_guard) if level_guard.is_valid(&member.engine.status()) => Some(level_guard),
                 Ok(_) => continue,
-                Err(status) => {
-                    log::debug!(node:% = id, reason = status.message(); "it replaces no voter yet");
+                Err(error) => {
+                    log::debug!(node:% = id, reason = error.message(); "it replaces no voter yet");
                     continue;
                 }
             },
@@ -125,7 +126,7 @@ struct MembersView<'a> {
     node: &'a Node,
     status: &'a EngineStatus,
     /// How long this node has led.
-    led: Duration,
+    time_as_leader: Duration,
     replace_after: Duration,
 }
 
@@ -143,7 +144,10 @@ impl MembersView<'_> {
         if id == self.node.id {
             Duration::ZERO
         } else {
-            self.node.book.since_contact(id).map_or(self.led, |since| since.min(self.led))
+            self.node
+                .book
+                .since_contact(id)
+                .map_or(self.time_as_leader, |since| since.min(self.time_as_leader))
         }
     }
 
@@ -156,7 +160,7 @@ impl MembersView<'_> {
     }
 
     /// Whether a member understands what the cluster writes, as far as is known.
-    fn is_current(&self, id: NodeId) -> bool {
+    fn supports_active_level(&self, id: NodeId) -> bool {
         self.node.book.level_of(id).is_none_or(|level| level >= self.node.features.level())
     }
 
@@ -168,35 +172,35 @@ impl MembersView<'_> {
         let blank = pending_nodes(self.node).into_iter().filter(|other| other.level >= active);
         let blank = blank.filter_map(|other| Some((other.id, other.board?)));
         let blank = blank.filter(|(id, _)| !members.contains(*id));
-        let learners = members
-            .learners
-            .iter()
-            .filter(|(id, intent)| **intent == Intent::Stay && self.is_alive(**id) && self.is_current(**id));
+        let learners = members.learners.iter().filter(|(id, intent)| {
+            **intent == Intent::Stay && self.is_alive(**id) && self.supports_active_level(**id)
+        });
         let newcomers: Vec<(NodeId, u64)> =
             blank.chain(learners.filter_map(|(id, _)| Some((*id, board::of(self.node, *id)?)))).collect();
-        let is_sole = |hint: u64| newcomers.iter().filter(|(_, other)| *other == hint).count() == 1;
-        let returned = newcomers.iter().filter(|(_, hint)| is_sole(*hint)).filter_map(|(new, hint)| {
-            let another_lives = |id| id != *new && self.is_alive(id);
-            let old = board::predecessor(self.node, members, *hint, |id| self.is_gone(id), another_lives)?;
+        let is_unique = |hint: u64| newcomers.iter().filter(|(_, other)| *other == hint).count() == 1;
+        let replacements = newcomers.iter().filter(|(_, hint)| is_unique(*hint)).filter_map(|(new, hint)| {
+            let is_other_live_member = |id| id != *new && self.is_alive(id);
+            let old =
+                board::predecessor(self.node, members, *hint, |id| self.is_gone(id), is_other_live_member)?;
             Some((old, *new))
         });
-        returned.min().map(|(old, new)| Change::AddLearner(new, Intent::Replace(old)))
+        replacements.min().map(|(old, new)| Change::AddLearner(new, Intent::Replace(old)))
     }
 
     /// Reassigns the voter slot of a learner that is gone.
     fn replace_gone_learner(&self) -> Option<Change> {
-        let wanted = || Some(state::trust(&*self.node.state.get()).ok()??.voters_wanted.into());
+        let voters_wanted = || Some(state::trust(&*self.node.state.get()).ok()??.voters_wanted.into());
         reassign_slot(
             &self.status.membership,
-            wanted,
+            voters_wanted,
             |id| self.is_gone(id),
-            |id| self.is_alive(id) && !self.has_returned(id) && self.is_current(id),
+            |id| self.is_alive(id) && !self.may_be_wiped_voter(id) && self.supports_active_level(id),
         )
     }
 
     /// Whether this learner may have been a voter that is silent now, and is then meant to take that voter's
     /// slot. The mere possibility counts, so no other member contradicts it.
-    fn has_returned(&self, id: NodeId) -> bool {
+    fn may_be_wiped_voter(&self, id: NodeId) -> bool {
         let is_quiet = |old| self.silence(old) >= QUIET_AFTER;
         let Some(hint) = board::of(self.node, id) else { return false };
         board::predecessor(self.node, &self.status.membership, hint, is_quiet, |_| false).is_some()
@@ -207,15 +211,16 @@ impl MembersView<'_> {
 /// the cluster should have; `None` in an open cluster.
 fn reassign_slot(
     members: &Membership,
-    wanted: impl FnOnce() -> Option<usize>,
+    voters_wanted: impl FnOnce() -> Option<usize>,
     is_gone: impl Fn(NodeId) -> bool,
     is_alive: impl Fn(NodeId) -> bool,
 ) -> Option<Change> {
-    let learners =
-        |meant| members.learners.iter().filter(move |(_, intent)| **intent == meant).map(|(id, _)| *id);
-    let (gone, coming): (Vec<NodeId>, Vec<NodeId>) = learners(Intent::Promote).partition(|id| is_gone(*id));
+    let learners = |wanted_intent| {
+        members.learners.iter().filter(move |(_, intent)| **intent == wanted_intent).map(|(id, _)| *id)
+    };
+    let (gone, joining): (Vec<NodeId>, Vec<NodeId>) = learners(Intent::Promote).partition(|id| is_gone(*id));
     let gone = gone.first()?;
-    if members.voters.len() + coming.len() >= wanted()? {
+    if members.voters.len() + joining.len() >= voters_wanted()? {
         return Some(Change::AddLearner(*gone, Intent::Stay));
     }
     learners(Intent::Stay).find(|id| is_alive(*id)).map(Change::Promote)

@@ -72,7 +72,7 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Gauge,
         labels: &[],
         help: "1 if the node belongs to a cluster, 0 while it waits to form or to enter one.",
-        read: |snapshot| one(snapshot.status.is_some()),
+        read: |snapshot| unlabelled(snapshot.status.is_some()),
     },
     Family {
         name: "rusty_kv_alert",
@@ -103,7 +103,7 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Counter,
         labels: &[],
         help: "Leader changes seen by this node.",
-        read: |snapshot| one(snapshot.node.counts.leader_changes.get()),
+        read: |snapshot| unlabelled(snapshot.node.counts.leader_changes.get()),
     },
     Family {
         name: "rusty_kv_term",
@@ -211,7 +211,7 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Gauge,
         labels: &[],
         help: "1 if the members' data differ and no majority agrees on what is right.",
-        read: |snapshot| one(!snapshot.node.alarm().is_empty()),
+        read: |snapshot| unlabelled(!snapshot.node.alarm().is_empty()),
     },
     Family {
         name: "rusty_kv_disk_written_bytes_total",
@@ -233,14 +233,14 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Gauge,
         labels: &[],
         help: "Free space on the file system of the data directory.",
-        read: |snapshot| one(snapshot.node.disk.space.borrow().free_bytes),
+        read: |snapshot| unlabelled(snapshot.node.disk.space.borrow().free_bytes),
     },
     Family {
         name: "rusty_kv_disk_low_mark_bytes",
         kind: Kind::Gauge,
         labels: &[],
         help: "Free space below which the node takes no new data.",
-        read: |snapshot| one(snapshot.node.disk.space.borrow().low_mark_bytes),
+        read: |snapshot| unlabelled(snapshot.node.disk.space.borrow().low_mark_bytes),
     },
     Family {
         name: "rusty_kv_disk_full_seconds",
@@ -248,70 +248,70 @@ pub static FAMILIES: [Family; 42] = [
         labels: &[],
         help: "Time until the free space reaches the low mark, at the rate of the last hours. Absent while \
                that is unknown or years away.",
-        read: |snapshot| snapshot.node.disk.full_in_s().into_iter().flat_map(one).collect(),
+        read: |snapshot| snapshot.node.disk.full_in_s().into_iter().flat_map(unlabelled).collect(),
     },
     Family {
         name: "rusty_kv_log_bytes",
         kind: Kind::Gauge,
         labels: &[],
         help: "Disk space used by the log; some of it is kept for boards that were off.",
-        read: |snapshot| one(snapshot.node.disk.log_bytes()),
+        read: |snapshot| unlabelled(snapshot.node.disk.log_bytes()),
     },
     Family {
         name: "rusty_kv_blobs_missing",
         kind: Kind::Gauge,
         labels: &[],
         help: "Large values that this node lacks and fetches from others.",
-        read: |snapshot| one(snapshot.node.blobs.missing()),
+        read: |snapshot| unlabelled(snapshot.node.blobs.missing()),
     },
     Family {
         name: "rusty_kv_blobs_lost",
         kind: Kind::Gauge,
         labels: &[],
         help: "Large values that this node lacks and no voter has.",
-        read: |snapshot| one(snapshot.node.blobs.lost().len() as u64),
+        read: |snapshot| unlabelled(snapshot.node.blobs.lost().len() as u64),
     },
     Family {
         name: "rusty_kv_blobs_repaired_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Large values fetched from another node because they were missing or damaged here.",
-        read: |snapshot| one(snapshot.node.counts.blobs_repaired.get()),
+        read: |snapshot| unlabelled(snapshot.node.counts.blobs_repaired.get()),
     },
     Family {
         name: "rusty_kv_blobs_verified_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Large values that were read again from this node's disk, and were intact.",
-        read: |snapshot| one(snapshot.node.counts.blobs_verified.get()),
+        read: |snapshot| unlabelled(snapshot.node.counts.blobs_verified.get()),
     },
     Family {
         name: "rusty_kv_blobs_damaged_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Large values whose copies on this node's disk were found damaged.",
-        read: |snapshot| one(snapshot.node.blobs.damaged()),
+        read: |snapshot| unlabelled(snapshot.node.blobs.damaged()),
     },
     Family {
         name: "rusty_kv_values_damaged",
         kind: Kind::Gauge,
         labels: &[],
         help: "Values in this node's database that are damaged and not repaired yet.",
-        read: |snapshot| one(snapshot.node.damage.values()),
+        read: |snapshot| unlabelled(snapshot.node.damage.values()),
     },
     Family {
         name: "rusty_kv_values_repaired_total",
         kind: Kind::Counter,
         labels: &[],
         help: "Damaged values in this node's database that were replaced by another node's copy.",
-        read: |snapshot| one(snapshot.node.damage.repaired.get()),
+        read: |snapshot| unlabelled(snapshot.node.damage.repaired.get()),
     },
     Family {
         name: "rusty_kv_watchers",
         kind: Kind::Gauge,
         labels: &[],
         help: "Clients that watch keys at this node.",
-        read: |snapshot| one(snapshot.node.changes.watchers() as u64),
+        read: |snapshot| unlabelled(snapshot.node.changes.watchers() as u64),
     },
     Family {
         name: "rusty_kv_watches_too_old_total",
@@ -319,7 +319,7 @@ pub static FAMILIES: [Family; 42] = [
         labels: &[],
         help: "Watches that ended or did not begin here because the node no longer knew all changes that they \
                needed: the client was slow, or had been away.",
-        read: |snapshot| one(snapshot.node.counts.watches_too_old.get()),
+        read: |snapshot| unlabelled(snapshot.node.counts.watches_too_old.get()),
     },
     Family {
         name: "rusty_kv_bucket_values",
@@ -354,7 +354,7 @@ pub static FAMILIES: [Family; 42] = [
         kind: Kind::Gauge,
         labels: &[],
         help: "Time since the last backup of all keys was complete. Absent if there was none yet.",
-        read: |snapshot| snapshot.node.last_backup.age_s().into_iter().flat_map(one).collect(),
+        read: |snapshot| snapshot.node.last_backup.age_s().into_iter().flat_map(unlabelled).collect(),
     },
     Family {
         name: "rusty_kv_mirror_behind_seconds",
@@ -377,14 +377,14 @@ pub static FAMILIES: [Family; 42] = [
         labels: &[],
         help: "In a closed cluster: time until this node's certificate ends, by the cluster's own clock. It \
                is renewed when a third is left.",
-        read: |snapshot| snapshot.node.tls.certificate_left_s().into_iter().flat_map(one).collect(),
+        read: |snapshot| snapshot.node.tls.certificate_left_s().into_iter().flat_map(unlabelled).collect(),
     },
     Family {
         name: "rusty_kv_callers_refused_total",
         kind: Kind::Counter,
         labels: &[],
         help: "In a closed cluster: callers that failed authentication.",
-        read: |snapshot| one(snapshot.node.tls.refused_count()),
+        read: |snapshot| unlabelled(snapshot.node.tls.refused_count()),
     },
 ];
 
@@ -394,7 +394,7 @@ impl MetricsSnapshot<'_> {
     }
 
     fn member(&self, read: impl Fn(&EngineStatus) -> u64) -> Vec<Sample> {
-        self.status.iter().flat_map(|status| one(read(status))).collect()
+        self.status.iter().flat_map(|status| unlabelled(read(status))).collect()
     }
 
     /// One sample for each peer; none unless this node leads.
@@ -424,7 +424,7 @@ impl MetricsSnapshot<'_> {
     }
 }
 
-fn one(value: impl Into<u64>) -> Vec<Sample> {
+fn unlabelled(value: impl Into<u64>) -> Vec<Sample> {
     vec![Sample { labels: Vec::new(), value: Value::Number(value.into()) }]
 }
 

@@ -47,7 +47,7 @@ async fn accept(node: Arc<Node>, listener: TcpListener, address: SocketAddr) {
         let (socket, _) = net::accept(|| listener.accept()).await;
         let node = node.clone();
         tokio::spawn(async move {
-            let _ended = timeout(CONNECTION_TIMEOUT, serve_connection(node, socket)).await;
+            let _result = timeout(CONNECTION_TIMEOUT, serve_connection(node, socket)).await;
             drop(permit);
         });
     }
@@ -73,7 +73,7 @@ async fn respond(node: &Arc<Node>, request: &Request<Incoming>) -> Response<Stri
         return refusal;
     }
     match request.uri().path() {
-        "/metrics" => with_type(StatusCode::OK, text::CONTENT_TYPE, text::of(node)),
+        "/metrics" => build_response(StatusCode::OK, text::CONTENT_TYPE, text::render(node)),
         "/livez" => health_response(health::live(node).await),
         "/readyz" => health_response(health::ready(node).await),
         _ => plain_text(StatusCode::NOT_FOUND, "the endpoints are /metrics, /livez and /readyz"),
@@ -88,10 +88,10 @@ fn health_response(health: Result<(), String>) -> Response<String> {
 }
 
 fn plain_text(status: StatusCode, line: &str) -> Response<String> {
-    with_type(status, "text/plain; charset=utf-8", format!("{line}\n"))
+    build_response(status, "text/plain; charset=utf-8", format!("{line}\n"))
 }
 
-fn with_type(status: StatusCode, content_type: &str, body: String) -> Response<String> {
+fn build_response(status: StatusCode, content_type: &str, body: String) -> Response<String> {
     let response = Response::builder().status(status).header(CONTENT_TYPE, content_type).body(body);
     response.expect("status and type are sound")
 }

@@ -11,16 +11,16 @@ use crate::{
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// All current metrics of a node.
-pub fn of(node: &Node) -> String {
+pub fn render(node: &Node) -> String {
     let snapshot = MetricsSnapshot::at(node);
     let mut text = String::new();
     for family in &FAMILIES {
-        write(&mut text, family, (family.read)(&snapshot));
+        write_family(&mut text, family, (family.read)(&snapshot));
     }
     text
 }
 
-fn write(text: &mut String, family: &Family, samples: Vec<Sample>) {
+fn write_family(text: &mut String, family: &Family, samples: Vec<Sample>) {
     if samples.is_empty() {
         return;
     }
@@ -34,24 +34,24 @@ fn write(text: &mut String, family: &Family, samples: Vec<Sample>) {
             .map(|(label, value)| format!("{label}=\"{}\"", escaped(&value)))
             .collect();
         match value {
-            Value::Number(number) => line(text, name, "", &labels, number),
-            Value::Histogram(totals) => write_durations(text, name, labels, &totals),
+            Value::Number(number) => write_line(text, name, "", &labels, number),
+            Value::Histogram(totals) => write_histogram(text, name, labels, &totals),
         }
     }
 }
 
-fn write_durations(text: &mut String, name: &str, mut labels: Vec<String>, totals: &HistogramTotals) {
-    line(text, name, "_sum", &labels, totals.sum_s);
-    line(text, name, "_count", &labels, totals.count);
+fn write_histogram(text: &mut String, name: &str, mut labels: Vec<String>, totals: &HistogramTotals) {
+    write_line(text, name, "_sum", &labels, totals.sum_s);
+    write_line(text, name, "_count", &labels, totals.count);
     let bounds = BOUNDS_US.iter().map(|bound| (*bound as f64 / 1e6).to_string());
     for (bound, count) in bounds.chain(["+Inf".into()]).zip(totals.within.into_iter().chain([totals.count])) {
         labels.push(format!("le=\"{bound}\""));
-        line(text, name, "_bucket", &labels, count);
+        write_line(text, name, "_bucket", &labels, count);
         labels.pop();
     }
 }
 
-fn line(text: &mut String, name: &str, suffix: &str, labels: &[String], value: impl std::fmt::Display) {
+fn write_line(text: &mut String, name: &str, suffix: &str, labels: &[String], value: impl std::fmt::Display) {
     let _ = match labels {
         [] => writeln!(text, "{name}{suffix} {value}"),
         _ => writeln!(text, "{name}{suffix}{{{}}} {value}", labels.join(",")),
@@ -70,9 +70,9 @@ mod tests {
     use super::*;
     use crate::{counters::durations::DurationHistogram, metrics::Kind};
 
-    fn written(kind: Kind, labels: &'static [&'static str], samples: Vec<Sample>) -> String {
+    fn render_family(kind: Kind, labels: &'static [&'static str], samples: Vec<Sample>) -> String {
         let mut text = String::new();
-        write(
+        write_family(
             &mut text,
             &Family { name: "n", kind, labels, help: "What it is.", read: |_| Vec::new() },
             samples,
@@ -87,18 +87,18 @@ mod tests {
             value: Value::Number(number),
         };
         assert_eq!(
-            written(Kind::Gauge, &[], vec![number(&[], 3)]),
+            render_family(Kind::Gauge, &[], vec![number(&[], 3)]),
             "# HELP n What it is.\n# TYPE n gauge\nn 3\n"
         );
-        assert_eq!(written(Kind::Gauge, &[], Vec::new()), "", "unknown values are left out");
-        let labelled = written(Kind::Counter, &["peer", "name"], vec![number(&["1", "a\"b\\c\nd"], 4)]);
+        assert_eq!(render_family(Kind::Gauge, &[], Vec::new()), "", "unknown values are left out");
+        let labelled = render_family(Kind::Counter, &["peer", "name"], vec![number(&["1", "a\"b\\c\nd"], 4)]);
         assert!(labelled.ends_with("\nn{peer=\"1\",name=\"a\\\"b\\\\c\\nd\"} 4\n"), "{labelled}");
 
         let durations = DurationHistogram::default();
         durations.add(Duration::from_millis(2));
         durations.add(Duration::from_secs(60));
         let totals = Sample { labels: vec!["read".into()], value: Value::Histogram(durations.totals()) };
-        let text = written(Kind::Histogram, &["request"], vec![totals]);
+        let text = render_family(Kind::Histogram, &["request"], vec![totals]);
         for line in [
             "# TYPE n histogram",
             "n_sum{request=\"read\"} 60.002",

@@ -35,14 +35,14 @@ pub struct ConnectionLimits {
 /// One slot; dropping it releases it.
 #[derive(Debug)]
 pub enum ConnectionPermit {
-    Counted(#[allow(dead_code, reason = "held for its drop")] OwnedSemaphorePermit),
-    At(#[allow(dead_code, reason = "held for its drop")] AddressPermit),
+    PerKind(#[allow(dead_code, reason = "held for its drop")] OwnedSemaphorePermit),
+    PerAddress(#[allow(dead_code, reason = "held for its drop")] AddressPermit),
 }
 
 #[derive(Debug)]
 pub struct AddressPermit {
     address: IpAddr,
-    all: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+    by_address: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
 }
 
 impl ConnectionLimits {
@@ -57,45 +57,45 @@ impl ConnectionLimits {
     }
 
     pub fn node(&self) -> Option<ConnectionPermit> {
-        take(&self.nodes)
+        try_acquire(&self.nodes)
     }
 
     pub fn client(&self) -> Option<ConnectionPermit> {
-        take(&self.clients)
+        try_acquire(&self.clients)
     }
 
     pub fn unauthenticated(&self) -> Option<ConnectionPermit> {
-        take(&self.unauthenticated)
+        try_acquire(&self.unauthenticated)
     }
 
     /// Takes one of the slots of an address. A connection holds it from when it is accepted.
     pub fn at(&self, address: IpAddr) -> Option<ConnectionPermit> {
         let address = address.to_canonical();
-        let mut taken = self.by_address.lock().unwrap();
-        let held = taken.get(&address).copied().unwrap_or(0);
+        let mut by_address = self.by_address.lock().unwrap();
+        let held = by_address.get(&address).copied().unwrap_or(0);
         if held >= self.per_address_max && !address.is_loopback() {
             return None;
         }
-        taken.insert(address, held + 1);
-        Some(ConnectionPermit::At(AddressPermit { address, all: self.by_address.clone() }))
+        by_address.insert(address, held + 1);
+        Some(ConnectionPermit::PerAddress(AddressPermit { address, by_address: self.by_address.clone() }))
     }
 }
 
 impl Drop for AddressPermit {
     fn drop(&mut self) {
-        let mut all = self.all.lock().unwrap();
-        let left = all.get_mut(&self.address).map(|held| {
+        let mut by_address = self.by_address.lock().unwrap();
+        let left = by_address.get_mut(&self.address).map(|held| {
             *held -= 1;
             *held
         });
         if left == Some(0) {
-            all.remove(&self.address);
+            by_address.remove(&self.address);
         }
     }
 }
 
-fn take(limits: &Arc<Semaphore>) -> Option<ConnectionPermit> {
-    limits.clone().try_acquire_owned().ok().map(ConnectionPermit::Counted)
+fn try_acquire(semaphore: &Arc<Semaphore>) -> Option<ConnectionPermit> {
+    semaphore.clone().try_acquire_owned().ok().map(ConnectionPermit::PerKind)
 }
 
 #[cfg(test)]

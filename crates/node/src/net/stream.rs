@@ -30,15 +30,15 @@ const MESSAGES_QUEUED: usize = 2;
 /// The end that the client reads.
 pub struct ResponseStream<T> {
     messages: mpsc::Receiver<Result<T, Error>>,
-    given_up: Arc<AtomicBool>,
+    has_timed_out: Arc<AtomicBool>,
     _held: Option<Box<dyn Send>>,
 }
 
 /// The end that the task fills.
 pub struct ResponseSender<T> {
     messages: mpsc::Sender<Result<T, Error>>,
-    given_up: Arc<AtomicBool>,
-    limit: Duration,
+    has_timed_out: Arc<AtomicBool>,
+    unread_timeout: Duration,
 }
 
 /// The client has disconnected, or reads nothing.
@@ -46,15 +46,15 @@ pub struct ResponseSender<T> {
 pub struct ReaderGone;
 
 pub fn response_stream<T>() -> (ResponseSender<T>, ResponseStream<T>) {
-    within(UNREAD_TIMEOUT)
+    response_stream_with_timeout(UNREAD_TIMEOUT)
 }
 
-fn within<T>(limit: Duration) -> (ResponseSender<T>, ResponseStream<T>) {
+fn response_stream_with_timeout<T>(unread_timeout: Duration) -> (ResponseSender<T>, ResponseStream<T>) {
     let (sender, receiver) = mpsc::channel(MESSAGES_QUEUED);
-    let given_up = Arc::new(AtomicBool::new(false));
+    let has_timed_out = Arc::new(AtomicBool::new(false));
     (
-        ResponseSender { messages: sender, given_up: given_up.clone(), limit },
-        ResponseStream { messages: receiver, given_up, _held: None },
+        ResponseSender { messages: sender, has_timed_out: has_timed_out.clone(), unread_timeout },
+        ResponseStream { messages: receiver, has_timed_out, _held: None },
     )
 }
 
@@ -67,11 +67,11 @@ impl<T> ResponseStream<T> {
 
 impl<T> ResponseSender<T> {
     pub async fn send(&self, message: Result<T, Error>) -> Result<(), ReaderGone> {
-        match timeout(self.limit, self.messages.send(message)).await {
+        match timeout(self.unread_timeout, self.messages.send(message)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(ReaderGone),
             Err(_) => {
-                self.given_up.store(true, Ordering::Release);
+                self.has_timed_out.store(true, Ordering::Release);
                 Err(ReaderGone)
             }
         }
@@ -94,7 +94,7 @@ impl<T> Stream for ResponseStream<T> {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match self.messages.poll_recv(cx) {
-            Poll::Ready(None) if self.given_up.swap(false, Ordering::Acquire) => Poll::Ready(Some(Err(
+            Poll::Ready(None) if self.has_timed_out.swap(false, Ordering::Acquire) => Poll::Ready(Some(Err(
                 not_executed(Reason::TooSlow, "the answer was not read for too long; ask again").into(),
             ))),
             other => other.map_err(Into::into),
@@ -112,7 +112,7 @@ mod tests {
     #[tokio::test]
     async fn unread_stream_times_out_and_ends_with_an_error() {
         let limit = Duration::from_millis(100);
-        let (source, mut answer) = within::<usize>(limit);
+        let (source, mut answer) = response_stream_with_timeout::<usize>(limit);
         let started_at = Instant::now();
         let mut given = 0;
         while source.send(Ok(given)).await.is_ok() {
@@ -131,7 +131,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_reader_gets_everything_and_an_end() {
-        let (source, mut answer) = within::<usize>(Duration::from_secs(10));
+        let (source, mut answer) = response_stream_with_timeout::<usize>(Duration::from_secs(10));
         tokio::spawn(async move {
             for number in 0..10 {
                 source.send(Ok(number)).await.unwrap();

@@ -18,15 +18,15 @@ pub struct InterfaceAddress {
 }
 
 impl InterfaceAddress {
-    fn of(found: Interface) -> Option<InterfaceAddress> {
-        let IfAddr::V4(address) = &found.addr else { return None };
+    fn of(entry: Interface) -> Option<InterfaceAddress> {
+        let IfAddr::V4(address) = &entry.addr else { return None };
         // An address may have a label, such as eth0:1.
-        let interface = found.name.split(':').next()?.to_owned();
+        let interface = entry.name.split(':').next()?.to_owned();
         Some(InterfaceAddress {
             interface,
             ip: address.ip,
             netmask: address.netmask,
-            is_up: found.is_oper_up(),
+            is_up: entry.is_oper_up(),
         })
     }
 

@@ -24,7 +24,7 @@ const QUIET_TIME: Duration = Duration::from_secs(86_400);
 const PERIOD: Duration = Duration::from_secs(600);
 /// In clusters from earlier versions the expiry clock holds wall-clock time, which is later than this. In others
 /// it started at 1.
-const TIME_OF_DAY_S: u64 = 1_000_000_000;
+const WALL_CLOCK_MIN_S: u64 = 1_000_000_000;
 
 /// Uploads that are too old, each with the entry that changed it last, and when this was first seen.
 type OverdueUploads = BTreeMap<(u64, Index), Instant>;
@@ -48,13 +48,18 @@ pub async fn expire_uploads(node: Arc<Node>) {
     }
 }
 
-fn overdue_at(now: u64, uploads: &[Upload], before: &OverdueUploads, seen: Instant) -> OverdueUploads {
-    let old = uploads.iter().filter(|upload| has_expired(upload.began, now));
-    let since = |upload: &Upload| {
-        let mark = (upload.id, upload.changed);
-        (mark, before.get(&mark).copied().unwrap_or(seen))
+fn overdue_at(
+    expiry_now: u64,
+    uploads: &[Upload],
+    before: &OverdueUploads,
+    seen_at: Instant,
+) -> OverdueUploads {
+    let old = uploads.iter().filter(|upload| has_expired(upload.began, expiry_now));
+    let to_entry = |upload: &Upload| {
+        let version = (upload.id, upload.changed);
+        (version, before.get(&version).copied().unwrap_or(seen_at))
     };
-    old.map(since).collect()
+    old.map(to_entry).collect()
 }
 
 fn abandoned(overdue: &OverdueUploads, now: Instant) -> Vec<u64> {
@@ -66,10 +71,12 @@ fn abandoned(overdue: &OverdueUploads, now: Instant) -> Vec<u64> {
 /// then at least as old as the clock. But if the clock started from wall-clock time, the age is unknown and the
 /// upload is left to its owner.
 fn has_expired(began: u64, now: u64) -> bool {
-    let age = match began {
-        1.. if began <= now => now - began,
-        _ if now < TIME_OF_DAY_S => now,
-        _ => 0,
+    let age = if (1..=now).contains(&began) {
+        now - began
+    } else if now < WALL_CLOCK_MIN_S {
+        now
+    } else {
+        0
     };
     age > OPEN_MAX_S
 }
@@ -78,7 +85,7 @@ async fn abort(node: &Arc<Node>, upload: u64) {
     let operation = Operation::Upload(UploadChange::Abort { upload });
     match write(node, Command { session: None, operation, origin: None }, None).await {
         Ok(_) => log::info!(upload; "aborted an upload in parts that nobody has completed for a week"),
-        Err(status) => log::debug!(upload, reason = status.message(); "an old upload is not aborted yet"),
+        Err(error) => log::debug!(upload, reason = error.message(); "an old upload is not aborted yet"),
     }
 }
 

@@ -88,8 +88,8 @@ async fn connect(node: &Node, leader: NodeId) -> Result<Arc<LeaderConnection>, E
 async fn open_stream(node: &Node, connection: &LeaderConnection) -> Result<RelayStream, Error> {
     let cluster_id = member(node)?.cluster_id.to_vec().into();
     let header = wire::RelayRequest { cluster_id, from: node.id.0, ..Default::default() };
-    let opened = RelayStream::open(connection.client.clone(), header).await;
-    opened
+    let stream = RelayStream::open(connection.client.clone(), header).await;
+    stream
         .map_err(|status| Error::from_peer(&status).unwrap_or_else(|| unreachable_leader(connection.leader)))
 }
 

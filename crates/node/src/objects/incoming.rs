@@ -43,7 +43,7 @@ pub struct IncomingValue {
     md5: Option<Md5>,
     /// Bytes not forwarded yet: at most a chunk, or a small value.
     buffer: BytesMut,
-    large: Option<Upload>,
+    blob_upload: Option<Upload>,
     permit: Option<OwnedSemaphorePermit>,
     is_always_blob: bool,
     sender: Sender,
@@ -115,7 +115,7 @@ impl IncomingValue {
             received_bytes: 0,
             md5: Some(Md5::new()),
             buffer: BytesMut::new(),
-            large: None,
+            blob_upload: None,
             permit: None,
             is_always_blob: false,
             sender: Sender::Relayed,
@@ -175,21 +175,22 @@ impl IncomingValue {
         while !bytes.is_empty() {
             // gRPC's chunks have a good size already, so they are not copied.
             if self.is_at_leader()
-                && let Some(upload) = &mut self.large
+                && let Some(upload) = &mut self.blob_upload
             {
                 return upload.write(bytes).await.map_err(|error| upload_failed(&self.node, error));
             }
-            let capacity = if self.large.is_some() { CHUNK_BYTES } else { *BLOB_THRESHOLD_BYTES };
+            let capacity = if self.blob_upload.is_some() { CHUNK_BYTES } else { *BLOB_THRESHOLD_BYTES };
             let part = bytes.split_to(bytes.len().min(capacity - self.buffer.len()));
-            if self.large.is_some() {
+            if self.blob_upload.is_some() {
                 self.buffer.reserve(capacity - self.buffer.len());
             }
             self.buffer.extend_from_slice(&part);
-            if self.buffer.len() == capacity && (self.large.is_some() || !bytes.is_empty()) {
-                match self.large.is_none() && !self.is_at_leader() {
+            if self.buffer.len() == capacity && (self.blob_upload.is_some() || !bytes.is_empty()) {
+                if self.blob_upload.is_none() && !self.is_at_leader() {
                     // The first chunk is filled like the others, because each one wakes all nodes.
-                    true => self.open().await?,
-                    false => self.flush_buffer().await?,
+                    self.open().await?;
+                } else {
+                    self.flush_buffer().await?;
                 }
             }
         }
@@ -206,11 +207,11 @@ impl IncomingValue {
             };
             self.permit = Some(permit);
         }
-        if self.large.is_none() {
+        if self.blob_upload.is_none() {
             self.confirm_login().await?;
             let member = member(&self.node)?;
             let status = member.engine.status();
-            self.large =
+            self.blob_upload =
                 Some(Upload::open(self.node.clone(), member.cluster_id, &status, self.is_at_leader()));
         }
         Ok(())
@@ -236,7 +237,7 @@ impl IncomingValue {
 
     async fn flush_buffer(&mut self) -> Result<(), Error> {
         self.open().await?;
-        let upload = self.large.as_mut().expect("opened above");
+        let upload = self.blob_upload.as_mut().expect("opened above");
         let chunk = self.buffer.split().freeze();
         upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))
     }
@@ -247,23 +248,23 @@ impl IncomingValue {
     }
 
     /// `promised`: the expected BLAKE3 hash of the bytes. Required at the leader.
-    pub async fn finish_with(mut self, promised: Option<[u8; 32]>) -> Result<ReceivedValue, Error> {
-        let is_large = self.large.is_some() || self.is_always_blob;
-        if is_large && !self.buffer.is_empty() || self.is_always_blob && self.large.is_none() {
+    pub async fn finish_with(mut self, expected_hash: Option<[u8; 32]>) -> Result<ReceivedValue, Error> {
+        let is_large = self.blob_upload.is_some() || self.is_always_blob;
+        if is_large && !self.buffer.is_empty() || self.is_always_blob && self.blob_upload.is_none() {
             self.flush_buffer().await?;
         }
         let is_at_leader = self.is_at_leader();
-        let _permit = self.permit.take_if(|_| is_at_leader);
+        let _permit = if is_at_leader { self.permit.take() } else { None };
         let md5 = self.md5.map(|md5| md5.finalize().into());
-        let Some(upload) = self.large else {
-            if promised.is_some_and(|hash| blake3::hash(&self.buffer) != hash) {
+        let Some(upload) = self.blob_upload else {
+            if expected_hash.is_some_and(|hash| blake3::hash(&self.buffer) != hash) {
                 return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent"));
             }
             let value = self.buffer.to_vec();
             let size = self.buffer.len() as u64;
             return Ok(ReceivedValue { value: Value::Inline(value), size, md5, blob: None, _permit });
         };
-        let hash = promised.map_or_else(|| upload.hash(), BlobHash);
+        let hash = expected_hash.map_or_else(|| upload.hash(), BlobHash);
         let size = upload.size();
         let hold = self.node.blobs.files.hold(&hash);
         let acks = match upload.finish(hash).await {

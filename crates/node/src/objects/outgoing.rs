@@ -75,11 +75,11 @@ pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length
     tokio::spawn(async move {
         for piece in pieces {
             // Verifying a blob may take long, and the client may leave meanwhile.
-            let has_more = tokio::select! {
-                has_more = send(&node, &piece, &chunks) => has_more,
+            let is_sent = tokio::select! {
+                is_sent = send(&node, &piece, &chunks) => is_sent,
                 () = chunks.closed() => false,
             };
-            if !has_more {
+            if !is_sent {
                 return;
             }
         }

@@ -22,7 +22,7 @@ use crate::{
     requests::{RESPONSE_MARGIN, RETRY_TIMEOUT, member, not_leader, try_permit, unconfirmed_write},
 };
 
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long a former leader may still respond. A healthy one does, and its refusal leaves no doubt.
 const FORMER_LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long writes may be refused for lack of space before the client gets the error.
@@ -113,7 +113,7 @@ async fn relay(
         if Instant::now() + RESPONSE_MARGIN >= deadline || node.is_stopping() {
             return Err(unknown_outcome.unwrap_or(error));
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_PAUSE).await;
     }
 }
 
@@ -154,8 +154,8 @@ async fn propose(node: &Arc<Node>, proposal: &Proposal, acks: Option<BlobAcks>) 
             forward(node, leader, proposal, acks).await
         }
     };
-    let replaced = async {
-        if status.wait_for(|status| status.leader.is_some_and(|now| now != leader)).await.is_err() {
+    let leader_replaced = async {
+        if status.wait_for(|status| status.leader.is_some_and(|current| current != leader)).await.is_err() {
             // The engine has stopped, which the attempt reports.
             pending::<()>().await;
         }
@@ -165,7 +165,7 @@ async fn propose(node: &Arc<Node>, proposal: &Proposal, acks: Option<BlobAcks>) 
         biased;
         outcome = attempt => outcome,
         // The entry may be committed. If so, a retry with the same stamp gets its outcome from the new leader.
-        () = replaced => Err(unknown(Reason::LeaderChanged, "the leader changed")),
+        () = leader_replaced => Err(unknown(Reason::LeaderChanged, "the leader changed")),
     }
 }
 

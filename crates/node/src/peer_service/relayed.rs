@@ -28,9 +28,9 @@ where
     W: Future<Output = Result<Bytes, Error>>,
 {
     let respond = move |request: Result<RelayRequest, Status>| {
-        let begun = request.map(|request| (request.tag, Box::pin(write(request))));
+        let tagged_write = request.map(|request| (request.tag, Box::pin(write(request))));
         async move {
-            let (tag, outcome) = begun?;
+            let (tag, outcome) = tagged_write?;
             Ok(response(tag, outcome.await))
         }
     };

@@ -30,13 +30,14 @@ impl Backlog {
     /// Drops the messages that do not fit, which Raft treats as loss on the network.
     pub fn extend(&mut self, envelopes: impl IntoIterator<Item = Envelope>) {
         for envelope in envelopes {
-            match self.messages.back_mut() {
-                Some(last) if is_heartbeat(last) && is_heartbeat(&envelope) => *last = envelope,
-                _ if self.bytes >= BACKLOG_MAX_BYTES => {}
-                _ => {
-                    self.bytes += message_bytes(&envelope.message);
-                    self.messages.push_back(envelope);
-                }
+            if let Some(last) = self.messages.back_mut()
+                && is_heartbeat(last)
+                && is_heartbeat(&envelope)
+            {
+                *last = envelope;
+            } else if self.bytes < BACKLOG_MAX_BYTES {
+                self.bytes += message_bytes(&envelope.message);
+                self.messages.push_back(envelope);
             }
         }
     }

@@ -51,9 +51,9 @@ pub async fn dial(tls: &Tls, address: &Address) -> Result<PeerConnection, DialEr
             .initial_stream_window_size(WINDOW_BYTES)
     };
     let traffic = Traffic::default();
-    let counted = traffic.clone();
+    let socket_traffic = traffic.clone();
     let (channel, proven_id) =
-        connect(tls, address, configure, |socket| PeerSocket::new(socket, counted)).await?;
+        connect(tls, address, configure, |socket| PeerSocket::new(socket, socket_traffic)).await?;
     let client = RaftClient::new(channel)
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
@@ -63,14 +63,14 @@ pub async fn dial(tls: &Tls, address: &Address) -> Result<PeerConnection, DialEr
 /// Connects to this node only, for blobs. They have a separate connection, so that a heartbeat never waits behind
 /// a blob.
 pub async fn dial_for_blobs(tls: &Tls, address: &Address, id: NodeId) -> Result<PushLink, DialError> {
-    let dialed = dial(tls, address).await?;
-    match dialed.proven_id {
+    let connection = dial(tls, address).await?;
+    match connection.proven_id {
         Some(other) if other != id => Err(DialError {
             address: address.to_string(),
             reason: format!("node {other} answers there, not {id}"),
             is_untrusted: false,
         }),
-        _ => Ok(PushLink::new(dialed.client, dialed.traffic, id)),
+        _ => Ok(PushLink::new(connection.client, connection.traffic, id)),
     }
 }
 
@@ -106,8 +106,8 @@ pub(super) async fn dial_admin(node: &Node, id: NodeId) -> Option<AdminClient<Ch
 /// Connects to a node for small requests. The connection is never pinged, so each request needs a timeout.
 pub async fn dial_services(node: &Node, id: NodeId) -> Option<Channel> {
     for address in node.book.addresses_of(id) {
-        let connected = connect(&node.tls, &address, identity, identity).await;
-        if let Ok((channel, proven_id)) = connected
+        let connection = connect(&node.tls, &address, identity, identity).await;
+        if let Ok((channel, proven_id)) = connection
             && proven_id.is_none_or(|proven_id| proven_id == id)
         {
             return Some(channel);
@@ -123,25 +123,28 @@ async fn connect<S: dial::Socket>(
     configure: impl FnOnce(Endpoint) -> Endpoint,
     wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
 ) -> Result<(Channel, Option<NodeId>), DialError> {
-    let failed = |error: &(dyn Error + 'static)| DialError {
+    let to_dial_error = |error: &(dyn Error + 'static)| DialError {
         address: address.to_string(),
         reason: dial::cause(error).to_string(),
         is_untrusted: is_tls_failure(error),
     };
     let endpoint = Endpoint::from_shared(address.uri())
-        .map_err(|error| failed(&error))?
+        .map_err(|error| to_dial_error(&error))?
         .connect_timeout(CONNECT_TIMEOUT);
     Ok(match tls.current() {
-        None => (dial::plain_wrapped(configure(endpoint), wrap).await.map_err(|error| failed(&error))?, None),
+        None => (
+            dial::plain_wrapped(configure(endpoint), wrap).await.map_err(|error| to_dial_error(&error))?,
+            None,
+        ),
         Some(tls_configs) => {
             let name = trust::server_name(&tls_configs.cluster_id);
-            let connected =
+            let connection =
                 dial::tls_wrapped(configure(endpoint), tls_configs.client.clone(), name, wrap).await;
-            let (channel, proof) = connected
+            let (channel, proof) = connection
                 .inspect_err(|error| tls.refused_at(address, &dial::cause(error)))
-                .map_err(|error| failed(&error))?;
+                .map_err(|error| to_dial_error(&error))?;
             // The TLS configuration accepts only nodes of this cluster.
-            let subject = trust::subject_of(&proof.chain[0]).map_err(|error| failed(&error))?;
+            let subject = trust::subject_of(&proof.chain[0]).map_err(|error| to_dial_error(&error))?;
             let Principal::Node(id) = subject.who else {
                 let reason = "a client's certificate answers there".into();
                 return Err(DialError { address: address.to_string(), reason, is_untrusted: true });

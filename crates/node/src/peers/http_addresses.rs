@@ -40,10 +40,10 @@ pub fn public_host(node: &Node) -> String {
 fn shared_host(node: &Node) -> Option<String> {
     let network = &node.config.network;
     let scope = if node.tls.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
-    let is_usable = scope.as_ref().is_some_and(|scope| *scope != Scope::Loopback)
+    let is_name_usable = scope.as_ref().is_some_and(|scope| *scope != Scope::Loopback)
         && node.settings.name_status().conflict.is_none();
     let shared = node.settings.shared();
-    let name = shared.name.as_ref().filter(|_| is_usable).map(|name| format!("{name}.local"));
+    let name = if is_name_usable { shared.name.as_ref().map(|name| format!("{name}.local")) } else { None };
     shared.address.map(|address| address.to_string()).or(name)
 }
 
@@ -56,14 +56,18 @@ fn own_host(node: &Node) -> String {
 /// This board's addresses in networks that may have other machines.
 fn own_hosts(shared: Option<IpAddr>) -> impl Iterator<Item = String> {
     let interfaces = get_if_addrs().unwrap_or_default().into_iter();
-    let in_lan = interfaces.filter(|found| found.is_oper_up() && Scope::Lan.admits(&found.name, found.ip()));
-    in_lan.map(|found| found.ip()).filter(move |ip| Some(*ip) != shared).map(|ip| ip.to_string())
+    let in_lan = interfaces
+        .filter(|interface| interface.is_oper_up() && Scope::Lan.admits(&interface.name, interface.ip()));
+    in_lan.map(|interface| interface.ip()).filter(move |ip| Some(*ip) != shared).map(|ip| ip.to_string())
 }
 
 /// `host:port` of a member, never the shared one; `None` if this node does not know. `port`: the member's HTTP port
 /// if it has reported one, where 0 means off.
 pub fn http_address_of(node: &Node, id: NodeId, port: Option<u16>) -> Option<String> {
-    let http = node.config.network.http.filter(|_| port != Some(0))?;
+    if port == Some(0) {
+        return None;
+    }
+    let http = node.config.network.http?;
     if http.ip().is_unspecified() {
         let host = if id == node.id { own_host(node) } else { host_of(node, id)? };
         return Some(Peer { host, port: port.unwrap_or(http.port()) }.to_string());
@@ -71,8 +75,11 @@ pub fn http_address_of(node: &Node, id: NodeId, port: Option<u16>) -> Option<Str
     // In a cluster on one machine, only the ports differ.
     let is_local = |address: String| address.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_loopback());
     let is_here = node.book.addresses_of(id).iter().any(|at| is_local(at.to_string()));
-    port.filter(|_| http.ip().is_loopback() && is_here)
-        .map(|port| SocketAddr::new(http.ip(), port).to_string())
+    if http.ip().is_loopback() && is_here {
+        port.map(|port| SocketAddr::new(http.ip(), port).to_string())
+    } else {
+        None
+    }
 }
 
 /// One host for each other member that was found.

@@ -47,20 +47,20 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
                 () = node.stopped() => return,
             }
         };
-        let hidden = floating_address(&node);
-        match Discovery::start_without(scope.clone(), hidden) {
+        let floating = floating_address(&node);
+        match Discovery::start_without(scope.clone(), floating) {
             Ok(discovery) => {
                 let should_restart = tokio::select! {
                     never = warn_of_tunnels(&node, &scope) => match never {},
                     never = shared_name::announce(&node, &discovery, &scope) => match never {},
-                    ended = announce_and_browse(&node, &discovery, announced_address(&node, listen)) => {
-                        if let Err(error) = ended {
+                    result = announce_and_browse(&node, &discovery, announced_address(&node, listen)) => {
+                        if let Err(error) = result {
                             log::warn!(error:%; "mDNS stopped working; trying again");
                         }
                         false
                     }
                     () = scope_changed => true,
-                    () = shared_name::floating_address_changed(&node, hidden) => true,
+                    () = shared_name::floating_address_changed(&node, floating) => true,
                 };
                 discovery.shutdown().await;
                 if should_restart {

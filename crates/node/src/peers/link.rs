@@ -50,8 +50,8 @@ impl Link {
         let mut changes = self.node.book.changes();
         let mut is_up = false;
         while !outbound.is_closed() {
-            let known = self.node.book.addresses_of(self.peer);
-            for address in &known {
+            let addresses = self.node.book.addresses_of(self.peer);
+            for address in &addresses {
                 match self.run_stream(address, &mut outbound, &mut is_up).await {
                     Ok(()) => return,
                     Err(reason) => {
@@ -62,7 +62,7 @@ impl Link {
                         }
                         // Skips the remaining addresses if the peer was found elsewhere meanwhile. Where
                         // addresses change every day, many are known, and each attempt costs a second.
-                        if self.node.book.addresses_of(self.peer).first() != known.first() {
+                        if self.node.book.addresses_of(self.peer).first() != addresses.first() {
                             break;
                         }
                     }
@@ -117,15 +117,15 @@ impl Link {
         .map_err(|_| "no welcome in time".to_owned())??;
         while outbound.try_recv().is_ok() {}
         *is_up = true;
-        let _reached = self.node.book.streams.open(self.peer, level);
+        let _stream_guard = self.node.book.streams.open(self.peer, level);
         self.inbox.complete([Input::Connected(self.peer)]);
         log::info!(peer:% = self.peer, address:%; "stream to a peer is up");
         tokio::select! {
-            ended = welcomes.message() => {
-                let reason = ended.err().map(|status| status.message().to_owned());
+            result = welcomes.message() => {
+                let reason = result.err().map(|status| status.message().to_owned());
                 Err(reason.unwrap_or_else(|| "the peer closed it".into()))
             }
-            ended = forward(outbound, &frames, &traffic) => ended.map_err(String::from),
+            result = forward(outbound, &frames, &traffic) => result.map_err(String::from),
         }
     }
 

@@ -36,7 +36,7 @@ pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFr
             }
             _ = checks.tick(), if heartbeat.is_some() => {
                 let is_arriving = frames.traffic.bytes() - seen_bytes >= PROGRESS_MIN_BYTES;
-                heartbeat.iter().filter(|_| is_arriving).cloned().collect()
+                if is_arriving { heartbeat.iter().cloned().collect() } else { Vec::new() }
             }
         };
         seen_bytes = frames.traffic.bytes();

@@ -55,10 +55,10 @@ pub async fn locate(node: Arc<Node>) {
 
 /// Asks a node that is to become a member for its current identity, because what it said earlier may be out of
 /// date. `named`: an address that an operator gave for it. `None` if it does not answer.
-pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option<Identity> {
+pub async fn identify(node: &Node, id: NodeId, given_address: Option<Address>) -> Option<Identity> {
     let callers = node.book.callers(Duration::MAX).into_iter();
     let called_from = callers.filter(|(_, caller)| caller.id == id).map(|(address, _)| address);
-    let candidates = named.into_iter().chain(called_from).chain(node.book.addresses_of(id));
+    let candidates = given_address.into_iter().chain(called_from).chain(node.book.addresses_of(id));
     for address in candidates.take(ADDRESSES_MAX) {
         if let Some(identity) = probe(node, &address).await {
             node.book.record_identity(&address, identity.clone());
@@ -97,7 +97,7 @@ async fn probe_and_record(node: Arc<Node>, address: Address) {
 
 async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
     let PeerConnection { mut client, proven_id, .. } = match dial(&node.tls, address).await {
-        Ok(dialed) => dialed,
+        Ok(connection) => connection,
         Err(error) if error.is_untrusted => return ProbeResult::Untrusted,
         Err(_) => return ProbeResult::NoAnswer,
     };

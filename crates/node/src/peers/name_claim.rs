@@ -112,10 +112,10 @@ impl Claim {
         if !addresses.is_empty() && self.shared_address.is_none() {
             self.check_started = None;
         }
-        let repeats = self
-            .last_announcement
-            .filter(|_| addresses == self.announced)
-            .map_or(0, |(_, repeats)| repeats + 1);
+        let repeats = match self.last_announcement {
+            Some((_, repeats)) if addresses == self.announced => repeats + 1,
+            _ => 0,
+        };
         self.announced = addresses;
         self.last_announcement = Some((now, repeats));
     }

@@ -89,7 +89,7 @@ pub(super) fn warn_if_address_is_own(node: &Node) {
 fn prefix_bits(node: &Node) -> Option<u8> {
     let shared = node.settings.shared().address?;
     get_if_addrs().ok()?.into_iter().find_map(|interface| match interface.addr {
-        IfAddr::V4(found) if found.ip == shared => Some(found.prefixlen),
+        IfAddr::V4(address) if address.ip == shared => Some(address.prefixlen),
         _ => None,
     })
 }
@@ -101,7 +101,9 @@ pub(super) fn shared_address(node: &Node) -> Option<IpAddr> {
 /// The shared address, which this node must not announce as its own. `None` if it is this board's own address
 /// by mistake, because peers then need it.
 pub(super) fn floating_address(node: &Node) -> Option<IpAddr> {
-    shared_address(node).filter(|_| prefix_bits(node).is_none_or(|bits| bits == HOST_PREFIX_BITS))
+    let address = shared_address(node)?;
+    let is_own = prefix_bits(node).is_some_and(|bits| bits != HOST_PREFIX_BITS);
+    if is_own { None } else { Some(address) }
 }
 
 pub(super) async fn floating_address_changed(node: &Node, before: Option<IpAddr>) {
@@ -134,7 +136,7 @@ async fn run_claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Op
             check = JoinSet::new();
         }
         match check.try_join_next() {
-            Some(Ok(Ok(found))) => claim.finish_check(classify(node, found, &own)),
+            Some(Ok(Ok(answers))) => claim.finish_check(classify(node, answers, &own)),
             Some(Ok(Err(error))) => log::debug!(error:%; "cannot check the shared name"),
             Some(Err(_)) | None => {}
         }
@@ -154,7 +156,10 @@ async fn run_claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Op
 }
 
 fn role(node: &Node) -> Role {
-    let Some(member) = node.member().filter(|_| !node.is_removed()) else { return Role::Outsider };
+    let Some(member) = node.member() else { return Role::Outsider };
+    if node.is_removed() {
+        return Role::Outsider;
+    }
     let status = member.engine.status();
     let reaches_lower_id = || status.membership.members().any(|id| id < node.id && node.book.is_reached(id));
     match status.leader {
@@ -174,8 +179,8 @@ fn announceable_addresses(node: &Node, own: &[IpAddr]) -> Vec<IpAddr> {
         .collect()
 }
 
-fn classify(node: &Node, found: BTreeSet<IpAddr>, own: &[IpAddr]) -> CheckResult {
-    let others = found.into_iter().filter(|ip| !own.contains(ip) && Some(*ip) != shared_address(node));
+fn classify(node: &Node, answers: BTreeSet<IpAddr>, own: &[IpAddr]) -> CheckResult {
+    let others = answers.into_iter().filter(|ip| !own.contains(ip) && Some(*ip) != shared_address(node));
     let (members, hosts): (Vec<IpAddr>, Vec<IpAddr>) = others.partition(|ip| node.book.has_candidate_at(*ip));
     CheckResult { other_member: !members.is_empty(), other_host: hosts.first().copied() }
 }
