@@ -1,7 +1,7 @@
-//! What the parts of a running node share.
+//! `Node`, the state that all parts of a running node share.
 //!
-//! Something is a field here only if requests of several kinds, or the status, need it. Other state belongs to the task
-//! or the service that uses it.
+//! Something is a field here only if requests of several kinds, or the status, need it. Other state belongs
+//! to the task or the service that uses it.
 
 use std::{
     net::SocketAddr,
@@ -55,27 +55,38 @@ pub struct Node {
     /// A hint that identifies the board, if one can be derived.
     pub(crate) board: Option<u64>,
     pub(crate) config: Config,
-    /// The other nodes.
+    /// The addresses and identities of the other nodes.
     pub(crate) book: Arc<AddressBook>,
     pub(crate) blobs: Arc<LocalBlobs>,
+    /// This node's copy of the replicated state.
     pub(crate) state: ActiveState,
     /// Recent key changes, for watches.
     pub(crate) changes: Arc<ChangeHistory>,
     pub(crate) last_backup: LastBackup,
+    /// Takes the reports of errors that end the process.
     pub(crate) fatal: FatalErrors,
     pub(crate) disk: Arc<Disk>,
+    /// Counters and timings for monitoring.
     pub(crate) counts: Arc<Counters>,
-    /// This node's part in a closed cluster.
+    /// This node's TLS credentials, which it has only in a closed cluster.
     pub(crate) tls: Tls,
+    /// The owner's own certificate for https.
     pub(crate) custom_certificate: CertificateStore,
     pub(crate) revocations: Arc<Revocations>,
+    /// The shared address, shared name and FTP port that are in effect.
     pub(crate) settings: Arc<LiveSettings>,
+    /// Uses of logins and access keys that have yet to be recorded.
     pub(crate) uses: PendingUses,
+    /// State that is needed only until the node belongs to a cluster.
     pub(crate) unformed: FormationState,
     pub(crate) removal: Removal,
+    /// The cluster's active feature level, as far as this node knows.
     pub(crate) features: FeatureLevel,
+    /// The sessions and the connection to the leader that relayed writes reuse.
     pub(crate) relay: Relay,
+    /// The expiry clock.
     pub(crate) timekeeper: Timekeeper,
+    /// The known damage of this node's database.
     pub(crate) damage: Arc<Damage>,
     pub(crate) hardware: Arc<Hardware>,
     pub(crate) alerts: Alerts,
@@ -86,13 +97,13 @@ pub struct Node {
     pub(crate) shutdown: Shutdown,
 }
 
-/// A node's part in a formed cluster.
+/// The parts that a node has only in a formed cluster: the cluster's id, and the engine that drives Raft.
 pub struct Member {
     pub cluster_id: [u8; 16],
     pub engine: Engine,
 }
 
-/// What a node starts with.
+/// The arguments of `Node::new`.
 pub struct NodeParts {
     pub id: NodeId,
     pub boot: u64,
@@ -163,7 +174,8 @@ impl Node {
         &self.settings
     }
 
-    /// Where this node is to listen for FTP, by its own configuration or the cluster's.
+    /// Returns the address for the FTP listener, by this node's configuration or else the cluster's. `None`
+    /// if FTP is off.
     pub fn ftp_address(&self) -> Option<SocketAddr> {
         let network = &self.config.network;
         network.ftp.or_else(|| Some(ftp_listener(network, self.listen(), self.settings.ftp_port()?)))
@@ -218,11 +230,12 @@ impl Node {
         self.state.get()
     }
 
-    /// `None` until the node belongs to a formed cluster.
+    /// Returns the cluster's id and the engine; `None` until the node belongs to a formed cluster.
     pub fn member(&self) -> Option<&Member> {
         self.member.get()
     }
 
+    /// Returns the description of this node that it sends to other nodes.
     pub fn identity(&self) -> Identity {
         Identity {
             protocol_version: PROTOCOL_VERSION,
@@ -246,7 +259,7 @@ impl Node {
         cluster_name != self.config.cluster_name.as_str() || ids.is_some_and(|(ours, theirs)| ours != theirs)
     }
 
-    /// Whether this is another process with this node's id.
+    /// Returns whether `other` is another process with this node's id, as on a copy of its card.
     pub(crate) fn is_cloned_by(&self, other: &Identity) -> bool {
         other.id == self.id && other.boot != self.boot
     }
@@ -267,10 +280,12 @@ impl Node {
         self.formed.send_replace(true);
     }
 
+    /// Subscribes to a flag that becomes true when the node joins a cluster.
     pub fn formed(&self) -> watch::Receiver<bool> {
         self.formed.subscribe()
     }
 
+    /// Returns whether this node has learned that it was removed from its cluster.
     pub fn is_removed(&self) -> bool {
         self.removal.is_removed(|| self.has_leader())
     }
@@ -298,6 +313,7 @@ impl Node {
         self.shutdown.leaving().await;
     }
 
+    /// Tells the node's tasks to stop, without waiting for them.
     pub fn stop(&self) {
         self.shutdown.stop();
     }
@@ -316,7 +332,7 @@ impl Node {
         format!("this board was removed from its cluster: to add it again, {}", self.how_to_rejoin())
     }
 
-    /// How a board that belongs to a cluster can join one as a new node.
+    /// Instructions for making a board that belongs to a cluster join one as a new node.
     pub(crate) fn how_to_rejoin(&self) -> String {
         format!(
             "stop its node, move {} away, start it, and run `sudo rusty-kv cluster join TOKEN`: the board \

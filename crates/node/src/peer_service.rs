@@ -1,4 +1,6 @@
-//! The peers' service: identity, Raft messages, blobs and snapshots.
+//! The gRPC service that other nodes call: identity, Raft messages, relayed writes, blobs and snapshots.
+//!
+//! raft.proto describes the calls. All but `Identify` require a caller of this cluster; see `member_of`.
 
 mod relayed;
 
@@ -39,10 +41,11 @@ use crate::{
     snapshots,
 };
 
+/// How long to wait for the first message of a `Converse` or `Relay` stream.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
-/// A push fails if nothing of it arrives for this long.
+/// A blob transfer from a peer fails if it makes no progress for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Pages read from a snapshot and not yet sent.
+/// How many pages of a snapshot may wait between their reader and the response stream.
 const PAGES_QUEUED: usize = 1;
 
 #[derive(Clone)]
@@ -57,11 +60,14 @@ impl RaftService {
         RaftService { node, transfer_slot: TransferSlot::default() }
     }
 
-    /// This node's membership, if the peer belongs to the same cluster. Any node of the cluster may send
-    /// messages unless it was removed; which nodes count is decided by the Raft configuration. Otherwise a
-    /// node that was off while others were replaced could never catch up.
+    /// Checks that the caller is node `from` of the same cluster, and returns this node's part in the
+    /// cluster.
+    ///
+    /// Any node of the cluster may send messages unless it was removed; the Raft configuration decides which
+    /// nodes count. Otherwise a node that was off while others were replaced could never catch up.
     async fn member_of(&self, caller: &Caller, cluster_id: &[u8], from: NodeId) -> Result<&Member, Error> {
         self.check_caller(caller, from)?;
+
         let member = self
             .node
             .member()
@@ -72,6 +78,7 @@ impl RaftService {
                 format!("this node belongs to another cluster named \"{}\"", self.node.config.cluster_name),
             ));
         }
+
         if from == self.node.id {
             return Err(rejected(
                 Reason::OtherCluster,
@@ -87,6 +94,7 @@ impl RaftService {
         caller.is_node(id).inspect_err(|refusal| self.record_refusal(caller, refusal.message()))
     }
 
+    /// Checks that the caller meant to reach this node, and not one that had its address before.
     fn check_recipient(&self, to: u64) -> Result<(), Error> {
         if to == self.node.id.0 {
             Ok(())
@@ -115,6 +123,8 @@ impl RaftService {
         Ok(())
     }
 
+    /// Checks the hello that opens a stream of Raft messages. A node that has neither a cluster nor a
+    /// certificate records the hello before it refuses the stream.
     async fn admit(&self, caller: &Caller, hello: &wire::peer_frame::Hello) -> Result<&Member, Error> {
         self.check_caller(caller, NodeId(hello.from))?;
         if hello.protocol_version != PROTOCOL_VERSION {
@@ -126,6 +136,7 @@ impl RaftService {
             return Err(rejected(Reason::ProtocolVersion, message));
         }
         self.check_recipient(hello.to)?;
+
         if self.node.member().is_none() && self.node.tls.current().is_none() {
             let cluster_id = crate::convert::cluster_id(&hello.cluster_id).map_err(malformed)?;
             self.node.unformed.record_hello(Hello {
@@ -134,10 +145,12 @@ impl RaftService {
                 cluster_name: hello.cluster_name.clone(),
             });
         }
+
         self.member_of(caller, &hello.cluster_id, NodeId(hello.from)).await
     }
 
-    /// Records the address where a caller may itself listen.
+    /// Adds the address where a caller may itself listen to the address book, and returns it. `None` if the
+    /// caller's IP address or port is missing or invalid.
     fn record_caller_address(&self, remote: Option<SocketAddr>, port: u32) -> Option<Address> {
         let port = u16::try_from(port).ok().filter(|port| *port != 0)?;
         let address = Address::from(SocketAddr::new(remote?.ip(), port));
@@ -162,10 +175,11 @@ impl raft_server::Raft for RaftService {
             ProvenIdentity::Node(id) => self.check_not_removed(&caller, *id).await?,
             _ => self.check_caller(&caller, self.node.id)?,
         }
+
         if let Some(identity) = request.into_inner().me {
             let identity = crate::convert::identity_from_wire(identity).map_err(malformed)?;
             self.check_caller(&caller, identity.id)?;
-            // It may have heard this node's announcement, while this node has missed its own.
+            // A clone may have heard this node's announcement, while this node has missed the clone's.
             if let Some(remote) = remote
                 && self.node.is_cloned_by(&identity)
             {
@@ -178,6 +192,7 @@ impl raft_server::Raft for RaftService {
                 self.node.book.record_caller(address, identity);
             }
         }
+
         Ok(Response::new(wire::IdentifyResponse {
             me: Some(crate::convert::identity_to_wire(&self.node.identity())),
         }))
@@ -192,15 +207,18 @@ impl raft_server::Raft for RaftService {
             Some(wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(hello)) }) => hello,
             _ => return Err(malformed("no hello: a stream between nodes must start with one").into()),
         };
+
         if let Err(refusal) = self.admit(&caller, &hello).await {
             log::debug!(peer:% = NodeId(hello.from), reason = refusal.message(); "refused a stream");
             return Err(refusal.into());
         }
         let from = NodeId(hello.from);
         self.record_caller_address(remote, hello.port);
+
         let (welcomes, stream) = mpsc::channel(1);
         let welcome = wire::PeerWelcome { me: Some(crate::convert::identity_to_wire(&self.node.identity())) };
         welcomes.try_send(Ok(welcome)).expect("the queue is new");
+
         let node = self.node.clone();
         tokio::spawn(async move {
             let result = tokio::select! {
@@ -216,6 +234,7 @@ impl raft_server::Raft for RaftService {
 
     async fn push_blob(&self, request: Request<Streaming<wire::PushBlobRequest>>) -> Reply<wire::Have> {
         use wire::push_blob_request::Part;
+
         let caller = Caller::of(&request);
         let mut parts = Incoming::of(request);
         let Some(Part::Header(header)) = next_part(&mut parts).await? else {
@@ -223,6 +242,7 @@ impl raft_server::Raft for RaftService {
         };
         self.member_of(&caller, &header.cluster_id, NodeId(header.from)).await?;
         self.check_recipient(header.to)?;
+
         let open = || BlobWriter::open(&self.node.blobs, &self.node.fatal);
         let mut writer = None;
         let push = self.node.blobs.downlink.begin_push(Instant::now());
@@ -231,6 +251,7 @@ impl raft_server::Raft for RaftService {
             if !self.node.disk.accepts_data().await {
                 return Err(not_executed(Reason::NoRoom, "this node is short of disk space").into());
             }
+
             match next_part(&mut parts).await? {
                 Some(Part::Chunk(chunk)) if chunk.len() <= CHUNK_BYTES => {
                     push.record_chunk(chunk.len(), Instant::now());
@@ -240,9 +261,11 @@ impl raft_server::Raft for RaftService {
                     let hash = crate::convert::hash(&question.hash).map_err(malformed)?;
                     let blob = BlobRef { hash, size: question.size };
                     let promise = || self.promise(BlobHash(hash), question.collect);
+
                     let mut is_promised = false;
                     if writer.is_some() || !is_here(&self.node, blob).await {
-                        // A request without chunks only asks whether the blob is here, unless the blob is empty.
+                        // A request without chunks only asks whether the blob is here, unless the blob is
+                        // empty.
                         if writer.is_none() && blob.size > 0 {
                             let message = format!("blob {} is not on this disk", BlobHash(hash));
                             return Err(not_executed(Reason::BlobMissing, message).into());
@@ -252,11 +275,14 @@ impl raft_server::Raft for RaftService {
                         let stored = writer.finish(BlobHash(hash), || matches!(promise(), Ok(true))).await;
                         is_promised = stored.map_err(|error| not_stored(&error))?;
                     }
-                    // After a failure, the second attempt gives the reason.
+
+                    // Promise a blob that was here already. If the promise failed above, this second attempt
+                    // gives the reason.
                     if !is_promised && !blocking(promise()).await? {
                         let message = "this node has yet to apply the last collection";
                         return Err(not_executed(Reason::NotCaughtUp, message).into());
                     }
+
                     let have = wire::Have {
                         node_id: self.node.id.0,
                         term: question.term,
@@ -284,6 +310,7 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+
         let hash = BlobHash(crate::convert::hash(&request.hash).map_err(malformed)?);
         let blobs = self.node.blobs.files.clone();
         // The caller treats a blob that no voter has as lost, so a read error must not look like a missing
@@ -291,7 +318,9 @@ impl raft_server::Raft for RaftService {
         let size = blocking(move || Ok(blobs.has(&hash)?)).await?;
         let size = size
             .ok_or_else(|| not_executed(Reason::BlobMissing, format!("blob {hash} is not on this disk")))?;
-        // The range is not cut to `size`, so that a request beyond the end of a truncated file finds the damage.
+
+        // The range is not cut to `size`, so that a request beyond the end of a truncated file finds the
+        // damage.
         let end = if request.length == 0 { u64::MAX } else { request.offset.saturating_add(request.length) };
         let chunks = serve(self.node.blobs.clone(), hash, request.offset..end, !self.node.disk.is_full());
         let (parts, stream) = response_stream();
@@ -309,6 +338,7 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+
         let request =
             wire::RelayRequest { command: request.command, answers: request.answers, ..Default::default() };
         Ok(Response::new(wire::ProposeResponse { outcome: relayed::write(&self.node, request).await? }))
@@ -322,6 +352,7 @@ impl raft_server::Raft for RaftService {
         let header = header.ok_or_else(|| malformed("no header: relayed writes must start with one"))?;
         let from = NodeId(header.from);
         self.member_of(&caller, &header.cluster_id, from).await?;
+
         let service = self.clone();
         let write = move |request| {
             let service = service.clone();
@@ -334,6 +365,7 @@ impl raft_server::Raft for RaftService {
                 relayed::write(&service.node, request).await
             }
         };
+
         let node = self.node.clone();
         let stopped = async move { node.stopped().await };
         Ok(Response::new(Box::pin(relayed::responses(requests, stopped, write))))
@@ -343,6 +375,7 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+
         if request.wants_capacity {
             self.node.disk.request_capacity();
         }
@@ -369,6 +402,7 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         let member = self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+
         let mark = request
             .mark
             .map(crate::convert::log_id_from_wire)
@@ -377,6 +411,7 @@ impl raft_server::Raft for RaftService {
         let copy = copy.ok_or_else(|| {
             not_executed(Reason::UnknownNode, format!("there is no snapshot at {mark} here (any more)"))
         })?;
+
         let (pages, page_queue) = mpsc::channel(PAGES_QUEUED);
         tokio::spawn(snapshots::send_offered_copy(self.node.clone(), copy, request.after.to_vec(), pages));
         let (parts, stream) = response_stream();
@@ -394,8 +429,9 @@ impl raft_server::Raft for RaftService {
 }
 
 impl RaftService {
-    /// Promises that this node keeps a blob. A later collection ends the promise.
-    /// The result blocks on the disk, and returns whether the promise was made.
+    /// Returns a closure that promises to keep a blob until a collection newer than the entry at `collect`.
+    /// The closure blocks on the disk. It returns false if that entry is not applied yet, or the blob is
+    /// missing.
     fn promise(&self, hash: BlobHash, collect: u64) -> impl FnOnce() -> Result<bool, replica::Error> + use<> {
         let node = self.node.clone();
         move || {
@@ -405,6 +441,7 @@ impl RaftService {
     }
 }
 
+/// Waits for the next message of a blob transfer; `None` if the stream has ended or the message is empty.
 async fn next_part(
     parts: &mut Incoming<wire::PushBlobRequest>,
 ) -> Result<Option<wire::push_blob_request::Part>, Status> {
@@ -414,6 +451,7 @@ async fn next_part(
         .and_then(|request| request.part))
 }
 
+/// Logs that a peer's blob could not be stored, and returns the error for the peer.
 fn not_stored(error: &BlobWriteError) -> Error {
     log::warn!(error:%; "a blob from a peer could not be stored");
     not_executed(Reason::NoRoom, error.to_string())

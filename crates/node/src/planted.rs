@@ -1,10 +1,11 @@
-//! Faults that can be injected in a control build, to show that the tests detect them.
+//! Faults that can be injected in a *control build*: a build made only to show that the tests detect them.
 //!
 //! No other build has the environment variable or the faults. One control build covers all of them.
 
 use std::{env, sync::OnceLock};
 
-/// Names at most one fault. If it is unset or empty, a control build behaves like any other.
+/// The environment variable that names the fault. If it is unset or empty, a control build behaves like any
+/// other.
 const VARIABLE: &str = "RUSTY_KV_PLANTED";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,15 +22,17 @@ impl Planted {
     const ALL: &[(&str, Planted)] =
         &[("no-directory-sync", Planted::NoDirectorySync), ("local-reads", Planted::LocalReads)];
 
-    /// The fault that the environment asks for.
+    /// Switches on the fault that the environment names, if any, and returns it. Fails for an unknown name.
     pub fn chosen() -> Result<Option<Planted>, String> {
         log::warn!(
             "this is a control build for tests: it can be made to lose data, and must not serve anybody"
         );
+
         let name = env::var(VARIABLE).unwrap_or_default();
         if name.is_empty() {
             return Ok(None);
         }
+
         let known = Planted::ALL.iter().find(|(known, _)| *known == name);
         let (name, planted) = known.ok_or_else(|| format!("{VARIABLE}={name} names no fault"))?;
         log::warn!(fault = *name; "a fault is planted");

@@ -1,5 +1,8 @@
 //! The steps that every data call has in common: find the cluster, ask the engine, and wait for a limited
-//! time.
+//! time. The engine's failures become errors for the client here.
+//!
+//! A *read barrier* waits until this node has applied every write that was acknowledged before it. A read of
+//! the local state that follows a barrier is linearizable.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,20 +29,23 @@ pub const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A read waits this long for a leader to confirm it: longer than an election.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 pub const READ_RETRY_PAUSE: Duration = Duration::from_millis(10);
-/// How long a write is retried whose caller has set no deadline.
+/// How long to retry a write if its caller has set no deadline.
 pub const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// No retry begins this close to the deadline, so that the caller still learns that its write was not executed.
+/// No retry begins this close to the deadline, so that the caller still learns that its write was not
+/// executed.
 pub const RESPONSE_MARGIN: Duration = Duration::from_millis(150);
 
-/// The cluster that this node belongs to; an error if the node does not serve requests. A removed node no longer
-/// has a leader, so each of its reads would wait in vain.
+/// Returns this node's part in its cluster. Fails if the node is stopping, was removed, or has no cluster
+/// yet.
 pub fn member(node: &Node) -> Result<&Member, Error> {
     if node.is_stopping() {
         return Err(stopping());
     }
+    // A removed node no longer has a leader, so each of its reads would wait in vain.
     if node.is_removed() {
         return Err(not_executed(Reason::Removed, node.removed_message()));
     }
+
     node.member().ok_or_else(|| {
         not_executed(
             Reason::Unformed,
@@ -48,20 +54,22 @@ pub fn member(node: &Node) -> Result<&Member, Error> {
     })
 }
 
-/// The term in which this node leads, or a redirect to the leader.
+/// Returns the term in which this node leads. On any other member, fails as `not_leader` does.
 pub fn leads(node: &Node) -> Result<raft::Term, Error> {
     let status = member(node)?.engine.status();
     if status.leader == Some(node.id) { Ok(status.term) } else { Err(not_leader(node, status.leader)) }
 }
 
-/// Takes one of a limited number of permits; dropping it releases it.
+/// Takes a permit without waiting, or fails with `Overloaded`. `what` names the limited operations in the
+/// message, such as "uploads".
 pub fn try_permit(permits: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Error> {
     let permit = permits.clone().try_acquire_owned();
     permit
         .map_err(|_| not_executed(Reason::Overloaded, format!("too many {what} are in progress; try again")))
 }
 
-/// Proposes a command and returns once it is applied here. Only the leader accepts it.
+/// Proposes a command and returns once it is applied here. Only the leader accepts it. If the command refers
+/// to a blob, `acks` are the nodes' confirmations that they hold the blob.
 pub async fn write(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
     let started_at = Instant::now();
     let result = propose(node, command, acks).await;
@@ -69,7 +77,7 @@ pub async fn write(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -
     result
 }
 
-/// Each write is counted once, when it is answered.
+/// Records a write's duration or failure in the metrics. Call it once for each write, when it is answered.
 pub fn count_write(node: &Node, started_at: Instant, error: Option<&ErrorDetail>) {
     match error.map(|error| (error.outcome(), error.reason())) {
         None => node.counts.writes.add(started_at.elapsed()),
@@ -82,11 +90,13 @@ pub fn count_write(node: &Node, started_at: Instant, error: Option<&ErrorDetail>
     }
 }
 
+/// Hands a command to the engine, and waits up to `WRITE_TIMEOUT` for its outcome.
 async fn propose(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
     let engine = &member(node)?.engine;
     let answer = engine
         .request(|reply| Request::Write { command, acks, login: current_login::get(), reply })
         .map_err(|_| refused(node, Failure::Overloaded))?;
+
     match timeout_at(Instant::now() + WRITE_TIMEOUT, answer).await {
         Ok(Ok(Reply::Written(Outcome::Expired { index }))) => Err(session_expired(index)),
         Ok(Ok(Reply::Written(outcome))) => Ok(outcome),
@@ -98,13 +108,13 @@ async fn propose(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> 
     }
 }
 
-/// The outcome of a write is unknown: a later write of the session was applied first, or a snapshot replaced
-/// the entries that would show it.
+/// The error for a write whose outcome can no longer be found out: a later write of the session was applied
+/// first, or a snapshot replaced the entries that would show it.
 pub fn fate_unknown() -> Error {
     unknown(Reason::LeaderChanged, "what became of the write is not known here any more")
 }
 
-/// The deadline of a write passed.
+/// The error for a write whose deadline has passed. The write may still take effect.
 pub fn unconfirmed_write() -> Error {
     unknown(
         Reason::TimedOut,
@@ -141,7 +151,7 @@ pub async fn read_current<T: Send + 'static>(
     read_state(node, read).await
 }
 
-/// The deadline of a read passed.
+/// The error for a read that no leader has confirmed by its deadline.
 pub fn unconfirmed_read() -> Error {
     not_executed(
         Reason::TimedOut,
@@ -149,10 +159,12 @@ pub fn unconfirmed_read() -> Error {
     )
 }
 
-/// Returns once everything acknowledged before the call is applied here.
+/// Returns once everything acknowledged before the call is applied here. Refusals, as during an election, are
+/// retried for up to `READ_TIMEOUT`.
 pub async fn read_barrier(node: &Arc<Node>) -> Result<(), Error> {
     let deadline = Instant::now() + READ_TIMEOUT;
     let engine = &member(node)?.engine;
+
     loop {
         let answer = engine
             .request(|reply| Request::Read { reply })
@@ -170,7 +182,8 @@ pub async fn read_barrier(node: &Arc<Node>) -> Result<(), Error> {
     }
 }
 
-/// Catches up, and fails if the running request's login has been revoked. Other requests pass at once.
+/// Waits for a read barrier, and then fails if the current request's login has been revoked. A request
+/// without a login passes at once.
 pub async fn confirm_login(node: &Arc<Node>) -> Result<(), Error> {
     let Some(login) = current_login::get() else { return Ok(()) };
     read_barrier(node).await?;
@@ -197,7 +210,7 @@ pub async fn confirm_login_until(node: &Arc<Node>, deadline: Option<Instant>) ->
     }
 }
 
-/// The cluster refused a request.
+/// Converts the engine's refusal of a request into the error for the client.
 pub fn refused(node: &Node, failure: Failure) -> Error {
     match failure {
         Failure::NotLeader(leader) => not_leader(node, leader),
@@ -211,7 +224,8 @@ pub fn refused(node: &Node, failure: Failure) -> Error {
         ),
         Failure::SpaceReserved => space_reserved(),
         Failure::Revoked => revoked(),
-        // Clients give up on `Busy` after two seconds, but wait out a change of the leader until their timeout.
+        // Clients give up on `Busy` after two seconds, but wait out a change of the leader until their
+        // timeout.
         Failure::NewLeader => not_executed(
             Reason::LeaderChanged,
             "the leader is new, and waits until a quorum of nodes has caught up; try again",
@@ -233,6 +247,7 @@ pub fn refused(node: &Node, failure: Failure) -> Error {
     }
 }
 
+/// The error for a request that needs the leader: a redirect to it, or `NoLeader` if none is known.
 pub fn not_leader(node: &Node, leader: Option<raft::NodeId>) -> Error {
     let Some(leader) = leader else {
         return not_executed(
@@ -240,6 +255,7 @@ pub fn not_leader(node: &Node, leader: Option<raft::NodeId>) -> Error {
             "no leader is known: an election is running, or fewer than a quorum of nodes are up",
         );
     };
+
     let address = if leader == node.id {
         Some(format!("127.0.0.1:{}", node.config.port))
     } else {

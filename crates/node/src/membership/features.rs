@@ -6,11 +6,11 @@
 //! Invariants:
 //! - the level never decreases, and nodes of a lower level are no longer admitted (`newcomers`);
 //! - every node that receives the leader's log counts, including those joining or leaving. Each must have
-//!   reported its level on its current stream. So the level waits for members that are off: their boards may come
-//!   back with any version;
-//! - raising the level and admitting nodes are mutually exclusive: each needs the `LevelGuard`. It is granted once the
-//!   leader's whole log is applied here, because an earlier change may still take effect after its caller has
-//!   stopped waiting.
+//!   reported its level on its current stream. So the level waits for members that are off: their boards may
+//!   come back with any version;
+//! - raising the level and admitting nodes are mutually exclusive: each needs the `LevelGuard`. The guard is
+//!   granted once the leader's whole log is applied here, because an earlier change may still take effect
+//!   after its caller has stopped waiting.
 
 use std::{sync::Arc, time::Duration};
 
@@ -34,12 +34,13 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// How long to wait for another holder to release the lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether this level is active. A node that has just started reads it from its log, so the call may have to wait
-/// until the node has caught up.
+/// Returns whether `level` is active. A node that has just started learns the level from its log, so the call
+/// may have to wait until the node has caught up.
 pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Error> {
     if node.features.level() >= level {
         return Ok(true);
     }
+
     read_barrier(node).await?;
     let own_node = node.clone();
     let state = node.state.get();
@@ -52,12 +53,12 @@ pub struct LevelGuard<'a> {
     _guard: MutexGuard<'a, ()>,
     /// The active level.
     pub level: u32,
-    /// The term in which that is certain; `None` if the level cannot rise while this node is a member.
+    /// The term in which `level` is certain; `None` if the level cannot rise while this node is a member.
     term: Option<Term>,
 }
 
 impl LevelGuard<'_> {
-    /// Whether the level is still the same. Another leader may have raised it.
+    /// Returns whether `level` is still certain. After a change of term, another leader may have raised it.
     pub fn is_valid(&self, status: &EngineStatus) -> bool {
         self.term.is_none_or(|term| term == status.term)
     }
@@ -71,20 +72,24 @@ pub async fn lock_level(node: &Arc<Node>) -> Result<LevelGuard<'_>, Error> {
     if level >= LEVEL {
         return Ok(LevelGuard { _guard, level, term: None });
     }
+
     let engine = &member(node)?.engine;
     let term = engine.status().term;
     // Once this is applied, so is everything before it in the log.
     write(node, no_op(), None).await.map_err(to_not_executed)?;
     let level = state::level(&*node.state.get()).map_err(|error| unreadable(&error))?;
+
     let level_guard = LevelGuard { _guard, level, term: Some(term) };
     if level_guard.is_valid(&engine.status()) { Ok(level_guard) } else { Err(leader_changed()) }
 }
 
+/// The error for an operation that was not executed because the leader changed meanwhile.
 pub fn leader_changed() -> Error {
     not_executed(Reason::LeaderChanged, "the leader changed meanwhile; try again")
 }
 
-/// The caller's operation has not started, whatever happens to the entry that prepares it.
+/// Turns an unknown outcome of the preparing no-op into "not executed": the caller's own operation has not
+/// started, whatever becomes of the no-op.
 fn to_not_executed(error: Error) -> Error {
     match error.outcome() {
         Outcome::Unknown => {
@@ -94,7 +99,7 @@ fn to_not_executed(error: Error) -> Error {
     }
 }
 
-/// A write that has no effect on any state.
+/// Returns a command that changes nothing: a delete whose condition never holds.
 pub fn no_op() -> Command {
     let key = Key::new("-").expect("a byte is enough for a key");
     Command {
@@ -113,6 +118,7 @@ pub async fn raise_level_when_supported(node: Arc<Node>) {
         if node.features.level() >= LEVEL {
             return;
         }
+
         match raise(&node).await {
             Ok(true) => continue,
             Ok(false) => {}
@@ -131,15 +137,18 @@ async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
         }
         Ok(Some(supported_by_all(node, status)?).filter(|level| *level > active))
     };
+
     if higher_than(node.features.level(), &member.engine.status())?.is_none() {
         return Ok(false);
     }
+
     let level_guard = lock_level(node).await?;
     let status = member.engine.status();
     let Some(level) = higher_than(level_guard.level, &status)? else { return Ok(false) };
     if !level_guard.is_valid(&status) {
         return Ok(false);
     }
+
     write(node, Command { session: None, operation: Operation::Level(level), origin: None }, None).await?;
     log::info!(level; "all members understand this feature level; it is active");
     Ok(true)
@@ -150,18 +159,20 @@ fn supported_by_all(node: &Node, status: &EngineStatus) -> Result<u32, Error> {
     // The status lags and may lack the newest member. While the level is locked, the state has it.
     let applied = state::membership(&*node.state.get()).map_err(|error| unreadable(&error))?;
     let applied = applied.map(|(_, membership)| membership).unwrap_or_default();
+
     // A leader's peers include removed members that have yet to learn of their removal.
     let peers = status.peers.iter().map(|peer| peer.id);
     let receivers = status.membership.members().chain(applied.members()).chain(peers);
     Ok(common_level(receivers.filter(|id| *id != node.id), |id| node.book.streams.level_of(id)))
 }
 
-/// `reported`: what a node reported on its current stream, if there is one.
+/// Returns the lowest of this node's level and those of `receivers`. `reported` gives the level that a node
+/// reported on its current stream; a node without a stream counts as level 0.
 fn common_level(receivers: impl Iterator<Item = NodeId>, reported: impl Fn(NodeId) -> Option<u32>) -> u32 {
     receivers.map(|id| reported(id).unwrap_or(0)).fold(LEVEL, u32::min)
 }
 
-/// Fails until all members support this feature level. The error names those that do not.
+/// Fails unless this feature level is active. The error names the members that hold it back.
 pub async fn require_level(node: &Arc<Node>, level: u32) -> Result<(), Error> {
     if is_active(node, level).await? { Ok(()) } else { Err(needs_upgrade(node, member(node)?, level)) }
 }
@@ -172,6 +183,7 @@ pub fn needs_upgrade(node: &Node, member: &Member, level: u32) -> Error {
     let understands = |id| node.book.streams.level_of(id).is_some_and(|known| known >= level);
     let behind = status.membership.members().filter(|id| *id != node.id && !understands(*id));
     let names = node.book.names(behind);
+
     let message = if names.is_empty() {
         "the cluster is still enabling this feature; try again".into()
     } else {
@@ -196,12 +208,14 @@ mod tests {
         let features = FeatureLevel::default();
         let state = MemState::new();
         assert_eq!(features.reload(&state).unwrap(), 0);
+
         let raise: Command = Command { session: None, operation: Operation::Level(LEVEL), origin: None };
         let entry = Entry { id: LogId::new(Term(1), 1), payload: Payload::Command(raise.encode().into()) };
         state::apply(&state, &[entry]).unwrap();
         assert_eq!(features.level(), 0);
         assert_eq!(features.reload(&state).unwrap(), LEVEL);
         assert_eq!(features.level(), LEVEL);
+
         features.reload(&MemState::new()).unwrap();
         assert_eq!(features.level(), LEVEL);
     }

@@ -19,7 +19,7 @@ use crate::{
     requests::member,
 };
 
-/// What to do with a board whose node is too old.
+/// Advice for the operator of a board whose node is too old.
 pub const UPGRADE: &str =
     concat!("install version ", env!("CARGO_PKG_VERSION"), " of rusty-kv or a newer one on its board");
 
@@ -28,10 +28,11 @@ pub const UPGRADE: &str =
 pub enum LevelSource {
     /// The node itself has just reported its level.
     Reported(u32),
-    /// The node has to be asked. An operator may have named its address.
+    /// The node has to be asked, first at the address that an operator gave, if any.
     ToProbe(Option<Address>),
 }
 
+/// Whether a node supports the active feature level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LevelCheck {
     Supported,
@@ -39,14 +40,15 @@ enum LevelCheck {
     Unknown,
 }
 
-/// Checks that a node may become a member, or a learner a voter. The caller keeps the guard until the change is
-/// committed, so that the level is not raised in between. This node must be the leader.
+/// Checks that a node may become a member, or a learner a voter. The caller keeps the guard until the change
+/// is committed, so that the level is not raised in between. This node must be the leader.
 pub async fn check_newcomer(
     node: &Arc<Node>,
     id: NodeId,
     source: LevelSource,
 ) -> Result<LevelGuard<'_>, Error> {
     let level_guard = lock_level(node).await?;
+
     let is_member = member(node)?.engine.status().membership.contains(id);
     let level = match source {
         LevelSource::Reported(level) => Some(level),
@@ -54,6 +56,7 @@ pub async fn check_newcomer(
         LevelSource::ToProbe(_) if level_guard.level == levels::BASE => None,
         LevelSource::ToProbe(address) => identify(node, id, address).await.map(|identity| identity.level),
     };
+
     let name = || node.book.name_of(id).unwrap_or_else(|| format!("node {id}"));
     match check_level(level_guard.level, level, is_member) {
         LevelCheck::Supported => Ok(level_guard),
@@ -68,7 +71,7 @@ pub async fn check_newcomer(
     }
 }
 
-/// `reported`: the level that the node understands, if it is known.
+/// Compares the level that a node has reported with the active one. `reported` is `None` if it is unknown.
 fn check_level(active: u32, reported: Option<u32>, is_member: bool) -> LevelCheck {
     match reported {
         Some(level) if level < active => LevelCheck::TooOld,

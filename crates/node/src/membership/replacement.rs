@@ -1,22 +1,22 @@
 //! Replaces voters that are gone.
 //!
-//! *A board that comes back with an empty card replaces the voter that it was.* This happens only if all of these
-//! conditions hold:
-//! - a new node reports the same board hint as a voter;
+//! *A board that comes back with an empty card replaces the voter that it was.* This happens only if all of
+//! these conditions hold:
+//! - a new node reports the same *board hint* (a hash that identifies the hardware) as a voter;
 //! - that voter has been silent for the configured time;
 //! - no other live member and no other new node reports the same hint.
 //!
 //! The rest is the same replacement that `member replace` starts: the new node first becomes a learner. A new
-//! node is a blank board that was discovered. In a closed cluster, where a board must first be admitted, it can
-//! also be a learner that is meant to stay one.
+//! node is a blank board that was discovered. In a closed cluster, where a board must first be admitted, it
+//! can also be a learner that is meant to stay one.
 //!
-//! *A learner that fell silent before it became a voter gives up its slot.* In a closed cluster, every board that
-//! is admitted gets a voter's slot at once, while slots are free. A board that was wiped while it was joining
-//! would keep that slot forever. So it keeps the slot only until another learner can take it, and then stays a
-//! learner: nothing is lost if it comes back.
+//! *A learner that fell silent before it became a voter gives up its slot.* In a closed cluster, every board
+//! that is admitted gets a voter's slot at once, while slots are free. A board that was wiped while it was
+//! joining would keep that slot forever. So it keeps the slot only until another learner can take it, and
+//! then stays a learner: nothing is lost if it comes back.
 //!
-//! The leader does this one membership change at a time. Each change follows from the membership alone, so if a
-//! leader fails in between, the next one sees what is left to do.
+//! The leader does this one membership change at a time. Each change follows from the membership alone, so if
+//! a leader fails in between, the next one sees what is left to do.
 
 use std::{
     sync::Arc,
@@ -45,9 +45,11 @@ const ALIVE_WITHIN: Duration = Duration::from_secs(30);
 /// A voter silent for this long may be down: one that is up responds far more often.
 const QUIET_AFTER: Duration = Duration::from_secs(2);
 
-/// Runs until the node stops.
+/// Replaces voters that are gone, while this node leads. Runs until the node stops, or returns at once if
+/// replacement is turned off.
 pub async fn replace_failed_voters(node: Arc<Node>) {
     let Some(replace_after) = node.config.replace_after else { return };
+
     let mut leads_since = None;
     while !node.is_stopping() {
         tokio::time::sleep(PERIOD).await;
@@ -57,12 +59,15 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
             leads_since = None;
             continue;
         }
+
         let time_as_leader = leads_since.get_or_insert_with(Instant::now).elapsed();
         let next_change = || {
             (MembersView { node: &node, status: &member.engine.status(), time_as_leader, replace_after })
                 .next_change()
         };
         let Some(change) = next_change() else { continue };
+
+        // The guard keeps the feature level from rising while the newcomer is added.
         let _level_guard = match newcomer(change) {
             None => None,
             Some(id) => match check_newcomer(&node, id, LevelSource::ToProbe(None)).await {
@@ -74,10 +79,12 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
                 }
             },
         };
+
         // The silent member may have come back while its successor was asked for its version.
         if next_change() != Some(change) {
             continue;
         }
+
         let Ok(answer) = member.engine.request(|reply| Request::Change { change, login: None, reply }) else {
             continue;
         };
@@ -127,10 +134,12 @@ struct MembersView<'a> {
     status: &'a EngineStatus,
     /// How long this node has led.
     time_as_leader: Duration,
+    /// The silence after which a member counts as gone.
     replace_after: Duration,
 }
 
 impl MembersView<'_> {
+    /// Returns the membership change that is due; `None` if there is none, or another is in progress.
     fn next_change(&self) -> Option<Change> {
         if self.status.changing {
             return None;
@@ -159,14 +168,15 @@ impl MembersView<'_> {
         self.silence(id) < self.replace_after.min(ALIVE_WITHIN)
     }
 
-    /// Whether a member understands what the cluster writes, as far as is known.
+    /// Returns whether a member supports the active feature level; true if its level is unknown.
     fn supports_active_level(&self, id: NodeId) -> bool {
         self.node.book.level_of(id).is_none_or(|level| level >= self.node.features.level())
     }
 
-    /// Replaces a silent voter whose board now runs a new node.
+    /// Returns the change that replaces a silent voter whose board now runs a new node.
     fn replace_wiped_board(&self) -> Option<Change> {
         let members = &self.status.membership;
+
         // A node whose version is too old must not block the others.
         let active = self.node.features.level();
         let blank = pending_nodes(self.node).into_iter().filter(|other| other.level >= active);
@@ -177,6 +187,7 @@ impl MembersView<'_> {
         });
         let newcomers: Vec<(NodeId, u64)> =
             blank.chain(learners.filter_map(|(id, _)| Some((*id, board::of(self.node, *id)?)))).collect();
+
         let is_unique = |hint: u64| newcomers.iter().filter(|(_, other)| *other == hint).count() == 1;
         let replacements = newcomers.iter().filter(|(_, hint)| is_unique(*hint)).filter_map(|(new, hint)| {
             let is_other_live_member = |id| id != *new && self.is_alive(id);
@@ -187,7 +198,7 @@ impl MembersView<'_> {
         replacements.min().map(|(old, new)| Change::AddLearner(new, Intent::Replace(old)))
     }
 
-    /// Reassigns the voter slot of a learner that is gone.
+    /// Returns the next change that reassigns the voter slot of a learner that is gone.
     fn replace_gone_learner(&self) -> Option<Change> {
         let voters_wanted = || Some(state::trust(&*self.node.state.get()).ok()??.voters_wanted.into());
         reassign_slot(
@@ -198,8 +209,8 @@ impl MembersView<'_> {
         )
     }
 
-    /// Whether this learner may have been a voter that is silent now, and is then meant to take that voter's
-    /// slot. The mere possibility counts, so no other member contradicts it.
+    /// Returns whether this learner's board may have been a voter that is silent now. The learner is then
+    /// reserved for that voter's slot. The possibility is enough, even if another member has the same hint.
     fn may_be_wiped_voter(&self, id: NodeId) -> bool {
         let is_quiet = |old| self.silence(old) >= QUIET_AFTER;
         let Some(hint) = board::of(self.node, id) else { return false };
@@ -207,8 +218,8 @@ impl MembersView<'_> {
     }
 }
 
-/// First another learner takes the slot, then the learner that had it loses it. `wanted`: how many voters
-/// the cluster should have; `None` in an open cluster.
+/// Returns the next of the two changes that reassign the slot of a learner that is gone: first a live learner
+/// takes the slot, then the silent one loses it. `voters_wanted` returns `None` in an open cluster.
 fn reassign_slot(
     members: &Membership,
     voters_wanted: impl FnOnce() -> Option<usize>,
@@ -220,6 +231,7 @@ fn reassign_slot(
     };
     let (gone, joining): (Vec<NodeId>, Vec<NodeId>) = learners(Intent::Promote).partition(|id| is_gone(*id));
     let gone = gone.first()?;
+
     if members.voters.len() + joining.len() >= voters_wanted()? {
         return Some(Change::AddLearner(*gone, Intent::Stay));
     }
@@ -238,6 +250,7 @@ mod tests {
         let mut members = Membership::of_voters([one, two]);
         members.learners.insert(gone, Intent::Promote);
         assert_eq!(next(&members), None, "nobody else needs it");
+
         members.learners.insert(spare, Intent::Stay);
         assert_eq!(reassign_slot(&members, || Some(3), |_| false, |_| true), None, "it is only slow");
         assert_eq!(
@@ -245,6 +258,7 @@ mod tests {
             None,
             "the other one is silent as well"
         );
+
         for (expected, becomes) in [
             (Change::Promote(spare), Intent::Promote),
             (Change::AddLearner(gone, Intent::Stay), Intent::Stay),

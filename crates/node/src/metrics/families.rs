@@ -19,15 +19,17 @@ pub struct Family {
     pub labels: &'static [&'static str],
     /// One line of explanation for people who write queries.
     pub help: &'static str,
+    /// Reads the current samples. A family without samples is left out of the response.
     pub(super) read: fn(&MetricsSnapshot) -> Vec<Sample>,
 }
 
+/// The Prometheus type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Gauge,
     /// Counted since the start of the process.
     Counter,
-    /// In seconds.
+    /// A distribution of durations, in seconds.
     Histogram,
 }
 
@@ -41,8 +43,9 @@ impl fmt::Display for Kind {
     }
 }
 
+/// The value of a metric for one combination of labels.
 pub struct Sample {
-    /// In the order of the family's labels.
+    /// The values of the labels, in the order of the family's label names.
     pub labels: Vec<String>,
     pub value: Value,
 }
@@ -52,13 +55,14 @@ pub enum Value {
     Histogram(HistogramTotals),
 }
 
-/// A node at one point in time.
+/// The source of one scrape: the node, and its engine's status, which is read once for all families.
 pub struct MetricsSnapshot<'a> {
     node: &'a Node,
     /// `None` if the node belongs to no cluster.
     status: Option<Arc<EngineStatus>>,
 }
 
+/// All metrics, in the order in which they are served.
 pub static FAMILIES: [Family; 42] = [
     Family {
         name: "rusty_kv_build_info",
@@ -393,6 +397,7 @@ impl MetricsSnapshot<'_> {
         MetricsSnapshot { node, status: node.member().map(|member| member.engine.status()) }
     }
 
+    /// One sample from the engine's status; none if the node belongs to no cluster.
     fn member(&self, read: impl Fn(&EngineStatus) -> u64) -> Vec<Sample> {
         self.status.iter().flat_map(|status| unlabelled(read(status))).collect()
     }
@@ -413,12 +418,13 @@ impl MetricsSnapshot<'_> {
         buckets.filter_map(|bucket| Some(labelled([bucket.name], read(&bucket.usage?)))).collect()
     }
 
+    /// One sample for each mirror.
     fn mirrors(&self, read: impl Fn(&replica::state::MirrorStatus) -> u64) -> Vec<Sample> {
         let mirrors = self.node.alerts().mirrors();
         mirrors.iter().map(|status| labelled([&status.mirror.settings.name], read(status))).collect()
     }
 
-    /// A peer with no contact since this process started counts as silent for all that time.
+    /// Returns the time since the last contact with a peer, or since this process started if there was none.
     fn since_contact(&self, peer: &PeerStatus) -> Duration {
         self.node.book.since_contact(peer.id).unwrap_or_else(|| self.node.started.elapsed())
     }

@@ -9,9 +9,9 @@ use crate::{
     requests::{read_barrier, unconfirmed_read},
 };
 
-/// Enough for two heartbeats and a round trip, with plenty to spare.
+/// How long the readiness check waits: for two heartbeats and a round trip, with plenty to spare.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The engine makes a step at each of its ticks.
+/// How long the liveness check waits for a step of the engine, which makes one at each of its ticks.
 const LIVE_TIMEOUT: Duration = Duration::from_secs(2);
 const LIVE_POLL_PERIOD: Duration = Duration::from_millis(10);
 
@@ -22,6 +22,7 @@ pub async fn live(node: &Node) -> Result<(), String> {
     let watchdog = member.engine.watchdog();
     let before = watchdog.step();
     member.engine.inbox().wake();
+
     let progress = async {
         while watchdog.step() == before {
             sleep(LIVE_POLL_PERIOD).await;

@@ -1,4 +1,4 @@
-//! The listener for monitoring.
+//! The HTTP listener for monitoring: `/metrics`, `/livez` and `/readyz`.
 //!
 //! Each connection serves one request, and everything is limited: a client that keeps a connection open
 //! occupies one slot briefly and never costs the node more.
@@ -25,14 +25,15 @@ use crate::{
     net::{self, bind},
 };
 
-/// Further connections wait in the listen backlog.
+/// The most connections that are served at a time. Further ones wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 8;
 /// Longest time from connecting to the last byte of the response.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// The request line and all headers; longer ones are answered with 431.
+/// The size limit for the request line and all headers. A longer request is answered with 431.
 const HEAD_MAX_BYTES: usize = 8 << 10;
 
-/// Serves metrics at the configured address. The node also runs if that is not possible.
+/// Serves metrics at the configured address, if there is one. A failure to bind is retried, and does not stop
+/// the node.
 pub async fn serve(node: Arc<Node>) {
     let Some(address) = node.config.network.metrics else { return };
     let listener = bind(address, "network.metrics", "metrics requests").await;
@@ -41,6 +42,7 @@ pub async fn serve(node: Arc<Node>) {
 
 async fn accept(node: Arc<Node>, listener: TcpListener, address: SocketAddr) {
     log::info!(address:%; "serving metrics");
+
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let permit = permits.clone().acquire_owned().await.expect("nobody closes it");
@@ -58,6 +60,7 @@ async fn serve_connection(node: Arc<Node>, socket: TcpStream) {
         let node = node.clone();
         async move { Ok::<_, Infallible>(respond(&node, &request).await) }
     });
+
     // Errors of a connection concern only its client.
     let _ = http1::Builder::new()
         .keep_alive(false)
@@ -72,6 +75,7 @@ async fn respond(node: &Arc<Node>, request: &Request<Incoming>) -> Response<Stri
         refusal.headers_mut().insert(ALLOW, "GET, HEAD".parse().expect("a header's value"));
         return refusal;
     }
+
     match request.uri().path() {
         "/metrics" => build_response(StatusCode::OK, text::CONTENT_TYPE, text::render(node)),
         "/livez" => health_response(health::live(node).await),
@@ -106,8 +110,10 @@ mod tests {
         let connection = TcpStream::connect(far.local_addr().unwrap()).await.unwrap();
         let (accepted, _) = far.accept().await.unwrap();
         let address = connection.local_addr().unwrap();
+
         let mut bound = tokio::spawn(bind(address, "network.metrics", "a test"));
         assert!(timeout(Duration::from_millis(300), &mut bound).await.is_err(), "the port is in use");
+
         // The far end closes first, so that no closed connection lingers on the port.
         drop(accepted);
         connection.readable().await.unwrap();

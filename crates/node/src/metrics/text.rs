@@ -10,7 +10,7 @@ use crate::{
 
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// All current metrics of a node.
+/// Returns all current metrics of a node, as the body of a response.
 pub fn render(node: &Node) -> String {
     let snapshot = MetricsSnapshot::at(node);
     let mut text = String::new();
@@ -20,12 +20,15 @@ pub fn render(node: &Node) -> String {
     text
 }
 
+/// Appends a family's header and samples, or nothing if it has no samples.
 fn write_family(text: &mut String, family: &Family, samples: Vec<Sample>) {
     if samples.is_empty() {
         return;
     }
+
     let Family { name, kind, help, .. } = family;
     let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+
     for Sample { labels, value } in samples {
         let labels: Vec<String> = family
             .labels
@@ -40,9 +43,11 @@ fn write_family(text: &mut String, family: &Family, samples: Vec<Sample>) {
     }
 }
 
+/// Appends a histogram's sum, count and cumulative buckets.
 fn write_histogram(text: &mut String, name: &str, mut labels: Vec<String>, totals: &HistogramTotals) {
     write_line(text, name, "_sum", &labels, totals.sum_s);
     write_line(text, name, "_count", &labels, totals.count);
+
     let bounds = BOUNDS_US.iter().map(|bound| (*bound as f64 / 1e6).to_string());
     for (bound, count) in bounds.chain(["+Inf".into()]).zip(totals.within.into_iter().chain([totals.count])) {
         labels.push(format!("le=\"{bound}\""));
@@ -51,6 +56,7 @@ fn write_histogram(text: &mut String, name: &str, mut labels: Vec<String>, total
     }
 }
 
+/// Appends the line of one sample. Each of `labels` is already formatted as `name="value"`.
 fn write_line(text: &mut String, name: &str, suffix: &str, labels: &[String], value: impl std::fmt::Display) {
     let _ = match labels {
         [] => writeln!(text, "{name}{suffix} {value}"),

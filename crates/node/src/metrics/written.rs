@@ -41,6 +41,7 @@ mod tests {
             fs::write(dir.path().join(name).join("comm"), format!("{name}\n")).unwrap();
             fs::write(dir.path().join(name).join("io"), io).unwrap();
         }
+
         let counts = ["apply", "persist", "old", "nobody"].map(|prefix| by_threads_in(dir.path(), prefix));
         assert_eq!(counts, [Some(12_288), Some(512), None, None]);
     }

@@ -5,7 +5,7 @@
 //!   kernel's queue would wait for ever;
 //! - nodes never compete with clients, because their connections have a separate limit. So a flood of clients
 //!   does not stop heartbeats;
-//! - this board itself is not counted by address, because a program on it could do worse.
+//! - loopback addresses have no limit of their own, because a program on this board could do worse.
 
 use std::{
     collections::BTreeMap,
@@ -15,13 +15,14 @@ use std::{
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Connections of nodes: two from each of six others, and some that are being closed.
+/// The limit on connections from nodes: enough for two from each of six others, and for some that are being
+/// closed.
 pub const NODE_CONNECTIONS_MAX: usize = 64;
-/// Connections of callers without a certificate, which ask for admission. They have a separate limit so that
-/// clients that are already admitted do not wait behind them.
+/// The limit on callers without a certificate, which ask for admission. It is separate, so that clients that
+/// are already admitted do not wait behind them.
 pub const UNAUTHENTICATED_MAX: usize = 128;
 
-/// All connection slots of one node.
+/// The connection slots of a listener. The methods that take a slot return `None` at the limit.
 #[derive(Debug)]
 pub struct ConnectionLimits {
     nodes: Arc<Semaphore>,
@@ -39,6 +40,7 @@ pub enum ConnectionPermit {
     PerAddress(#[allow(dead_code, reason = "held for its drop")] AddressPermit),
 }
 
+/// One connection in the count of its address, until it is dropped.
 #[derive(Debug)]
 pub struct AddressPermit {
     address: IpAddr,
@@ -76,6 +78,7 @@ impl ConnectionLimits {
         if held >= self.per_address_max && !address.is_loopback() {
             return None;
         }
+
         by_address.insert(address, held + 1);
         Some(ConnectionPermit::PerAddress(AddressPermit { address, by_address: self.by_address.clone() }))
     }
@@ -132,6 +135,7 @@ mod tests {
             (0..UNAUTHENTICATED_MAX).map(|_| limits.unauthenticated().unwrap()).collect();
         assert!(limits.client().is_none() && limits.unauthenticated().is_none());
         assert!(limits.node().is_some());
+
         let limits = ConnectionLimits::new(1, 64);
         let _unauthenticated: Vec<_> =
             (0..UNAUTHENTICATED_MAX).map(|_| limits.unauthenticated().unwrap()).collect();

@@ -25,9 +25,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Interval between attempts to bind.
 const BIND_PAUSE: Duration = Duration::from_secs(1);
 
-/// Listens at this address as soon as that is possible. An outgoing connection of any program may occupy the port
-/// for a while, and the address may not be assigned to this machine yet. For the log, `key` is the configuration
-/// key of the address and `whom` names the listener's clients.
+/// Listens at this address, retrying until that succeeds: an outgoing connection of any program may occupy
+/// the port for a while, and the address may not be assigned to this machine yet.
+///
+/// For the warning, `key` is the configuration key of the address and `whom` names the listener's clients.
 pub async fn bind(address: SocketAddr, key: &str, whom: &str) -> TcpListener {
     bind_reporting(address, key, whom, |_| {}).await
 }
@@ -66,8 +67,8 @@ pub async fn accept<T, F: Future<Output = io::Result<T>>>(mut accept: impl FnMut
     }
 }
 
-/// Runs `handle` for each connection until `stop` resolves, and then waits for the open connections. A connection
-/// beyond the limits is closed at once.
+/// Runs `handle` for each connection until `stop` resolves, and then waits for the open connections. A
+/// connection beyond the limits is closed at once.
 pub async fn serve<F: Future<Output = ()> + Send + 'static>(
     listener: TcpListener,
     limits: ConnectionLimits,
@@ -82,6 +83,7 @@ pub async fn serve<F: Future<Output = ()> + Send + 'static>(
             Some(_) = open.join_next() => continue,
             () = &mut stop => break,
         };
+
         let from = from.ip().to_canonical();
         if let Some(permits) = limits.at(from).zip(limits.client()) {
             let connection = handle(socket, from);
@@ -91,6 +93,7 @@ pub async fn serve<F: Future<Output = ()> + Send + 'static>(
             });
         }
     }
+
     drop(listener);
     while open.join_next().await.is_some() {}
 }

@@ -1,8 +1,8 @@
 //! A streamed response: produced by a task, and sent as fast as the client reads it.
 //!
 //! If a client reads nothing for `UNREAD_TIMEOUT`, the task ends and releases what it holds. If the client
-//! then resumes reading, it gets the messages already queued and then an error, never a regular end: half a list
-//! would otherwise look complete.
+//! then resumes reading, it gets the messages already queued and then an error, never a regular end: half a
+//! list would otherwise look complete.
 
 use std::{
     pin::Pin,
@@ -20,21 +20,22 @@ use tokio_stream::Stream;
 
 use crate::{Error, error::not_executed};
 
-/// What a gRPC call returns. `T` is a message or a [`ResponseStream`].
+/// The result of a gRPC call. `T` is a message or a [`ResponseStream`].
 pub type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
 
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// Messages produced and not yet read.
+/// How many messages may wait for the client to read them.
 const MESSAGES_QUEUED: usize = 2;
 
-/// The end that the client reads.
+/// The receiving half of a streamed response, which the client reads.
 pub struct ResponseStream<T> {
     messages: mpsc::Receiver<Result<T, Error>>,
+    /// Set when the sender gives up on the client, so that the stream ends with an error.
     has_timed_out: Arc<AtomicBool>,
     _held: Option<Box<dyn Send>>,
 }
 
-/// The end that the task fills.
+/// The sending half of a streamed response, which the producing task fills.
 pub struct ResponseSender<T> {
     messages: mpsc::Sender<Result<T, Error>>,
     has_timed_out: Arc<AtomicBool>,
@@ -45,6 +46,7 @@ pub struct ResponseSender<T> {
 #[derive(Debug)]
 pub struct ReaderGone;
 
+/// Creates the two halves of a streamed response.
 pub fn response_stream<T>() -> (ResponseSender<T>, ResponseStream<T>) {
     response_stream_with_timeout(UNREAD_TIMEOUT)
 }
@@ -66,6 +68,7 @@ impl<T> ResponseStream<T> {
 }
 
 impl<T> ResponseSender<T> {
+    /// Queues a message. Fails if the client has disconnected, or the queue stays full until the timeout.
     pub async fn send(&self, message: Result<T, Error>) -> Result<(), ReaderGone> {
         match timeout(self.unread_timeout, self.messages.send(message)).await {
             Ok(Ok(())) => Ok(()),
@@ -77,7 +80,8 @@ impl<T> ResponseSender<T> {
         }
     }
 
-    /// Forwards the items of a queue, up to the first error.
+    /// Converts each item of `queue` with `message` and sends it. Stops after sending an error, or when the
+    /// client is gone.
     pub async fn send_all<M>(&self, mut queue: mpsc::Receiver<M>, message: impl Fn(M) -> Result<T, Error>) {
         while let Some(next) = queue.recv().await {
             let next = message(next);
@@ -113,6 +117,7 @@ mod tests {
     async fn unread_stream_times_out_and_ends_with_an_error() {
         let limit = Duration::from_millis(100);
         let (source, mut answer) = response_stream_with_timeout::<usize>(limit);
+
         let started_at = Instant::now();
         let mut given = 0;
         while source.send(Ok(given)).await.is_ok() {
@@ -120,6 +125,7 @@ mod tests {
         }
         assert!(started_at.elapsed() >= limit);
         assert_eq!(given, MESSAGES_QUEUED);
+
         drop(source);
         for expected in 0..MESSAGES_QUEUED {
             assert_eq!(answer.next().await.unwrap().unwrap(), expected);
@@ -137,6 +143,7 @@ mod tests {
                 source.send(Ok(number)).await.unwrap();
             }
         });
+
         for expected in 0..10 {
             sleep(Duration::from_millis(5)).await;
             assert_eq!(answer.next().await.unwrap().unwrap(), expected);

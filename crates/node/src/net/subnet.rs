@@ -1,9 +1,11 @@
-//! Which interface of this board can have the shared address. The node and the address service both ask here.
+//! Chooses the interface for the *shared address*: the cluster's IP address, which keepalived moves between
+//! boards. The node and the address service both use this module.
 
 use std::{collections::BTreeSet, fmt, io, net::Ipv4Addr};
 
 use if_addrs::{IfAddr, Interface};
 
+/// Returns the IPv4 addresses of all interfaces of this board.
 pub fn assigned() -> io::Result<Vec<InterfaceAddress>> {
     Ok(if_addrs::get_if_addrs()?.into_iter().filter_map(InterfaceAddress::of).collect())
 }
@@ -18,6 +20,7 @@ pub struct InterfaceAddress {
 }
 
 impl InterfaceAddress {
+    /// Converts an entry of the system's interface list; `None` unless it is IPv4.
     fn of(entry: Interface) -> Option<InterfaceAddress> {
         let IfAddr::V4(address) = &entry.addr else { return None };
         // An address may have a label, such as eth0:1.
@@ -39,9 +42,13 @@ impl InterfaceAddress {
 /// Why no interface can have the address.
 #[derive(Debug, PartialEq, Eq)]
 pub enum UnusableAddress {
+    /// No connected interface is in the address's subnet.
     NoSubnet,
+    /// The named interface has the address as the board's own.
     Own(String),
+    /// The address is the subnet's network or broadcast address.
     NoHost,
+    /// The interface has this name, which `is_plain` rejects.
     Name(String),
 }
 
@@ -58,16 +65,18 @@ impl fmt::Display for UnusableAddress {
     }
 }
 
-/// The connected interface in the subnet of `shared`. A cable is preferred to Wi-Fi.
+/// Returns the name of the connected interface in the subnet of `shared`. A cable is preferred to Wi-Fi.
 pub fn interface(shared: Ipv4Addr, assigned: &[InterfaceAddress]) -> Result<String, UnusableAddress> {
     let own = || assigned.iter().filter(|own| !own.is_shared(shared));
     if let Some(own) = own().find(|own| own.ip == shared) {
         return Err(UnusableAddress::Own(own.interface.clone()));
     }
+
     let chosen = own()
         .filter(|own| own.is_up && own.ip & own.netmask == shared & own.netmask)
         .min_by_key(|own| (own.interface.starts_with("wl"), &own.interface))
         .ok_or(UnusableAddress::NoSubnet)?;
+
     if [shared & chosen.netmask, shared | !chosen.netmask].contains(&shared) {
         return Err(UnusableAddress::NoHost);
     }
@@ -78,7 +87,7 @@ pub fn interface(shared: Ipv4Addr, assigned: &[InterfaceAddress]) -> Result<Stri
     }
 }
 
-/// The connected subnets for a message, such as `192.168.1.0/24`.
+/// Lists the connected subnets for a message, such as `192.168.1.0/24`.
 pub fn describe(assigned: &[InterfaceAddress]) -> String {
     let connected = assigned
         .iter()
@@ -98,7 +107,7 @@ pub fn is_plain(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// `board`: `eth0 10.0.0.2/24`, with ` down` for an interface without a link.
+    /// Chooses among interfaces written as `eth0 10.0.0.2/24`, with ` down` for one without a link.
     fn choose(shared: &str, board: &[&str]) -> Result<String, UnusableAddress> {
         let parse = |line: &&str| {
             let words: Vec<&str> = line.split([' ', '/']).collect();

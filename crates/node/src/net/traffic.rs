@@ -1,7 +1,7 @@
 //! Timeouts that tell a slow transfer from a stalled one.
 //!
-//! A message of any size may take any time, as long as its connection carries data. Pings do not count, so a peer
-//! that answers them while its disk hangs still times out.
+//! A message of any size may take any time, as long as its connection carries data. Pings do not count, so a
+//! peer that answers them while its disk hangs still times out.
 
 use std::{
     pin::pin,
@@ -14,7 +14,8 @@ use std::{
 
 use tokio::time::timeout;
 
-/// The least that counts as progress between two checks: more than pings, and less than one full TCP segment.
+/// The fewest bytes between two checks that count as progress: more than pings, and less than one full TCP
+/// segment.
 pub const PROGRESS_MIN_BYTES: u64 = 512;
 /// How often progress is checked within one timeout.
 const CHECKS_PER_TIMEOUT: u32 = 20;
@@ -27,7 +28,7 @@ pub struct Traffic(Arc<AtomicU64>);
 #[derive(Debug, PartialEq, Eq)]
 pub struct Stalled;
 
-/// The messages that arrive from a peer.
+/// The messages that arrive from a peer, with the byte count of their connection.
 pub struct Incoming<T> {
     pub messages: tonic::Streaming<T>,
     pub traffic: Traffic,
@@ -49,7 +50,8 @@ impl<T> Incoming<T> {
         Incoming { messages: request.into_inner(), traffic }
     }
 
-    /// Waits for the next message, unless no part of it arrives for `limit`.
+    /// Waits for the next message; `None` at the end of the stream. Fails with `Stalled` if the connection
+    /// makes no progress for `limit`.
     pub async fn next(&mut self, limit: Duration) -> Result<Result<Option<T>, tonic::Status>, Stalled> {
         unless_stalled(limit, || self.traffic.bytes(), self.messages.message()).await
     }

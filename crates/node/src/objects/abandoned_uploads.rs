@@ -22,11 +22,12 @@ const OPEN_MAX_S: u64 = 7 * 86_400;
 /// An old upload is aborted only if it has not changed for this long.
 const QUIET_TIME: Duration = Duration::from_secs(86_400);
 const PERIOD: Duration = Duration::from_secs(600);
-/// In clusters from earlier versions the expiry clock holds wall-clock time, which is later than this. In others
-/// it started at 1.
+/// Tells the two kinds of expiry clock apart. In clusters from earlier versions the clock holds wall-clock
+/// time, which is later than this. In others it started at 1.
 const WALL_CLOCK_MIN_S: u64 = 1_000_000_000;
 
-/// Uploads that are too old, each with the entry that changed it last, and when this was first seen.
+/// The uploads that are too old. Maps an upload's id and the index of its last change to the time when this
+/// leader first saw that pair, so each change restarts the quiet time.
 type OverdueUploads = BTreeMap<(u64, Index), Instant>;
 
 /// Aborts old uploads while this node is the leader. Runs as long as the node.
@@ -38,9 +39,11 @@ pub async fn expire_uploads(node: Arc<Node>) {
             overdue.clear();
             continue;
         }
+
         let read =
             read_state(&node, move |state| Ok((state::uploads(state)?, state::expiry_time(state)?))).await;
         let Ok((uploads, now)) = read else { continue };
+
         overdue = overdue_at(now, &uploads, &overdue, Instant::now());
         for upload in abandoned(&overdue, Instant::now()) {
             abort(&node, upload).await;
@@ -48,6 +51,8 @@ pub async fn expire_uploads(node: Arc<Node>) {
     }
 }
 
+/// Returns the uploads that are too old at `expiry_now`. Those that are unchanged since `before` keep their
+/// time from there; the others get `seen_at`.
 fn overdue_at(
     expiry_now: u64,
     uploads: &[Upload],
@@ -62,14 +67,17 @@ fn overdue_at(
     old.map(to_entry).collect()
 }
 
+/// Returns the ids of the overdue uploads that have not changed for `QUIET_TIME`.
 fn abandoned(overdue: &OverdueUploads, now: Instant) -> Vec<u64> {
     let is_quiet = |since: &Instant| now - *since >= QUIET_TIME;
     overdue.iter().filter(|(_, since)| is_quiet(since)).map(|((upload, _), _)| *upload).collect()
 }
 
-/// An upload may predate the expiry clock, or carry an earlier version's timestamp that is ahead of it. It is
-/// then at least as old as the clock. But if the clock started from wall-clock time, the age is unknown and the
-/// upload is left to its owner.
+/// Returns whether an upload is older than `OPEN_MAX_S`. Both arguments are times on the expiry clock.
+///
+/// An upload may predate the clock (`began` is 0), or carry an earlier version's timestamp that is ahead of
+/// it. It is then at least as old as the clock. But if the clock started from wall-clock time, the age is
+/// unknown and the upload is left to its owner.
 fn has_expired(began: u64, now: u64) -> bool {
     let age = if (1..=now).contains(&began) {
         now - began
@@ -114,9 +122,11 @@ mod tests {
         };
         let now = BEGAN + 2 * OPEN_MAX_S;
         let seen = Instant::now();
+
         let first = [upload(1, BEGAN, 1), upload(2, BEGAN, 5), upload(3, now, 3)];
         let overdue = overdue_at(now, &first, &OverdueUploads::new(), seen);
         assert!(abandoned(&overdue, seen).is_empty());
+
         let later = seen + QUIET_TIME;
         let second = [upload(1, BEGAN, 1), upload(2, BEGAN, 8), upload(3, now, 3)];
         let overdue = overdue_at(now, &second, &overdue, later);

@@ -3,7 +3,7 @@
 use replica::state::BUCKET_NAME_MAX_BYTES;
 
 const NAME_MIN_BYTES: usize = 3;
-/// Reserved by S3.
+/// The prefix and the suffix that S3 reserves.
 const RESERVED_START: &str = "xn--";
 const RESERVED_END: &str = "-s3alias";
 
@@ -11,12 +11,14 @@ const RESERVED_END: &str = "-s3alias";
 pub fn check_bucket_name(name: &str) -> Result<(), &'static str> {
     let is_plain = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = name.as_bytes();
+
     if bytes.len() < NAME_MIN_BYTES {
         return Err("is too short: a bucket's name must have 3 to 63 characters");
     }
     if bytes.len() > BUCKET_NAME_MAX_BYTES {
         return Err("is too long: a bucket's name must have 3 to 63 characters");
     }
+
     if !bytes.iter().all(|byte| is_plain(byte) || b".-".contains(byte)) {
         return Err("has an invalid character: a bucket's name must consist of a-z, 0-9, `.` and `-`");
     }
@@ -26,6 +28,7 @@ pub fn check_bucket_name(name: &str) -> Result<(), &'static str> {
     if name.contains("..") {
         return Err("has two dots in a row, which a bucket's name must not have");
     }
+
     if name.split('.').count() == 4 && bytes.iter().all(|byte| byte.is_ascii_digit() || *byte == b'.') {
         return Err("looks like an IP address, which a bucket's name must not");
     }
@@ -51,6 +54,7 @@ mod tests {
         for name in ["cam", "cams", "my-photos.2026", "0a0", "1.2.3", "1.2.3.4a", "a--b", &longest] {
             assert_eq!(check_bucket_name(name), Ok(()), "{name}");
         }
+
         let too_long = "b".repeat(64);
         for name in [
             "",

@@ -1,7 +1,7 @@
 //! Sends one attempt of a write to the leader, over a connection that all writes share.
 //!
-//! This node may not know yet that the write's login is revoked. So the leader checks it. In a cluster with older members,
-//! this node catches up and checks it again.
+//! This node may not know yet that the write's login is revoked, so the leader checks the login. In a cluster
+//! with older members, this node catches up and checks it again.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,9 +24,11 @@ use crate::{
     security::current_login,
 };
 
-/// A leader that works responds sooner, if only with a timeout.
+/// How long to wait for the leader's response. A working leader responds sooner, if only with a timeout.
 const RESPONSE_TIMEOUT: Duration = WRITE_TIMEOUT.saturating_mul(2);
 
+/// Sends a write to `leader` once, and returns its outcome. After an error that may not come from a leader,
+/// the shared connection is discarded, so that the next attempt dials again.
 pub async fn forward(
     node: &Arc<Node>,
     leader: NodeId,
@@ -44,6 +46,7 @@ pub async fn forward(
         has_ttl: proposal.has_ttl,
         ..Default::default()
     };
+
     let connection = match node.relay.connection_to(leader) {
         Some(connection) => connection,
         None => Box::pin(connect(node, leader)).await?,
@@ -56,14 +59,17 @@ pub async fn forward(
         connection.stream.get_or_try_init(open).await?.send(request).await
     };
     let response = timeout(RESPONSE_TIMEOUT, response).await.unwrap_or_else(|_| Err(no_response()));
+
     // In an open cluster, another node may answer at the leader's address by now.
     if response.as_ref().is_err_and(|error| !comes_from_a_leader(error)) {
         node.relay.leader.lock().unwrap().take_if(|current| Arc::ptr_eq(current, &connection));
     }
+
     Outcome::decode(&response?)
         .map_err(|_| unknown(Reason::Malformed, "the leader's answer is not understood"))
 }
 
+/// Returns whether the error is a refusal by a working leader, whose connection is worth keeping.
 fn comes_from_a_leader(error: &Error) -> bool {
     use Reason::{Busy, LeaderChanged, NoRoom, NotAdmitted, Overloaded, SessionExpired};
     match error.reason() {
@@ -74,11 +80,13 @@ fn comes_from_a_leader(error: &Error) -> bool {
     }
 }
 
+/// Dials the leader and caches the connection, unless another write has done so meanwhile.
 async fn connect(node: &Node, leader: NodeId) -> Result<Arc<LeaderConnection>, Error> {
     let _dialing = node.relay.dialing.lock().await;
     if let Some(connection) = node.relay.connection_to(leader) {
         return Ok(connection);
     }
+
     let client = dial_known(node, leader).await.map_err(|_| unreachable_leader(leader))?;
     let connection = Arc::new(LeaderConnection { leader, client, stream: Default::default() });
     *node.relay.leader.lock().unwrap() = Some(connection.clone());
@@ -93,16 +101,18 @@ async fn open_stream(node: &Node, connection: &LeaderConnection) -> Result<Relay
         .map_err(|status| Error::from_peer(&status).unwrap_or_else(|| unreachable_leader(connection.leader)))
 }
 
+/// Sends the write with the older `Propose` call, while the feature level does not allow the relay stream.
 async fn call_older_leader(
     node: &Arc<Node>,
     connection: &LeaderConnection,
     request: wire::RelayRequest,
 ) -> Result<Bytes, Error> {
-    // It would take the time to live for an expiry time that has long passed.
+    // An older leader would mistake the time to live for an expiry time that has long passed.
     if request.has_ttl {
         return Err(not_leader(node, Some(connection.leader)));
     }
     confirm_login(node).await?;
+
     let request = wire::ProposeRequest {
         cluster_id: member(node)?.cluster_id.to_vec().into(),
         from: node.id.0,

@@ -1,7 +1,7 @@
 //! An incoming value, whose size is unknown until it ends.
 //!
-//! Small values stay in memory and become part of the log. Larger ones go to the disks of this node and of its
-//! peers as they arrive, so memory use does not grow with their size.
+//! Small values stay in memory and become part of the log. Larger ones become *blobs*: they go to the disks
+//! of this node and of its peers as they arrive, so memory use does not grow with their size.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -35,15 +35,18 @@ use crate::{
 /// How long to wait for an upload permit. The client sends nothing meanwhile.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A value that is being received. Call `write` with its bytes, and then `finish` or `finish_with`.
 pub struct IncomingValue {
     node: Arc<Node>,
     limit: SizeLimit,
     received_bytes: u64,
-    /// `None` at the leader, whose client sends a BLAKE3 hash instead.
+    /// The MD5 of the bytes so far; `None` for a direct client, which sends a BLAKE3 hash instead.
     md5: Option<Md5>,
     /// Bytes not forwarded yet: at most a chunk, or a small value.
     buffer: BytesMut,
+    /// The transfer to the disks; `None` until the value becomes a blob.
     blob_upload: Option<Upload>,
+    /// One of the permits that limit this node's concurrent uploads.
     permit: Option<OwnedSemaphorePermit>,
     is_always_blob: bool,
     sender: Sender,
@@ -67,12 +70,13 @@ pub struct ReceivedValue {
     pub md5: Option<[u8; 16]>,
     /// Present if the value is a blob; the write that refers to it needs this.
     pub blob: Option<ConfirmedBlob>,
-    /// At the leader, an upload counts until its write is done.
+    /// A direct client's upload permit, which is kept until its write is done.
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl ReceivedValue {
-    /// The MD5 of a larger value is stored, so that S3 listings need not read the value.
+    /// Returns the ETag to store with the value. For a larger value that is its MD5, if known, so that S3
+    /// listings need not read the value.
     pub fn etag(&self) -> Etag {
         match &self.value {
             Value::Inline(bytes) if bytes.len() < SHARED_MIN_BYTES => Etag::OfValue,
@@ -81,24 +85,26 @@ impl ReceivedValue {
     }
 }
 
-/// A blob that a quorum holds.
+/// A blob that a write will refer to, protected from collection on this node. A quorum must confirm that it
+/// holds the blob: during the upload, or else when the write is attempted.
 pub struct ConfirmedBlob {
     pub hash: BlobHash,
     pub size: u64,
-    /// `None` if a leader change has invalidated them.
+    /// The nodes' confirmations from the upload. `None` if the write has to ask for them: there was no
+    /// upload, the leader changed during it, or an earlier attempt has used them.
     pub acks: Option<BlobAcks>,
     _hold: BlobHold,
 }
 
 impl ConfirmedBlob {
-    /// For a copy of a stored value; `None` if it is not a blob. The write gets a quorum to confirm it.
+    /// Protects the blob of a stored value that is being copied; `None` if the value is not a single blob.
     pub fn of_value(node: &Node, value: &Value) -> Option<ConfirmedBlob> {
         let &Value::Blob { hash, size } = value else { return None };
         let hash = BlobHash(hash);
         Some(ConfirmedBlob { hash, size, acks: None, _hold: node.blobs.files.hold(&hash) })
     }
 
-    /// For a blob that may already be on this disk; `None` if it is not. The write gets a quorum to confirm it.
+    /// Protects a blob that is already on this disk; `None` if it is not there.
     pub async fn on_disk(node: &Arc<Node>, blob: BlobRef) -> Option<ConfirmedBlob> {
         let hash = BlobHash(blob.hash);
         let _hold = node.blobs.files.hold(&hash);
@@ -108,6 +114,7 @@ impl ConfirmedBlob {
 }
 
 impl IncomingValue {
+    /// Begins the upload of a client that cannot repeat it. It waits for a permit once the value is a blob.
     pub fn new(node: &Arc<Node>, limit: SizeLimit) -> IncomingValue {
         IncomingValue {
             node: node.clone(),
@@ -122,13 +129,14 @@ impl IncomingValue {
         }
     }
 
-    /// For a client that retries by itself: it does not wait for a permit or for disk space, and fails when this
-    /// node stops leading.
+    /// Begins the upload of a direct client, which retries by itself. The upload does not wait for a permit
+    /// or for disk space, and fails when this node stops leading.
     pub fn at_leader(node: &Arc<Node>, limit: SizeLimit) -> Result<IncomingValue, Error> {
         let permit = try_permit(&node.blobs.uploads, "uploads")?;
         if member(node)?.engine.status().refusing && !node.disk.is_reclaiming.load(Ordering::Relaxed) {
             return Err(refused(node, Failure::NoSpace));
         }
+
         Ok(IncomingValue {
             md5: None,
             sender: Sender::Direct,
@@ -137,8 +145,8 @@ impl IncomingValue {
         })
     }
 
-    /// Begins the upload of a gRPC client without a session. It fails instead of waiting for a permit, because many
-    /// waiting streams would use up the window of their connection.
+    /// Begins the upload of a gRPC client without a session. It fails instead of waiting for a permit,
+    /// because many waiting streams would use up the window of their connection.
     pub fn for_plain_client(
         node: &Arc<Node>,
         limit: SizeLimit,
@@ -151,6 +159,7 @@ impl IncomingValue {
         })
     }
 
+    /// Returns the number of bytes received so far.
     pub fn size(&self) -> u64 {
         self.received_bytes
     }
@@ -159,12 +168,12 @@ impl IncomingValue {
         self.sender == Sender::Direct
     }
 
-    /// For a part of a larger value: it becomes a blob, however small it is.
+    /// Begins one part of a multipart upload. A part becomes a blob, however small it is.
     pub fn for_part(node: &Arc<Node>, limit: SizeLimit) -> IncomingValue {
         IncomingValue { is_always_blob: true, ..IncomingValue::new(node, limit) }
     }
 
-    /// Takes bytes of any length. Waits while the disks cannot keep up.
+    /// Appends bytes of any length to the value. Waits while the disks cannot keep up.
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         self.received_bytes += bytes.len() as u64;
         self.limit.check(self.received_bytes)?;
@@ -172,6 +181,7 @@ impl IncomingValue {
         if let Some(md5) = &mut self.md5 {
             md5.update(&bytes);
         }
+
         while !bytes.is_empty() {
             // gRPC's chunks have a good size already, so they are not copied.
             if self.is_at_leader()
@@ -179,12 +189,15 @@ impl IncomingValue {
             {
                 return upload.write(bytes).await.map_err(|error| upload_failed(&self.node, error));
             }
+
             let capacity = if self.blob_upload.is_some() { CHUNK_BYTES } else { *BLOB_THRESHOLD_BYTES };
             let part = bytes.split_to(bytes.len().min(capacity - self.buffer.len()));
             if self.blob_upload.is_some() {
                 self.buffer.reserve(capacity - self.buffer.len());
             }
             self.buffer.extend_from_slice(&part);
+
+            // A value of exactly the threshold stays inline: only a further byte makes it a blob.
             if self.buffer.len() == capacity && (self.blob_upload.is_some() || !bytes.is_empty()) {
                 if self.blob_upload.is_none() && !self.is_at_leader() {
                     // The first chunk is filled like the others, because each one wakes all nodes.
@@ -207,6 +220,7 @@ impl IncomingValue {
             };
             self.permit = Some(permit);
         }
+
         if self.blob_upload.is_none() {
             self.confirm_login().await?;
             let member = member(&self.node)?;
@@ -217,8 +231,8 @@ impl IncomingValue {
         Ok(())
     }
 
-    /// Fails if the login is revoked. The leader checks that only after the last byte, when full disks have already
-    /// evicted pictures for the value.
+    /// Fails if the login is revoked. The leader checks that only after the last byte, when full disks have
+    /// already evicted pictures for the value.
     async fn confirm_login(&mut self) -> Result<(), Error> {
         match self.sender {
             Sender::Direct => Ok(()),
@@ -242,20 +256,24 @@ impl IncomingValue {
         upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))
     }
 
-    /// Returns once a quorum holds the value, if it is a large one.
+    /// Ends the value. For a blob, waits until a quorum holds it or the leader changes.
     pub async fn finish(self) -> Result<ReceivedValue, Error> {
         self.finish_with(None).await
     }
 
-    /// `promised`: the expected BLAKE3 hash of the bytes. Required at the leader.
+    /// Like `finish`, but fails unless the bytes have the BLAKE3 hash `expected_hash`, if one is given. A
+    /// direct client must give one.
     pub async fn finish_with(mut self, expected_hash: Option<[u8; 32]>) -> Result<ReceivedValue, Error> {
+        // Send the last chunk. An empty part has none, but its transfer must still be opened.
         let is_large = self.blob_upload.is_some() || self.is_always_blob;
         if is_large && !self.buffer.is_empty() || self.is_always_blob && self.blob_upload.is_none() {
             self.flush_buffer().await?;
         }
+
         let is_at_leader = self.is_at_leader();
         let _permit = if is_at_leader { self.permit.take() } else { None };
         let md5 = self.md5.map(|md5| md5.finalize().into());
+
         let Some(upload) = self.blob_upload else {
             if expected_hash.is_some_and(|hash| blake3::hash(&self.buffer) != hash) {
                 return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent"));
@@ -264,15 +282,17 @@ impl IncomingValue {
             let size = self.buffer.len() as u64;
             return Ok(ReceivedValue { value: Value::Inline(value), size, md5, blob: None, _permit });
         };
+
         let hash = expected_hash.map_or_else(|| upload.hash(), BlobHash);
         let size = upload.size();
         let hold = self.node.blobs.files.hold(&hash);
         let acks = match upload.finish(hash).await {
             Ok((_, acks)) => Some(acks),
-            // It is durable here, and is offered to the others again when it is written.
+            // The blob is durable here, and the write offers it to the other nodes again.
             Err(UploadError::Deposed) if !is_at_leader => None,
             Err(error) => return Err(upload_failed(&self.node, error)),
         };
+
         let blob = ConfirmedBlob { hash, size, acks, _hold: hold };
         Ok(ReceivedValue { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob), _permit })
     }

@@ -21,7 +21,8 @@ use crate::{
 
 const CHUNKS_QUEUED: usize = 2;
 
-/// Chunks in order. An error ends the stream; without one, all bytes arrive, and are those that were stored.
+/// The chunks of a value, in order. An error ends the stream; without one, all bytes arrive, and are those
+/// that were stored.
 pub type OutgoingValue = mpsc::Receiver<Result<Bytes, Error>>;
 
 /// A range of a blob.
@@ -32,7 +33,7 @@ struct BlobRange {
     _hold: BlobHold,
 }
 
-/// Bytes `offset..offset + length` of a value. They must lie within it.
+/// Streams the bytes `offset..offset + length` of a value. The range must lie within the value.
 pub async fn outgoing(
     node: &Arc<Node>,
     value: &Value,
@@ -52,13 +53,15 @@ pub async fn outgoing(
     Ok(outgoing_blobs(node, blobs, offset, length))
 }
 
-/// Whether a blob of the value is on no voter's disk. A voter that does not respond may have it.
+/// Returns whether a blob of the value is known to be on no voter's disk. A voter that does not respond may
+/// have the blob, so it does not count as lost then.
 pub async fn is_lost(node: &Arc<Node>, value: &Value) -> Result<bool, Error> {
     let blobs = match *value {
         Value::Inline(_) => Vec::new(),
         Value::Blob { hash, size } => vec![BlobRef { hash, size }],
         Value::Parts { size, list, .. } => parts(node, list, size).await?,
     };
+
     for blob in blobs {
         if blob.size > 0 && is_missing_everywhere(node, blob).await {
             return Ok(true);
@@ -67,10 +70,11 @@ pub async fn is_lost(node: &Arc<Node>, value: &Value) -> Result<bool, Error> {
     Ok(false)
 }
 
-/// A byte range of the concatenation of these blobs.
+/// Streams a byte range of the concatenation of these blobs.
 pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length: u64) -> OutgoingValue {
     let (chunks, queue) = mpsc::channel(CHUNKS_QUEUED);
     let pieces = pieces(node, blobs, offset, length);
+
     let node = node.clone();
     tokio::spawn(async move {
         for piece in pieces {
@@ -87,6 +91,7 @@ pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length
     queue
 }
 
+/// Reads the blobs of a multipart value from its list of parts. Fails unless they add up to `size`.
 async fn parts(node: &Arc<Node>, list: u64, size: u64) -> Result<Vec<BlobRef>, Error> {
     let parts = read_state(node, move |state| state::parts(state, list, 0, PARTS_MAX.into())).await?;
     // The list of parts is deleted with the value, which may have been replaced since its record was read.
@@ -96,7 +101,7 @@ async fn parts(node: &Arc<Node>, list: u64, size: u64) -> Result<Vec<BlobRef>, E
     Ok(parts.into_iter().map(|part| BlobRef { hash: part.hash, size: part.size }).collect())
 }
 
-/// The parts of a range, blob by blob.
+/// Splits a range of the concatenated blobs into one piece for each blob that it overlaps.
 fn pieces(node: &Node, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Vec<BlobRange> {
     let end = offset + length;
     let mut start = 0;
@@ -113,7 +118,8 @@ fn pieces(node: &Node, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Vec<Blo
     pieces
 }
 
-/// Sends a piece from this disk, or from a peer's. Returns false if that was the end.
+/// Sends a piece from this disk, or else from a peer's. Returns false if the stream must end, because the
+/// piece could not be read or the client has left.
 async fn send(node: &Arc<Node>, piece: &BlobRange, chunks: &mpsc::Sender<Result<Bytes, Error>>) -> bool {
     let hash = BlobHash(piece.blob.hash);
     if is_here(node, piece.blob).await {
@@ -130,16 +136,19 @@ async fn send(node: &Arc<Node>, piece: &BlobRange, chunks: &mpsc::Sender<Result<
         }
         return true;
     }
+
     node.blobs.inventory.absent(piece.blob);
     let missing = || {
         let message = format!("no node that answers holds the bytes of this value (blob {hash})");
         Err(not_executed(Reason::BlobMissing, message))
     };
+
     let Some(member) = node.member() else { return false };
     let Ok(mut remote) = RemoteRange::open(node, member, hash, piece.range.clone()).await else {
         let _ = chunks.send(missing()).await;
         return false;
     };
+
     while let Some(chunk) = remote.next().await.transpose() {
         let is_last = chunk.is_err();
         if chunks.send(chunk.or_else(|Unavailable| missing())).await.is_err() || is_last {

@@ -2,11 +2,12 @@
 //!
 //! Invariants:
 //! - a write is retried until its outcome is known or its deadline has passed, whichever node leads
-//!   meanwhile, and is executed at most once: all attempts have the same stamp;
-//! - once the outcome of an attempt is unknown, only a definite outcome resolves that; a later refusal does not;
+//!   meanwhile, and is executed at most once: all attempts have the same *stamp* (session and serial number);
+//! - once the outcome of an attempt is unknown, only a definite outcome resolves that; a later refusal does
+//!   not;
 //! - an attempt does not wait for a node that has been replaced as leader, whose disk may hang;
-//! - a blob is confirmed again when the leader has changed or a collection ran in between. Until the write has
-//!   ended, this node keeps its copy.
+//! - a blob is confirmed again when the leader has changed or a collection ran in between. Until the write
+//!   has ended, this node keeps its copy.
 
 use std::{future::pending, sync::Arc, time::Duration};
 
@@ -28,7 +29,8 @@ const FORMER_LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long writes may be refused for lack of space before the client gets the error.
 const NO_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Writes at the leader and returns the outcome. `blob`: what the operation refers to.
+/// Writes an operation at whichever node leads, retrying for up to `RETRY_TIMEOUT`. `blob` is the blob that
+/// the operation refers to, if any.
 pub async fn write(
     node: &Arc<Node>,
     operation: Operation,
@@ -37,7 +39,7 @@ pub async fn write(
     write_proposal(node, Proposal::new(Command { session: None, operation, origin: None }), blob).await
 }
 
-/// As [`write()`], for a command with an origin.
+/// Like [`write()`], but takes a whole proposal, whose command may have an origin.
 pub async fn write_proposal(
     node: &Arc<Node>,
     proposal: Proposal,
@@ -47,7 +49,8 @@ pub async fn write_proposal(
     Box::pin(relay(node, proposal, blob, None)).await
 }
 
-/// Writes for a gRPC client that has no session. What the leader would not accept from this node gets a redirect.
+/// Writes for a gRPC client that has no session: directly if this node leads, or else relayed and retried
+/// until `deadline`. A command that only the leader may propose is never relayed; the client gets a redirect.
 pub async fn write_for_plain_client(
     node: &Arc<Node>,
     proposal: Proposal,
@@ -57,18 +60,21 @@ pub async fn write_for_plain_client(
     if proposal.command.spec().proposer == Proposer::Leader {
         return write_here(node, proposal, blob).await;
     }
-    // A single attempt needs no session, which would cost a record. But a new leader refuses writes until a quorum has
-    // answered it, and so has reported its free space.
+
+    // A single attempt needs no session, which would cost a record. But a new leader refuses writes until a
+    // quorum has answered it, and so has reported its free space.
     if member(node)?.engine.status().settled_leader {
         match write_here(node, proposal.clone(), blob.as_deref_mut()).await {
             Err(error) if may_be_election(&error) => {}
             outcome => return outcome,
         }
     }
+
     let _permit = try_permit(&node.relay.calls, "relayed writes")?;
     Box::pin(relay(node, proposal, blob, deadline)).await
 }
 
+/// Returns whether the write was refused for a reason that a change of leader can cause.
 fn may_be_election(error: &Error) -> bool {
     error.outcome() == wire::Outcome::NotExecuted
         && matches!(
@@ -77,6 +83,8 @@ fn may_be_election(error: &Error) -> bool {
         )
 }
 
+/// Repeats a write in one of this node's sessions, until it has an outcome, a retry is pointless, or the
+/// deadline is near. If any attempt may have been executed, the error says that the outcome is unknown.
 async fn relay(
     node: &Arc<Node>,
     mut proposal: Proposal,
@@ -86,6 +94,7 @@ async fn relay(
     let deadline = deadline.unwrap_or_else(|| Instant::now() + RETRY_TIMEOUT);
     let mut session = node.relay.session(member(node)?.engine.status().applied)?;
     proposal.command.session = Some(session.stamp);
+
     let mut unknown_outcome = None;
     let mut refused_since = None;
     loop {
@@ -95,21 +104,26 @@ async fn relay(
             Ok(Err(error)) => error,
             Err(_) => return Err(unknown_outcome.unwrap_or_else(unconfirmed_write)),
         };
+
         let is_full = lacks_space(&mut refused_since, error.reason(), Instant::now());
         match (error.outcome(), error.reason()) {
+            // The write may have been executed. A retry with the same stamp finds out.
             (wire::Outcome::Unknown, _) => unknown_outcome = Some(error.clone()),
-            // Another session would not show what became of the first attempt.
+            // No attempt was executed, so it is safe to start over in a new session.
             (wire::Outcome::NotExecuted, Reason::SessionExpired) if unknown_outcome.is_none() => {
                 session.reopen(error.detail().session_index)?;
                 proposal.command.session = Some(session.stamp);
             }
+            // A new session would not show what became of the earlier attempt.
             (wire::Outcome::NotExecuted, Reason::SessionExpired) => {
                 return Err(unknown_outcome.unwrap_or(error));
             }
+            // Other refusals are retried, unless the disks stay full.
             (wire::Outcome::NotExecuted, _) if is_full && unknown_outcome.is_none() => return Err(error),
             (wire::Outcome::NotExecuted, _) => {}
             _ => return Err(unknown_outcome.unwrap_or(error)),
         }
+
         if Instant::now() + RESPONSE_MARGIN >= deadline || node.is_stopping() {
             return Err(unknown_outcome.unwrap_or(error));
         }
@@ -117,13 +131,17 @@ async fn relay(
     }
 }
 
-/// Every new leader refuses writes until a quorum has reported its free space, so only uninterrupted refusals count.
+/// Returns true once every attempt for `NO_SPACE_TIMEOUT` has been refused for lack of space.
+///
+/// One refusal proves nothing: a new leader refuses writes until a quorum has reported its free space. Any
+/// other error resets `refused_since`.
 fn lacks_space(refused_since: &mut Option<Instant>, reason: Reason, now: Instant) -> bool {
     *refused_since = (reason == Reason::NoRoom).then(|| refused_since.unwrap_or(now));
     refused_since.is_some_and(|since| now - since >= NO_SPACE_TIMEOUT)
 }
 
-/// Writes once, if this node leads. For a client that follows redirects and retries by itself.
+/// Makes one attempt, which fails unless this node leads. For a client that follows redirects and retries by
+/// itself.
 pub async fn write_here(
     node: &Arc<Node>,
     proposal: Proposal,
@@ -132,7 +150,8 @@ pub async fn write_here(
     proposal.write(node, acks(node, blob).await?).await
 }
 
-/// The acknowledgements that the first attempt needs are those of the upload.
+/// Returns the nodes' confirmations that they hold the write's blob, or `None` if it has no blob. The first
+/// attempt uses those from the upload, if any. A retry asks the nodes again.
 async fn acks(node: &Arc<Node>, blob: Option<&mut ConfirmedBlob>) -> Result<Option<BlobAcks>, Error> {
     let Some(blob) = blob else { return Ok(None) };
     match blob.acks.take() {
@@ -144,9 +163,12 @@ async fn acks(node: &Arc<Node>, blob: Option<&mut ConfirmedBlob>) -> Result<Opti
     }
 }
 
+/// Makes one attempt at the current leader, which may be this node. Gives up with an unknown outcome shortly
+/// after another node has become the leader.
 async fn propose(node: &Arc<Node>, proposal: &Proposal, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
     let mut status = member(node)?.engine.watch();
     let leader = status.borrow().leader.ok_or_else(|| not_leader(node, None))?;
+
     let attempt = async {
         if leader == node.id {
             proposal.clone().write(node, acks).await
@@ -161,10 +183,12 @@ async fn propose(node: &Arc<Node>, proposal: &Proposal, acks: Option<BlobAcks>) 
         }
         sleep(FORMER_LEADER_TIMEOUT).await;
     };
+
     tokio::select! {
         biased;
         outcome = attempt => outcome,
-        // The entry may be committed. If so, a retry with the same stamp gets its outcome from the new leader.
+        // The entry may be committed. If so, a retry with the same stamp gets its outcome from the new
+        // leader.
         () = leader_replaced => Err(unknown(Reason::LeaderChanged, "the leader changed")),
     }
 }

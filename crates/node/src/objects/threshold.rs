@@ -1,8 +1,9 @@
 //! The size above which an incoming value becomes a blob.
 //!
-//! Benchmarks lower it, to store a million blobs in a few gigabytes. They measure the ordinary program, so every
-//! build reads the variable; it is not part of the configuration or of the manual. It only chooses between two
-//! kinds of log entries that all nodes apply at any size, so nodes may disagree on it.
+//! Benchmarks lower it, to store a million blobs in a few gigabytes. They measure the ordinary program, so
+//! every build reads the environment variable; it is not part of the configuration or of the manual. The
+//! threshold only chooses between two kinds of log entries that all nodes apply at any size, so nodes may
+//! disagree on it.
 
 use std::{env, sync::LazyLock};
 
@@ -18,6 +19,7 @@ pub static BLOB_THRESHOLD_BYTES: LazyLock<usize> = LazyLock::new(|| {
     bytes
 });
 
+/// Parses the variable's value. Anything but a positive number below the default gives the default.
 fn threshold(setting: Option<&str>) -> usize {
     let lower = setting.and_then(|text| text.parse().ok());
     lower.filter(|bytes| (1..INLINE_VALUE_MAX_BYTES).contains(bytes)).unwrap_or(INLINE_VALUE_MAX_BYTES)

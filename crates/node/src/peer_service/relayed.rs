@@ -14,11 +14,12 @@ use crate::{
     security::current_login,
 };
 
-/// Writes of one stream that are in progress; beyond that, it is not read. The follower limits their bytes, and so does
-/// the engine.
+/// The most writes of one stream that may be in progress; at this limit, the stream is not read. The follower
+/// limits their bytes, and so does the engine.
 const WRITES_MAX: usize = 1_024;
 
-/// Responds to each write when it is done. After `stopped`, the responses end with that of the last write in progress.
+/// Runs `write` for the requests concurrently, and yields each response when its write is done. Once
+/// `stopped` resolves, no more requests are read, and the stream ends after the writes in progress.
 pub fn responses<W>(
     requests: impl Stream<Item = Result<RelayRequest, Status>>,
     stopped: impl Future,
@@ -37,19 +38,22 @@ where
     requests.take_until(stopped).map(respond).buffer_unordered(WRITES_MAX)
 }
 
-/// Returns the encoded outcome.
+/// Makes one attempt at a write that another node has relayed, and returns the encoded outcome. Rejects
+/// commands that only the leader may propose.
 pub async fn write(node: &Arc<Node>, request: RelayRequest) -> Result<Bytes, Error> {
     let command = Command::decode(&request.command).map_err(malformed)?.owned();
     drop(request.command);
     if command.operation.spec().proposer != Proposer::AnyNode {
         return Err(malformed("only the leader proposes this command"));
     }
+
     let acks = request.answers.map(|answers| BlobAcks {
         term: Term(answers.term),
         collect: answers.collect,
         nodes: answers.nodes.into_iter().map(NodeId).collect(),
     });
     let login = request.login.or_else(|| login_in_origin(&command));
+
     let outcome = match command.operation {
         Operation::Used { used, .. } => Box::pin(crate::auth::last_used::append(node, used)).await?,
         _ => {
@@ -60,7 +64,8 @@ pub async fn write(node: &Arc<Node>, request: RelayRequest) -> Result<Bytes, Err
     Ok(outcome.encode().into())
 }
 
-/// An older node names the login only there.
+/// Returns the login recorded in the command's origin. This is the fallback for the older `Propose` call,
+/// which has no `login` field.
 fn login_in_origin(command: &Command) -> Option<u64> {
     match command.origin.as_ref()?.actor {
         Actor::Login(id) => Some(id),
@@ -85,6 +90,7 @@ mod tests {
         };
         let requests = (0..2 * WRITES_MAX as u64).map(|tag| RelayRequest { tag, ..Default::default() });
         let mut responses = pin!(responses(stream::iter(requests).map(Ok), pending::<()>(), write));
+
         assert_eq!(responses.next().now_or_never().flatten().unwrap().unwrap().tag, 7);
         assert!(responses.next().now_or_never().is_none());
         assert_eq!(begun.get(), WRITES_MAX + 1);

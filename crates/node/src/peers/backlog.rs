@@ -1,7 +1,8 @@
 //! The messages that wait for the stream to a peer.
 //!
-//! If one append is dropped, the peer rejects all that follow it, and the link carries them twice. So the backlog has
-//! space for all entries that Raft may have in flight, and of consecutive heartbeats it keeps only the newest.
+//! If one append is dropped, the peer rejects all that follow it, and the link carries them twice. So the
+//! backlog has space for all entries that Raft may have in flight, and of consecutive heartbeats it keeps
+//! only the newest.
 
 use std::collections::VecDeque;
 
@@ -11,7 +12,7 @@ use raft::{Envelope, Message};
 use crate::convert::{message_bytes, message_to_wire};
 
 const BACKLOG_MAX_BYTES: usize = 8 << 20;
-/// Messages in one frame.
+/// The most Raft messages in one frame, which is one gRPC message on the stream.
 pub const FRAME_MESSAGES: usize = 64;
 /// A frame is closed once it holds this much.
 const FRAME_BYTES: usize = 256 << 10;
@@ -27,7 +28,7 @@ impl Backlog {
         self.messages.is_empty()
     }
 
-    /// Drops the messages that do not fit, which Raft treats as loss on the network.
+    /// Queues messages. Those that do not fit are dropped, which Raft treats as loss on the network.
     pub fn extend(&mut self, envelopes: impl IntoIterator<Item = Envelope>) {
         for envelope in envelopes {
             if let Some(last) = self.messages.back_mut()
@@ -42,6 +43,7 @@ impl Backlog {
         }
     }
 
+    /// Removes the oldest messages, up to the limits of a frame, and returns them in their wire form.
     pub fn take_frame(&mut self) -> wire::PeerMessages {
         let mut messages = Vec::new();
         let mut bytes = 0;
@@ -52,6 +54,7 @@ impl Backlog {
             bytes += message_bytes(&envelope.message);
             messages.push(message_to_wire(envelope));
         }
+
         self.bytes -= bytes;
         wire::PeerMessages { messages }
     }
@@ -103,6 +106,7 @@ mod tests {
             assert_eq!(backlog.take_frame().messages.len(), 1);
         }
         assert!(backlog.is_empty());
+
         backlog.extend(vec![append(0, &[1]); FRAME_MESSAGES + 1]);
         assert_eq!(backlog.take_frame().messages.len(), FRAME_MESSAGES);
     }

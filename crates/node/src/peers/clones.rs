@@ -1,4 +1,5 @@
-//! Detects a running copy of this node's card. It only reports: the alert says which board the owner may stop.
+//! Detects a *clone*: a running copy of this node's card. A clone is only reported: the alert says which
+//! board the owner may stop.
 //!
 //! A clone is confirmed when a probe is answered with this node's id but a different boot nonce. Moving the
 //! card or restarting the node raises no false alarm, because the old process no longer answers. Nor does a
@@ -30,7 +31,8 @@ pub(super) fn suspect_announced_addresses(node: &Node, addresses: Vec<SocketAddr
     }
 }
 
-/// Runs as long as the node, and sleeps while there is no suspect.
+/// Probes the addresses where a clone is suspected, and records a confirmed one. Runs as long as the node,
+/// and sleeps while there is no suspect.
 pub async fn watch_for_clones(node: Arc<Node>) {
     let clones = &node.book.clones;
     loop {
@@ -41,10 +43,12 @@ pub async fn watch_for_clones(node: Arc<Node>) {
                 () = node.stopped() => return,
             }
         }
+
         for address in suspects {
             if !probe(&node, &address).await.is_some_and(|other| node.is_cloned_by(&other)) {
                 continue;
             }
+
             if clones.proven(Instant::now()).is_none() {
                 log::warn!(address:%; "a copy of this board's card is running; see `rusty-kv alerts`");
             }
@@ -56,13 +60,15 @@ pub async fn watch_for_clones(node: Arc<Node>) {
             );
             break;
         }
+
         sleep(ROUND_PAUSE).await;
     }
 }
 
-/// Connecting a UDP socket sends nothing, and lets the kernel choose the source address.
+/// Returns `ip:port` of this node on the route to `other`; `None` if that cannot be determined.
 async fn own_address_towards(other: &Address, port: u16) -> Option<String> {
     let other = tokio::net::lookup_host(other.to_string()).await.ok()?.next()?;
+    // Connecting a UDP socket sends nothing, and lets the kernel choose the source address.
     let socket = UdpSocket::bind(if other.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await.ok()?;
     socket.connect(other).await.ok()?;
     Some(SocketAddr::new(socket.local_addr().ok()?.ip(), port).to_string())

@@ -19,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a ping may wait behind data. [`PeerSocket`] notices a dead peer long before.
 const PING_TIMEOUT: Duration = Duration::from_secs(600);
-/// One message between nodes: an append of 512 KiB, or a single larger entry, with a margin.
+/// The size limit of a message between nodes: an append of 512 KiB, or a single larger entry, with a margin.
 pub const PEER_MESSAGE_MAX_BYTES: usize = 8 << 20;
 /// The flow-control window for answers. The peer's own pings wait behind this much, and it gives them 10 s.
 const WINDOW_BYTES: u32 = 256 << 10;
@@ -41,7 +41,8 @@ pub struct PeerConnection {
     pub traffic: Traffic,
 }
 
-/// Connects for messages.
+/// Connects to the Raft service of whichever node answers at `address`. The connection is pinged, and ends
+/// when the peer goes silent.
 pub async fn dial(tls: &Tls, address: &Address) -> Result<PeerConnection, DialError> {
     let configure = |endpoint: Endpoint| {
         endpoint
@@ -50,18 +51,20 @@ pub async fn dial(tls: &Tls, address: &Address) -> Result<PeerConnection, DialEr
             .keep_alive_timeout(PING_TIMEOUT)
             .initial_stream_window_size(WINDOW_BYTES)
     };
+
     let traffic = Traffic::default();
     let socket_traffic = traffic.clone();
     let (channel, proven_id) =
         connect(tls, address, configure, |socket| PeerSocket::new(socket, socket_traffic)).await?;
+
     let client = RaftClient::new(channel)
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
     Ok(PeerConnection { client, proven_id, traffic })
 }
 
-/// Connects to this node only, for blobs. They have a separate connection, so that a heartbeat never waits behind
-/// a blob.
+/// Opens a separate connection for blobs, so that a heartbeat never waits behind one. Fails if the
+/// certificate at `address` names another node than `id`.
 pub async fn dial_for_blobs(tls: &Tls, address: &Address, id: NodeId) -> Result<PushLink, DialError> {
     let connection = dial(tls, address).await?;
     match connection.proven_id {
@@ -74,8 +77,8 @@ pub async fn dial_for_blobs(tls: &Tls, address: &Address, id: NodeId) -> Result<
     }
 }
 
-/// Connects to a node for blobs, at the first of its known addresses where it answers. The error is that of the
-/// last address; `None` if none is known.
+/// Connects to a node for blobs, at the first of its known addresses where it answers. The error is that of
+/// the last address; `None` if no address is known.
 pub async fn dial_link(node: &Node, id: NodeId) -> Result<PushLink, Option<DialError>> {
     let mut last_error = None;
     for address in node.book.addresses_of(id) {
@@ -93,7 +96,7 @@ pub async fn dial_link(node: &Node, id: NodeId) -> Result<PushLink, Option<DialE
     Err(last_error)
 }
 
-/// Like [`dial_link`], for single requests.
+/// Like [`dial_link`], but returns only the gRPC client.
 pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, Option<DialError>> {
     Ok(dial_link(node, id).await?.client)
 }
@@ -116,7 +119,8 @@ pub async fn dial_services(node: &Node, id: NodeId) -> Option<Channel> {
     None
 }
 
-/// Also returns the node that the certificate names.
+/// Opens a channel, with TLS in a closed cluster. Also returns the node that the peer's certificate names, or
+/// `None` in an open cluster. `configure` adjusts the endpoint, and `wrap` wraps the TCP socket.
 async fn connect<S: dial::Socket>(
     tls: &Tls,
     address: &Address,
@@ -131,6 +135,7 @@ async fn connect<S: dial::Socket>(
     let endpoint = Endpoint::from_shared(address.uri())
         .map_err(|error| to_dial_error(&error))?
         .connect_timeout(CONNECT_TIMEOUT);
+
     Ok(match tls.current() {
         None => (
             dial::plain_wrapped(configure(endpoint), wrap).await.map_err(|error| to_dial_error(&error))?,
@@ -143,6 +148,7 @@ async fn connect<S: dial::Socket>(
             let (channel, proof) = connection
                 .inspect_err(|error| tls.refused_at(address, &dial::cause(error)))
                 .map_err(|error| to_dial_error(&error))?;
+
             // The TLS configuration accepts only nodes of this cluster.
             let subject = trust::subject_of(&proof.chain[0]).map_err(|error| to_dial_error(&error))?;
             let Principal::Node(id) = subject.who else {

@@ -1,5 +1,5 @@
-//! Where the boards serve HTTP, as their users type it. These are hints: other boards are assumed to use this
-//! node's port, and an address need not be reachable from where the user is.
+//! The addresses at which users reach the boards over HTTP. These are hints: other boards are assumed to use
+//! this node's port, and an address need not be reachable from where the user is.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,19 +10,20 @@ use raft::NodeId;
 use super::shared_name::shared_address;
 use crate::Node;
 
-/// `host:port` of the whole cluster if it has one, of this node, and then of the other members; nothing if this
-/// node does not serve HTTP.
+/// Returns `host:port` of the whole cluster if it has one, of this node, and then of the other members. A
+/// listener on one specific address gives only that address. Empty if this node does not serve HTTP.
 pub fn http_addresses(node: &Node) -> Vec<String> {
     let Some(http) = node.config.network.http else { return Vec::new() };
     if !http.ip().is_unspecified() {
         // The others have different addresses, or listen on their own loopback.
         return vec![http.to_string()];
     }
+
     let hosts = shared_host(node).into_iter().chain([own_host(node)]).chain(hosts_of_others(node));
     hosts.map(|host| Peer { host, port: http.port() }.to_string()).collect()
 }
 
-/// `host:port` to enter in a camera for one of this node's listeners.
+/// Returns the `host:port` to enter in a camera for one of this node's listeners.
 pub fn public_address(node: &Node, listener: SocketAddr) -> String {
     if listener.ip().is_unspecified() {
         Peer { host: public_host(node), port: listener.port() }.to_string()
@@ -36,12 +37,14 @@ pub fn public_host(node: &Node) -> String {
     shared_host(node).unwrap_or_else(|| own_host(node))
 }
 
-/// The shared address, which every device can use; else the shared name, if it leads here from other machines.
+/// Returns the host of the whole cluster: the shared address, which every device can use, or else the shared
+/// name, if other machines resolve it to this cluster.
 fn shared_host(node: &Node) -> Option<String> {
     let network = &node.config.network;
     let scope = if node.tls.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
     let is_name_usable = scope.as_ref().is_some_and(|scope| *scope != Scope::Loopback)
         && node.settings.name_status().conflict.is_none();
+
     let shared = node.settings.shared();
     let name = if is_name_usable { shared.name.as_ref().map(|name| format!("{name}.local")) } else { None };
     shared.address.map(|address| address.to_string()).or(name)
@@ -53,7 +56,7 @@ fn own_host(node: &Node) -> String {
         .unwrap_or_else(|| format!("{}.local", node.config.node_name))
 }
 
-/// This board's addresses in networks that may have other machines.
+/// Returns this board's addresses in networks that may have other machines, except for `shared`.
 fn own_hosts(shared: Option<IpAddr>) -> impl Iterator<Item = String> {
     let interfaces = get_if_addrs().unwrap_or_default().into_iter();
     let in_lan = interfaces
@@ -61,17 +64,19 @@ fn own_hosts(shared: Option<IpAddr>) -> impl Iterator<Item = String> {
     in_lan.map(|interface| interface.ip()).filter(move |ip| Some(*ip) != shared).map(|ip| ip.to_string())
 }
 
-/// `host:port` of a member, never the shared one; `None` if this node does not know. `port`: the member's HTTP port
-/// if it has reported one, where 0 means off.
+/// Returns the `host:port` at which a member serves HTTP, never the shared one; `None` if it is unknown or
+/// HTTP is off. `port` is the member's HTTP port if it has reported one, where 0 means off.
 pub fn http_address_of(node: &Node, id: NodeId, port: Option<u16>) -> Option<String> {
     if port == Some(0) {
         return None;
     }
     let http = node.config.network.http?;
+
     if http.ip().is_unspecified() {
         let host = if id == node.id { own_host(node) } else { host_of(node, id)? };
         return Some(Peer { host, port: port.unwrap_or(http.port()) }.to_string());
     }
+
     // In a cluster on one machine, only the ports differ.
     let is_local = |address: String| address.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_loopback());
     let is_here = node.book.addresses_of(id).iter().any(|at| is_local(at.to_string()));
@@ -95,7 +100,8 @@ fn host_of(node: &Node, id: NodeId) -> Option<String> {
     preferred_host(node.book.addresses_of(id).into_iter().filter_map(|at| host(at.to_string())))
 }
 
-/// Picks the host to show for a node: one that is valid from every machine, and preferably usable in a URL as is.
+/// Picks the host to show for a node: one that is valid from every machine, and preferably usable in a URL as
+/// is.
 fn preferred_host(hosts: impl Iterator<Item = String>) -> Option<String> {
     let is_routable = |host: &String| match host.parse::<IpAddr>() {
         Ok(IpAddr::V6(ip)) => !ip.is_loopback() && !ip.is_unicast_link_local(),

@@ -1,5 +1,7 @@
 //! mDNS on the LAN: the node announces itself and records the addresses of others. Announcements are only
 //! hints; each address is then asked for its identity.
+//!
+//! The cluster's shared address *floats* between the boards, so a node does not announce it as its own.
 
 use std::{
     convert::Infallible,
@@ -30,9 +32,13 @@ pub const WITHOUT_MDNS: &str = "mDNS does not work on point-to-point interfaces,
                                 name other nodes there: \
      --peers HOST:PORT,..., or `sudo rusty-kv cluster join TOKEN --addr HOST:PORT`";
 
+/// Announces this node and the shared name, and browses for other nodes. Restarts mDNS after a failure, or
+/// when the scope or the floating address changes.
+///
 /// Runs until the node stops, and then sends a goodbye, within a second.
 pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
     shared_name::warn_if_address_is_own(&node);
+
     let mut is_logged = false;
     let mut credentials = node.tls.watch();
     loop {
@@ -47,6 +53,7 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
                 () = node.stopped() => return,
             }
         };
+
         let floating = floating_address(&node);
         match Discovery::start_without(scope.clone(), floating) {
             Ok(discovery) => {
@@ -74,6 +81,8 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
             }
             Err(_) => {}
         }
+
+        // mDNS has failed, or the node is stopping.
         tokio::select! {
             () = tokio::time::sleep(START_RETRY_PAUSE) => {}
             () = node.stopped() => return,
@@ -103,6 +112,8 @@ fn announced_address(node: &Node, listen: SocketAddr) -> SocketAddr {
     }
 }
 
+/// Keeps this node's announcement current, and adds the addresses that others announce to the address book.
+/// Returns `Ok` when the node stops or the browser ends.
 async fn announce_and_browse(
     node: &Arc<Node>,
     discovery: &Discovery,
@@ -111,6 +122,7 @@ async fn announce_and_browse(
     let mut browser = discovery.browse().including_own_id();
     let mut announced = own_record(node);
     discovery.announce(&announced, listen)?;
+
     let mut poll = tokio::time::interval(STATE_POLL_PERIOD);
     let mut formed = node.formed();
     loop {
@@ -146,12 +158,14 @@ async fn announce_and_browse(
     }
 }
 
+/// Returns the mDNS record that describes this node now.
 fn own_record(node: &Node) -> Record {
     let state = match (node.member().is_some(), node.unformed.has_promised()) {
         (true, _) => State::Formed,
         (false, true) => State::Promised,
         (false, false) => State::Blank,
     };
+
     Record {
         protocol_version: PROTOCOL_VERSION,
         cluster_name: node.config.cluster_name.clone(),

@@ -1,7 +1,7 @@
-//! The stream of messages to one peer: dial, check both identities, send, and reconnect when the stream breaks.
+//! The stream of Raft messages to one peer: dial, check both identities, send, and reconnect when it breaks.
 //!
-//! Messages are never kept for later: those that wait while there is no stream are dropped when one opens. Raft
-//! repeats what still matters, and outdated messages would only load the network.
+//! Messages are never kept for later: those that wait while there is no stream are dropped when one opens.
+//! Raft repeats what still matters, and outdated messages would only load the network.
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
@@ -39,13 +39,14 @@ pub struct Link {
     pub peer: NodeId,
     pub cluster_id: [u8; 16],
     pub node: Arc<Node>,
-    /// Is notified of each new stream, so that the Raft core does not rely on messages that were in flight on the
-    /// old one.
+    /// The engine's inbox. It is notified of each new stream, so that the Raft core does not rely on messages
+    /// that were in flight on the old one.
     pub inbox: Arc<Inbox>,
 }
 
 impl Link {
-    /// Runs as long as the engine has a queue for this peer.
+    /// Sends the messages of `outbound`, trying the peer's known addresses in turn. Runs as long as the
+    /// engine has a queue for this peer.
     pub async fn run(self, mut outbound: mpsc::Receiver<Envelope>) {
         let mut changes = self.node.book.changes();
         let mut is_up = false;
@@ -60,6 +61,7 @@ impl Link {
                         if std::mem::take(&mut is_up) {
                             log::warn!(message_id = events::PEER_LOST, peer:% = self.peer, address:%, reason = reason.as_str(); "lost the stream to a peer");
                         }
+
                         // Skips the remaining addresses if the peer was found elsewhere meanwhile. Where
                         // addresses change every day, many are known, and each attempt costs a second.
                         if self.node.book.addresses_of(self.peer).first() != addresses.first() {
@@ -68,6 +70,7 @@ impl Link {
                     }
                 }
             }
+
             tokio::select! {
                 () = sleep(RETRY_PAUSE) => {}
                 _ = changes.changed() => {}
@@ -76,8 +79,8 @@ impl Link {
         }
     }
 
-    /// Opens a stream at this address, and sends on it until it breaks. Returns `Ok` when the engine has
-    /// stopped.
+    /// Opens a stream at this address, sets `is_up`, and sends until the stream breaks. Returns `Ok` when the
+    /// engine has closed `outbound`, or else the reason for the failure.
     async fn run_stream(
         &self,
         address: &Address,
@@ -87,12 +90,14 @@ impl Link {
         let (frames, stream) = mpsc::channel(FRAMES_QUEUED);
         let hello = wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(self.hello())) };
         frames.try_send(hello).expect("the queue is new");
+
         let (mut welcomes, level, traffic) = timeout(HELLO_TIMEOUT, async {
             let PeerConnection { mut client, proven_id, traffic } =
                 dial(&self.node.tls, address).await.map_err(|error| error.to_string())?;
             if proven_id.is_some_and(|proven_id| proven_id != self.peer) {
                 return Err("another node answers there now".to_owned());
             }
+
             let answer = client
                 .converse(ReceiverStream::new(stream))
                 .await
@@ -102,6 +107,7 @@ impl Link {
             let identity = welcome.and_then(|welcome| welcome.me).ok_or("no welcome")?;
             let identity =
                 crate::convert::identity_from_wire(identity).map_err(|malformed| malformed.to_string())?;
+
             let is_other_node = identity.id != self.peer;
             let level = identity.level;
             if proven_id.is_none_or(|proven_id| proven_id == identity.id) {
@@ -115,11 +121,14 @@ impl Link {
         })
         .await
         .map_err(|_| "no welcome in time".to_owned())??;
+
+        // Drop the messages that were queued while there was no stream.
         while outbound.try_recv().is_ok() {}
         *is_up = true;
         let _stream_guard = self.node.book.streams.open(self.peer, level);
         self.inbox.complete([Input::Connected(self.peer)]);
         log::info!(peer:% = self.peer, address:%; "stream to a peer is up");
+
         tokio::select! {
             result = welcomes.message() => {
                 let reason = result.err().map(|status| status.message().to_owned());
@@ -144,7 +153,7 @@ impl Link {
     }
 }
 
-/// Moves the engine's messages to the stream. Returns `Ok` when the engine has stopped.
+/// Moves the engine's messages to the stream, in frames. Returns `Ok` when the engine has closed `outbound`.
 async fn forward(
     outbound: &mut mpsc::Receiver<Envelope>,
     frames: &mpsc::Sender<wire::PeerFrame>,
@@ -153,6 +162,7 @@ async fn forward(
     let mut backlog = Backlog::default();
     let mut received = Vec::new();
     loop {
+        // Keep draining the engine's queue into the backlog while waiting for space on the stream.
         let mut space = pin!(unless_stalled(STALL_TIMEOUT, || traffic.bytes(), frames.reserve()));
         let space = loop {
             tokio::select! {
@@ -166,6 +176,7 @@ async fn forward(
                 }
             }
         };
+
         let space = space.map_err(|_| "it accepted no data for too long")?;
         let permit = space.map_err(|_| "the peer closed it")?;
         permit.send(wire::PeerFrame { part: Some(wire::peer_frame::Part::Messages(backlog.take_frame())) });

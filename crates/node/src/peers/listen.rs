@@ -1,9 +1,9 @@
 //! The stream of messages from one peer.
 //!
-//! On a slow link one append takes longer than an election timeout, and the heartbeats wait behind it. The follower
-//! would stand for election, and a leader that needs its answers would step down. So while the bytes of a frame are
-//! arriving, the previous append is delivered again, without its entries. Raft tolerates repeated messages, and this
-//! one confirms no new read round. When the bytes stop, so do the repeats.
+//! On a slow link one append takes longer than an election timeout, and the heartbeats wait behind it. The
+//! follower would stand for election, and a leader that needs its answers would step down. So while the bytes
+//! of a frame are arriving, the previous append is delivered again, without its entries. Raft tolerates
+//! repeated messages, and this one confirms no new read round. When the bytes stop, so do the repeats.
 
 use proto::v1 as wire;
 use raft::{Append, Envelope, Message, NodeId};
@@ -20,10 +20,13 @@ use crate::{
 /// Hands a peer's messages to the engine until the stream ends.
 pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFrame>) -> Result<(), Status> {
     let Some(member) = node.member() else { return Ok(()) };
+
+    // The peer's latest append without its entries, to be repeated. A new term discards it.
     let mut heartbeat: Option<Envelope> = None;
     let mut checks = interval(node.config.timing.heartbeat);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut seen_bytes = 0;
+
     loop {
         let messages = tokio::select! {
             biased;
@@ -39,6 +42,7 @@ pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFr
                 if is_arriving { heartbeat.iter().cloned().collect() } else { Vec::new() }
             }
         };
+
         seen_bytes = frames.traffic.bytes();
         if !messages.is_empty() {
             node.book.record_contact(from);
@@ -47,6 +51,7 @@ pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFr
     }
 }
 
+/// Decodes the Raft messages of a frame that follows the hello.
 fn parse(from: NodeId, to: NodeId, frame: wire::PeerFrame) -> Result<Vec<Envelope>, Status> {
     let Some(wire::peer_frame::Part::Messages(frame)) = frame.part else {
         return Err(malformed("a second hello").into());
@@ -58,6 +63,7 @@ fn parse(from: NodeId, to: NodeId, frame: wire::PeerFrame) -> Result<Vec<Envelop
         .map_err(|error| malformed(error).into())
 }
 
+/// Returns a copy of an append without its entries, which is a heartbeat; `None` for any other message.
 fn without_entries(envelope: &Envelope) -> Option<Envelope> {
     let Message::Append(append) = &envelope.message else { return None };
     let message = Message::Append(Append { entries: Vec::new(), ..*append });

@@ -1,11 +1,12 @@
 //! Finds other nodes by probing addresses for their identity.
 //!
 //! A node that belongs to no cluster probes every address repeatedly, because this is how promises to form a
-//! cluster spread. A member searches while it has no leader, or while another member is silent or cannot be reached:
-//! messages from a member with a new address still arrive here, but the responses would never get back.
+//! cluster spread. A member searches while it has no leader, or while another member is silent or cannot be
+//! reached: messages from a member with a new address still arrive here, but the responses would never get
+//! back.
 //!
-//! A search probes every known address within a bounded time, whoever answered there last. The last answer only decides
-//! how often; see the address book. While all members are in contact, none of them searches.
+//! A search probes every known address within a bounded time, whoever answered there last. The last answer
+//! only decides how often; see the address book. While all members are in contact, none of them searches.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,7 +22,7 @@ use crate::{Node, address_book::Address, convert::Identity};
 
 const UNFORMED_PERIOD: Duration = Duration::from_millis(200);
 const FORMED_PERIOD: Duration = Duration::from_millis(250);
-/// Pause between two requests to an address that does not lead to a missing member.
+/// The shortest pause between two probes of an address that may lead to a missing member.
 const REPROBE_PAUSE: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of addresses probed to identify one node.
@@ -29,7 +30,8 @@ const ADDRESSES_MAX: usize = 4;
 /// A member that is silent for this long is searched for.
 const MISSING_AFTER: Duration = Duration::from_secs(1);
 
-/// Runs until the node stops.
+/// Probes the addresses that are due, round after round, and records the answers in the address book. Never
+/// returns.
 pub async fn locate(node: Arc<Node>) {
     loop {
         let is_formed = node.member().is_some();
@@ -38,6 +40,7 @@ pub async fn locate(node: Arc<Node>) {
         } else {
             node.book.due_for_probe(UNFORMED_PERIOD, |_| true)
         };
+
         let mut probes = JoinSet::new();
         for address in due {
             probes.spawn(probe_and_record(node.clone(), address));
@@ -48,17 +51,19 @@ pub async fn locate(node: Arc<Node>) {
             // An address that does not answer must not delay the formation with other nodes.
             probes.detach_all();
         }
+
         let period = if is_formed { FORMED_PERIOD } else { UNFORMED_PERIOD };
         tokio::time::sleep(period).await;
     }
 }
 
-/// Asks a node that is to become a member for its current identity, because what it said earlier may be out of
-/// date. `named`: an address that an operator gave for it. `None` if it does not answer.
+/// Asks a node that is to become a member for its current identity, because its earlier answer may be out of
+/// date. An operator's `given_address` is tried first. Returns `None` if the node does not answer.
 pub async fn identify(node: &Node, id: NodeId, given_address: Option<Address>) -> Option<Identity> {
     let callers = node.book.callers(Duration::MAX).into_iter();
     let called_from = callers.filter(|(_, caller)| caller.id == id).map(|(address, _)| address);
     let candidates = given_address.into_iter().chain(called_from).chain(node.book.addresses_of(id));
+
     for address in candidates.take(ADDRESSES_MAX) {
         if let Some(identity) = probe(node, &address).await {
             node.book.record_identity(&address, identity.clone());
@@ -70,7 +75,8 @@ pub async fn identify(node: &Node, id: NodeId, given_address: Option<Address>) -
     None
 }
 
-/// The node of this cluster that answers at an address now.
+/// Returns the identity of the node at an address; `None` if none answers in time, or it belongs to another
+/// cluster.
 pub(super) async fn probe(node: &Node, address: &Address) -> Option<Identity> {
     match timeout(PROBE_TIMEOUT, exchange_identities(node, address)).await {
         Ok(ProbeResult::Node(identity)) => Some(identity),
@@ -81,7 +87,7 @@ pub(super) async fn probe(node: &Node, address: &Address) -> Option<Identity> {
 /// The result of probing an address.
 enum ProbeResult {
     NoAnswer,
-    /// Belongs to another cluster, as far as this node knows.
+    /// The other end belongs to another cluster, as far as this node knows.
     Untrusted,
     Node(Identity),
 }
@@ -95,12 +101,14 @@ async fn probe_and_record(node: Arc<Node>, address: Address) {
     }
 }
 
+/// Calls `Identify` at an address. If a proven peer responds that this node was removed, records that claim.
 async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
     let PeerConnection { mut client, proven_id, .. } = match dial(&node.tls, address).await {
         Ok(connection) => connection,
         Err(error) if error.is_untrusted => return ProbeResult::Untrusted,
         Err(_) => return ProbeResult::NoAnswer,
     };
+
     let me = crate::convert::identity_to_wire(&node.identity());
     let answer = match client.identify(wire::IdentifyRequest { me: Some(me) }).await {
         Ok(answer) => {
@@ -118,6 +126,8 @@ async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
             return ProbeResult::NoAnswer;
         }
     };
+
+    // An identity that contradicts the certificate counts as no answer.
     match answer.filter(|identity| proven_id.is_none_or(|proven_id| proven_id == identity.id)) {
         Some(identity) if node.is_other_cluster(&identity.cluster_name, identity.cluster_id) => {
             ProbeResult::Untrusted
@@ -127,13 +137,17 @@ async fn exchange_identities(node: &Node, address: &Address) -> ProbeResult {
     }
 }
 
+/// Returns the addresses that a member should probe now, and marks them as probed. Empty while the leader's
+/// address is known and no member is missing.
 fn addresses_to_search(node: &Node) -> Vec<Address> {
     let Some(member) = node.member() else { return Vec::new() };
     let status = member.engine.status();
+
     let is_silent = |id| node.book.since_contact(id).is_none_or(|since| since > MISSING_AFTER);
     // Two followers do not exchange messages, so silence between them is normal.
     let expects_messages = |id| status.leader == Some(node.id) || status.leader == Some(id);
     let is_missing = |id| !node.book.is_reached(id) || expects_messages(id) && is_silent(id);
+
     // A new node that was first contacted by a follower knows neither the members nor the leader. The leader
     // learns of it only if the new node asks it. And a new node that was first contacted by the leader does
     // not know where the leader listens, although it may have to fetch the whole state from there.
@@ -143,11 +157,13 @@ fn addresses_to_search(node: &Node) -> Vec<Address> {
             .book
             .due_for_probe(REPROBE_PAUSE, |identity| identity.is_none_or(|identity| identity.id != node.id));
     }
+
     let missing: Vec<_> =
         status.membership.members().filter(|id| *id != node.id && is_missing(*id)).collect();
     if missing.is_empty() {
         return Vec::new();
     }
+
     // An address of a member that is in contact is unlikely to lead to a missing one.
     let is_in_contact = |id| status.membership.contains(id) && !missing.contains(&id);
     node.book.due_for_probe(REPROBE_PAUSE, |identity| {

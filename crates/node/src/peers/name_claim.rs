@@ -1,10 +1,13 @@
-//! Decides whether this node announces the shared name, with which addresses, and when. Pure.
+//! Decides whether this node announces the shared name, with which addresses, and when. It does no I/O.
+//!
+//! The *shared name* is the mDNS host name of the whole cluster. A *check* queries the network for that name,
+//! to find out who else answers for it.
 //!
 //! - Nothing is announced in a network before a check has found the name free there. A host outside the
 //!   cluster that has the name keeps it.
-//! - With a shared address, every member announces that. Without one, the leader announces its own addresses.
-//! - Without a leader, one node stands in while no other answers for the name, so that the page can say what is
-//!   wrong.
+//! - With a shared address, every member announces that address. Without one, the leader announces its own.
+//! - Without a leader, one node stands in while no other answers for the name, so that the web page can say
+//!   what is wrong.
 
 use std::{
     net::IpAddr,
@@ -13,19 +16,21 @@ use std::{
 
 /// Interval between two checks for another host with the name.
 const CHECK_PERIOD: Duration = Duration::from_secs(60);
-/// The same while there is no leader, or while no check has succeeded.
+/// The interval until a check has succeeded, and for a stand-in without a shared address.
 const URGENT_CHECK_PERIOD: Duration = Duration::from_secs(10);
 /// A conflict ends after this many checks in a row without it, because Wi-Fi loses multicast.
 const CLEAR_CHECKS: u32 = 3;
-/// Pauses between announcements, for the same reason. The last one repeats.
+/// Pauses between announcements, which are repeated because Wi-Fi loses multicast. The last pause repeats.
 const ANNOUNCE_PAUSES: [Duration; 3] =
     [Duration::from_secs(5), Duration::from_secs(10), Duration::from_secs(60)];
 
+/// This node's role in announcing the name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
     /// Belongs to no cluster, or was removed.
     #[default]
     Outsider,
+    /// Any member that is neither the leader nor the stand-in.
     Follower,
     Leader,
     /// Knows no leader, and has the lowest id of the members that it reaches.
@@ -35,19 +40,24 @@ pub enum Role {
 /// Who answered for the name in one check.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CheckResult {
+    /// Whether another node of this cluster answered.
     pub other_member: bool,
+    /// The address of a host outside the cluster that answered.
     pub other_host: Option<IpAddr>,
 }
 
+/// The state of this node's claim to the shared name. The caller runs the checks and announcements.
 #[derive(Debug, Default)]
 pub struct Claim {
     shared_address: Option<IpAddr>,
     role: Role,
+    /// This board's addresses that may be announced.
     own: Vec<IpAddr>,
+    /// When the last check started; `None` makes the next one due at once.
     check_started: Option<Instant>,
     /// Whether a check has finished since `own` changed.
     is_checked: bool,
-    /// The other host, and the number of checks since it last answered.
+    /// The outside host that has the name, and the number of checks since it last answered.
     conflict: Option<(IpAddr, u32)>,
     /// Whether the last check found neither a leader nor another member with the name.
     is_vacant: bool,
@@ -66,8 +76,8 @@ impl Claim {
         self.is_vacant &= role == Role::StandIn;
     }
 
-    /// Sets this board's addresses. Returns whether they changed: it may be in another network then, and a
-    /// check in flight does not count.
+    /// Sets this board's addresses, and returns whether they changed. If so, the board may be in another
+    /// network, and the caller must discard a check in flight.
     pub fn set_addresses(&mut self, own: &[IpAddr]) -> bool {
         let is_changed = self.own != own;
         if is_changed {
@@ -78,7 +88,7 @@ impl Claim {
         is_changed
     }
 
-    /// Whether to start a check now.
+    /// Returns whether the caller should start a check now, and if so records it as started.
     pub fn start_check(&mut self, now: Instant) -> bool {
         let is_urgent = !self.is_checked || (self.role == Role::StandIn && self.shared_address.is_none());
         let period = if is_urgent { URGENT_CHECK_PERIOD } else { CHECK_PERIOD };
@@ -92,6 +102,7 @@ impl Claim {
     pub fn finish_check(&mut self, result: CheckResult) {
         self.is_checked = true;
         self.is_vacant = self.role == Role::StandIn && !result.other_member;
+
         let earlier = self.conflict.map(|(host, clear)| (host, clear + 1));
         self.conflict =
             result.other_host.map(|host| (host, 0)).or(earlier).filter(|(_, clear)| *clear < CLEAR_CHECKS);
@@ -107,11 +118,13 @@ impl Claim {
     }
 
     pub fn record_announcement(&mut self, addresses: Vec<IpAddr>, now: Instant) {
-        // The engine announces an IPv4 address only over IPv4, but answers over IPv6 too, and avahi has a cache
-        // for each. The answers to a check flush the predecessor's address from the second one.
+        // Make a check due. The mDNS daemon announces an IPv4 address only over IPv4, but answers over IPv6
+        // too, and avahi has a cache for each. The answers to a check flush the previous announcer's address
+        // from the IPv6 cache.
         if !addresses.is_empty() && self.shared_address.is_none() {
             self.check_started = None;
         }
+
         let repeats = match self.last_announcement {
             Some((_, repeats)) if addresses == self.announced => repeats + 1,
             _ => 0,
@@ -124,10 +137,12 @@ impl Claim {
         !self.announced.is_empty()
     }
 
+    /// Returns the address of a host outside the cluster that has the name, if any.
     pub fn conflict(&self) -> Option<IpAddr> {
         self.conflict.map(|(host, _)| host)
     }
 
+    /// Returns the addresses that this node should announce; empty if it should not announce the name.
     fn wanted(&self) -> Vec<IpAddr> {
         if !self.is_checked || self.conflict.is_some() || self.role == Role::Outsider {
             return Vec::new();
@@ -157,7 +172,7 @@ mod tests {
         claim
     }
 
-    /// The seconds at which `happens` during 140 s.
+    /// Calls `happens` for each of 140 simulated seconds, and returns those at which it was true.
     fn seconds(mut happens: impl FnMut(Instant) -> bool) -> Vec<u64> {
         let start = Instant::now();
         (0..140).filter(|second| happens(start + Duration::from_secs(*second))).collect()
@@ -187,11 +202,14 @@ mod tests {
                     .is_some()
             })
         };
+
         assert_eq!(announce(&mut claim), [0, 5, 15, 75, 135]);
         assert!(claim.is_announced());
+
         claim.set_role(Role::Follower);
         assert_eq!(announce(&mut claim), [0]);
         assert!(!claim.is_announced());
+
         claim.set_role(Role::Leader);
         assert_eq!(announce(&mut claim), [0, 5, 15, 75, 135]);
     }
@@ -216,6 +234,7 @@ mod tests {
             claim.finish_check(CheckResult::default());
             assert_eq!(claim.wanted(), [own]);
         }
+
         let mut claim = checked(None, Role::Follower);
         assert_eq!(seconds(|now| claim.start_check(now)), [0, 60, 120]);
     }
@@ -239,8 +258,10 @@ mod tests {
         assert_eq!(seconds(|now| claim.start_check(now))[..3], [0, 10, 20]);
         claim.finish_check(CheckResult::default());
         assert_eq!(claim.wanted(), [ip(1)]);
+
         claim.finish_check(CheckResult { other_member: true, other_host: None });
         assert!(claim.wanted().is_empty(), "the others have a leader that it cannot reach");
+
         claim.finish_check(CheckResult::default());
         claim.set_role(Role::Follower);
         claim.set_role(Role::StandIn);

@@ -1,4 +1,7 @@
 //! Announces the shared name by mDNS, as a [`Claim`] decides, and reports on the shared name and address.
+//!
+//! Both stand for the whole cluster: the *shared name* is a host name in `.local`, and the *shared address*
+//! is an IP address that keepalived moves between the boards.
 
 use std::{
     collections::BTreeSet,
@@ -24,14 +27,16 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 const CHECK_DURATION: Duration = Duration::from_millis(3_500);
 /// Interval between two checks whether DHCP has given this board the shared address as its own.
 const OWN_ADDRESS_PERIOD: Duration = Duration::from_secs(10);
-/// keepalived adds the address without a subnet.
+/// The prefix length with which keepalived adds the shared address: without a subnet, unlike a board's own.
 const HOST_PREFIX_BITS: u8 = 32;
 
+/// Describes the shared name and address, and this board's part in serving them, for the status.
 pub fn shared_endpoint(node: &Node) -> wire::SharedEndpoint {
     let network = &node.config.network;
     let shared = node.settings.shared();
     let status = node.settings.name_status();
     let port = |listener: Option<SocketAddr>| listener.map_or(0, |listener| listener.port().into());
+
     wire::SharedEndpoint {
         name: shared.name.clone().unwrap_or_default(),
         address: shared.address.map(|address| address.to_string()).unwrap_or_default(),
@@ -45,7 +50,8 @@ pub fn shared_endpoint(node: &Node) -> wire::SharedEndpoint {
     }
 }
 
-/// Why this board cannot use its settings. A name that another host has is no fault of one board.
+/// Lists the reasons why this board cannot use its settings. A name that another host has is left out,
+/// because that is no fault of one board.
 fn problems(node: &Node, shared: &config::FailoverConfig) -> Vec<String> {
     let address_problem = shared.address.and_then(|address| {
         Some(format!("the shared address {address} is unusable: {}", why_unusable(node, address)?))
@@ -53,6 +59,7 @@ fn problems(node: &Node, shared: &config::FailoverConfig) -> Vec<String> {
     address_problem.into_iter().chain(node.settings.ftp_problem()).collect()
 }
 
+/// Explains why this board cannot serve at the shared address; `None` if no problem is known.
 fn why_unusable(node: &Node, address: Ipv4Addr) -> Option<String> {
     let assigned = subnet::assigned().ok()?;
     match subnet::interface(address, &assigned) {
@@ -62,9 +69,11 @@ fn why_unusable(node: &Node, address: Ipv4Addr) -> Option<String> {
         Err(why) => return Some(why.to_string()),
         Ok(_) => {}
     }
+
     if node.settings.service() == wire::AddressService::Taken {
         return Some("another device has it".into());
     }
+
     [("HTTP", node.config.network.http), ("FTP", node.ftp_address())].into_iter().find_map(
         |(protocol, listener)| {
             let listener = listener.filter(|listener| !listener.ip().is_unspecified())?;
@@ -78,14 +87,15 @@ pub fn holds_shared_address(node: &Node) -> bool {
     prefix_bits(node) == Some(HOST_PREFIX_BITS)
 }
 
-/// The other nodes do not dial the shared address, so they would lose this board.
+/// Warns if the shared address is this board's own address. The other nodes do not dial the shared address,
+/// so they would lose this board.
 pub(super) fn warn_if_address_is_own(node: &Node) {
     if prefix_bits(node).is_some_and(|bits| bits != HOST_PREFIX_BITS) {
         log::warn!("the shared address is this board's own address; choose one that no host has");
     }
 }
 
-/// The prefix length with which an interface has the shared address.
+/// Returns the prefix length with which an interface has the shared address; `None` if none has it.
 fn prefix_bits(node: &Node) -> Option<u8> {
     let shared = node.settings.shared().address?;
     get_if_addrs().ok()?.into_iter().find_map(|interface| match interface.addr {
@@ -98,14 +108,15 @@ pub(super) fn shared_address(node: &Node) -> Option<IpAddr> {
     node.settings.shared().address.map(IpAddr::V4)
 }
 
-/// The shared address, which this node must not announce as its own. `None` if it is this board's own address
-/// by mistake, because peers then need it.
+/// Returns the shared address, which this node must not announce as its own. `None` if there is none, or if
+/// it is this board's own address by mistake, because peers then need it.
 pub(super) fn floating_address(node: &Node) -> Option<IpAddr> {
     let address = shared_address(node)?;
     let is_own = prefix_bits(node).is_some_and(|bits| bits != HOST_PREFIX_BITS);
     if is_own { None } else { Some(address) }
 }
 
+/// Resolves once `floating_address` differs from `before`.
 pub(super) async fn floating_address_changed(node: &Node, before: Option<IpAddr>) {
     let has_changed = || floating_address(node) != before;
     while timeout(OWN_ADDRESS_PERIOD, node.settings.until(has_changed)).await.is_err() {}
@@ -122,19 +133,23 @@ pub(super) async fn announce(node: &Node, discovery: &Discovery, scope: &Scope) 
     }
 }
 
+/// Runs the checks and announcements of a `Claim` for the name `label`. Without a name, it waits forever.
 async fn run_claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Option<String>) -> Infallible {
     let Some(label) = label else { return std::future::pending().await };
     let name = HostName::new(discovery, label, node.id.0, node.config.port);
     let reporter = Reporter { node, label };
     let mut claim = Claim::new(shared_address(node));
     let mut check = JoinSet::new();
+
     loop {
         let now = Instant::now();
         let own = scope.addresses();
         claim.set_role(role(node));
         if claim.set_addresses(&announceable_addresses(node, &own)) {
+            // Dropping the old set aborts a check that may have run in another network.
             check = JoinSet::new();
         }
+
         match check.try_join_next() {
             Some(Ok(Ok(answers))) => claim.finish_check(classify(node, answers, &own)),
             Some(Ok(Err(error))) => log::debug!(error:%; "cannot check the shared name"),
@@ -145,11 +160,13 @@ async fn run_claim(node: &Node, discovery: &Discovery, scope: &Scope, label: &Op
             let label = label.clone();
             check.spawn(async move { resolve(scope, &label, CHECK_DURATION).await });
         }
+
         if let Some(addresses) = claim.due_announcement(now)
             && name.announce(&addresses).is_ok()
         {
             claim.record_announcement(addresses, now);
         }
+
         reporter.report(NameStatus { is_announced: claim.is_announced(), conflict: claim.conflict() });
         sleep(POLL_PERIOD).await;
     }
@@ -160,6 +177,7 @@ fn role(node: &Node) -> Role {
     if node.is_removed() {
         return Role::Outsider;
     }
+
     let status = member.engine.status();
     let reaches_lower_id = || status.membership.members().any(|id| id < node.id && node.book.is_reached(id));
     match status.leader {
@@ -169,7 +187,8 @@ fn role(node: &Node) -> Role {
     }
 }
 
-/// Only IPv4, because HTTP and FTP usually listen only there, and cameras try one address.
+/// Returns those of this board's addresses that the shared name may point to. They are all IPv4, because HTTP
+/// and FTP usually listen only there, and cameras try one address.
 fn announceable_addresses(node: &Node, own: &[IpAddr]) -> Vec<IpAddr> {
     let listener = node.config.network.http.map(|http| http.ip()).filter(|ip| own.contains(ip));
     let is_served = |ip: &IpAddr| listener.is_none_or(|listener| listener == *ip);
@@ -179,13 +198,15 @@ fn announceable_addresses(node: &Node, own: &[IpAddr]) -> Vec<IpAddr> {
         .collect()
 }
 
+/// Sorts the answers to a check into other members and outside hosts. This board's addresses and the shared
+/// one are ignored.
 fn classify(node: &Node, answers: BTreeSet<IpAddr>, own: &[IpAddr]) -> CheckResult {
     let others = answers.into_iter().filter(|ip| !own.contains(ip) && Some(*ip) != shared_address(node));
     let (members, hosts): (Vec<IpAddr>, Vec<IpAddr>) = others.partition(|ip| node.book.has_candidate_at(*ip));
     CheckResult { other_member: !members.is_empty(), other_host: hosts.first().copied() }
 }
 
-/// Keeps the node's status current, and logs its changes.
+/// Publishes the status of the shared name, and logs its changes. Dropping the reporter resets the status.
 struct Reporter<'a> {
     node: &'a Node,
     label: &'a str,

@@ -1,10 +1,11 @@
 //! A connection to a peer that ends when the peer is gone, but not when the link is slow.
 //!
-//! A peer whose cable is pulled sends no reset, so HTTP/2 pings it. But a ping and its answer wait behind all data that
-//! was sent before, so no timeout for the answer suits every link. Instead, the peer counts as alive while
+//! A peer whose cable is pulled sends no reset, so HTTP/2 pings it. But a ping and its answer wait behind all
+//! data that was sent before, so no timeout for the answer suits every link. Instead, the peer counts as
+//! alive while
 //! - any bytes arrive from it, or
-//! - it acknowledges bytes while others, perhaps the ping, still wait for the link. Acknowledgements alone prove
-//!   nothing, because the kernel sends them for a frozen process too.
+//! - it acknowledges bytes while others, perhaps the ping, still wait for the link. Acknowledgements alone
+//!   prove nothing, because the kernel sends them for a frozen process too.
 
 use std::{
     io,
@@ -26,6 +27,7 @@ use crate::net::traffic::Traffic;
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 const CHECK_PERIOD: Duration = Duration::from_millis(500);
 
+/// A TCP stream whose waiting reads and writes fail with `TimedOut` once the peer is gone.
 pub struct PeerSocket {
     socket: TcpStream,
     /// Counts the bytes that were read, and those that the peer has acknowledged.
@@ -35,11 +37,14 @@ pub struct PeerSocket {
     next_check: Pin<Box<Sleep>>,
 }
 
+/// Decides from periodic samples whether the peer is alive.
 struct Liveness {
+    /// The time of the last sign of life, moved forward by pauses of this process.
     alive_at: Instant,
     last: Sample,
 }
 
+/// How many bytes had been written to the socket at one time, and how many of them TCP had acknowledged.
 #[derive(Clone, Copy)]
 struct Sample {
     at: Instant,
@@ -52,7 +57,7 @@ impl Liveness {
         Liveness { alive_at: now, last: Sample { at: now, written_bytes: 0, acknowledged_bytes: 0 } }
     }
 
-    /// Returns when to check again, or `None` if the peer is gone.
+    /// Records a sample. Returns when to check again, or `None` if the peer is gone.
     fn check(&mut self, sample: Sample) -> Option<Instant> {
         let last = std::mem::replace(&mut self.last, sample);
         let has_advanced = sample.acknowledged_bytes > last.acknowledged_bytes;
@@ -60,9 +65,11 @@ impl Liveness {
         if has_advanced && has_backlog {
             self.alive_at = self.alive_at.max(last.at);
         }
+
         // While this process did not run, it sent no ping that the peer could have answered.
         let paused = (sample.at - last.at).saturating_sub(CHECK_PERIOD);
         self.alive_at = sample.at.min(self.alive_at + paused);
+
         let deadline = self.alive_at + SILENCE_MAX;
         (sample.at < deadline).then(|| deadline.min(sample.at + CHECK_PERIOD))
     }
@@ -74,15 +81,17 @@ impl PeerSocket {
         PeerSocket { socket, traffic, written_bytes: 0, liveness, next_check: Box::pin(sleep(CHECK_PERIOD)) }
     }
 
-    /// Stays pending while the peer is alive.
+    /// Runs the liveness checks that are due. Pending while the peer is alive, and an error once it is gone.
     fn poll_timed_out(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         while self.next_check.as_mut().poll(cx).is_ready() {
             let written_bytes = self.written_bytes;
             let acknowledged_bytes = written_bytes.saturating_sub(unacknowledged_bytes(&self.socket));
             self.traffic.add(acknowledged_bytes.saturating_sub(self.liveness.last.acknowledged_bytes));
+
             let sample = Sample { at: Instant::now(), written_bytes, acknowledged_bytes };
             let Some(next) = self.liveness.check(sample) else {
-                // Otherwise the kernel would go on sending what the next connection sends again.
+                // Discard unsent data on close, or the kernel would go on sending what the next connection
+                // sends again.
                 let _ = rustix::net::sockopt::set_socket_linger(&self.socket, Some(Duration::ZERO));
                 return Poll::Ready(io::Error::new(io::ErrorKind::TimedOut, "the peer went silent"));
             };
@@ -91,6 +100,7 @@ impl PeerSocket {
         Poll::Pending
     }
 
+    /// Counts the bytes of a write and passes on its result. A blocked write fails if the peer is gone.
     fn after_write(
         &mut self,
         cx: &mut Context<'_>,
@@ -125,6 +135,7 @@ impl AsyncRead for PeerSocket {
         if Pin::new(&mut self.socket).poll_read(cx, buf)?.is_pending() {
             return self.poll_timed_out(cx).map(Err);
         }
+
         self.traffic.add((buf.filled().len() - before) as u64);
         self.liveness.alive_at = Instant::now();
         Poll::Ready(Ok(()))
@@ -163,7 +174,8 @@ impl AsyncWrite for PeerSocket {
 mod tests {
     use super::*;
 
-    /// When a peer that sends nothing is given up, if one byte is written in each millisecond.
+    /// Returns how long it takes to give up on a peer that sends nothing, if one byte is written in each
+    /// millisecond. `None` if the peer still counts as alive after ten timeouts.
     fn timed_out_after(acknowledged_at_ms: impl Fn(u64) -> u64) -> Option<Duration> {
         let start = Instant::now();
         let mut liveness = Liveness::new(start);

@@ -1,4 +1,5 @@
-//! Polls the other members for their status, in parallel and for a limited time. Nodes of every version respond.
+//! Polls the other members for their status, in parallel and for a limited time. Nodes of every version
+//! respond.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -12,7 +13,7 @@ use crate::{Member, Node};
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Keeps the connections that have worked.
+/// Polls the members, and keeps the connections that have worked for the next poll.
 #[derive(Default)]
 pub struct StatusPoller(BTreeMap<NodeId, AdminClient<Channel>>);
 
@@ -30,9 +31,11 @@ impl StatusPoller {
                 Some((id, response))
             });
         }
+
         let mut statuses = BTreeMap::new();
         while let Some(polled) = polls.join_next().await {
-            // In an open cluster, nothing else shows that another node has got the address.
+            // Check who responded: in an open cluster, nothing else shows that another node has the address
+            // now.
             if let Ok(Some((id, (client, status)))) = polled
                 && status.node_id == id.0
                 && status.cluster_id[..] == member.cluster_id[..]
@@ -45,11 +48,13 @@ impl StatusPoller {
     }
 }
 
-/// The status of one member, over a new connection. The caller sets a timeout.
+/// Requests one member's status over a new connection; `None` if that fails, or another node responds. The
+/// caller must set a timeout.
 pub async fn status_of(node: &Node, id: NodeId) -> Option<StatusResponse> {
     request_status(node, id, None).await.map(|(_, status)| status).filter(|status| status.node_id == id.0)
 }
 
+/// Requests a status over `cached`, or else over a new connection. Also returns the client that worked.
 async fn request_status(
     node: &Node,
     id: NodeId,
@@ -60,6 +65,7 @@ async fn request_status(
     {
         return Some((client, status.into_inner()));
     }
+
     let mut client = dial_admin(node, id).await?;
     let status = client.status(StatusRequest {}).await.ok()?;
     Some((client, status.into_inner()))
