@@ -146,7 +146,7 @@ impl Action {
     }
 
     /// The value that the action writes, unless the answer says that it was not written.
-    pub(crate) fn written(self) -> Option<u64> {
+    pub(crate) fn value_written(self) -> Option<u64> {
         match self {
             Action::Write { value } | Action::Put { value, reply: None | Some(Reply::Done { .. }), .. } => {
                 Some(value)
@@ -156,7 +156,7 @@ impl Action {
     }
 
     /// The value that the action has read.
-    pub(crate) fn seen(self) -> Option<u64> {
+    pub(crate) fn value_read(self) -> Option<u64> {
         match self {
             Action::Read { found } => found,
             Action::Get { found } => found.map(|held| held.value),
@@ -168,7 +168,7 @@ impl Action {
 fn assert_values_differ(operations: &[Operation]) {
     let mut written = BTreeSet::new();
     for operation in operations {
-        if let Some(value) = operation.action.written() {
+        if let Some(value) = operation.action.value_written() {
             assert!(
                 written.insert(value),
                 "value {value} is written twice to key {}: reads of it would prove nothing",

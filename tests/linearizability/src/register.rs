@@ -12,9 +12,9 @@ use crate::history::{Action, Operation, Reply, When};
 /// The revisions of values, from all answers in the history. They only save the search from trying orders
 /// that must fail.
 #[derive(Debug, Default)]
-pub struct Facts {
-    revisions: HashMap<u64, u64>,
-    values: HashMap<u64, u64>,
+pub struct KnownRevisions {
+    revision_by_value: HashMap<u64, u64>,
+    value_by_revision: HashMap<u64, u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -29,51 +29,56 @@ pub struct State {
 /// Returns the state after `action`, or `None` if its answer is impossible in `state`. An action without an
 /// answer takes effect if its condition holds and is otherwise impossible, because an operation that changes
 /// nothing can be left out of the order.
-pub fn apply(state: State, action: Action, facts: &Facts) -> Option<State> {
+pub fn apply(state: State, action: Action, known: &KnownRevisions) -> Option<State> {
     match action {
-        Action::Write { value } => state.written(value, None, facts),
+        Action::Write { value } => state.after_write(value, None, known),
         Action::Delete { existed } => {
-            existed.is_none_or(|existed| existed == state.value.is_some()).then_some(state.emptied())
+            existed.is_none_or(|existed| existed == state.value.is_some()).then_some(state.after_delete())
         }
         Action::Read { found } => (found == state.value).then_some(state),
         Action::Get { found: None } => state.value.is_none().then_some(state),
         Action::Get { found: Some(held) } => {
-            state.at(held.revision, facts).filter(|state| state.value == Some(held.value))
+            state.assume_revision(held.revision, known).filter(|state| state.value == Some(held.value))
         }
         Action::Put { value, when, reply } => match reply {
-            None => state.fulfilling(when, facts)?.written(value, None, facts),
-            Some(Reply::Done { revision }) => state.fulfilling(when, facts)?.written(value, revision, facts),
-            Some(Reply::ConditionFalse { now }) => state.refusing(when, now, facts),
+            None => state.assume_condition_true(when, known)?.after_write(value, None, known),
+            Some(Reply::Done { revision }) => {
+                state.assume_condition_true(when, known)?.after_write(value, revision, known)
+            }
+            Some(Reply::ConditionFalse { now }) => state.assume_condition_false(when, now, known),
             Some(Reply::Absent) => None,
         },
         Action::Remove { when, reply } => match reply {
-            None => Some(state.fulfilling(when, facts)?.emptied()),
-            Some(Reply::Done { .. }) => {
-                state.fulfilling(when, facts).filter(|state| state.value.is_some()).map(State::emptied)
+            None => Some(state.assume_condition_true(when, known)?.after_delete()),
+            Some(Reply::Done { .. }) => state
+                .assume_condition_true(when, known)
+                .filter(|state| state.value.is_some())
+                .map(State::after_delete),
+            Some(Reply::ConditionFalse { now }) => state.assume_condition_false(when, now, known),
+            Some(Reply::Absent) => {
+                state.assume_condition_true(when, known).filter(|state| state.value.is_none())
             }
-            Some(Reply::ConditionFalse { now }) => state.refusing(when, now, facts),
-            Some(Reply::Absent) => state.fulfilling(when, facts).filter(|state| state.value.is_none()),
         },
     }
 }
 
-impl Facts {
-    pub fn of(operations: &[Operation]) -> Facts {
-        let mut facts = Facts::default();
+impl KnownRevisions {
+    pub fn of(operations: &[Operation]) -> KnownRevisions {
+        let mut known = KnownRevisions::default();
         for operation in operations {
-            let reply = match operation.action {
+            let pair = match operation.action {
                 Action::Get { found: Some(held) } => Some((held.value, held.revision)),
                 Action::Put { value, reply: Some(Reply::Done { revision: Some(revision) }), .. } => {
                     Some((value, revision))
                 }
                 _ => None,
             };
-            if let Some((value, revision)) = reply {
-                facts.revisions.insert(value, revision);
-                facts.values.insert(revision, value);
+            if let Some((value, revision)) = pair {
+                known.revision_by_value.insert(value, revision);
+                known.value_by_revision.insert(revision, value);
             }
         }
-        facts
+        known
     }
 }
 
@@ -83,43 +88,44 @@ impl State {
         (self.value.is_some() && self.is_current).then_some(self.revision)
     }
 
-    fn written(self, value: u64, revision: Option<u64>, facts: &Facts) -> Option<State> {
+    fn after_write(self, value: u64, revision: Option<u64>, known: &KnownRevisions) -> Option<State> {
         let unknown = State { value: Some(value), is_current: false, ..self };
-        match revision.or_else(|| facts.revisions.get(&value).copied()) {
+        match revision.or_else(|| known.revision_by_value.get(&value).copied()) {
             None => Some(unknown),
-            Some(revision) => unknown.at(revision, facts),
+            Some(revision) => unknown.assume_revision(revision, known),
         }
     }
 
-    fn emptied(self) -> State {
+    fn after_delete(self) -> State {
         State { value: None, is_current: false, ..self }
     }
 
     /// The same state, with the information that the value has this revision.
-    fn at(self, revision: u64, facts: &Facts) -> Option<State> {
+    fn assume_revision(self, revision: u64, known: &KnownRevisions) -> Option<State> {
         let value = self.value?;
         let possible = if self.is_current {
             revision == self.revision
         } else {
-            revision > self.revision && facts.values.get(&revision).is_none_or(|owner| *owner == value)
+            revision > self.revision
+                && known.value_by_revision.get(&revision).is_none_or(|owner| *owner == value)
         };
         possible.then_some(State { revision, is_current: true, ..self })
     }
 
-    fn fulfilling(self, when: When, facts: &Facts) -> Option<State> {
+    fn assume_condition_true(self, when: When, known: &KnownRevisions) -> Option<State> {
         match when {
             When::Always => Some(self),
             When::Absent => self.value.is_none().then_some(self),
-            When::Revision(revision) => self.at(revision, facts),
+            When::Revision(revision) => self.assume_revision(revision, known),
         }
     }
 
-    fn refusing(self, when: When, now: Option<u64>, facts: &Facts) -> Option<State> {
+    fn assume_condition_false(self, when: When, now: Option<u64>, known: &KnownRevisions) -> Option<State> {
         match (when, now) {
             (When::Always, _) | (When::Absent, None) => None,
             (When::Revision(_), None) => self.value.is_none().then_some(self),
             (When::Revision(revision), Some(now)) if revision == now => None,
-            (When::Absent | When::Revision(_), Some(now)) => self.at(now, facts),
+            (When::Absent | When::Revision(_), Some(now)) => self.assume_revision(now, known),
         }
     }
 }

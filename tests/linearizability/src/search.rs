@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 
 use crate::history::{Action, History, Operation, Reply, When};
-use crate::register::{self, Facts, State};
+use crate::register::{self, KnownRevisions, State};
 
 /// The default limit on the number of states that the search may reach for one key. It suffices for some
 /// thousand reads and writes by a few dozen clients, within seconds and some hundred MB. With conditions and
@@ -33,7 +33,7 @@ const EXPLANATION_STEPS_MAX: u64 = 100_000;
 
 /// The number of entries that are cached for each state. Beyond it, the search may repeat work, which counts
 /// as steps.
-const SPENT_MAX: usize = 1_000;
+const OPTIONAL_SETS_MAX: usize = 1_000;
 
 /// How many operations an explanation shows before the point at which the search got stuck.
 const EXPLAINED_BEFORE: usize = 8;
@@ -69,20 +69,20 @@ impl Verdict {
 pub fn check(history: &History, steps_max: u64) -> Verdict {
     let mut verdict = Verdict::Ok;
     for (key, operations) in history.by_key() {
-        if let Some(explanation) = read_of_what_was_not_written(key, &operations) {
+        if let Some(explanation) = find_read_of_unwritten_value(key, &operations) {
             return Verdict::Violation(explanation);
         }
         let operations = without_unnoticed_writes(operations);
         match Search::new(&operations).run(steps_max) {
-            Found::Order => {}
-            Found::Nothing(stuck) => {
-                let stuck = stuck_without_foresight(&operations, steps_max).unwrap_or(stuck);
+            SearchResult::Order => {}
+            SearchResult::NoOrder(stuck) => {
+                let stuck = stuck_without_lookahead(&operations, steps_max).unwrap_or(stuck);
                 return Verdict::Violation(explain(key, &operations, &stuck));
             }
-            Found::TooMuch if verdict == Verdict::Ok => {
+            SearchResult::OutOfSteps if verdict == Verdict::Ok => {
                 verdict = Verdict::NoVerdict { key, steps: steps_max }
             }
-            Found::TooMuch => {}
+            SearchResult::OutOfSteps => {}
         }
     }
     verdict
@@ -90,22 +90,23 @@ pub fn check(history: &History, steps_max: u64) -> Verdict {
 
 /// A search without lookahead gets further before it is stuck: it stops at the read that does not fit, not at
 /// the write that makes the read impossible. It takes longer, so it may not finish.
-fn stuck_without_foresight(operations: &[Operation], steps_max: u64) -> Option<Stuck> {
-    match Search::without_foresight(operations).run(steps_max.min(EXPLANATION_STEPS_MAX)) {
-        Found::Nothing(stuck) => Some(stuck),
-        Found::TooMuch => None,
-        Found::Order => panic!("two searches disagree on {operations:?}"),
+fn stuck_without_lookahead(operations: &[Operation], steps_max: u64) -> Option<Stuck> {
+    match Search::without_lookahead(operations).run(steps_max.min(EXPLANATION_STEPS_MAX)) {
+        SearchResult::NoOrder(stuck) => Some(stuck),
+        SearchResult::OutOfSteps => None,
+        SearchResult::Order => panic!("two searches disagree on {operations:?}"),
     }
 }
 
 /// Finds reads of values that were not written yet. This needs no search, which could take long.
-fn read_of_what_was_not_written(key: u64, operations: &[Operation]) -> Option<String> {
+fn find_read_of_unwritten_value(key: u64, operations: &[Operation]) -> Option<String> {
     let written_from: BTreeMap<u64, u64> = operations
         .iter()
-        .filter_map(|operation| Some((operation.action.written()?, operation.called)))
+        .filter_map(|operation| Some((operation.action.value_written()?, operation.called)))
         .collect();
     operations.iter().find_map(|operation| {
-        let (value, returned) = (operation.action.seen()?, operation.returned?);
+        let value = operation.action.value_read()?;
+        let returned = operation.returned?;
         let why = match written_from.get(&value) {
             None => "nobody wrote",
             Some(called) if *called > returned => "was written only later",
@@ -130,9 +131,11 @@ fn without_unnoticed_writes(mut operations: Vec<Operation>) -> Vec<Operation> {
     if operations.iter().any(notices) {
         return operations;
     }
-    let read: BTreeSet<u64> = operations.iter().filter_map(|operation| operation.action.seen()).collect();
+    let read: BTreeSet<u64> =
+        operations.iter().filter_map(|operation| operation.action.value_read()).collect();
     operations.retain(|operation| {
-        operation.returned.is_some() || operation.action.written().is_none_or(|value| read.contains(&value))
+        operation.returned.is_some()
+            || operation.action.value_written().is_none_or(|value| read.contains(&value))
     });
     operations
 }
@@ -141,7 +144,7 @@ fn without_unnoticed_writes(mut operations: Vec<Operation>) -> Vec<Operation> {
 fn first_reads(operations: &[Operation]) -> BTreeMap<u64, u64> {
     let mut first: BTreeMap<u64, u64> = BTreeMap::new();
     for operation in operations {
-        if let (Some(value), Some(returned)) = (operation.action.seen(), operation.returned) {
+        if let (Some(value), Some(returned)) = (operation.action.value_read(), operation.returned) {
             first.entry(value).and_modify(|first| *first = returned.min(*first)).or_insert(returned);
         }
     }
@@ -150,8 +153,9 @@ fn first_reads(operations: &[Operation]) -> BTreeMap<u64, u64> {
 
 /// For each operation, the time by which it must have taken effect; `None` if it may never take effect.
 fn deadlines(operations: &[Operation], first_reads: &BTreeMap<u64, u64>) -> Vec<Option<u64>> {
-    let read =
-        |operation: &Operation| operation.action.written().and_then(|value| first_reads.get(&value).copied());
+    let read = |operation: &Operation| {
+        operation.action.value_written().and_then(|value| first_reads.get(&value).copied())
+    };
     operations
         .iter()
         .map(|operation| [operation.returned, read(operation)].into_iter().flatten().min())
@@ -168,17 +172,17 @@ fn alike_before(
     let mut alike: BTreeMap<(bool, When), Vec<usize>> = BTreeMap::new();
     let mut before = vec![None; operations.len()];
     for (index, operation) in operations.iter().enumerate() {
-        let does = match operation.action {
+        let effect = match operation.action {
             Action::Write { .. } => (true, When::Always),
             Action::Put { when, reply: None | Some(Reply::Done { revision: None }), .. } => (true, when),
             Action::Delete { existed: None } => (false, When::Always),
             Action::Remove { when, reply: None } => (false, when),
             _ => continue,
         };
-        if operation.action.written().is_some_and(|value| first_reads.contains_key(&value)) {
+        if operation.action.value_written().is_some_and(|value| first_reads.contains_key(&value)) {
             continue;
         }
-        let alike = alike.entry(does).or_default();
+        let alike = alike.entry(effect).or_default();
         before[index] = alike.iter().rev().copied().find(|other| end(*other) <= end(index));
         alike.push(index);
     }
@@ -186,20 +190,20 @@ fn alike_before(
 }
 
 /// The number of reads of each value.
-fn reads(operations: &[Operation]) -> HashMap<u64, usize> {
+fn read_counts(operations: &[Operation]) -> HashMap<u64, usize> {
     let mut reads = HashMap::new();
     for operation in operations.iter().filter(|operation| operation.returned.is_some()) {
-        if let Some(value) = operation.action.seen() {
+        if let Some(value) = operation.action.value_read() {
             *reads.entry(value).or_default() += 1;
         }
     }
     reads
 }
 
-enum Found {
+enum SearchResult {
     Order,
-    Nothing(Stuck),
-    TooMuch,
+    NoOrder(Stuck),
+    OutOfSteps,
 }
 
 /// The longest order that was found, and the operation whose return it did not reach.
@@ -217,8 +221,8 @@ enum Entry {
 }
 
 #[derive(PartialEq, Eq, Hash)]
-struct Reached {
-    ended: Box<[u64]>,
+struct CacheKey {
+    required: Box<[u64]>,
     is_read: bool,
     state: State,
 }
@@ -239,16 +243,16 @@ struct Search<'a> {
     /// The position of each operation's bit in `taken`. Operations without a deadline come first, in separate
     /// words, because they may remain untaken long after everything around them is done.
     bit: Vec<usize>,
-    open_words: usize,
+    optional_words: usize,
     taken: Vec<u64>,
     /// The operations taken, each with the state before it.
     order: Vec<(usize, State)>,
     state: State,
-    facts: Facts,
+    known_revisions: KnownRevisions,
     first_reads: BTreeMap<u64, u64>,
     /// For each state and set of taken operations with a deadline: the sets of operations without a deadline
     /// with which it was reached.
-    failed_before: HashMap<Reached, Vec<Box<[u64]>>>,
+    failed_before: HashMap<CacheKey, Vec<Box<[u64]>>>,
     steps: u64,
     stuck: Stuck,
 }
@@ -257,7 +261,7 @@ const HEAD: usize = 0;
 const WORD_BITS: usize = 64;
 
 impl<'a> Search<'a> {
-    fn without_foresight(operations: &'a [Operation]) -> Search<'a> {
+    fn without_lookahead(operations: &'a [Operation]) -> Search<'a> {
         Search { reads_left: HashMap::new(), ..Search::new(operations) }
     }
 
@@ -283,10 +287,11 @@ impl<'a> Search<'a> {
                 Entry::Return(operation) => return_slot[*operation] = Some(index + 1),
             }
         }
-        let open_words = deadlines.iter().filter(|deadline| deadline.is_none()).count().div_ceil(WORD_BITS);
-        let (mut next_open, mut next_ended) = (0, open_words * WORD_BITS);
+        let optional_words =
+            deadlines.iter().filter(|deadline| deadline.is_none()).count().div_ceil(WORD_BITS);
+        let (mut next_optional, mut next_required) = (0, optional_words * WORD_BITS);
         let bit_of = |deadline: &Option<u64>| {
-            let next = if deadline.is_none() { &mut next_open } else { &mut next_ended };
+            let next = if deadline.is_none() { &mut next_optional } else { &mut next_required };
             *next += 1;
             *next - 1
         };
@@ -300,13 +305,13 @@ impl<'a> Search<'a> {
             call_slot,
             return_slot,
             alike_before,
-            reads_left: reads(operations),
+            reads_left: read_counts(operations),
             bit,
-            open_words,
-            taken: vec![0; next_ended.div_ceil(WORD_BITS)],
+            optional_words,
+            taken: vec![0; next_required.div_ceil(WORD_BITS)],
             order: Vec::new(),
             state: State::default(),
-            facts: Facts::of(operations),
+            known_revisions: KnownRevisions::of(operations),
             first_reads,
             failed_before: HashMap::new(),
             steps: 0,
@@ -314,47 +319,50 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn run(mut self, steps_max: u64) -> Found {
-        self.is_new(self.state);
+    fn run(mut self, steps_max: u64) -> SearchResult {
+        self.visit(self.state);
         let mut slot = self.next[HEAD];
         // First try the operations that must be taken, then the optional ones.
-        let mut open = false;
+        let mut trying_optional = false;
         while self.returns_left > 0 {
             match self.entries[slot - 1] {
                 Entry::Call(operation) => {
                     if self.steps > steps_max {
-                        return Found::TooMuch;
+                        return SearchResult::OutOfSteps;
                     }
-                    if self.return_slot[operation].is_none() == open && self.take(operation) {
-                        (slot, open) = (self.next[HEAD], false);
+                    if self.return_slot[operation].is_none() == trying_optional && self.take(operation) {
+                        (slot, trying_optional) = (self.next[HEAD], false);
                     } else {
                         slot = self.next[slot];
                     }
                 }
-                Entry::Return(_) if !open => (slot, open) = (self.next[HEAD], true),
+                Entry::Return(_) if !trying_optional => (slot, trying_optional) = (self.next[HEAD], true),
                 Entry::Return(operation) => {
                     self.note_stuck(operation);
-                    let Some(last) = self.take_back() else { return Found::Nothing(self.stuck) };
-                    (slot, open) = (self.next[self.call_slot[last]], self.return_slot[last].is_none());
+                    let Some(last) = self.take_back() else { return SearchResult::NoOrder(self.stuck) };
+                    (slot, trying_optional) =
+                        (self.next[self.call_slot[last]], self.return_slot[last].is_none());
                 }
             }
         }
-        Found::Order
+        SearchResult::Order
     }
 
     fn take(&mut self, operation: usize) -> bool {
         if self.alike_before[operation].is_some_and(|before| !self.is_taken(before)) {
             return false;
         }
-        let Some(after) = register::apply(self.state, self.operations[operation].action, &self.facts) else {
+        let Some(after) =
+            register::apply(self.state, self.operations[operation].action, &self.known_revisions)
+        else {
             return false;
         };
         if after.value != self.state.value && self.is_still_to_be_read() {
             return false;
         }
-        self.flip(operation);
-        if !self.is_new(after) {
-            self.flip(operation);
+        self.toggle_taken(operation);
+        if !self.visit(after) {
+            self.toggle_taken(operation);
             return false;
         }
         self.order.push((operation, self.state));
@@ -376,7 +384,7 @@ impl<'a> Search<'a> {
             *left += 1;
         }
         self.state = before;
-        self.flip(operation);
+        self.toggle_taken(operation);
         // In the reverse order of `take`, so that each entry finds its neighbours as it left them.
         if let Some(slot) = self.return_slot[operation] {
             self.link(slot);
@@ -392,7 +400,7 @@ impl<'a> Search<'a> {
 
     fn reads_left_of(&mut self, operation: usize) -> Option<&mut usize> {
         let Operation { action, returned, .. } = self.operations[operation];
-        returned.and(action.seen()).and_then(|value| self.reads_left.get_mut(&value))
+        returned.and(action.value_read()).and_then(|value| self.reads_left.get_mut(&value))
     }
 
     fn is_taken(&self, operation: usize) -> bool {
@@ -400,25 +408,28 @@ impl<'a> Search<'a> {
         self.taken[bit / WORD_BITS] >> (bit % WORD_BITS) & 1 == 1
     }
 
-    fn flip(&mut self, operation: usize) {
+    fn toggle_taken(&mut self, operation: usize) {
         let bit = self.bit[operation];
         self.taken[bit / WORD_BITS] ^= 1 << (bit % WORD_BITS);
     }
 
     /// Returns false if the search has reached this state before with the same optional operations or fewer.
     /// That attempt has failed, so this one would, too. All values that nobody reads count as equal.
-    fn is_new(&mut self, mut state: State) -> bool {
+    fn visit(&mut self, mut state: State) -> bool {
         self.steps += 1;
         let is_read = state.value.is_some_and(|value| self.first_reads.contains_key(&value));
         state.value = state.value.map(|value| if is_read { value } else { 0 });
-        let reached = Reached { ended: self.ended_in_short(), is_read, state };
-        let spent = &self.taken[..self.open_words];
-        let failed = self.failed_before.entry(reached).or_default();
-        if failed.iter().any(|less| less.iter().zip(spent).all(|(less, spent)| less & !spent == 0)) {
+        let cache_key = CacheKey { required: self.compact_required_set(), is_read, state };
+        let optional = &self.taken[..self.optional_words];
+        let failed = self.failed_before.entry(cache_key).or_default();
+        if failed
+            .iter()
+            .any(|earlier| earlier.iter().zip(optional).all(|(earlier, optional)| earlier & !optional == 0))
+        {
             return false;
         }
-        if failed.len() < SPENT_MAX {
-            failed.push(spent.into());
+        if failed.len() < OPTIONAL_SETS_MAX {
+            failed.push(optional.into());
         }
         true
     }
@@ -427,11 +438,11 @@ impl<'a> Search<'a> {
     /// their calls: all up to some point, and few after it. The number of full words represents the first
     /// part, and empty words at the end are omitted, so that the cache needs no more memory for a long
     /// history than for a short one.
-    fn ended_in_short(&self) -> Box<[u64]> {
-        let ended = &self.taken[self.open_words..];
-        let full = ended.iter().take_while(|word| **word == u64::MAX).count();
-        let end = ended.iter().rposition(|word| *word != 0).map_or(full, |last| last + 1);
-        [&[full as u64], &ended[full..end]].concat().into()
+    fn compact_required_set(&self) -> Box<[u64]> {
+        let required = &self.taken[self.optional_words..];
+        let full = required.iter().take_while(|word| **word == u64::MAX).count();
+        let end = required.iter().rposition(|word| *word != 0).map_or(full, |last| last + 1);
+        [&[full as u64], &required[full..end]].concat().into()
     }
 
     fn unlink(&mut self, slot: usize) {
@@ -455,27 +466,29 @@ impl<'a> Search<'a> {
 }
 
 fn explain(key: u64, operations: &[Operation], stuck: &Stuck) -> String {
-    let shown = stuck.order.len().saturating_sub(EXPLAINED_BEFORE);
+    let omitted = stuck.order.len().saturating_sub(EXPLAINED_BEFORE);
     let mut lines = vec![format!(
         "key {key}: no order explains what clients saw. The longest one found takes {} operations:",
         stuck.order.len()
     )];
-    lines.extend((shown > 0).then(|| format!("  ... {shown} before")));
-    lines.extend(stuck.order[shown..].iter().map(|index| format!("  {}", operations[*index])));
-    lines.push(format!("then the key holds {}, which does not fit", shown_state(stuck.state)));
+    if omitted > 0 {
+        lines.push(format!("  ... {omitted} before"));
+    }
+    lines.extend(stuck.order[omitted..].iter().map(|index| format!("  {}", operations[*index])));
+    lines.push(format!("then the key holds {}, which does not fit", format_state(stuck.state)));
     lines.push(format!("  {}", operations[stuck.at_return_of]));
     lines.join("\n")
 }
 
-fn shown_state(state: State) -> String {
-    format!("{}{}", shown_value(state.value), shown_revision(state.revision()))
+fn format_state(state: State) -> String {
+    format!("{}{}", format_value(state.value), format_revision(state.revision()))
 }
 
-fn shown_value(value: Option<u64>) -> String {
+fn format_value(value: Option<u64>) -> String {
     value.map_or("nothing".into(), |value| value.to_string())
 }
 
-fn shown_revision(revision: Option<u64>) -> String {
+fn format_revision(revision: Option<u64>) -> String {
     revision.map_or(String::new(), |revision| format!(" at revision {revision}"))
 }
 
@@ -492,9 +505,9 @@ impl fmt::Display for When {
 impl fmt::Display for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Reply::Done { revision } => write!(f, ", reply: done{}", shown_revision(*revision)),
+            Reply::Done { revision } => write!(f, ", reply: done{}", format_revision(*revision)),
             Reply::ConditionFalse { now: None } => write!(f, ", reply: key absent"),
-            Reply::ConditionFalse { now } => write!(f, ", reply: condition false{}", shown_revision(*now)),
+            Reply::ConditionFalse { now } => write!(f, ", reply: condition false{}", format_revision(*now)),
             Reply::Absent => write!(f, ", reply: nothing to delete"),
         }
     }
@@ -507,10 +520,10 @@ impl fmt::Display for Operation {
             Action::Write { value } => write!(f, "wrote {value}")?,
             Action::Delete { existed: Some(false) } => write!(f, "deleted, reply: nothing to delete")?,
             Action::Delete { .. } => write!(f, "deleted")?,
-            Action::Read { found } => write!(f, "read {}", shown_value(found))?,
+            Action::Read { found } => write!(f, "read {}", format_value(found))?,
             Action::Get { found: None } => write!(f, "read nothing")?,
             Action::Get { found: Some(held) } => {
-                write!(f, "read {}{}", held.value, shown_revision(Some(held.revision)))?
+                write!(f, "read {}{}", held.value, format_revision(Some(held.revision)))?
             }
             Action::Put { value, when, .. } => write!(f, "wrote {value}{when}")?,
             Action::Remove { when, .. } => write!(f, "deleted{when}")?,

@@ -28,22 +28,22 @@ const DELETED: Action = Action::Delete { existed: Some(true) };
 const NOTHING_TO_DELETE: Action = Action::Delete { existed: Some(false) };
 
 #[track_caller]
-fn fits(operations: &[(Action, u64, Option<u64>)]) {
+fn assert_linearizable(operations: &[(Action, u64, Option<u64>)]) {
     assert_eq!(check(&history(operations), STEPS_MAX), Verdict::Ok);
 }
 
 /// `named`: text that the explanation must contain.
 #[track_caller]
-fn fits_not(operations: &[(Action, u64, Option<u64>)], named: &str) {
+fn assert_violation(operations: &[(Action, u64, Option<u64>)], expected_text: &str) {
     match check(&history(operations), STEPS_MAX) {
-        Verdict::Violation(explanation) => assert!(explanation.contains(named), "{explanation}"),
+        Verdict::Violation(explanation) => assert!(explanation.contains(expected_text), "{explanation}"),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
 fn one_after_the_other_in_order() {
-    fits(&[
+    assert_linearizable(&[
         (READ_NOTHING, 0, Some(1)),
         (write(7), 2, Some(3)),
         (read(7), 4, Some(5)),
@@ -54,52 +54,57 @@ fn one_after_the_other_in_order() {
 
 #[test]
 fn a_read_beside_a_write_may_see_either_value() {
-    fits(&[(write(1), 0, Some(1)), (write(2), 2, Some(9)), (read(1), 3, Some(4)), (read(2), 5, Some(6))]);
+    assert_linearizable(&[
+        (write(1), 0, Some(1)),
+        (write(2), 2, Some(9)),
+        (read(1), 3, Some(4)),
+        (read(2), 5, Some(6)),
+    ]);
 }
 
 #[test]
 fn an_acknowledged_write_is_lost() {
-    fits_not(&[(write(1), 0, Some(1)), (READ_NOTHING, 2, Some(3))], "read nothing");
+    assert_violation(&[(write(1), 0, Some(1)), (READ_NOTHING, 2, Some(3))], "read nothing");
 }
 
 #[test]
 fn a_stale_read_after_the_next_write() {
-    fits_not(&[(write(1), 0, Some(1)), (write(2), 2, Some(3)), (read(1), 4, Some(5))], "read 1");
+    assert_violation(&[(write(1), 0, Some(1)), (write(2), 2, Some(3)), (read(1), 4, Some(5))], "read 1");
 }
 
 #[test]
 fn two_readers_see_two_writes_in_different_orders() {
     let writes = [(write(1), 0, Some(20)), (write(2), 0, Some(20))];
     let one = [(read(1), 1, Some(2)), (read(2), 3, Some(4))];
-    fits(&[&writes[..], &one].concat());
-    fits_not(&[&writes[..], &one, &[(read(2), 1, Some(2)), (read(1), 3, Some(4))]].concat(), "read");
+    assert_linearizable(&[&writes[..], &one].concat());
+    assert_violation(&[&writes[..], &one, &[(read(2), 1, Some(2)), (read(1), 3, Some(4))]].concat(), "read");
 }
 
 #[test]
 fn a_value_appears_that_nobody_wrote() {
-    fits_not(&[(write(1), 0, Some(1)), (read(2), 2, Some(3))], "read 2");
+    assert_violation(&[(write(1), 0, Some(1)), (read(2), 2, Some(3))], "read 2");
 }
 
 #[test]
 fn a_value_appears_before_it_was_written() {
-    fits_not(&[(read(1), 0, Some(1)), (write(1), 2, Some(3))], "read 1");
+    assert_violation(&[(read(1), 0, Some(1)), (write(1), 2, Some(3))], "read 1");
 }
 
 #[test]
 fn a_deleted_key_comes_back() {
-    fits_not(&[(write(1), 0, Some(1)), (DELETED, 2, Some(3)), (read(1), 4, Some(5))], "read 1");
+    assert_violation(&[(write(1), 0, Some(1)), (DELETED, 2, Some(3)), (read(1), 4, Some(5))], "read 1");
 }
 
 #[test]
 fn delete_of_nothing_reveals_a_lost_write() {
-    fits_not(&[(write(1), 0, Some(1)), (NOTHING_TO_DELETE, 2, Some(3))], "nothing");
+    assert_violation(&[(write(1), 0, Some(1)), (NOTHING_TO_DELETE, 2, Some(3))], "nothing");
 }
 
 #[test]
 fn unknown_write_happens_at_most_once() {
-    fits(&[(write(1), 0, None), (READ_NOTHING, 5, Some(6)), (read(1), 7, Some(8))]);
-    fits(&[(write(1), 0, None), (READ_NOTHING, 5, Some(6)), (READ_NOTHING, 7, Some(8))]);
-    fits_not(
+    assert_linearizable(&[(write(1), 0, None), (READ_NOTHING, 5, Some(6)), (read(1), 7, Some(8))]);
+    assert_linearizable(&[(write(1), 0, None), (READ_NOTHING, 5, Some(6)), (READ_NOTHING, 7, Some(8))]);
+    assert_violation(
         &[(write(1), 0, None), (write(2), 1, Some(2)), (read(1), 3, Some(4)), (read(2), 5, Some(6))],
         "read 2",
     );
@@ -107,12 +112,12 @@ fn unknown_write_happens_at_most_once() {
 
 #[test]
 fn unread_unknown_write_explains_a_delete() {
-    fits(&[(write(1), 0, None), (DELETED, 5, Some(6))]);
+    assert_linearizable(&[(write(1), 0, None), (DELETED, 5, Some(6))]);
 }
 
 #[test]
 fn a_delete_of_unknown_outcome_explains_a_missing_value() {
-    fits(&[
+    assert_linearizable(&[
         (write(1), 0, Some(1)),
         (Action::Delete { existed: None }, 2, None),
         (read(1), 3, Some(4)),
@@ -153,7 +158,7 @@ fn what_failed_before_is_not_tried_again() {
         operations.extend(nested_writes(start..start + 10, start, start + 50));
         operations.push((read(start), start + 60, Some(start + 70)));
     }
-    fits(&operations);
+    assert_linearizable(&operations);
 }
 
 #[test]
@@ -182,18 +187,18 @@ fn hundred_unknown_writes_get_a_verdict() {
     let mut operations: Vec<_> = (0..100).map(|value| (write(value), value, None)).collect();
     operations.extend((0..20).map(|turn| (DELETED, 200 + 2 * turn, Some(201 + 2 * turn))));
     operations.push((write(1_000), 300, Some(301)));
-    fits(&operations);
+    assert_linearizable(&operations);
     operations.extend([(read(1_000), 302, Some(303)), (READ_NOTHING, 304, Some(305))]);
-    fits_not(&operations, "read nothing");
+    assert_violation(&operations, "read nothing");
 }
 
 #[test]
 fn hundred_unknown_writes_with_reads_get_a_verdict() {
     let mut operations: Vec<_> = (0..100).map(|value| (write(value), value, None)).collect();
     operations.extend((0..100).rev().map(|value| (read(value), 1_000 - 2 * value, Some(1_001 - 2 * value))));
-    fits(&operations);
+    assert_linearizable(&operations);
     operations.push((read(7), 2_000, Some(2_001)));
-    fits_not(&operations, "read 7");
+    assert_violation(&operations, "read 7");
 }
 
 fn put(value: u64, when: When, reply: Reply) -> Action {
@@ -214,7 +219,7 @@ fn get(value: u64, revision: u64) -> Action {
 
 #[test]
 fn conditions_hold_and_fail_as_the_key_stands() {
-    fits(&[
+    assert_linearizable(&[
         (put(1, When::Absent, done_at(5)), 0, Some(1)),
         (put(2, When::Absent, refused_at(5)), 2, Some(3)),
         (put(3, When::Revision(5), done_at(8)), 4, Some(5)),
@@ -232,7 +237,7 @@ fn conditions_hold_and_fail_as_the_key_stands() {
 
 #[test]
 fn two_clients_both_create_the_key() {
-    fits_not(
+    assert_violation(
         &[(put(1, When::Absent, done_at(5)), 0, Some(9)), (put(2, When::Absent, done_at(6)), 0, Some(9))],
         "if absent",
     );
@@ -242,13 +247,13 @@ fn two_clients_both_create_the_key() {
 fn two_clients_replace_the_same_revision() {
     let created = (put(1, When::Always, done_at(5)), 0, Some(1));
     let replaced = |value, reply| (put(value, When::Revision(5), reply), 2, Some(9));
-    fits(&[created, replaced(2, done_at(6)), replaced(3, refused_at(6))]);
-    fits_not(&[created, replaced(2, done_at(6)), replaced(3, done_at(7))], "if at revision 5");
+    assert_linearizable(&[created, replaced(2, done_at(6)), replaced(3, refused_at(6))]);
+    assert_violation(&[created, replaced(2, done_at(6)), replaced(3, done_at(7))], "if at revision 5");
 }
 
 #[test]
 fn a_condition_fails_though_it_held() {
-    fits_not(
+    assert_violation(
         &[
             (put(1, When::Always, done_at(5)), 0, Some(1)),
             (put(2, When::Revision(5), refused_at(5)), 2, Some(3)),
@@ -259,7 +264,7 @@ fn a_condition_fails_though_it_held() {
 
 #[test]
 fn a_revision_goes_back() {
-    fits_not(
+    assert_violation(
         &[(put(1, When::Always, done_at(5)), 0, Some(1)), (put(2, When::Always, done_at(4)), 2, Some(3))],
         "at revision 4",
     );
@@ -267,23 +272,31 @@ fn a_revision_goes_back() {
 
 #[test]
 fn a_value_has_two_revisions() {
-    fits_not(&[(write(1), 0, Some(1)), (get(1, 5), 2, Some(3)), (get(1, 6), 4, Some(5))], "at revision 6");
+    assert_violation(
+        &[(write(1), 0, Some(1)), (get(1, 5), 2, Some(3)), (get(1, 6), 4, Some(5))],
+        "at revision 6",
+    );
 }
 
 #[test]
 fn refusal_reveals_the_revision_of_an_unknown_write() {
     let unknown = (Action::Put { value: 1, when: When::Absent, reply: None }, 0, None);
     let refused = (put(2, When::Absent, refused_at(5)), 2, Some(3));
-    fits(&[unknown, refused, (put(3, When::Revision(5), done_at(6)), 4, Some(5)), (get(3, 6), 6, Some(7))]);
-    fits_not(&[unknown, refused, (get(1, 6), 4, Some(5))], "at revision 6");
+    assert_linearizable(&[
+        unknown,
+        refused,
+        (put(3, When::Revision(5), done_at(6)), 4, Some(5)),
+        (get(3, 6), 6, Some(7)),
+    ]);
+    assert_violation(&[unknown, refused, (get(1, 6), 4, Some(5))], "at revision 6");
 }
 
 #[test]
 fn unknown_conditional_write_obeys_its_condition() {
     let created = (put(1, When::Always, done_at(5)), 0, Some(1));
     let unknown = |when| (Action::Put { value: 2, when, reply: None }, 2, None);
-    fits(&[created, unknown(When::Revision(5)), (read(2), 4, Some(5))]);
-    fits_not(&[created, unknown(When::Absent), (read(2), 4, Some(5))], "if absent");
+    assert_linearizable(&[created, unknown(When::Revision(5)), (read(2), 4, Some(5))]);
+    assert_violation(&[created, unknown(When::Absent), (read(2), 4, Some(5))], "if absent");
 }
 
 #[test]

@@ -85,13 +85,23 @@ impl Fields<'_> {
     }
 
     /// The revision or version that the state has, but sometimes an outdated one.
-    fn current(&mut self, known: Option<u64>) -> u64 {
-        known.filter(|_| !self.one_in(8)).unwrap_or_else(|| self.below(300))
+    fn usually_current(&mut self, known: Option<u64>) -> u64 {
+        if let Some(known) = known
+            && !self.one_in(8)
+        {
+            known
+        } else {
+            self.below(300)
+        }
     }
 
     /// Usually one of these.
     fn existing<T: Clone>(&mut self, all: Result<Vec<T>, replica::Error>) -> Option<T> {
-        all.ok().filter(|all| !all.is_empty() && !self.one_in(10)).map(|all| self.draw.pick(&all))
+        let all = all.ok()?;
+        if all.is_empty() || self.one_in(10) {
+            return None;
+        }
+        Some(self.draw.pick(&all))
     }
 
     pub fn key(&mut self) -> Key {
@@ -104,7 +114,7 @@ impl Fields<'_> {
 
     pub fn source(&mut self) -> (Key, u64) {
         let key = self.key();
-        let revision = self.current(self.record(&key).map(|record| record.modified));
+        let revision = self.usually_current(self.record(&key).map(|record| record.modified));
         (key, revision)
     }
 
@@ -132,7 +142,8 @@ impl Fields<'_> {
     }
 
     fn etag(&mut self) -> Etag {
-        let (md5, count) = (self.id(), self.below(5) as u16);
+        let md5 = self.id();
+        let count = self.below(5) as u16;
         self.draw.pick(&[Etag::OfValue, Etag::Md5(md5), Etag::Parts { md5, count }])
     }
 
@@ -179,7 +190,7 @@ impl Fields<'_> {
     }
 
     /// The revisions of some of the bucket's oldest values.
-    pub fn oldest(&mut self, bucket: &str) -> Vec<u64> {
+    pub fn oldest_revisions(&mut self, bucket: &str) -> Vec<u64> {
         let aged = state::age_entries(self.state, bucket, 0, 1 + self.draw.below(3)).unwrap_or_default();
         let mut revisions: Vec<u64> = aged.iter().map(|aged| aged.revision).collect();
         revisions.dedup();
@@ -187,14 +198,14 @@ impl Fields<'_> {
     }
 
     /// The id of an entry in the bucket's trash.
-    pub fn trashed(&mut self, bucket: &str) -> u64 {
+    pub fn trash_id(&mut self, bucket: &str) -> u64 {
         let ids = state::oldest_trash_ids(self.state, bucket, TrashList::All, usize::MAX);
         self.existing(ids).unwrap_or_else(|| self.number())
     }
 
     pub fn purge(&mut self, cause: PurgeCause) -> BucketChange {
         let name = self.bucket();
-        BucketChange::Purge { ids: (0..=self.below(4)).map(|_| self.trashed(&name)).collect(), name, cause }
+        BucketChange::Purge { ids: (0..=self.below(4)).map(|_| self.trash_id(&name)).collect(), name, cause }
     }
 
     pub fn mirror_settings(&mut self) -> state::MirrorSettings {
@@ -211,8 +222,8 @@ impl Fields<'_> {
     pub fn mirror_position(&mut self) -> state::MirrorChange {
         let known = self.existing(state::mirrors(self.state)).map(|known| known.mirror);
         let name = known.as_ref().map_or_else(|| self.name(), |known| known.settings.name.clone());
-        let (fingerprint, head) =
-            (self.current(known.map(|known| known.settings.fingerprint)), self.below(900));
+        let fingerprint = self.usually_current(known.map(|known| known.settings.fingerprint));
+        let head = self.below(900);
         let gaps = Vec::from_iter(self.maybe(|f| (f.below(head + 1), head)));
         state::MirrorChange::Save {
             name,
@@ -226,7 +237,7 @@ impl Fields<'_> {
         let known = self.existing(state::mirrors(self.state)).map(|known| known.mirror);
         state::MirrorChange::Prove {
             name: known.as_ref().map_or_else(|| self.name(), |known| known.settings.name.clone()),
-            fingerprint: self.current(known.as_ref().map(|known| known.settings.fingerprint)),
+            fingerprint: self.usually_current(known.as_ref().map(|known| known.settings.fingerprint)),
             expected: Box::new(known.map(|known| known.proof).unwrap_or_default()),
             proof: Box::new(state::MirrorProof {
                 copy_id: self.below(3),
@@ -258,26 +269,35 @@ impl Fields<'_> {
     pub fn upload(&mut self) -> (u64, u64) {
         let open = self.existing(state::uploads(self.state));
         let id = open.as_ref().map_or_else(|| self.below(300), |open| open.id);
-        (id, self.current(open.map(|open| open.changed)))
+        (id, self.usually_current(open.map(|open| open.changed)))
     }
 
     pub fn completion(&mut self) -> UploadChange {
         let (upload, changed) = self.upload();
         let mut chosen = PartSet::default();
-        (1..5).filter(|_| !self.one_in(4)).for_each(|number| chosen.add(number));
-        let (etag, at, condition) = (self.etag(), self.time(), self.condition(changed));
+        for number in 1..5 {
+            if !self.one_in(4) {
+                chosen.add(number);
+            }
+        }
+        let etag = self.etag();
+        let at = self.time();
+        let condition = self.condition(changed);
         UploadChange::Complete { upload, changed, chosen, hash: [0xee; 32], size: 2_000, etag, at, condition }
     }
 
     pub fn lock(&mut self) -> Lock {
-        let (name, holder, who) = (self.name(), self.id(), self.text());
+        let name = self.name();
+        let holder = self.id();
+        let who = self.text();
         Lock { name, holder, who, silence_s: 9, since: self.time(), fence: 0 }
     }
 
     /// Its name and its fence.
     pub fn held_lock(&mut self) -> (String, u64) {
         let name = self.name();
-        let fence = self.current(state::lock(self.state, &name).ok().flatten().map(|held| held.fence));
+        let fence =
+            self.usually_current(state::lock(self.state, &name).ok().flatten().map(|held| held.fence));
         (name, fence)
     }
 
@@ -286,7 +306,8 @@ impl Fields<'_> {
     }
 
     pub fn token(&mut self, grants: TokenGrant) -> TokenRecord {
-        let (expires, uses_left) = (self.maybe(Fields::number), self.maybe(|f| f.below(3) as u32));
+        let expires = self.maybe(Fields::number);
+        let uses_left = self.maybe(|f| f.below(3) as u32);
         TokenRecord { id: self.id(), secret_hash: self.id(), grants, expires, uses_left }
     }
 
@@ -309,11 +330,12 @@ impl Fields<'_> {
 
     pub fn rotation(&mut self, id: &str) -> Rotation {
         let next = state::last_rotation(self.state, id).ok().flatten().map_or(1, |last| last.number + 1);
-        Rotation { number: self.current(Some(next)), request: self.number(), at: self.time() }
+        Rotation { number: self.usually_current(Some(next)), request: self.number(), at: self.time() }
     }
 
     pub fn camera(&mut self, key_id: String) -> Camera {
-        let (silent_after_s, request) = (self.maybe(Fields::number), self.maybe(Fields::number));
+        let silent_after_s = self.maybe(Fields::number);
+        let request = self.maybe(Fields::number);
         Camera { name: self.name(), key_id, silent_after_s, added: self.time(), request }
     }
 
@@ -343,7 +365,7 @@ impl Fields<'_> {
     pub fn receiver(&mut self) -> (u64, u64) {
         let known = self.existing(state::receivers(self.state));
         let id = known.as_ref().map_or_else(|| self.below(9), |known| known.id);
-        (id, self.current(known.map(|known| known.version)))
+        (id, self.usually_current(known.map(|known| known.version)))
     }
 
     pub fn progress(&mut self) -> Progress {

@@ -70,17 +70,19 @@ kinds! { |f|
         Delete { key, condition }
     },
     Copy: Copy { .. } => {
-        let ((from, revision), (key, condition)) = (f.source(), f.target());
+        let (from, revision) = f.source();
+        let (key, condition) = f.target();
         Copy { from, revision, key, condition, metadata: f.metadata() }
     },
     Move: Move { .. } => {
-        let ((from, revision), (key, condition)) = (f.source(), f.target());
+        let (from, revision) = f.source();
+        let (key, condition) = f.target();
         Move { from, revision, key, condition, metadata: f.metadata() }
     },
     Undelete: Undelete { .. } => {
         let (key, condition) = f.target();
         let bucket = String::from_utf8_lossy(state::bucket_of(key.as_bytes()).unwrap_or_default());
-        Undelete { id: f.trashed(&bucket), key, condition }
+        Undelete { id: f.trash_id(&bucket), key, condition }
     },
     Transact: Transact(_) => Transact(f.transaction()),
 
@@ -129,7 +131,7 @@ kinds! { |f|
     ListOlder: Bucket(BucketChange::ListOlder { .. }) => Bucket(BucketChange::ListOlder { name: f.bucket() }),
     Retire: Bucket(BucketChange::Retire { .. }) => {
         let name = f.bucket();
-        Bucket(BucketChange::Retire { revisions: f.oldest(&name), name })
+        Bucket(BucketChange::Retire { revisions: f.oldest_revisions(&name), name })
     },
     SetCors: Bucket(BucketChange::SetCors { .. }) => Bucket(BucketChange::SetCors { name: f.bucket(), rules: f.cors() }),
     SetTrash: Bucket(BucketChange::SetTrash { .. }) => {
@@ -161,7 +163,9 @@ kinds! { |f|
 
     BeginUpload: Upload(UploadChange::Begin { .. }) => Upload(UploadChange::Begin { key: f.key(), metadata: f.metadata() }),
     Part: Upload(UploadChange::Part { .. }) => {
-        let (upload, number, (hash, size)) = (f.upload().0, f.below(5) as u16, f.blob());
+        let upload = f.upload().0;
+        let number = f.below(5) as u16;
+        let (hash, size) = f.blob();
         Upload(UploadChange::Part { upload, number, hash, size, md5: f.id(), at: f.time() })
     },
     UploadHeader: Upload(UploadChange::Header { .. }) => {
@@ -241,7 +245,8 @@ kinds! { |f|
 /// Who asks for a command. Only feature level 8 allows that.
 pub fn origin(state: &dyn StateStore, draw: &mut Draw) -> Origin {
     let f = &mut Fields { state, draw };
-    let (login, key) = (Actor::Login(f.number()), Actor::AccessKey { id: f.text(), name: f.name() });
+    let login = Actor::Login(f.number());
+    let key = Actor::AccessKey { id: f.text(), name: f.name() };
     let actor = f.draw.pick(&[Actor::Unknown, Actor::Board, login, key, Actor::Rule, Actor::Backup]);
     let media = f.one_in(2).then(|| (0..3).filter_map(|ordinal| Some((ordinal, f.media()?))).collect());
     Origin { actor, is_admin: f.one_in(2), at: f.time(), media }

@@ -107,18 +107,18 @@ impl LogModel {
             _ => None,
         });
         let mut bytes = 0;
-        let kept = self.entries.iter().rev().enumerate().take_while(|(offset, entry)| {
+        let tail = self.entries.iter().rev().enumerate().take_while(|(offset, entry)| {
             bytes += entry.size_bytes();
             *offset == 0 || bytes <= tail_bytes_max
         });
-        let kept = kept.count();
+        let tail_len = tail.count();
         LogImage {
             hard: self.hard,
             mark: self.mark,
             generation: self.generation,
             last: self.last(),
             terms: Terms::of(self.mark, self.entries.iter().map(|entry| entry.id)).into_runs(),
-            tail: self.entries.iter().skip(self.entries.len() - kept).cloned().collect(),
+            tail: self.entries.iter().skip(self.entries.len() - tail_len).cloned().collect(),
             memberships: memberships.collect(),
             formation: formation.clone(),
         }
@@ -129,9 +129,9 @@ impl LogModel {
         let Some(skip) = first.checked_sub(self.mark.index + 1) else { return Vec::new() };
         let mut bytes = 0;
         let wanted = self.entries.iter().skip(skip as usize).take_while(|entry| {
-            let first_one = bytes == 0;
+            let is_first = bytes == 0;
             bytes += entry.size_bytes();
-            entry.id.index <= last && (first_one || bytes <= max_bytes)
+            entry.id.index <= last && (is_first || bytes <= max_bytes)
         });
         wanted.cloned().collect()
     }

@@ -96,13 +96,13 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<bool, String> {
     match command {
         Command::Run { seed, seeds } => {
-            let (summary, took) = run_seeds(seed..seed.saturating_add(seeds), None);
-            Ok(report(&summary, took))
+            let (summary, elapsed) = run_seeds(seed..seed.saturating_add(seeds), None);
+            Ok(report(&summary, elapsed))
         }
         Command::Soak { minutes, seed } => {
             let until = Instant::now() + Duration::from_secs(60 * minutes);
-            let (summary, took) = run_seeds(seed..u64::MAX, Some(until));
-            Ok(report(&summary, took))
+            let (summary, elapsed) = run_seeds(seed..u64::MAX, Some(until));
+            Ok(report(&summary, elapsed))
         }
         Command::Cards { seed: None, .. } => {
             println!("{}", sim::cards::table());
@@ -154,13 +154,13 @@ fn replay(seed: u64, faults: Option<u32>, events: u64) -> bool {
     }
     println!("{plan:?}");
     let line = replay_line(&plan);
-    let ended = runner::run(plan);
-    println!("{:?}", ended.report);
-    match &ended.broken {
+    let outcome = runner::run(plan);
+    println!("{:?}", outcome.report);
+    match &outcome.broken {
         Some(broken) => println!("FAILED {broken}\n{line}"),
         None => println!("ok"),
     }
-    ended.broken.is_none()
+    outcome.broken.is_none()
 }
 
 fn run_seeds(seeds: Range<u64>, until: Option<Instant>) -> (Summary, Duration) {
@@ -173,8 +173,8 @@ fn run_seeds(seeds: Range<u64>, until: Option<Instant>) -> (Summary, Duration) {
         threads,
         Plan::of,
         || {},
-        |seed, ended| {
-            summary.take(Plan::of(seed), &ended);
+        |seed, outcome| {
+            summary.take(Plan::of(seed), &outcome);
             until.is_none_or(|until| Instant::now() < until)
         },
     );
@@ -182,8 +182,8 @@ fn run_seeds(seeds: Range<u64>, until: Option<Instant>) -> (Summary, Duration) {
 }
 
 /// Prints the results. Returns true if nothing failed.
-fn report(summary: &Summary, took: Duration) -> bool {
-    let seconds = took.as_secs_f64().max(0.001);
+fn report(summary: &Summary, elapsed: Duration) -> bool {
+    let seconds = elapsed.as_secs_f64().max(0.001);
     println!("{}", summary.table());
     println!(
         "{} seeds, {} failed, {} events, {} entries committed in {seconds:.0} s: {:.0} seeds/s, {:.0} \

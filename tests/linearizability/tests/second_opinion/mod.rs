@@ -47,7 +47,7 @@ fn two_checkers_that_share_nothing_agree_on_every_history() {
         let scene = Scene::play(Rng::with_seed(seed), SMALL, source);
         let history = History::from(scene.operations.clone());
         let verdict = check(&history, STEPS_MAX);
-        let shown = || format!("seed {seed}, {source:?}:\n{}", lines(&scene));
+        let shown = || format!("seed {seed}, {source:?}:\n{}", format_operations(&scene));
         let accepted = match verdict {
             Verdict::Ok => true,
             Verdict::Violation(_) => false,
@@ -58,7 +58,7 @@ fn two_checkers_that_share_nothing_agree_on_every_history() {
             "the other checker says otherwise than {verdict:?}; {}",
             shown()
         );
-        assert!(accepted || scene.spoilt, "nothing was done wrong, yet {verdict:?}; {}", shown());
+        assert!(accepted || scene.is_corrupted, "nothing was done wrong, yet {verdict:?}; {}", shown());
         counts.entry(format!("{source:?}")).or_default()[usize::from(!accepted)] += 1;
         rejected += u64::from(!accepted);
     }
@@ -115,6 +115,6 @@ fn long_histories_get_no_wrong_verdict() {
     );
 }
 
-fn lines(scene: &Scene) -> String {
+fn format_operations(scene: &Scene) -> String {
     scene.operations.iter().map(|operation| format!("  {operation}   {operation:?}\n")).collect()
 }

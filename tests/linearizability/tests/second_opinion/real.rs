@@ -3,7 +3,7 @@
 use linearizability::{Action, Held, Reply, When};
 
 #[derive(Default)]
-pub struct Real {
+pub struct Register {
     now: Option<Held>,
     /// The contents before the last change.
     earlier: Option<Held>,
@@ -21,17 +21,19 @@ pub enum Fault {
     StaleCondition,
 }
 
-impl Real {
+impl Register {
     /// Returns the action with its full answer, and whether the fault was applied.
     pub fn execute(&mut self, asked: Action, fault: Option<Fault>) -> (Action, bool) {
         self.index += 1;
-        let fault = fault.filter(|fault| fault.befalls(asked));
-        let sees = match fault {
+        let fault = fault.filter(|fault| fault.applies_to(asked));
+        let visible = match fault {
             Some(Fault::StaleRead | Fault::StaleCondition) => self.earlier,
             _ => self.now,
         };
-        let (seen, after) = self.outcome(asked, sees);
-        if let Some(after) = after.filter(|_| fault != Some(Fault::LostWrite)) {
+        let (seen, after) = self.outcome(asked, visible);
+        if let Some(after) = after
+            && fault != Some(Fault::LostWrite)
+        {
             self.earlier = self.now;
             self.now = after;
         }
@@ -66,7 +68,7 @@ impl Real {
 }
 
 impl Fault {
-    fn befalls(self, asked: Action) -> bool {
+    fn applies_to(self, asked: Action) -> bool {
         match (self, asked) {
             (Fault::LostWrite, Action::Write { .. } | Action::Put { .. }) => true,
             (Fault::StaleRead, Action::Read { .. } | Action::Get { .. }) => true,

@@ -15,11 +15,12 @@ use stateright::semantics::{ConsistencyTester, LinearizabilityTester, Sequential
 pub fn accepts(operations: &[Operation]) -> bool {
     let mut tester = LinearizabilityTester::new(Reference::for_history(operations));
     for (_, is_return, operation) in events(operations) {
-        let fed = match is_return {
-            false => tester.on_invoke(operation.client, operation.action.asked()),
-            true => tester.on_return(operation.client, operation.action),
+        let result = if is_return {
+            tester.on_return(operation.client, operation.action)
+        } else {
+            tester.on_invoke(operation.client, operation.action.asked())
         };
-        fed.expect("each client has one operation at a time");
+        result.expect("each client has one operation at a time");
     }
     tester.is_consistent()
 }

@@ -9,7 +9,7 @@
 use fastrand::Rng;
 use linearizability::{Action, Held, Operation, Reply, When};
 
-use super::real::{Fault, Real};
+use super::real::{Fault, Register};
 
 /// The limit for invented revisions, and for values that are put into a read.
 const INVENTED_MAX: u64 = 8;
@@ -38,33 +38,36 @@ pub struct Size {
 pub struct Scene {
     pub operations: Vec<Operation>,
     /// Whether the source's fault was applied.
-    pub spoilt: bool,
+    pub is_corrupted: bool,
 }
 
 impl Scene {
     pub fn play(mut rng: Rng, size: Size, source: Source) -> Scene {
         let clients = rng.u64(1..=size.clients_max);
-        let number = rng.u64(size.operations_min..=size.operations_max);
-        let mut stage = Stage {
+        let operation_count = rng.u64(size.operations_min..=size.operations_max);
+        let mut generator = Generator {
             source,
-            spoils: rng.u64(..number),
-            conditional: rng.u8(..100) < 60,
+            fault_after: rng.u64(..operation_count),
+            uses_conditions: rng.u8(..100) < 60,
             started: 0,
-            number,
+            operation_count,
             executed: 0,
             next_client: clients,
             clock: 0,
-            real: Real::default(),
+            register: Register::default(),
             seen_revisions: vec![rng.u64(1..=INVENTED_MAX)],
             abandoned: Vec::new(),
             clients: (0..clients).map(|number| Client { number, last_return: 0, running: None }).collect(),
-            scene: Scene { operations: Vec::new(), spoilt: source == Source::Invented },
+            scene: Scene { operations: Vec::new(), is_corrupted: source == Source::Invented },
             rng,
         };
-        while stage.started < number || stage.clients.iter().any(|client| client.running.is_some()) {
-            stage.step();
+        while generator.started < operation_count
+            || generator.clients.iter().any(|client| client.running.is_some())
+        {
+            generator.step();
         }
-        let (mut scene, mut rng) = (stage.scene, stage.rng);
+        let mut scene = generator.scene;
+        let mut rng = generator.rng;
         match source {
             Source::SwappedRead => scene.swap_read(&mut rng),
             Source::Reordered => scene.reorder(&mut rng),
@@ -94,7 +97,7 @@ impl Scene {
             }
             other => unreachable!("no read: {other:?}"),
         }
-        self.spoilt = *action != before;
+        self.is_corrupted = *action != before;
     }
 
     fn reorder(&mut self, rng: &mut Rng) {
@@ -107,21 +110,21 @@ impl Scene {
         let (first, second) = (self.operations[one].action, self.operations[other].action);
         self.operations[one].action = second;
         self.operations[other].action = first;
-        self.spoilt = one != other;
+        self.is_corrupted = one != other;
     }
 }
 
-struct Stage {
+struct Generator {
     source: Source,
     /// The number of the operation that is executed incorrectly.
-    spoils: u64,
-    conditional: bool,
+    fault_after: u64,
+    uses_conditions: bool,
     started: u64,
-    number: u64,
+    operation_count: u64,
     executed: u64,
     next_client: u64,
     clock: u64,
-    real: Real,
+    register: Register,
     seen_revisions: Vec<u64>,
     /// Operations of unknown outcome that are not executed yet.
     abandoned: Vec<Action>,
@@ -143,7 +146,7 @@ struct Running {
     seen: Option<Action>,
 }
 
-impl Stage {
+impl Generator {
     fn step(&mut self) {
         if !self.abandoned.is_empty() && self.rng.u8(..100) < 20 {
             let which = self.rng.usize(..self.abandoned.len());
@@ -153,7 +156,7 @@ impl Stage {
         self.clock += self.rng.u64(..4).min(1);
         let index = self.rng.usize(..self.clients.len());
         let Some(running) = self.clients[index].running else {
-            if self.started < self.number {
+            if self.started < self.operation_count {
                 self.call(index);
             }
             return;
@@ -174,14 +177,14 @@ impl Stage {
 
     fn call(&mut self, index: usize) {
         self.started += 1;
-        let asked = self.ask();
+        let asked = self.random_action();
         let client = &mut self.clients[index];
         self.clock = self.clock.max(client.last_return + 1);
         client.running = Some(Running { asked, called: self.clock, seen: None });
     }
 
     fn abandon(&mut self, index: usize, running: Running) {
-        self.keep(self.clients[index].number, running.asked, running.called, None);
+        self.record(self.clients[index].number, running.asked, running.called, None);
         if running.seen.is_none() {
             self.abandoned.push(running.asked);
         }
@@ -206,27 +209,28 @@ impl Stage {
             }
             _ => {}
         }
-        self.keep(self.clients[index].number, seen, running.called, Some(self.clock));
+        self.record(self.clients[index].number, seen, running.called, Some(self.clock));
         let client = &mut self.clients[index];
         client.last_return = self.clock;
         client.running = None;
     }
 
-    fn keep(&mut self, client: u64, action: Action, called: u64, returned: Option<u64>) {
+    fn record(&mut self, client: u64, action: Action, called: u64, returned: Option<u64>) {
         self.scene.operations.push(Operation { client, key: 1, action, called, returned });
     }
 
     fn execute(&mut self, asked: Action) -> Action {
         let fault = match self.source {
-            Source::Invented => return self.invent(asked),
+            Source::Invented => return self.invent_answer(asked),
             Source::Faulty(fault) => {
-                Some(fault).filter(|_| self.executed >= self.spoils && !self.scene.spoilt)
+                let is_due = self.executed >= self.fault_after && !self.scene.is_corrupted;
+                if is_due { Some(fault) } else { None }
             }
             Source::Sound | Source::SwappedRead | Source::Reordered => None,
         };
         self.executed += 1;
-        let (seen, spoilt) = self.real.execute(asked, fault);
-        self.scene.spoilt |= spoilt;
+        let (seen, is_corrupted) = self.register.execute(asked, fault);
+        self.scene.is_corrupted |= is_corrupted;
         seen
     }
 
@@ -241,7 +245,7 @@ impl Stage {
         }
     }
 
-    fn ask(&mut self) -> Action {
+    fn random_action(&mut self) -> Action {
         let value = self.started;
         let plain = [
             Action::Write { value },
@@ -249,7 +253,7 @@ impl Stage {
             Action::Read { found: None },
             Action::Read { found: None },
         ];
-        if !self.conditional {
+        if !self.uses_conditions {
             return if self.rng.u8(..100) < 12 {
                 Action::Delete { existed: None }
             } else {
@@ -270,7 +274,7 @@ impl Stage {
         }
     }
 
-    fn invent(&mut self, asked: Action) -> Action {
+    fn invent_answer(&mut self, asked: Action) -> Action {
         let rng = &mut self.rng;
         let value = rng.u64(1..=self.started);
         let revision = rng.u64(1..=self.started);

@@ -62,15 +62,20 @@ impl Scenario {
             Scenario::LeaderHangs => leader_hangs(rng, false),
             Scenario::LeaderHangsApart => leader_hangs(rng, true),
             Scenario::SlowNewcomer => slow_newcomer(rng),
-            Scenario::NewcomerDies => newcomer_beside_one_off(rng, true),
-            Scenario::NewcomerWaits => newcomer_beside_one_off(rng, false),
+            Scenario::NewcomerDies => newcomer_with_voter_off(rng, true),
+            Scenario::NewcomerWaits => newcomer_with_voter_off(rng, false),
             Scenario::LeaderReplaced => leader_replaced(rng),
         }
     }
 }
 
 /// Three boards with a leader.
-fn led(rng: &mut Rng, timing: Timing, speed: Speed, off: &[u64]) -> Result<(World, NodeId), String> {
+fn start_cluster(
+    rng: &mut Rng,
+    timing: Timing,
+    speed: Speed,
+    off: &[u64],
+) -> Result<(World, NodeId), String> {
     let mut world = World::new(rng.draw(), timing, 3, speed, off);
     let leader = world.settle(FIRST_LEADER_MS).ok_or("nobody leads")?;
     Ok((world, leader))
@@ -80,16 +85,19 @@ fn all_slow(rng: &mut Rng) -> Result<(), String> {
     const WATCHED_MS: u64 = 60_000;
     let least_ms = rng.between(300, 1_200);
     let speed = Speed { least_ms, most_ms: least_ms * 3 / 2 };
-    let (mut world, _) = led(rng, Timing::Packaged, speed, &[])?;
+    let (mut world, _) = start_cluster(rng, Timing::Packaged, speed, &[])?;
     let term = world.term();
     world.write_every_ms = Some(500);
     world.run(WATCHED_MS);
     world.write_every_ms = None;
     world.run(4 * speed.most_ms);
-    let (done, tried, terms) = (world.answered.len() as u64, world.tried, world.term() - term);
-    match done == tried && terms == 0 {
-        true => Ok(()),
-        false => Err(format!("{done} of {tried} writes and {terms} new terms with syncs of {speed:?}")),
+    let done = world.answered.len() as u64;
+    let tried = world.tried;
+    let terms = world.term() - term;
+    if done == tried && terms == 0 {
+        Ok(())
+    } else {
+        Err(format!("{done} of {tried} writes and {terms} new terms with syncs of {speed:?}"))
     }
 }
 
@@ -103,7 +111,7 @@ fn leader_dies_once(rng: &mut Rng) -> Result<(), String> {
     // A sync either hardly matters, or takes longer than a candidate waits.
     let least_ms = if rng.chance(300) { rng.between(10, 800) } else { rng.between(1_800, 2_500) };
     let speed = Speed { least_ms, most_ms: least_ms * 5 / 4 };
-    let (mut world, leader) = led(rng, Timing::Packaged, speed, &[])?;
+    let (mut world, leader) = start_cluster(rng, Timing::Packaged, speed, &[])?;
     // Waits until all syncs are done.
     world.run(4 * speed.most_ms);
     world.switch_off(leader);
@@ -112,11 +120,11 @@ fn leader_dies_once(rng: &mut Rng) -> Result<(), String> {
     took.map(drop).ok_or(format!("nobody leads {bound} ms after the leader died, with syncs of {speed:?}"))
 }
 
-fn leader_hangs(rng: &mut Rng, apart: bool) -> Result<(), String> {
-    let (mut world, leader) = led(rng, Timing::Packaged, FAST, &[])?;
+fn leader_hangs(rng: &mut Rng, cut_link: bool) -> Result<(), String> {
+    let (mut world, leader) = start_cluster(rng, Timing::Packaged, FAST, &[])?;
     world.write_every_ms = Some(rng.between(20, 500));
     world.run(5_000);
-    if apart {
+    if cut_link {
         let other = NodeId(leader.0 % 3 + 1);
         world.cut = Some((leader.min(other), leader.max(other)));
     }
@@ -124,7 +132,7 @@ fn leader_hangs(rng: &mut Rng, apart: bool) -> Result<(), String> {
     world.hang(leader);
     // A leader that reaches too few others gets five times as long. Then another board notices and is
     // elected.
-    let bound = if apart { 5 * STALL_MS + 3 * ELECTION_MS } else { STALL_MS + ELECTION_MS };
+    let bound = if cut_link { 5 * STALL_MS + 3 * ELECTION_MS } else { STALL_MS + ELECTION_MS };
     world.run(bound + 5_000);
     let gap = world.longest_gap(hung_at, world.now);
     if gap <= bound {
@@ -137,26 +145,26 @@ fn leader_hangs(rng: &mut Rng, apart: bool) -> Result<(), String> {
 fn slow_newcomer(rng: &mut Rng) -> Result<(), String> {
     const BOUND_MS: u64 = 30_000;
     let timing = if rng.chance(500) { Timing::BuiltIn } else { Timing::Packaged };
-    let (mut world, _) = led(rng, timing, FAST, &[])?;
+    let (mut world, _) = start_cluster(rng, timing, FAST, &[])?;
     world.write_every_ms = Some(rng.between(5, 100));
     let least_ms = rng.between(300, 1_000);
     let speed = Speed { least_ms, most_ms: least_ms * 5 / 4 };
     world.start(NEWCOMER, Membership::default(), speed);
-    add(&mut world, Intent::Promote)?;
+    add_newcomer(&mut world, Intent::Promote)?;
     let took = world
         .until(BOUND_MS, |world| world.members().is_some_and(|members| members.voters.contains(&NEWCOMER)));
     took.map(drop)
         .ok_or(format!("still a learner after {BOUND_MS} ms, with {timing:?} timing and syncs of {speed:?}"))
 }
 
-fn newcomer_beside_one_off(rng: &mut Rng, dies: bool) -> Result<(), String> {
+fn newcomer_with_voter_off(rng: &mut Rng, dies: bool) -> Result<(), String> {
     const WATCHED_MS: u64 = 10_000;
-    let (mut world, _) = led(rng, Timing::Packaged, FAST, &[3])?;
+    let (mut world, _) = start_cluster(rng, Timing::Packaged, FAST, &[3])?;
     world.write_every_ms = Some(100);
     world.start(NEWCOMER, Membership::default(), FAST);
-    add(&mut world, Intent::Promote)?;
-    let votes = |world: &World| world.members().is_some_and(|members| members.voters.contains(&NEWCOMER));
-    world.until(WATCHED_MS, votes);
+    add_newcomer(&mut world, Intent::Promote)?;
+    let is_voter = |world: &World| world.members().is_some_and(|members| members.voters.contains(&NEWCOMER));
+    world.until(WATCHED_MS, is_voter);
     if dies {
         world.switch_off(NEWCOMER);
         let died_at = world.now;
@@ -170,7 +178,7 @@ fn newcomer_beside_one_off(rng: &mut Rng, dies: bool) -> Result<(), String> {
     }
     world.start(NodeId(3), Membership::of_voters([1, 2, 3].map(NodeId)), FAST);
     let took = world.until(WATCHED_MS, |world| {
-        votes(world) && world.members().is_some_and(|members| !members.is_joint())
+        is_voter(world) && world.members().is_some_and(|members| !members.is_joint())
     });
     took.map(drop).ok_or("everybody is up, and the newcomer is still a learner".into())
 }
@@ -179,21 +187,21 @@ fn leader_replaced(rng: &mut Rng) -> Result<(), String> {
     /// Less than the shortest election timeout, so the clients must not have to wait until the boards notice
     /// that there is no leader.
     const BOUND_MS: u64 = 700;
-    let (mut world, leader) = led(rng, Timing::Packaged, FAST, &[])?;
+    let (mut world, leader) = start_cluster(rng, Timing::Packaged, FAST, &[])?;
     world.write_every_ms = Some(rng.between(3, 30));
     world.run(2_000);
-    let began = world.now;
+    let started_at = world.now;
     world.start(NEWCOMER, Membership::default(), FAST);
-    add(&mut world, Intent::Replace(leader))?;
-    let replaced = |world: &World| {
+    add_newcomer(&mut world, Intent::Replace(leader))?;
+    let is_replaced = |world: &World| {
         let members = world.members();
         members.is_some_and(|members| {
             members.voters.contains(&NEWCOMER) && !members.is_joint() && !members.contains(leader)
         })
     };
-    world.until(20_000, replaced).ok_or("it was never replaced")?;
+    world.until(20_000, is_replaced).ok_or("it was never replaced")?;
     world.run(4_000);
-    let gap = world.longest_gap(began, world.now);
+    let gap = world.longest_gap(started_at, world.now);
     if gap <= BOUND_MS {
         Ok(())
     } else {
@@ -202,7 +210,7 @@ fn leader_replaced(rng: &mut Rng) -> Result<(), String> {
 }
 
 /// Repeats the request until the leader accepts it.
-fn add(world: &mut World, intent: Intent) -> Result<(), String> {
+fn add_newcomer(world: &mut World, intent: Intent) -> Result<(), String> {
     for _ in 0..100 {
         match world.change(Change::AddLearner(NEWCOMER, intent)) {
             Ok(_) => return Ok(()),

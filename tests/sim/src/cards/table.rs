@@ -1,7 +1,5 @@
 //! A table for people: how a cluster of three performs on cards of different speeds.
 
-use raft::NodeId;
-
 use super::{Speed, Timing, World, world::WRITE_TIMEOUT_MS};
 
 /// The duration of one sync in milliseconds.
@@ -26,14 +24,14 @@ pub fn table() -> String {
     ];
     for sync_ms in SYNCS_MS {
         let speed = Speed { least_ms: sync_ms * 3 / 4, most_ms: sync_ms * 5 / 4 };
-        let runs: Vec<ScenarioRun> = (0..RUNS).map(|seed| ScenarioRun::of(seed, speed)).collect();
+        let runs: Vec<ScenarioRun> = (0..RUNS).map(|seed| ScenarioRun::measure(seed, speed)).collect();
         let mean = |value: fn(&ScenarioRun) -> u64| runs.iter().map(value).sum::<u64>() as f64 / RUNS as f64;
         lines.push(format!(
             "| {} ms | {:.0} of {} | {:.1} | {:.1} s | {:.1} s |",
             sync_ms,
-            mean(|run| run.written),
+            mean(|run| run.writes_done),
             WATCHED_MS / WRITE_EVERY_MS,
-            mean(|run| run.terms),
+            mean(|run| run.new_terms),
             mean(|run| run.gap_ms) / 1_000.0,
             mean(|run| run.failover_ms) / 1_000.0,
         ));
@@ -42,30 +40,31 @@ pub fn table() -> String {
 }
 
 struct ScenarioRun {
-    written: u64,
-    terms: u64,
+    writes_done: u64,
+    new_terms: u64,
     gap_ms: u64,
     failover_ms: u64,
 }
 
 impl ScenarioRun {
-    fn of(seed: u64, speed: Speed) -> ScenarioRun {
+    fn measure(seed: u64, speed: Speed) -> ScenarioRun {
         let mut world = World::new(seed, Timing::Packaged, 3, speed, &[]);
         world.settle(TIMEOUT_MS);
-        let began = world.now;
+        let started_at = world.now;
         let term = world.term();
         world.write_every_ms = Some(WRITE_EVERY_MS);
         world.run(WATCHED_MS);
-        let terms = world.term() - term;
-        let gap_ms = world.longest_gap(began, world.now);
+        let new_terms = world.term() - term;
+        let gap_ms = world.longest_gap(started_at, world.now);
         world.write_every_ms = None;
         world.run(WRITE_TIMEOUT_MS);
-        let written = world.answered.len() as u64;
+        let writes_done = world.answered.len() as u64;
         // Whatever happened before, wait for a leader and then switch it off.
         world.until(TIMEOUT_MS, |world| world.settled_leader().is_some());
-        let dead: Option<NodeId> = world.leader();
-        dead.into_iter().for_each(|id| world.switch_off(id));
+        if let Some(leader) = world.leader() {
+            world.switch_off(leader);
+        }
         let failover_ms = world.until(TIMEOUT_MS, |world| world.leader().is_some()).unwrap_or(TIMEOUT_MS);
-        ScenarioRun { written, terms, gap_ms, failover_ms }
+        ScenarioRun { writes_done, new_terms, gap_ms, failover_ms }
     }
 }

@@ -115,14 +115,14 @@ impl World {
                 Config { heartbeat_ticks: 20, election_min_ticks: 100, election_max_ticks: 200, ..defaults }
             }
         };
-        let found = Recovered {
+        let recovered = Recovered {
             hard: HardState::default(),
             terms: Terms::default(),
             tail: Vec::new(),
             applied: 0,
             memberships: vec![(0, members)],
         };
-        let mut node = Node::new(config, found);
+        let mut node = Node::new(config, recovered);
         node.set_disk_space(DiskSpace::Enough);
         let waiting = Vec::new();
         let inbox = VecDeque::new();
@@ -190,15 +190,15 @@ impl World {
 
     /// Runs until the condition is true. Returns how long that took, or `None` if it took longer than
     /// `most_ms`.
-    pub fn until(&mut self, most_ms: u64, is_so: impl Fn(&World) -> bool) -> Option<u64> {
-        let began = self.now;
-        while !is_so(self) {
-            if self.now - began >= most_ms {
+    pub fn until(&mut self, most_ms: u64, condition: impl Fn(&World) -> bool) -> Option<u64> {
+        let started_at = self.now;
+        while !condition(self) {
+            if self.now - started_at >= most_ms {
                 return None;
             }
             self.step();
         }
-        Some(self.now - began)
+        Some(self.now - started_at)
     }
 
     /// Runs until a leader has stayed for a while. On slow cards, another board often became a candidate
@@ -233,18 +233,20 @@ impl World {
         }
         let mut sent = Vec::new();
         for (id, board) in &mut self.boards {
-            let mut awake = board.deliver_messages(now);
+            let mut had_input = board.process_input(now);
             if (now + id.0).is_multiple_of(TICK_MS) {
                 board.node.tick();
-                awake = true;
+                had_input = true;
             }
-            if awake {
+            if had_input {
                 sent.append(&mut board.output(now, self.pauses, &mut self.rng));
             }
         }
         for envelope in sent {
             let ends = (envelope.from.min(envelope.to), envelope.from.max(envelope.to));
-            if let Some(board) = self.boards.get_mut(&envelope.to).filter(|_| self.cut != Some(ends)) {
+            if let Some(board) = self.boards.get_mut(&envelope.to)
+                && self.cut != Some(ends)
+            {
                 board.inbox.push_back((now + NETWORK_MS, envelope));
             }
         }
@@ -267,9 +269,10 @@ impl World {
         let boards = &self.boards;
         let answered = &mut self.answered;
         self.in_flight.retain(|write| {
-            let Some(board) = boards.get(&write.by).filter(|_| now - write.at < WRITE_TIMEOUT_MS) else {
+            let Some(board) = boards.get(&write.by) else { return false };
+            if now - write.at >= WRITE_TIMEOUT_MS {
                 return false;
-            };
+            }
             if board.applied < write.id.index {
                 return true;
             }
@@ -283,22 +286,25 @@ impl World {
 
 impl Board {
     /// Processes received messages and the end of a sync. Returns false if there was nothing to process.
-    fn deliver_messages(&mut self, now: u64) -> bool {
-        let mut awake = false;
-        if let Some((_, newest)) = self.syncing.filter(|(ends, _)| *ends <= now && !self.hangs) {
+    fn process_input(&mut self, now: u64) -> bool {
+        let mut had_input = false;
+        if let Some((ends_at, newest)) = self.syncing
+            && ends_at <= now
+            && !self.hangs
+        {
             self.syncing = None;
             while self.synced < newest {
                 self.synced = self.synced.next();
                 self.node.persisted(self.synced);
             }
-            awake = true;
+            had_input = true;
         }
         while self.inbox.front().is_some_and(|(due, _)| *due <= now) {
             let (_, envelope) = self.inbox.pop_front().expect("just seen");
             self.node.receive(envelope);
-            awake = true;
+            had_input = true;
         }
-        awake
+        had_input
     }
 
     fn output(&mut self, now: u64, pauses: Option<Pauses>, rng: &mut Rng) -> Vec<Envelope> {

@@ -110,24 +110,30 @@ impl Board {
         record.started.is_some().then_some(record)
     }
 
-    pub fn sees(&mut self, sighting: Sighting, now: u64) {
+    pub fn receive_sighting(&mut self, sighting: Sighting, now: u64) {
         if let Some(process) = &mut self.process {
             process.sightings.insert(sighting.id, (now, sighting));
         }
     }
 
-    pub fn hears_started(&mut self, from: NodeId, cluster_id: [u8; 16], cluster_name: &str, write_done: u64) {
+    pub fn receive_hello(
+        &mut self,
+        from: NodeId,
+        cluster_id: [u8; 16],
+        cluster_name: &str,
+        write_done_at: u64,
+    ) {
         if let Some(process) = &mut self.process {
             let step = process.formation.heard_started(from, cluster_id, cluster_name);
             if matches!(step, Step::Start(_)) {
-                process.take(step, write_done);
+                process.execute(step, write_done_at);
             }
         }
     }
 
     /// One tick: completes a write if it is due, otherwise takes the next step. A write that begins now is
     /// done at `write_done`.
-    pub fn tick(&mut self, now: u64, write_done: u64, ledger: &mut Ledger) -> Result<(), String> {
+    pub fn tick(&mut self, now: u64, write_done_at: u64, ledger: &mut Ledger) -> Result<(), String> {
         let Some(process) = &mut self.process else { return Ok(()) };
         if let Some((_, record)) = process.writing.take_if(|(due, _)| *due <= now) {
             process.formation.written(record.clone());
@@ -140,7 +146,7 @@ impl Board {
             Some(Flaw::MajorityIsEnough) => process.flawed_majority(seen),
             _ => process.formation.step(&seen),
         };
-        process.take(step, write_done);
+        process.execute(step, write_done_at);
         Ok(())
     }
 
@@ -151,15 +157,15 @@ impl Board {
 }
 
 impl Process {
-    fn take(&mut self, step: Step, write_done: u64) {
+    fn execute(&mut self, step: Step, write_done_at: u64) {
         if self.writing.is_some() {
             return;
         }
         match step {
             Step::Promise(promised) => {
-                self.writing = Some((write_done, self.formation.with_promise(promised)))
+                self.writing = Some((write_done_at, self.formation.with_promise(promised)))
             }
-            Step::Start(started) => self.writing = Some((write_done, self.formation.with_start(started))),
+            Step::Start(started) => self.writing = Some((write_done_at, self.formation.with_start(started))),
             Step::Wait(why) => self.waits = why,
             Step::Formed => self.waits.clear(),
         }
@@ -184,18 +190,18 @@ impl Process {
         let Some(promised) = self.formation.record().promised.clone() else {
             return self.formation.step(&seen);
         };
-        let (mut with, without): (Vec<Sighting>, Vec<Sighting>) =
+        let (mut agreeing, others): (Vec<Sighting>, Vec<Sighting>) =
             seen.drain(..).partition(|other| other.promised.as_deref() == Some(&promised[..]));
-        if (with.len() + 1) * 2 > promised.len() {
+        if (agreeing.len() + 1) * 2 > promised.len() {
             let name = &self.formation.record().cluster_name;
-            with.extend(promised.iter().map(|id| Sighting {
+            agreeing.extend(promised.iter().map(|id| Sighting {
                 id: *id,
                 cluster_name: name.clone(),
                 cluster_id: None,
                 promised: Some(promised.clone()),
             }));
         }
-        with.extend(without);
-        self.formation.step(&with)
+        agreeing.extend(others);
+        self.formation.step(&agreeing)
     }
 }

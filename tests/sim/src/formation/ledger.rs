@@ -25,7 +25,7 @@ pub struct Ledger {
 impl Ledger {
     /// The number of clusters with this name that at least one node has started.
     pub fn clusters(&self, name: &str) -> usize {
-        self.clusters.values().filter(|(of, _)| of == name).count()
+        self.clusters.values().filter(|(cluster_name, _)| cluster_name == name).count()
     }
 
     pub fn has_promised(&self, id: NodeId, list: &[NodeId]) -> bool {
@@ -38,7 +38,8 @@ impl Ledger {
 
     /// Checks a node's record that has reached its disk.
     pub fn stored(&mut self, record: &Record) -> Result<(), String> {
-        let (id, name) = (record.node, &record.cluster_name);
+        let id = record.node;
+        let name = &record.cluster_name;
         let Some(list) = &record.promised else {
             return Err(format!("{id:?} wrote a record without a promise"));
         };
@@ -73,16 +74,17 @@ impl Ledger {
     /// Checks a node's answer about its identity. `disk` is what would remain after a power cut.
     pub fn check_sighting(&self, sighting: &Sighting, disk: &Record) -> Result<(), String> {
         let durable = (&disk.promised, disk.started.as_ref().map(|started| started.cluster_id));
-        match (&sighting.promised, sighting.cluster_id) == durable {
-            true => Ok(()),
-            false => Err(format!("{:?} reported what is not on its disk: {sighting:?}", sighting.id)),
+        if (&sighting.promised, sighting.cluster_id) == durable {
+            Ok(())
+        } else {
+            Err(format!("{:?} reported what is not on its disk: {sighting:?}", sighting.id))
         }
     }
 
     fn check_disjoint(&self, name: &str) -> Result<(), String> {
-        let mut taken = BTreeSet::new();
-        for (_, list) in self.clusters.values().filter(|(of, _)| of == name) {
-            if let Some(shared) = list.iter().find(|id| !taken.insert(**id)) {
+        let mut members = BTreeSet::new();
+        for (_, list) in self.clusters.values().filter(|(cluster_name, _)| cluster_name == name) {
+            if let Some(shared) = list.iter().find(|id| !members.insert(**id)) {
                 return Err(format!(
                     "two clusters of the name \"{name}\" share {shared:?}: {:?}",
                     self.clusters

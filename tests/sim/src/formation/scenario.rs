@@ -88,11 +88,14 @@ impl Scenario {
         let count = rng.between(2, BOARDS_MAX) as usize;
         let wanted = rng.between(2, count as u64) as usize;
         let two_names = rng.chance(300);
-        let mistaken = rng.chance(300);
+        let sizes_may_differ = rng.chance(300);
         let boards = (0..count).map(|me| {
             let name = if two_names && rng.chance(400) { "garden" } else { "home" };
-            let wanted =
-                if mistaken && rng.chance(300) { rng.between(1, count as u64) as usize } else { wanted };
+            let wanted = if sizes_may_differ && rng.chance(300) {
+                rng.between(1, count as u64) as usize
+            } else {
+                wanted
+            };
             Setup::new(rng, me, count, wanted, name)
         });
         let boards = boards.collect();

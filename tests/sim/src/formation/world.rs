@@ -22,12 +22,12 @@ pub struct World {
     /// The number of nodes that ever existed, by cluster name. Every wipe adds one.
     identities: BTreeMap<String, usize>,
     /// The smallest cluster that any board was ever configured to form, by cluster name.
-    smallest: BTreeMap<String, usize>,
+    smallest_wanted: BTreeMap<String, usize>,
     rng: Rng,
     now: u64,
-    back_at: Vec<u64>,
-    mail: BTreeMap<(u64, u64), Delivery>,
-    posted: u64,
+    start_at: Vec<u64>,
+    in_flight: BTreeMap<(u64, u64), Delivery>,
+    packets_sent: u64,
     /// `(a, b)`: no message from `a` reaches `b`.
     cuts: BTreeSet<(usize, usize)>,
 }
@@ -59,12 +59,12 @@ impl World {
             ledger: Ledger::default(),
             fault_rates: scenario.fault_rates,
             identities: BTreeMap::new(),
-            smallest: BTreeMap::new(),
+            smallest_wanted: BTreeMap::new(),
             rng,
             now: 0,
-            back_at: vec![0; scenario.boards.len()],
-            mail: BTreeMap::new(),
-            posted: 0,
+            start_at: vec![0; scenario.boards.len()],
+            in_flight: BTreeMap::new(),
+            packets_sent: 0,
             cuts: BTreeSet::new(),
         };
         for setup in scenario.boards {
@@ -72,7 +72,7 @@ impl World {
             world.boards.push(Board::new(setup, id, scenario.flaw));
             // The boards are not all switched on at the same time.
             let board = world.boards.len() - 1;
-            world.back_at[board] = world.rng.between(0, DOWN_MAX_TICKS);
+            world.start_at[board] = world.rng.between(0, DOWN_MAX_TICKS);
         }
         world
     }
@@ -80,7 +80,7 @@ impl World {
     /// Runs for this many ticks. Fails at the first tick that violates an invariant.
     pub fn run(&mut self, ticks: u64) -> Result<(), String> {
         for _ in 0..ticks {
-            self.tick().map_err(|broken| format!("tick {}: {broken}", self.now))?;
+            self.tick().map_err(|violation| format!("tick {}: {violation}", self.now))?;
         }
         Ok(())
     }
@@ -89,7 +89,7 @@ impl World {
     pub fn calm_down(&mut self) {
         self.fault_rates = FaultRates::CALM;
         self.cuts.clear();
-        self.back_at.fill(self.now);
+        self.start_at.fill(self.now);
     }
 
     pub fn all_formed(&self) -> bool {
@@ -101,50 +101,50 @@ impl World {
         let setup = self.boards[board].setup.clone();
         let id = self.new_id(&setup);
         self.boards[board].wipe(id);
-        self.back_at[board] = self.now + 1;
+        self.start_at[board] = self.now + 1;
     }
 
     fn tick(&mut self) -> Result<(), String> {
         self.now += 1;
-        while let Some(first) = self.mail.first_entry().filter(|first| first.key().0 <= self.now) {
-            let mail = first.remove();
-            self.deliver(mail)?;
+        while let Some(first) = self.in_flight.first_entry().filter(|first| first.key().0 <= self.now) {
+            let delivery = first.remove();
+            self.deliver(delivery)?;
         }
         for board in 0..self.boards.len() {
-            if !self.boards[board].is_running() && self.back_at[board] <= self.now {
+            if !self.boards[board].is_running() && self.start_at[board] <= self.now {
                 self.boards[board].start();
             }
-            let done = self.write_done();
-            self.boards[board].tick(self.now, done, &mut self.ledger)?;
-            self.speak(board);
+            let write_done_at = self.draw_write_end();
+            self.boards[board].tick(self.now, write_done_at, &mut self.ledger)?;
+            self.contact_peers(board);
             self.inject_fault(board)?;
         }
-        self.check_count()
+        self.check_cluster_count()
     }
 
-    fn deliver(&mut self, mail: Delivery) -> Result<(), String> {
-        let Delivery { from, to, packet } = mail;
+    fn deliver(&mut self, delivery: Delivery) -> Result<(), String> {
+        let Delivery { from, to, packet } = delivery;
         match packet {
             Packet::WhoAreYou => {
                 if let Some(sighting) = self.boards[to].identify() {
                     self.ledger.check_sighting(&sighting, self.boards[to].disk())?;
-                    self.post(to, from, Packet::IAm(sighting));
+                    self.send(to, from, Packet::IAm(sighting));
                 }
             }
-            Packet::IAm(sighting) => self.boards[to].sees(sighting, self.now),
+            Packet::IAm(sighting) => self.boards[to].receive_sighting(sighting, self.now),
             Packet::Hello { to: id, from, cluster_id, cluster_name } if id == self.boards[to].id() => {
-                let done = self.write_done();
-                self.boards[to].hears_started(from, cluster_id, &cluster_name, done);
+                let write_done_at = self.draw_write_end();
+                self.boards[to].receive_hello(from, cluster_id, &cluster_name, write_done_at);
             }
             Packet::Hello { .. } => {}
         }
         Ok(())
     }
 
-    fn speak(&mut self, board: usize) {
+    fn contact_peers(&mut self, board: usize) {
         if self.boards[board].is_running() && (self.now + board as u64).is_multiple_of(ASK_EVERY_TICKS) {
             for other in self.boards[board].setup.asks.clone() {
-                self.post(board, other, Packet::WhoAreYou);
+                self.send(board, other, Packet::WhoAreYou);
             }
         }
         let Some(record) = self.boards[board].started().cloned() else { return };
@@ -155,7 +155,7 @@ impl World {
             {
                 let cluster_id = started.cluster_id;
                 let cluster_name = record.cluster_name.clone();
-                self.post(board, other, Packet::Hello { to, from: record.node, cluster_id, cluster_name });
+                self.send(board, other, Packet::Hello { to, from: record.node, cluster_id, cluster_name });
             }
         }
     }
@@ -188,23 +188,23 @@ impl World {
     fn crash(&mut self, board: usize) -> Result<(), String> {
         let survives = self.rng.chance(500);
         self.boards[board].crash(survives, &mut self.ledger)?;
-        self.back_at[board] = self.now + self.rng.between(1, DOWN_MAX_TICKS);
+        self.start_at[board] = self.now + self.rng.between(1, DOWN_MAX_TICKS);
         Ok(())
     }
 
-    fn post(&mut self, from: usize, to: usize, packet: Packet) {
+    fn send(&mut self, from: usize, to: usize, packet: Packet) {
         if self.cuts.contains(&(from, to)) || self.rng.chance(self.fault_rates.lost) {
             return;
         }
         let copies = if self.rng.chance(self.fault_rates.doubled) { 2 } else { 1 };
         for _ in 0..copies {
             let due = self.now + self.rng.between(1, self.fault_rates.delay_max_ticks);
-            self.posted += 1;
-            self.mail.insert((due, self.posted), Delivery { from, to, packet: packet.clone() });
+            self.packets_sent += 1;
+            self.in_flight.insert((due, self.packets_sent), Delivery { from, to, packet: packet.clone() });
         }
     }
 
-    fn write_done(&mut self) -> u64 {
+    fn draw_write_end(&mut self) -> u64 {
         self.now + self.rng.between(1, self.fault_rates.write_max_ticks)
     }
 
@@ -215,15 +215,15 @@ impl World {
     }
 
     fn record_plan(&mut self, setup: &Setup) {
-        let smallest = self.smallest.entry(setup.cluster_name.clone()).or_insert(usize::MAX);
-        *smallest = (*smallest).min(setup.wanted());
+        let smallest_wanted = self.smallest_wanted.entry(setup.cluster_name.clone()).or_insert(usize::MAX);
+        *smallest_wanted = (*smallest_wanted).min(setup.wanted());
     }
 
     /// Fewer than 2N nodes with the same cluster name never form two clusters.
-    fn check_count(&self) -> Result<(), String> {
+    fn check_cluster_count(&self) -> Result<(), String> {
         for (name, identities) in &self.identities {
             let clusters = self.ledger.clusters(name);
-            if clusters > 1 && *identities < 2 * self.smallest[name] {
+            if clusters > 1 && *identities < 2 * self.smallest_wanted[name] {
                 return Err(format!("{clusters} clusters of the name \"{name}\" out of {identities} nodes"));
             }
         }

@@ -22,8 +22,8 @@ impl AckedEntries {
     }
 
     pub fn truncates(&self, id: NodeId, term: Term, from: Index) -> Verdict {
-        let given_up = self.term == term && from <= self.durable;
-        Property::AckedIsDurable.holds(!given_up, || {
+        let removes_acked = self.term == term && from <= self.durable;
+        Property::AckedIsDurable.holds(!removes_acked, || {
             format!("{id:?} removes {from} and all later entries, having acknowledged {self:?}")
         })
     }
@@ -35,7 +35,7 @@ pub fn acked_is_durable(envelope: &Envelope, view: &LogModel, disk: &LogModel) -
     let term = envelope.term;
     let hard = disk.hard;
     let voted_for = |id| hard.term > term || hard == HardState { term, vote: Some(id) };
-    let said = match &envelope.message {
+    let claim_is_durable = match &envelope.message {
         Message::RequestVoteReply { granted: true } => voted_for(envelope.to),
         Message::RequestVote { .. } => voted_for(me),
         Message::Accepted { durable, .. } => match view.term_at(*durable) {
@@ -44,7 +44,7 @@ pub fn acked_is_durable(envelope: &Envelope, view: &LogModel, disk: &LogModel) -
         },
         _ => true,
     };
-    Property::AckedIsDurable.holds(said && hard.term >= term, || {
+    Property::AckedIsDurable.holds(claim_is_durable && hard.term >= term, || {
         format!(
             "{me:?} says {:?} in {term:?}, but its disk ends at {} with {hard:?}",
             envelope.message,

@@ -74,8 +74,8 @@ impl BlobsAreHeld {
     }
 
     /// Every blob that something refers to is on at least one undamaged disk.
-    pub fn recount(live: &BTreeSet<Hash>, somewhere: impl Fn(&Hash) -> bool) -> Verdict {
-        let lost = live.iter().find(|hash| !somewhere(hash));
+    pub fn recount(live: &BTreeSet<Hash>, is_held: impl Fn(&Hash) -> bool) -> Verdict {
+        let lost = live.iter().find(|hash| !is_held(hash));
         Property::BlobsAreHeld.holds(lost.is_none(), || format!("nobody holds the blob {lost:x?} any more"))
     }
 }

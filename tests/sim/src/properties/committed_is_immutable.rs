@@ -10,8 +10,8 @@ pub struct CommittedIsImmutable;
 
 impl CommittedIsImmutable {
     pub fn truncates(id: NodeId, from: Index, log: &LogModel, ledger: &Ledger) -> Verdict {
-        let gone = ledger.at(from).filter(|committed| log.holds(committed.id));
-        Property::CommittedIsImmutable.holds(gone.is_none(), || {
+        let removed_entry = ledger.at(from).filter(|committed| log.holds(committed.id));
+        Property::CommittedIsImmutable.holds(removed_entry.is_none(), || {
             format!("{id:?} removes {from} and all later entries, which is committed")
         })
     }

@@ -19,13 +19,14 @@ impl DurableOnAQuorum {
         let is_majority = |half: &std::collections::BTreeSet<NodeId>| {
             holders.iter().filter(|id| half.contains(id)).count() * 2 > half.len()
         };
-        let enough = is_majority(&membership.voters)
+        let has_quorum = is_majority(&membership.voters)
             && (membership.outgoing.is_empty() || is_majority(&membership.outgoing));
-        match enough {
-            true => Ok(holders),
-            false => Err(Property::DurableOnAQuorum.broken(format!(
+        if has_quorum {
+            Ok(holders)
+        } else {
+            Err(Property::DurableOnAQuorum.broken(format!(
                 "{entry} is committed, but only on the disks of {holders:?} of {membership:?}"
-            ))),
+            )))
         }
     }
 

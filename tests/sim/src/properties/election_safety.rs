@@ -41,17 +41,17 @@ impl ElectionSafety {
         let may_have_voted = |voter: &&NodeId| disk_of(**voter).is_none_or(voted);
         let is_majority =
             |half: &BTreeSet<NodeId>| half.iter().filter(may_have_voted).count() * 2 > half.len();
-        let enough = is_majority(&membership.voters)
+        let has_quorum = is_majority(&membership.voters)
             && (membership.outgoing.is_empty() || is_majority(&membership.outgoing));
-        Property::ElectionSafety.holds(enough, || {
+        Property::ElectionSafety.holds(has_quorum, || {
             format!("{id:?} leads {term:?} without the votes of a quorum of {membership:?}")
         })
     }
 
     /// Checks a member's change of term or vote.
     pub fn votes(id: NodeId, before: HardState, next: HardState) -> Verdict {
-        let kept = next.term > before.term
+        let is_allowed = next.term > before.term
             || next.term == before.term && before.vote.is_none_or(|vote| next.vote == Some(vote));
-        Property::ElectionSafety.holds(kept, || format!("{id:?} goes from {before:?} to {next:?}"))
+        Property::ElectionSafety.holds(is_allowed, || format!("{id:?} goes from {before:?} to {next:?}"))
     }
 }

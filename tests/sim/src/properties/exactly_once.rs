@@ -23,11 +23,11 @@ pub const BUCKET: &str = "a";
 /// The contents of the map at every log index.
 #[derive(Debug, Default)]
 pub struct ExactlyOnce {
-    now: BTreeMap<Vec<u8>, Record>,
+    records: BTreeMap<Vec<u8>, Record>,
     /// For each key: the index of every change, in ascending order, and the record from then on.
     history: BTreeMap<Vec<u8>, Vec<(u64, Option<Record>)>>,
     /// Entries that deleted keys other than those that a call names as its own.
-    reasons: BTreeMap<u64, DeleteReason>,
+    delete_reasons: BTreeMap<u64, DeleteReason>,
     /// For each entry that moved or restored a value: the entry that first wrote it, and its ordinal there.
     arrivals: BTreeMap<u64, (u64, u16)>,
     /// For each entry that restored a value from the trash: the time in its origin.
@@ -70,7 +70,7 @@ impl ExactlyOnce {
     pub fn execute(&mut self, at: LogId, command: &Command) -> Outcome {
         let index = at.index;
         self.origin = command.origin.clone().unwrap_or_default();
-        let Some(stamp) = command.session else { return self.operate(at, &command.operation) };
+        let Some(stamp) = command.session else { return self.apply_operation(at, &command.operation) };
         match self.sessions.get(&stamp.session) {
             Some(known) if known.opened != stamp.opened => return Outcome::Expired { index },
             Some(known) if known.serial == stamp.serial => return known.outcome,
@@ -79,7 +79,7 @@ impl ExactlyOnce {
             None if stamp.opened < self.floor || stamp.opened >= index => return Outcome::Expired { index },
             None => self.evict_sessions(),
         }
-        let outcome = self.operate(at, &command.operation);
+        let outcome = self.apply_operation(at, &command.operation);
         self.sessions.insert(
             stamp.session,
             Session { opened: stamp.opened, serial: stamp.serial, last: index, outcome },
@@ -109,9 +109,9 @@ impl ExactlyOnce {
     }
 
     /// Compares a member's outcome with the expected one.
-    pub fn agrees(index: u64, expected: Option<Outcome>, found: Option<Outcome>) -> Verdict {
+    pub fn agrees(index: u64, expected: Option<Outcome>, actual: Option<Outcome>) -> Verdict {
         Property::ExactlyOnce
-            .holds(expected == found, || format!("entry {index} led to {found:?} instead of {expected:?}"))
+            .holds(expected == actual, || format!("entry {index} led to {actual:?} instead of {expected:?}"))
     }
 
     /// Compares all keys that a member lists with the expected ones. `index` was the last applied index at
@@ -161,7 +161,9 @@ impl ExactlyOnce {
                     expires: record.expires,
                     at: record.metadata.as_ref().map(|metadata| metadata.written),
                 },
-                None => ChangeKind::Deleted(self.reasons.get(&index).copied().unwrap_or(DeleteReason::Asked)),
+                None => ChangeKind::Deleted(
+                    self.delete_reasons.get(&index).copied().unwrap_or(DeleteReason::Asked),
+                ),
             };
             Some(Change { revision: index, key: key.clone().into(), kind })
         })
@@ -169,8 +171,8 @@ impl ExactlyOnce {
 
     /// The keys that the entry at `index` deleted by a rule, by their time, or by moving their values.
     pub fn ended_at(&self, index: u64) -> impl Iterator<Item = Change> {
-        let is_one = self.reasons.contains_key(&index);
-        is_one
+        let has_reason = self.delete_reasons.contains_key(&index);
+        has_reason
             .then(|| self.changes_at(index))
             .into_iter()
             .flatten()
@@ -210,7 +212,7 @@ impl ExactlyOnce {
         blobs
     }
 
-    fn operate(&mut self, at: LogId, operation: &Operation) -> Outcome {
+    fn apply_operation(&mut self, at: LogId, operation: &Operation) -> Outcome {
         let index = at.index;
         let (key, condition) = match operation {
             Operation::Undelete { id, .. } if self.trash.get(*id).is_none() => {
@@ -254,8 +256,8 @@ impl ExactlyOnce {
                 | BucketChange::SetCors { name, .. },
             ) if name != BUCKET => return self.reference.apply(operation),
             Operation::Bucket(BucketChange::Make { .. }) => {
-                let again = std::mem::replace(&mut self.has_bucket, true);
-                return Outcome::Object(if again {
+                let existed = std::mem::replace(&mut self.has_bucket, true);
+                return Outcome::Object(if existed {
                     ObjectOutcome::Unchanged
                 } else {
                     ObjectOutcome::Changed
@@ -268,9 +270,9 @@ impl ExactlyOnce {
                 return Outcome::Object(self.trash.set(*keep_s, *may_shorten));
             }
             Operation::Bucket(BucketChange::Purge { ids, cause, .. }) => {
-                let gone = self.trash.purge(index, ids, *cause);
-                gone.iter().for_each(|record| self.free(index, record));
-                return Outcome::Object(if gone.is_empty() {
+                let purged_records = self.trash.purge(index, ids, *cause);
+                purged_records.iter().for_each(|record| self.free(index, record));
+                return Outcome::Object(if purged_records.is_empty() {
                     ObjectOutcome::Unchanged
                 } else {
                     ObjectOutcome::Changed
@@ -280,16 +282,16 @@ impl ExactlyOnce {
                 if let BucketChange::SetRules { rules, .. } = change {
                     self.trash.record_rules(index, *rules, self.origin.is_admin);
                 }
-                let outcome = Retention::change(&mut self.retention, index, change, &self.now);
+                let outcome = Retention::change(&mut self.retention, index, change, &self.records);
                 return Outcome::Object(outcome);
             }
             Operation::Clock { at } => {
                 self.expiry_time = self.expiry_time.max(*at);
                 self.trash.record_time(index, self.expiry_time);
-                let is_over = |record: &Record| record.expires.is_some_and(|end| end <= self.expiry_time);
-                let gone = self.now.iter().filter(|(_, record)| is_over(record));
-                let gone = gone.map(|(key, _)| key.clone()).collect();
-                self.end(index, gone, DeleteReason::Expired);
+                let is_expired = |record: &Record| record.expires.is_some_and(|end| end <= self.expiry_time);
+                let expired_keys = self.records.iter().filter(|(_, record)| is_expired(record));
+                let expired_keys = expired_keys.map(|(key, _)| key.clone()).collect();
+                self.delete_keys(index, expired_keys, DeleteReason::Expired);
                 return Outcome::Housekeeping;
             }
             Operation::Transact(transaction) => return self.transact(index, transaction),
@@ -307,11 +309,11 @@ impl ExactlyOnce {
             | Operation::Used { .. } => return self.reference.apply(operation),
         };
         if let Operation::Copy { from, revision, .. } | Operation::Move { from, revision, .. } = operation
-            && self.now.get(from.as_bytes()).is_none_or(|source| source.modified != *revision)
+            && self.records.get(from.as_bytes()).is_none_or(|source| source.modified != *revision)
         {
             return Outcome::Object(ObjectOutcome::SourceChanged);
         }
-        let old = self.now.get(&key).cloned();
+        let old = self.records.get(&key).cloned();
         let refused = match condition {
             Condition::Always => false,
             Condition::Absent => old.is_some(),
@@ -321,17 +323,17 @@ impl ExactlyOnce {
             return Outcome::ConditionFalse(old.as_ref().map(meta));
         }
         let size = self.new_size(operation);
-        if size.is_some_and(|size| {
-            self.retention.as_ref().is_some_and(|rules| {
-                rules.refuses(&self.now, &key, size, matches!(operation, Operation::Undelete { .. }))
-                    || is_in_bucket(&key) && rules.never_fits(self.level, size)
-            })
-        }) {
+        let is_undelete = matches!(operation, Operation::Undelete { .. });
+        if let Some(size) = size
+            && let Some(rules) = &self.retention
+            && (rules.refuses(&self.records, &key, size, is_undelete)
+                || is_in_bucket(&key) && rules.never_fits(self.level, size))
+        {
             return Outcome::Object(ObjectOutcome::BucketFull);
         }
         let created = old.as_ref().map_or(index, |record| record.created);
         let new = self.new_value(index, operation);
-        let ordinal = self.take_over(index, operation);
+        let ordinal = self.inherit_arrival(index, operation);
         let new = new.map(|(value, expires, metadata)| Record {
             created,
             modified: index,
@@ -349,11 +351,11 @@ impl ExactlyOnce {
     }
 
     /// What a move or a restore does besides writing its key. Returns the ordinal of the new value.
-    fn take_over(&mut self, index: u64, operation: &Operation) -> u16 {
+    fn inherit_arrival(&mut self, index: u64, operation: &Operation) -> u16 {
         let arrival = match operation {
             Operation::Move { from, .. } => {
-                let arrival = self.exact_arrival(&self.now[from.as_bytes()]);
-                self.end(index, vec![from.as_bytes().to_vec()], DeleteReason::Asked);
+                let arrival = self.exact_arrival(&self.records[from.as_bytes()]);
+                self.delete_keys(index, vec![from.as_bytes().to_vec()], DeleteReason::Asked);
                 self.trash.record_move(index);
                 Some(arrival)
             }
@@ -369,7 +371,7 @@ impl ExactlyOnce {
 
     fn transact(&mut self, index: u64, transaction: &Transaction) -> Outcome {
         let fails = |(key, check): &(Key, Check)| {
-            let record = self.now.get(key.as_bytes());
+            let record = self.records.get(key.as_bytes());
             !match check {
                 Check::Absent => record.is_none(),
                 Check::Present => record.is_some(),
@@ -382,26 +384,28 @@ impl ExactlyOnce {
         if let Some(condition) = transaction.conditions().iter().position(fails) {
             return Outcome::ConditionFailed { condition: condition as u16 };
         }
-        let mut then = self.now.clone();
+        let mut records_after = self.records.clone();
         for ((key, write), ordinal) in transaction.writes().iter().zip(1..) {
-            let created = then.remove(key.as_bytes()).map_or(index, |old| old.created);
+            let created = records_after.remove(key.as_bytes()).map_or(index, |old| old.created);
             if let TransactionWrite::Put { value, expires } = write {
                 let value = Value::Inline(value.clone());
                 let metadata = Some(transaction.metadata().clone());
                 let record = Record { created, modified: index, expires: *expires, value, metadata, ordinal };
-                then.insert(key.as_bytes().to_vec(), record);
+                records_after.insert(key.as_bytes().to_vec(), record);
             }
         }
-        let written = then.iter().filter(|(key, record)| is_in_bucket(key) && record.modified == index);
+        let written =
+            records_after.iter().filter(|(key, record)| is_in_bucket(key) && record.modified == index);
         let bytes = written.map(|(_, record)| record.value.size()).sum();
-        let refuses =
-            |rules: &Retention| rules.refuses_change(&self.now, &then) || rules.never_fits(self.level, bytes);
+        let refuses = |rules: &Retention| {
+            rules.refuses_change(&self.records, &records_after) || rules.never_fits(self.level, bytes)
+        };
         if self.retention.as_ref().is_some_and(refuses) {
             return Outcome::Object(ObjectOutcome::BucketFull);
         }
         for (key, _) in transaction.writes() {
-            let new = then.remove(key.as_bytes());
-            if new.is_some() || self.now.contains_key(key.as_bytes()) {
+            let new = records_after.remove(key.as_bytes());
+            if new.is_some() || self.records.contains_key(key.as_bytes()) {
                 self.put(index, key.as_bytes().to_vec(), new);
             }
         }
@@ -409,21 +413,21 @@ impl ExactlyOnce {
     }
 
     /// Deletes keys, and remembers why.
-    fn end(&mut self, index: u64, gone: Vec<Vec<u8>>, why: DeleteReason) {
-        if !gone.is_empty() {
-            self.reasons.insert(index, why);
+    fn delete_keys(&mut self, index: u64, keys: Vec<Vec<u8>>, why: DeleteReason) {
+        if !keys.is_empty() {
+            self.delete_reasons.insert(index, why);
         }
-        gone.into_iter().for_each(|key| self.put(index, key, None));
+        keys.into_iter().for_each(|key| self.put(index, key, None));
     }
 
     /// Gives a key its new record, or deletes it.
     fn put(&mut self, index: u64, key: Vec<u8>, new: Option<Record>) {
         let old = match &new {
-            Some(record) => self.now.insert(key.clone(), record.clone()),
-            None => self.now.remove(&key),
+            Some(record) => self.records.insert(key.clone(), record.clone()),
+            None => self.records.remove(&key),
         };
         if let Some(old) = old {
-            let why = self.reasons.get(&index).copied().unwrap_or(DeleteReason::Asked);
+            let why = self.delete_reasons.get(&index).copied().unwrap_or(DeleteReason::Asked);
             let origin = self.origin.clone();
             let arrival = self.exact_arrival(&old);
             let entry = TrashedValue {
@@ -431,7 +435,7 @@ impl ExactlyOnce {
                 record: old.clone(),
                 origin,
                 arrival,
-                is_succeeded: false,
+                has_successor: false,
                 purged: None,
             };
             if !(is_in_bucket(&key) && self.trash.offer(index, entry, why)) {
@@ -450,14 +454,15 @@ impl ExactlyOnce {
 
     /// Deletes the values with these revisions that the rules of the bucket may delete.
     fn retire(&mut self, index: u64, revisions: &[u64]) -> ObjectOutcome {
-        let goes = |(key, record): &(&Vec<u8>, &Record)| {
+        let is_retired = |(key, record): &(&Vec<u8>, &Record)| {
             revisions.contains(&self.arrival(record.modified))
                 && self.retention.as_ref().is_some_and(|rules| rules.counts(key, record))
         };
-        let mut gone: Vec<Vec<u8>> = self.now.iter().filter(goes).map(|(key, _)| key.clone()).collect();
-        gone.sort_by_key(|key| self.exact_arrival(&self.now[key]));
-        let outcome = if gone.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
-        self.end(index, gone, DeleteReason::Rule);
+        let mut keys: Vec<Vec<u8>> =
+            self.records.iter().filter(is_retired).map(|(key, _)| key.clone()).collect();
+        keys.sort_by_key(|key| self.exact_arrival(&self.records[key]));
+        let outcome = if keys.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
+        self.delete_keys(index, keys, DeleteReason::Rule);
         outcome
     }
 
@@ -468,7 +473,9 @@ impl ExactlyOnce {
             | Operation::Store { value, .. }
             | Operation::StoreUntil { value, .. }
             | Operation::Restore { value, .. } => Some(value.size()),
-            Operation::Copy { from, .. } => self.now.get(from.as_bytes()).map(|source| source.value.size()),
+            Operation::Copy { from, .. } => {
+                self.records.get(from.as_bytes()).map(|source| source.value.size())
+            }
             Operation::Undelete { id, .. } => self.trash.get(*id).map(|entry| entry.record.value.size()),
             Operation::Upload(UploadChange::Complete { size, .. }) => Some(*size),
             _ => None,
@@ -491,7 +498,7 @@ impl ExactlyOnce {
                 Some((value.clone(), *expires, Some(metadata.clone())))
             }
             Operation::Copy { from, metadata, .. } | Operation::Move { from, metadata, .. } => {
-                let source = self.now.get(from.as_bytes())?;
+                let source = self.records.get(from.as_bytes())?;
                 Some((self.uploads.copy(&source.value, index), source.expires, Some(metadata.clone())))
             }
             Operation::Undelete { id, .. } => {

@@ -5,6 +5,6 @@ use raft::{Batch, NodeId};
 use super::{Property, Verdict};
 
 pub fn leader_append_only(id: NodeId, batch: &Batch) -> Verdict {
-    let takes_out = batch.truncate.is_some() || batch.install.is_some();
-    Property::LeaderAppendOnly.holds(!takes_out, || format!("leader {id:?} hands out {batch:?}"))
+    let removes_entries = batch.truncate.is_some() || batch.install.is_some();
+    Property::LeaderAppendOnly.holds(!removes_entries, || format!("leader {id:?} hands out {batch:?}"))
 }

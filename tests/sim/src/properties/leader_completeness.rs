@@ -28,8 +28,9 @@ impl LeaderCompleteness {
     }
 
     /// Checks the first member to commit an entry. All others must learn it from this one.
-    pub fn decides(id: NodeId, entry: LogId, led: bool) -> Verdict {
-        Property::LeaderCompleteness.holds(led, || format!("{id:?} commits {entry} before any leader does"))
+    pub fn decides(id: NodeId, entry: LogId, was_leader: bool) -> Verdict {
+        Property::LeaderCompleteness
+            .holds(was_leader, || format!("{id:?} commits {entry} before any leader does"))
     }
 
     /// A leader that commits by counting replicas may commit only up to an entry of its own term.
@@ -39,9 +40,9 @@ impl LeaderCompleteness {
     }
 
     /// Leadership may be transferred only to a member that has every entry.
-    pub fn hands_over(to: NodeId, everything: LogId, has: bool) -> Verdict {
+    pub fn hands_over(to: NodeId, last_entry: LogId, is_on_disk: bool) -> Verdict {
         Property::LeaderCompleteness
-            .holds(has, || format!("{to:?} is to lead without {everything} on its disk"))
+            .holds(is_on_disk, || format!("{to:?} is to lead without {last_entry} on its disk"))
     }
 
     pub fn resigned(&mut self, id: NodeId) {

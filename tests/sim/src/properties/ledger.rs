@@ -59,24 +59,24 @@ impl Ledger {
 /// A hash that distinguishes payloads.
 pub fn digest(entry: &Entry) -> u64 {
     let mut hash = entry.id.term.0 ^ 0xcbf2_9ce4_8422_2325;
-    let mut take = |word: u64| hash = (hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(23);
+    let mut mix = |word: u64| hash = (hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(23);
     match &entry.payload {
-        Payload::Noop => take(1),
+        Payload::Noop => mix(1),
         Payload::Command(bytes) => {
-            take(2);
+            mix(2);
             let (words, rest) = bytes.as_chunks::<8>();
-            words.iter().for_each(|word| take(u64::from_le_bytes(*word)));
-            rest.iter().for_each(|byte| take(u64::from(*byte)));
+            words.iter().for_each(|word| mix(u64::from_le_bytes(*word)));
+            rest.iter().for_each(|byte| mix(u64::from(*byte)));
         }
         Payload::Membership(membership) => {
-            take(3);
+            mix(3);
             for set in [&membership.voters, &membership.outgoing] {
-                take(set.len() as u64);
-                set.iter().for_each(|id| take(id.0));
+                mix(set.len() as u64);
+                set.iter().for_each(|id| mix(id.0));
             }
             for (id, intent) in &membership.learners {
-                take(id.0);
-                take(match intent {
+                mix(id.0);
+                mix(match intent {
                     raft::Intent::Stay => 0,
                     raft::Intent::Promote => 1,
                     raft::Intent::Replace(old) => 2 + old.0,

@@ -8,7 +8,7 @@
 //! plain map gives when it executes the log (`ExactlyOnce`). A read shows the keys as they were at some instant
 //! between its call and its answer.
 
-use linearizability::{Action, Call, History, Verdict as Found};
+use linearizability::{Action, Call, History, Verdict as SearchVerdict};
 use raft::Index;
 
 use super::{Property, Verdict};
@@ -60,9 +60,9 @@ impl Linearizability {
 
     pub fn check(&self) -> Verdict {
         match linearizability::check(&self.history, STEPS_MAX) {
-            Found::Ok => Ok(()),
-            Found::Violation(why) => Err(Property::Linearizability.broken(why)),
-            Found::NoVerdict { key, steps } => Err(Property::Linearizability
+            SearchVerdict::Ok => Ok(()),
+            SearchVerdict::Violation(why) => Err(Property::Linearizability.broken(why)),
+            SearchVerdict::NoVerdict { key, steps } => Err(Property::Linearizability
                 .broken(format!("no verdict on key {key} after {steps} steps of the search"))),
         }
     }

@@ -16,12 +16,12 @@ pub struct LogMatching {
 #[derive(Clone, Copy, Debug)]
 struct SeenEntry {
     term: Term,
-    before: Term,
+    prev_term: Term,
     digest: u64,
 }
 
 impl LogMatching {
-    pub fn appended(&mut self, entry: &Entry, before: Term) -> Verdict {
+    pub fn appended(&mut self, entry: &Entry, prev_term: Term) -> Verdict {
         let index = entry.id.index as usize;
         let term = entry.id.term;
         if self.seen.len() <= index {
@@ -30,15 +30,18 @@ impl LogMatching {
         let digest = digest(entry);
         match self.seen[index].iter().find(|seen| seen.term == term) {
             None => {
-                self.seen[index].push(SeenEntry { term, before, digest });
+                self.seen[index].push(SeenEntry { term, prev_term, digest });
                 Ok(())
             }
-            Some(seen) => Property::LogMatching.holds(seen.before == before && seen.digest == digest, || {
-                format!(
-                    "entry {} stands behind {:?} here and {before:?} there, or holds something else",
-                    entry.id, seen.before
-                )
-            }),
+            Some(seen) => {
+                let same = seen.prev_term == prev_term && seen.digest == digest;
+                Property::LogMatching.holds(same, || {
+                    format!(
+                        "entry {} stands behind {:?} here and {prev_term:?} there, or holds something else",
+                        entry.id, seen.prev_term
+                    )
+                })
+            }
         }
     }
 

@@ -16,30 +16,35 @@ pub fn quorum_overlap(before: &(Index, Membership), next: &Membership, commit: I
     let all: Vec<NodeId> =
         before.members().chain(next.members()).collect::<BTreeSet<_>>().into_iter().collect();
     let all: Vec<NodeId> = all.into_iter().filter(|id| before.is_voter(*id) || next.is_voter(*id)).collect();
-    for chosen in 0_u32..1 << all.len() {
+    for subset in 0_u32..1 << all.len() {
         let (with, without): (Vec<_>, Vec<_>) =
-            all.iter().enumerate().partition(|(index, _)| chosen & 1 << index != 0);
-        let apart = is_quorum(before, &with) && is_quorum(next, &without);
+            all.iter().enumerate().partition(|(index, _)| subset & 1 << index != 0);
+        let are_disjoint_quorums = is_quorum(before, &with) && is_quorum(next, &without);
         Property::QuorumOverlap
-            .holds(!apart, || format!("{before:?} and {next:?} can decide apart: {with:?}"))?;
+            .holds(!are_disjoint_quorums, || format!("{before:?} and {next:?} can decide apart: {with:?}"))?;
     }
-    let nobody = next.voters.is_empty();
-    Property::QuorumOverlap.holds(!nobody, || format!("{next:?} has no voter"))
+    let has_no_voter = next.voters.is_empty();
+    Property::QuorumOverlap.holds(!has_no_voter, || format!("{next:?} has no voter"))
 }
 
 /// The configuration that a member uses must be the one in its log.
-pub fn active_configuration(id: NodeId, by_log: Option<&(Index, Membership)>, found: &Membership) -> Verdict {
-    let same = by_log.is_none_or(|(_, membership)| membership == found);
-    Property::QuorumOverlap.holds(same, || format!("{id:?} goes by {found:?}, its log says {by_log:?}"))
+pub fn active_configuration(
+    id: NodeId,
+    in_log: Option<&(Index, Membership)>,
+    in_use: &Membership,
+) -> Verdict {
+    let same = in_log.is_none_or(|(_, membership)| membership == in_use);
+    Property::QuorumOverlap.holds(same, || format!("{id:?} goes by {in_use:?}, its log says {in_log:?}"))
 }
 
 /// A learner that becomes a voter must have the entry with which the leader's term began.
-pub fn caught_up(id: NodeId, since: LogId, has: bool) -> Verdict {
-    Property::QuorumOverlap.holds(has, || format!("{id:?} becomes a voter without {since} on its disk"))
+pub fn caught_up(id: NodeId, term_start: LogId, is_on_disk: bool) -> Verdict {
+    Property::QuorumOverlap
+        .holds(is_on_disk, || format!("{id:?} becomes a voter without {term_start} on its disk"))
 }
 
-fn is_quorum(membership: &Membership, of: &[(usize, &NodeId)]) -> bool {
+fn is_quorum(membership: &Membership, nodes: &[(usize, &NodeId)]) -> bool {
     let majority =
-        |half: &BTreeSet<NodeId>| of.iter().filter(|(_, id)| half.contains(id)).count() * 2 > half.len();
+        |half: &BTreeSet<NodeId>| nodes.iter().filter(|(_, id)| half.contains(id)).count() * 2 > half.len();
     majority(&membership.voters) && (membership.outgoing.is_empty() || majority(&membership.outgoing))
 }

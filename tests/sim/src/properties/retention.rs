@@ -12,7 +12,7 @@ pub struct Retention {
     /// The entry that gave the bucket its first rules.
     since: u64,
     /// Values from before the rules count up to this key, and all of them if it is `None`.
-    counted: Option<Vec<u8>>,
+    counted_through: Option<Vec<u8>>,
 }
 
 type Keys = BTreeMap<Vec<u8>, Record>;
@@ -34,17 +34,17 @@ impl Retention {
                 if known.as_ref().map_or(BucketRules::default(), |known| known.rules) == *rules {
                     return ObjectOutcome::Unchanged;
                 }
-                let new = Retention { rules: *rules, since: index, counted: Some(Vec::new()) };
+                let new = Retention { rules: *rules, since: index, counted_through: Some(Vec::new()) };
                 known.get_or_insert(new).rules = *rules;
                 ObjectOutcome::Changed
             }
             (BucketChange::ListOlder { .. }, None) => ObjectOutcome::NoBucket,
-            (BucketChange::ListOlder { .. }, Some(known)) => match known.counted.take() {
+            (BucketChange::ListOlder { .. }, Some(known)) => match known.counted_through.take() {
                 None => ObjectOutcome::Unchanged,
                 Some(last) => {
                     // One step is enough for all keys of a run. The next one finds that there are no more.
-                    let newest = keys.keys().rfind(|key| is_in_bucket(key) && **key > last);
-                    known.counted = newest.cloned();
+                    let last_key = keys.keys().rfind(|key| is_in_bucket(key) && **key > last);
+                    known.counted_through = last_key.cloned();
                     ObjectOutcome::Changed
                 }
             },
@@ -54,34 +54,41 @@ impl Retention {
 
     /// Whether a value counts and may be deleted.
     pub fn counts(&self, key: &[u8], record: &Record) -> bool {
-        let is_counted = self.counted.as_ref().is_none_or(|last| key <= &last[..]);
+        let is_counted = self.counted_through.as_ref().is_none_or(|last| key <= &last[..]);
         is_in_bucket(key) && (record.modified > self.since || is_counted)
     }
 
     /// Whether the bucket is too large with the keys of `then`, and grows by them.
-    pub fn refuses_change(&self, now: &Keys, then: &Keys) -> bool {
+    pub fn refuses_change(&self, before: &Keys, after: &Keys) -> bool {
         let size = |keys: &Keys| {
             let counted = keys.iter().filter(|(key, record)| self.counts(key, record));
             counted.map(|(_, record)| record.value.size()).sum::<u64>()
         };
-        self.rules.refuses_above().is_some_and(|most| size(then) > size(now).max(most))
+        self.rules.refuses_above().is_some_and(|limit| size(after) > size(before).max(limit))
     }
 
     /// Whether one entry writes more into the bucket than it can ever hold.
     pub fn never_fits(&self, level: u32, bytes: u64) -> bool {
         let BucketRules { max_bytes, when_full, .. } = self.rules;
-        level >= 5 && when_full == WhenFull::DeleteOldest && max_bytes.is_some_and(|most| bytes > most)
+        level >= 5 && when_full == WhenFull::DeleteOldest && max_bytes.is_some_and(|limit| bytes > limit)
     }
 
     /// Whether a value of this size would make the bucket too large.
     pub fn refuses(&self, keys: &Keys, key: &[u8], size: u64, is_undelete: bool) -> bool {
-        let most = if is_undelete { self.rules.max_bytes } else { self.rules.refuses_above() };
-        let Some(most) = most.filter(|_| is_in_bucket(key)) else { return false };
-        let counted = keys.iter().filter(|(key, record)| self.counts(key, record));
-        let (mut others, mut replaced) = (0, 0);
-        for (other, record) in counted {
-            *(if other == key { &mut replaced } else { &mut others }) += record.value.size();
+        let limit = if is_undelete { self.rules.max_bytes } else { self.rules.refuses_above() };
+        let Some(limit) = limit else { return false };
+        if !is_in_bucket(key) {
+            return false;
         }
-        size > replaced && others + size > most
+        let counted = keys.iter().filter(|(key, record)| self.counts(key, record));
+        let (mut other_bytes, mut replaced_bytes) = (0, 0);
+        for (other, record) in counted {
+            if other == key {
+                replaced_bytes += record.value.size();
+            } else {
+                other_bytes += record.value.size();
+            }
+        }
+        size > replaced_bytes && other_bytes + size > limit
     }
 }

@@ -19,7 +19,7 @@ pub struct Tokens {
     table: BTreeMap<TokenId, (u64, u32)>,
     newest: Option<TokenId>,
     /// Tokens with which a caller was admitted, as reported to that caller.
-    let_in: BTreeSet<TokenId>,
+    redeemed: BTreeSet<TokenId>,
 }
 
 impl Tokens {
@@ -39,9 +39,9 @@ impl Tokens {
     /// Checks the reply to a caller that uses a token. All tokens are for one use, and their ids are
     /// never used again.
     pub fn check_reply(&mut self, id: TokenId, outcome: Outcome) -> Verdict {
-        let again = outcome == Outcome::Trust(TrustOutcome::Changed) && !self.let_in.insert(id);
+        let is_second_use = outcome == Outcome::Trust(TrustOutcome::Changed) && !self.redeemed.insert(id);
         Property::ExactlyOnce
-            .holds(!again, || format!("two callers were let in by token {id:x?}, which is for one"))
+            .holds(!is_second_use, || format!("two callers were let in by token {id:x?}, which is for one"))
     }
 
     pub(super) fn change(&mut self, change: &TrustChange, reference: TrustOutcome) -> TrustOutcome {

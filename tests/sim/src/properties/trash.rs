@@ -23,7 +23,7 @@ pub struct Trash {
     entries: BTreeMap<u64, TrashedValue>,
     /// The bucket's rules, and the index of its first ones. Older values count as written then.
     rules: BucketRules,
-    ruled: Option<u64>,
+    rules_since: Option<u64>,
     /// The expiry time from each index on.
     times: BTreeMap<u64, u64>,
 }
@@ -33,7 +33,7 @@ struct Settings {
     keep_s: u64,
     admin_rules: BucketRules,
     /// The newest arrival among the values that an admin's rules have deleted.
-    evicted: u64,
+    evicted_through: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ pub struct TrashedValue {
     /// The revision and the ordinal of the value's first write.
     pub arrival: (u64, u16),
     /// A move or a restore has given that arrival to another value.
-    pub is_succeeded: bool,
+    pub has_successor: bool,
     /// The index of its purge.
     pub purged: Option<u64>,
 }
@@ -65,20 +65,24 @@ impl Trash {
     }
 
     /// Compares a member's entries, sorted by id, and their records with the expected ones.
-    pub fn check(&self, node: NodeId, index: u64, found: &[(TrashEntry, Record)]) -> Verdict {
-        let expected =
-            self.at(index).map(|(id, one)| (*id, &one.key, &one.origin.actor, one.origin.at, &one.record));
-        let same = found.iter().map(|(one, record)| (one.id, &one.key, &one.by, one.at, record)).eq(expected);
+    pub fn check(&self, node: NodeId, index: u64, actual: &[(TrashEntry, Record)]) -> Verdict {
+        let expected = self
+            .at(index)
+            .map(|(id, entry)| (*id, &entry.key, &entry.origin.actor, entry.origin.at, &entry.record));
+        let same = actual
+            .iter()
+            .map(|(entry, record)| (entry.id, &entry.key, &entry.by, entry.at, record))
+            .eq(expected);
         Property::Trash.holds(same, || {
-            let found: Vec<u64> = found.iter().map(|(entry, _)| entry.id).collect();
+            let actual: Vec<u64> = actual.iter().map(|(entry, _)| entry.id).collect();
             let expected: Vec<&u64> = self.at(index).map(|(id, _)| id).collect();
-            format!("at {index}, the entries {found:x?} in the trash of {node:?} differ from {expected:x?}")
+            format!("at {index}, the entries {actual:x?} in the trash of {node:?} differ from {expected:x?}")
         })
     }
 
     pub(super) fn set(&mut self, keep_s: u64, may_shorten: bool) -> ObjectOutcome {
         let settings =
-            self.settings.get_or_insert(Settings { keep_s: 0, admin_rules: self.rules, evicted: 0 });
+            self.settings.get_or_insert(Settings { keep_s: 0, admin_rules: self.rules, evicted_through: 0 });
         let changes = keep_s > settings.keep_s || may_shorten && keep_s < settings.keep_s;
         if changes {
             settings.keep_s = keep_s;
@@ -95,9 +99,12 @@ impl Trash {
     pub(super) fn record_rules(&mut self, index: u64, new: BucketRules, is_admin: bool) {
         let old = std::mem::replace(&mut self.rules, new);
         if old != new {
-            self.ruled.get_or_insert(index);
+            self.rules_since.get_or_insert(index);
         }
-        let Some(Settings { admin_rules, .. }) = self.settings.as_mut().filter(|_| is_admin) else { return };
+        if !is_admin {
+            return;
+        }
+        let Some(Settings { admin_rules, .. }) = &mut self.settings else { return };
         if old.keep_s != new.keep_s {
             admin_rules.keep_s = new.keep_s;
         }
@@ -113,50 +120,50 @@ impl Trash {
         let Some(settings) = &mut self.settings else { return false };
         let admin = settings.admin_rules;
         let evicts = rules.when_full == WhenFull::DeleteOldest;
-        let are_admins = (rules.keep_s.is_none() || rules.keep_s == admin.keep_s)
+        let are_admin_rules = (rules.keep_s.is_none() || rules.keep_s == admin.keep_s)
             && (!evicts || size_rule(rules) == size_rule(admin));
-        if why == DeleteReason::Rule && (are_admins || settings.keep_s == 0) && (evicts || is_too_old) {
-            settings.evicted = settings.evicted.max(entry.arrival.0);
+        if why == DeleteReason::Rule && (are_admin_rules || settings.keep_s == 0) && (evicts || is_too_old) {
+            settings.evicted_through = settings.evicted_through.max(entry.arrival.0);
             return false;
         }
-        let takes = why != DeleteReason::Expired && settings.keep_s > 0;
-        if takes {
+        let keeps_value = why != DeleteReason::Expired && settings.keep_s > 0;
+        if keeps_value {
             let first = index * IDS_PER_INDEX;
             let id = first + self.entries.range(first..).count() as u64;
             self.entries.insert(id, entry);
         }
-        takes
+        keeps_value
     }
 
     /// The first value that went at this index was moved.
     pub(super) fn record_move(&mut self, index: u64) {
-        self.entries.entry(index * IDS_PER_INDEX).and_modify(|entry| entry.is_succeeded = true);
+        self.entries.entry(index * IDS_PER_INDEX).and_modify(|entry| entry.has_successor = true);
     }
 
     /// Returns the arrival that the restored value takes over, if any.
     pub(super) fn restore(&mut self, id: u64) -> Option<(u64, u16)> {
         let entry = self.entries.get_mut(&id)?;
         let settings = self.settings.as_ref()?;
-        let is_taken = std::mem::replace(&mut entry.is_succeeded, true);
-        (!is_taken && entry.arrival.0 > settings.evicted).then_some(entry.arrival)
+        let had_successor = std::mem::replace(&mut entry.has_successor, true);
+        (!had_successor && entry.arrival.0 > settings.evicted_through).then_some(entry.arrival)
     }
 
     /// Returns the records that are gone for good.
     pub(super) fn purge(&mut self, index: u64, ids: &[u64], cause: PurgeCause) -> Vec<Record> {
-        let mut gone = Vec::new();
+        let mut purged_records = Vec::new();
         for id in ids {
-            let goes = self.get(*id).is_some_and(|entry| match cause {
+            let may_purge = self.get(*id).is_some_and(|entry| match cause {
                 PurgeCause::Asked | PurgeCause::Space => true,
                 PurgeCause::Due => self.is_due(*id, entry),
                 PurgeCause::ShortLived => self.is_short_lived(*id, entry),
             });
-            if let Some(entry) = self.entries.get_mut(id).filter(|_| goes) {
+            if may_purge && let Some(entry) = self.entries.get_mut(id) {
                 entry.purged = Some(index);
-                gone.push(entry.record.clone());
+                purged_records.push(entry.record.clone());
             }
         }
         self.forget_if_unused();
-        gone
+        purged_records
     }
 
     fn is_due(&self, id: u64, entry: &TrashedValue) -> bool {
@@ -164,7 +171,7 @@ impl Trash {
         let admin_s = settings.admin_rules.keep_s;
         let age_max_s = admin_s.filter(|admin_s| self.rules.keep_s.is_some_and(|keep_s| keep_s <= *admin_s));
         self.elapsed_s(id / IDS_PER_INDEX) >= settings.keep_s
-            || entry.arrival.0 <= settings.evicted
+            || entry.arrival.0 <= settings.evicted_through
             || self.is_older(entry, age_max_s)
     }
 
@@ -178,9 +185,9 @@ impl Trash {
     }
 
     fn is_older(&self, entry: &TrashedValue, age_s: Option<u64>) -> bool {
-        self.ruled
+        self.rules_since
             .zip(age_s)
-            .is_some_and(|(ruled, age_s)| self.elapsed_s(entry.arrival.0.max(ruled)) >= age_s)
+            .is_some_and(|(rules_since, age_s)| self.elapsed_s(entry.arrival.0.max(rules_since)) >= age_s)
     }
 
     fn elapsed_s(&self, since_index: u64) -> u64 {
