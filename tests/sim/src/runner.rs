@@ -65,21 +65,21 @@ pub fn run_many(
     each: impl FnMut(u64, RunOutcome) -> bool + Send,
 ) {
     let next = AtomicU64::new(seeds.start);
-    let enough = AtomicBool::new(false);
+    let should_stop = AtomicBool::new(false);
     let each = Mutex::new(each);
     thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
                 on_start();
-                while !enough.load(Ordering::Relaxed) {
+                while !should_stop.load(Ordering::Relaxed) {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= seeds.end {
                         break;
                     }
-                    let ended = run(plan_of(seed));
+                    let outcome = run(plan_of(seed));
                     let mut each = each.lock().unwrap_or_else(PoisonError::into_inner);
-                    if !each(seed, ended) {
-                        enough.store(true, Ordering::Relaxed);
+                    if !each(seed, outcome) {
+                        should_stop.store(true, Ordering::Relaxed);
                     }
                 }
             });

@@ -26,7 +26,8 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
     for mutant in
         mutants::ALL.iter().filter(|mutant| only.is_none_or(|name| format!("{:?}", mutant.bug) == name))
     {
-        let (mut runs, mut killed) = (0, None);
+        let mut runs = 0;
+        let mut detection = None;
         let mut otherwise = 0;
         let wants_all = mutant.bug == Bug::Canary;
         runner::run_many(
@@ -34,30 +35,30 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
             runner::threads(),
             Plan::of,
             || plant_here(Some(mutant.bug)),
-            |seed, ended| {
+            |seed, outcome| {
                 runs += 1;
-                match ended.broken {
+                match outcome.broken {
                     Some(broken) if mutant.found_by.contains(&broken.property) => {
-                        killed.get_or_insert((seed, broken.property));
+                        detection.get_or_insert((seed, broken.property));
                     }
                     Some(_) => otherwise += 1,
                     // The canary must be detected in every run that has a read for it to falsify.
-                    None if wants_all && ended.report.answers.read > 0 => {
+                    None if wants_all && outcome.report.answers.read > 0 => {
                         otherwise = u64::MAX;
                         return false;
                     }
                     None => {}
                 }
-                killed.is_none() || wants_all && runs < CANARY_SEEDS
+                detection.is_none() || wants_all && runs < CANARY_SEEDS
             },
         );
         let name = format!("{:?}", mutant.bug);
-        match killed.filter(|_| otherwise < u64::MAX) {
-            Some((seed, property)) => {
+        match detection {
+            Some((seed, property)) if otherwise < u64::MAX => {
                 found += 1;
                 println!("  {name:<30}found by {property:?} in seed {seed} ({runs} runs)");
             }
-            None => {
+            _ => {
                 missed += 1;
                 println!(
                     "  {name:<30}NOT FOUND in {runs} seeds by {:?} (failed otherwise: {otherwise})",
@@ -87,8 +88,8 @@ pub fn run() -> bool {
         runner::threads(),
         Plan::of,
         || plant_here(None),
-        |seed, ended| {
-            summary.take(Plan::of(seed), &ended);
+        |seed, outcome| {
+            summary.take(Plan::of(seed), &outcome);
             summary.seeds < SEEDS_MIN || summary.events < EVENTS_MIN
         },
     );
@@ -131,12 +132,12 @@ fn runs_twice() -> bool {
             runner::threads(),
             Plan::of,
             || plant_here(None),
-            |seed, ended| {
-                let before = first.entry(seed).or_insert_with(|| ended.clone());
-                if *before != ended {
+            |seed, outcome| {
+                let before = first.entry(seed).or_insert_with(|| outcome.clone());
+                if *before != outcome {
                     println!(
                         "FAILED seed {seed} ends with trace {:x} and with {:x}",
-                        before.report.trace, ended.report.trace
+                        before.report.trace, outcome.report.trace
                     );
                     same = false;
                 }

@@ -22,15 +22,15 @@ pub struct Summary {
     acted: [u64; fault::ALL.len()],
     /// For each property and class of faults: the number of checks in runs in which the class took effect.
     checks: Vec<[u64; fault::ALL.len()]>,
-    checked: Vec<u64>,
+    total_checks: Vec<u64>,
 }
 
 impl Summary {
     /// Adds a run. A failed one is simplified and shown.
-    pub fn take(&mut self, plan: Plan, ended: &RunOutcome) {
+    pub fn take(&mut self, plan: Plan, outcome: &RunOutcome) {
         self.seeds += 1;
-        self.count(&ended.report);
-        let Some(broken) = &ended.broken else { return };
+        self.count(&outcome.report);
+        let Some(broken) = &outcome.broken else { return };
         self.failed += 1;
         println!("FAILED seed {}: {broken}", plan.seed);
         if self.failed <= SHOWN_MAX {
@@ -51,9 +51,9 @@ impl Summary {
         self.events += report.events;
         self.committed += report.committed;
         self.checks.resize(properties::ALL.len(), [0; fault::ALL.len()]);
-        self.checked.resize(properties::ALL.len(), 0);
+        self.total_checks.resize(properties::ALL.len(), 0);
         for (row, property) in properties::ALL.into_iter().enumerate() {
-            self.checked[row] += report.checks.of(property);
+            self.total_checks[row] += report.checks.of(property);
             for (column, fault) in fault::ALL.into_iter().enumerate() {
                 if report.acted(fault) {
                     self.checks[row][column] += report.checks.of(property);
@@ -67,19 +67,19 @@ impl Summary {
 
     /// Classes of faults that took effect in too few runs, and properties that were never checked.
     pub fn gaps(&self) -> Vec<String> {
-        let lazy = fault::ALL
+        let rare_faults = fault::ALL
             .into_iter()
             .zip(self.acted)
             .filter(|(_, acted)| acted * 100 < self.seeds * ACTED_MIN_PERCENT);
-        let mut gaps: Vec<String> = lazy
+        let mut gaps: Vec<String> = rare_faults
             .map(|(fault, acted)| format!("{} acted in {acted} of {} seeds only", fault.name(), self.seeds))
             .collect();
-        let looked_at =
-            |property: Property| self.checked.get(property as usize).is_some_and(|checks| *checks > 0);
-        let idle = properties::ALL
+        let was_checked =
+            |property: Property| self.total_checks.get(property as usize).is_some_and(|checks| *checks > 0);
+        let unchecked = properties::ALL
             .into_iter()
-            .filter(|property| *property != Property::Asserts && !looked_at(*property));
-        gaps.extend(idle.map(|property| format!("{property:?} was never looked at")));
+            .filter(|property| *property != Property::Asserts && !was_checked(*property));
+        gaps.extend(unchecked.map(|property| format!("{property:?} was never looked at")));
         gaps
     }
 
@@ -97,13 +97,13 @@ impl Summary {
         for (row, property) in properties::ALL
             .into_iter()
             .enumerate()
-            .filter(|(row, _)| self.checked.get(*row).is_some_and(|n| *n > 0))
+            .filter(|(row, _)| self.total_checks.get(*row).is_some_and(|n| *n > 0))
         {
-            let numbers = self.checks[row].iter().map(|number| short(*number)).collect();
+            let numbers = self.checks[row].iter().map(|number| abbreviate(*number)).collect();
             lines.push(format!(
                 "{:<22}{:>8}{}",
                 format!("{property:?}"),
-                short(self.checked[row]),
+                abbreviate(self.total_checks[row]),
                 cells(numbers)
             ));
         }
@@ -117,7 +117,7 @@ impl Summary {
     }
 }
 
-fn short(number: u64) -> String {
+fn abbreviate(number: u64) -> String {
     match number {
         0..10_000 => number.to_string(),
         10_000..10_000_000 => format!("{}k", number / 1_000),

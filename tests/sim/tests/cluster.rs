@@ -29,18 +29,20 @@ fn runs_are_deterministic() {
 fn every_fault_and_property_is_exercised() {
     let mut summary = Summary::default();
     let first = Rng::new(1).between(0, 1 << 40);
-    let (mut answers, mut moved, mut commands) = ([0; 12], 0, 0);
+    let mut answers = [0; 12];
+    let mut moved = 0;
+    let mut commands = 0;
     for seed in first..first + SEEDS {
-        let ended = runner::run(Plan::of(seed));
-        let seen = ended.report.answers;
+        let outcome = runner::run(Plan::of(seed));
+        let seen = outcome.report.answers;
         let of_objects = [seen.copied, seen.completed, seen.relayed, seen.retired, seen.restored];
         moved += seen.moved;
         commands |= seen.commands;
-        let of_deals = [seen.transacted, seen.untrue, seen.ended, seen.locked];
+        let of_transactions = [seen.transacted, seen.untrue, seen.ended, seen.locked];
         let of_watchers = [seen.watched, seen.watched_on, seen.watch_restarts];
-        let counts = of_objects.into_iter().chain(of_deals).chain(of_watchers);
+        let counts = of_objects.into_iter().chain(of_transactions).chain(of_watchers);
         answers.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
-        summary.take(Plan::of(seed), &ended);
+        summary.take(Plan::of(seed), &outcome);
     }
     assert_eq!((summary.failed, summary.gaps()), (0, vec![]));
     assert!(answers.iter().all(|sum| *sum > SEEDS / 2), "{answers:?} events of each kind prove little");

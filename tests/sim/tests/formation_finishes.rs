@@ -22,12 +22,13 @@ fn exactly_the_wanted_boards_become_one_cluster() {
         world.run(storm)?;
         world.calm_down();
         world.run(FORMED_WITHIN_TICKS)?;
-        match world.all_formed() && world.ledger.clusters("home") == 1 {
-            true => Ok(()),
-            false => Err(format!(
+        if world.all_formed() && world.ledger.clusters("home") == 1 {
+            Ok(())
+        } else {
+            Err(format!(
                 "not formed: {:?}",
                 world.boards.iter().map(|board| board.waits()).collect::<Vec<_>>()
-            )),
+            ))
         }
     });
 }

@@ -45,18 +45,20 @@ fn following_the_advice_ends_a_stuck_formation() {
                 world.run(SETTLED_WITHIN_TICKS)?;
             }
         }
-        match world.all_formed() {
-            true => Ok(()),
-            false => Err(format!(
+        if world.all_formed() {
+            Ok(())
+        } else {
+            Err(format!(
                 "still stuck: {:?}",
                 world.boards.iter().map(|board| board.waits()).collect::<Vec<_>>()
-            )),
+            ))
         }
     });
 }
 
 fn check(world: &World, board: usize) -> Result<(), String> {
-    let (record, waits) = (world.boards[board].disk(), world.boards[board].waits());
+    let record = world.boards[board].disk();
+    let waits = world.boards[board].waits();
     if record.started.is_some() {
         return Ok(());
     }
@@ -75,8 +77,9 @@ fn check(world: &World, board: usize) -> Result<(), String> {
         return Err(format!("board {board} is called by a started node and does not start: {waits}"));
     }
     let awaited = |id| !world.ledger.has_promised(id, list) || !present(id);
-    match list.iter().all(|id| awaited(*id) == waits.contains(&id.to_string())) && waits.contains(FORGET) {
-        true => Ok(()),
-        false => Err(format!("board {board} does not name exactly those it waits for: {waits}")),
+    if list.iter().all(|id| awaited(*id) == waits.contains(&id.to_string())) && waits.contains(FORGET) {
+        Ok(())
+    } else {
+        Err(format!("board {board} does not name exactly those it waits for: {waits}"))
     }
 }

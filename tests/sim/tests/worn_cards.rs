@@ -42,7 +42,7 @@ fn check(scenario: fn(&mut Rng) -> Result<(), String>) {
 }
 
 /// Returns three or five boards that take writes. Their leader has led for a minute, so it is free to hand over.
-fn working(rng: &mut Rng) -> Result<(World, NodeId), String> {
+fn busy_cluster(rng: &mut Rng) -> Result<(World, NodeId), String> {
     let voters = if rng.chance(700) { 3 } else { 5 };
     let timing = if rng.chance(500) { Timing::BuiltIn } else { Timing::Packaged };
     let mut world = World::new(rng.draw(), timing, voters, SOUND, &[]);
@@ -53,7 +53,7 @@ fn working(rng: &mut Rng) -> Result<(World, NodeId), String> {
 }
 
 /// Returns the speed of a worn card. Two of its syncs in a row are still shorter than a stall.
-fn worn(rng: &mut Rng) -> Speed {
+fn worn_speed(rng: &mut Rng) -> Speed {
     let least_ms = rng.between(400, 700);
     Speed { least_ms, most_ms: least_ms * 5 / 4 }
 }
@@ -66,11 +66,11 @@ fn expect_elections(world: &mut World, expected: u64) -> Result<(), String> {
 }
 
 fn worn_leader_hands_over(rng: &mut Rng) -> Result<(), String> {
-    let (mut world, leader) = working(rng)?;
-    world.set_speed(leader, worn(rng));
+    let (mut world, leader) = busy_cluster(rng)?;
+    world.set_speed(leader, worn_speed(rng));
     // Of five boards, a second one is worn. It must not become the successor.
     if world.ids().len() == 5 {
-        world.set_speed(NodeId(leader.0 % 5 + 1), worn(rng));
+        world.set_speed(NodeId(leader.0 % 5 + 1), worn_speed(rng));
     }
 
     let has_successor = |world: &World| world.settled_leader().is_some_and(|now| now != leader);
@@ -79,8 +79,8 @@ fn worn_leader_hands_over(rng: &mut Rng) -> Result<(), String> {
 }
 
 fn successor_needs_space(rng: &mut Rng) -> Result<(), String> {
-    let (mut world, leader) = working(rng)?;
-    world.set_speed(leader, worn(rng));
+    let (mut world, leader) = busy_cluster(rng)?;
+    world.set_speed(leader, worn_speed(rng));
     let followers: Vec<NodeId> = world.ids().into_iter().filter(|id| *id != leader).collect();
     for id in &followers {
         world.set_disk_space(*id, DiskSpace::Low);
@@ -92,24 +92,24 @@ fn successor_needs_space(rng: &mut Rng) -> Result<(), String> {
 }
 
 fn all_cards_are_slow(rng: &mut Rng) -> Result<(), String> {
-    let (mut world, _) = working(rng)?;
+    let (mut world, _) = busy_cluster(rng)?;
     for id in world.ids() {
-        world.set_speed(id, worn(rng));
+        world.set_speed(id, worn_speed(rng));
     }
     expect_elections(&mut world, 0)
 }
 
 fn each_card_pauses(rng: &mut Rng) -> Result<(), String> {
-    let (mut world, _) = working(rng)?;
-    world.pauses = Some(Pauses { per_mille: rng.between(10, 250), length: worn(rng) });
+    let (mut world, _) = busy_cluster(rng)?;
+    world.pauses = Some(Pauses { per_mille: rng.between(10, 250), length: worn_speed(rng) });
     expect_elections(&mut world, 0)
 }
 
 /// Leading itself makes a card slow, so no transfer helps.
 fn every_leader_is_slow(rng: &mut Rng) -> Result<(), String> {
-    let (mut world, mut leader) = working(rng)?;
+    let (mut world, mut leader) = busy_cluster(rng)?;
     for transfer in 0..4 {
-        world.set_speed(leader, worn(rng));
+        world.set_speed(leader, worn_speed(rng));
         let has_successor = |world: &World| world.leader().is_some_and(|now| now != leader);
         let led_ms = world.until(2 * MINUTE_MS, has_successor).ok_or("it still leads")?;
         if transfer > 0 && led_ms < MINUTE_MS {

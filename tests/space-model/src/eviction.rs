@@ -6,7 +6,7 @@ use crate::ledger::Holder;
 use crate::{Entry, Model, bucket_name};
 
 /// A version that was replaced sooner is a webcam's old frame, or the beginning of a growing video.
-const BRIEFLY: Duration = Duration::from_secs(3_600);
+const BRIEF_LIFETIME: Duration = Duration::from_secs(3_600);
 
 type EntryId = (String, u64);
 
@@ -46,7 +46,8 @@ impl Model {
     }
 
     fn brief_version(&self) -> Option<Victim> {
-        let brief = self.dead_entries().filter(|(_, entry)| entry.live_for < BRIEFLY).map(|(id, _)| id);
+        let brief =
+            self.dead_entries().filter(|(_, entry)| entry.live_for < BRIEF_LIFETIME).map(|(id, _)| id);
         let between = brief.filter(|id| !self.is_earliest(id) && !self.is_newest(id));
         between.min_by_key(|(_, deleted)| *deleted).cloned().map(Victim::Entry)
     }

@@ -63,7 +63,7 @@ pub struct Model {
     ledger: Ledger,
     peak_bytes: u64,
     /// By how much the last deletion of a key has lowered the peak. Its restore undoes that.
-    lowered: BTreeMap<String, u64>,
+    peak_reductions: BTreeMap<String, u64>,
     /// The highest peak before one of these deletions.
     former_peak_bytes: u64,
     last_order: u64,
@@ -80,7 +80,7 @@ impl Model {
             trash: BTreeMap::new(),
             ledger: Ledger::default(),
             peak_bytes: 0,
-            lowered: BTreeMap::new(),
+            peak_reductions: BTreeMap::new(),
             former_peak_bytes: 0,
             last_order: 0,
             now: Duration::ZERO,
@@ -143,14 +143,14 @@ impl Model {
         let peak_bytes = self.peak_bytes;
         self.former_peak_bytes = self.former_peak_bytes.max(peak_bytes);
         self.change(|model| model.discard(key));
-        self.lowered.insert(key.into(), peak_bytes.saturating_sub(self.peak_bytes));
+        self.peak_reductions.insert(key.into(), peak_bytes.saturating_sub(self.peak_bytes));
         true
     }
 
     /// Brings back the key's newest entry with its age, and replaces what the key has. Returns false if there is none.
     pub fn restore(&mut self, key: &str) -> bool {
         let Some(file) = self.entries(key).last().map(|entry| entry.file) else { return false };
-        let regained = self.lowered.remove(key).unwrap_or(0);
+        let regained = self.peak_reductions.remove(key).unwrap_or(0);
         self.peak_bytes = (self.peak_bytes + regained).min(self.former_peak_bytes).max(self.peak_bytes);
         self.change(|model| model.link(key, file.content, file.order));
         true

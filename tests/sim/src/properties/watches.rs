@@ -11,12 +11,12 @@ pub fn all_delivered(model: &ExactlyOnce, after: Index, through: Index, received
     let mut left = received;
     for index in after + 1..=through {
         let count = left.iter().take_while(|change| change.revision == index).count();
-        let (now, later) = left.split_at(count);
-        let mut now: Vec<&Change> = now.iter().collect();
-        now.sort_by_key(|change| &change.key);
+        let (actual, later) = left.split_at(count);
+        let mut actual: Vec<&Change> = actual.iter().collect();
+        actual.sort_by_key(|change| &change.key);
         let expected: Vec<Change> = model.changes_at(index).collect();
-        Property::Watches.holds(now.iter().copied().eq(&expected), || {
-            format!("a watcher receives {now:?} of entry {index}, which made the changes {expected:?}")
+        Property::Watches.holds(actual.iter().copied().eq(&expected), || {
+            format!("a watcher receives {actual:?} of entry {index}, which made the changes {expected:?}")
         })?;
         left = later;
     }

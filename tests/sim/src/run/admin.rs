@@ -9,7 +9,7 @@ use replica::{Input, LEVEL, Reply};
 use super::{
     clients::TicketOwner,
     fault::Fault,
-    inject_faults::all_that_follow,
+    inject_faults::with_successors,
     plan::TICK,
     world::{Event, Phase, World},
 };
@@ -38,8 +38,8 @@ impl World {
         if self.plan.has(Fault::Compact) && draw.is_multiple_of(3) {
             let board = draw as usize / 3 % self.boards.len();
             if self.boards[board].member().is_some() {
-                let ticket = self.ticket(TicketOwner::Admin, board);
-                self.count(8, board as u64);
+                let ticket = self.issue_ticket(TicketOwner::Admin, board);
+                self.count_event(8, board as u64);
                 self.feed(board, Input::Compact { ticket })?;
             }
         }
@@ -56,16 +56,16 @@ impl World {
             self.fault_counts.increment(Fault::Transfer);
             let voters: Vec<NodeId> = self.ledger.membership().voters.iter().copied().collect();
             let to = (draw & 1 << 30 != 0).then(|| voters[draw as usize / 8 % voters.len()]);
-            let ticket = self.ticket(TicketOwner::Admin, leader);
-            self.count(8, leader as u64);
+            let ticket = self.issue_ticket(TicketOwner::Admin, leader);
+            self.count_event(8, leader as u64);
             self.feed(leader, Input::Transfer { ticket, to })?;
         }
         let idle = self.admin.waiting_since.is_none_or(|since| self.now > since + TIMEOUT_TICKS * TICK);
         if self.plan.has(Fault::Membership) && idle && self.boards[leader].leads() {
-            let Some(change) = self.sensible_change(draw >> 20) else { return Ok(()) };
+            let Some(change) = self.choose_safe_change(draw >> 20) else { return Ok(()) };
             self.admin.waiting_since = Some(self.now);
-            let ticket = self.ticket(TicketOwner::Change, leader);
-            self.count(8, leader as u64);
+            let ticket = self.issue_ticket(TicketOwner::Change, leader);
+            self.count_event(8, leader as u64);
             self.feed(leader, Input::Change { ticket, change })?;
         }
         Ok(())
@@ -79,10 +79,10 @@ impl World {
         }
     }
 
-    fn sensible_change(&mut self, draw: u64) -> Option<Change> {
+    fn choose_safe_change(&mut self, draw: u64) -> Option<Change> {
         let configurations = self.configurations();
         let membership = self.ledger.membership().clone();
-        let of = |ids: &[NodeId]| (!ids.is_empty()).then(|| ids[draw as usize / 16 % ids.len()]);
+        let pick = |ids: &[NodeId]| (!ids.is_empty()).then(|| ids[draw as usize / 16 % ids.len()]);
         let dead: Vec<NodeId> = membership.voters.iter().copied().filter(|id| !self.is_alive(*id)).collect();
         let is_known = |id: NodeId| configurations.iter().any(|other| other.contains(id));
         let spares: Vec<NodeId> =
@@ -93,25 +93,25 @@ impl World {
         let learners: Vec<NodeId> =
             membership.learners.keys().copied().filter(|id| self.is_alive(*id)).collect();
         let change = match draw % 8 {
-            0 | 1 if !dead.is_empty() => Change::AddLearner(of(&spares)?, Intent::Replace(of(&dead)?)),
-            2 if !dead.is_empty() => Change::Remove(of(&dead)?),
-            0 | 3 => Change::AddLearner(of(&spares)?, Intent::Promote),
+            0 | 1 if !dead.is_empty() => Change::AddLearner(pick(&spares)?, Intent::Replace(pick(&dead)?)),
+            2 if !dead.is_empty() => Change::Remove(pick(&dead)?),
+            0 | 3 => Change::AddLearner(pick(&spares)?, Intent::Promote),
             1 => Change::AddLearner(
-                of(&spares)?,
-                if draw & 1 << 30 == 0 { Intent::Stay } else { Intent::Replace(of(&voters)?) },
+                pick(&spares)?,
+                if draw & 1 << 30 == 0 { Intent::Stay } else { Intent::Replace(pick(&voters)?) },
             ),
-            2 | 4 => Change::Remove(of(&voters)?),
-            5 => Change::Promote(of(&learners)?),
-            6 => Change::Replace { old: of(&voters)?, new: of(&learners)? },
-            _ => Change::Remove(of(&membership.learners.keys().copied().collect::<Vec<_>>())?),
+            2 | 4 => Change::Remove(pick(&voters)?),
+            5 => Change::Promote(pick(&learners)?),
+            6 => Change::Replace { old: pick(&voters)?, new: pick(&learners)? },
+            _ => Change::Remove(pick(&membership.learners.keys().copied().collect::<Vec<_>>())?),
         };
         // Whichever configuration is active when the change arrives, the resulting ones must still be able
         // to form a quorum.
-        let fine = |before: &Membership| match before.leave_joint().after(change) {
+        let is_safe = |before: &Membership| match before.leave_joint().after(change) {
             Err(_) => true,
-            Ok(next) => all_that_follow(vec![next]).iter().all(|next| self.decides_without(next, &[])),
+            Ok(next) => with_successors(vec![next]).iter().all(|next| self.has_quorum_without(next, &[])),
         };
-        configurations.iter().all(fine).then_some(change)
+        configurations.iter().all(is_safe).then_some(change)
     }
 
     /// Whether this node was never a member. Node ids are not used again.

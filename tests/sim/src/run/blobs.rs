@@ -67,13 +67,13 @@ impl Inventory {
 
 impl World {
     /// Called when a board's blobs have changed, or the blobs to which its state refers.
-    pub(super) fn blobs_moved(&mut self, board: usize) -> Verdict {
+    pub(super) fn on_blobs_changed(&mut self, board: usize) -> Verdict {
         let now = self.now;
-        let one = &mut self.boards[board];
-        let boot = one.boots;
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let host = &mut self.boards[board];
+        let boot = host.boots;
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         let blobs = &mut member.blobs;
-        let files = &one.card.blobs;
+        let files = &host.card.blobs;
         for blob in
             blobs.missing.take_unchecked_blobs().into_iter().filter(|blob| !files.contains(&blob.hash))
         {
@@ -85,13 +85,13 @@ impl World {
         }
         let garbage = blobs.garbage.exists();
         let complete = blobs.missing.complete_through();
-        let changed = std::mem::replace(&mut blobs.reported_garbage, garbage) != garbage;
+        let garbage_changed = std::mem::replace(&mut blobs.reported_garbage, garbage) != garbage;
         if std::mem::replace(&mut blobs.reported_complete, complete) != complete {
-            BlobsAreHeld::complete(one.id, complete, &references(&member.state), files)?;
-            one.card.complete_through = one.card.complete_through.max(complete);
+            BlobsAreHeld::complete(host.id, complete, &references(&member.state), files)?;
+            host.card.complete_through = host.card.complete_through.max(complete);
             self.feed(board, Input::CompleteThrough(complete))?;
         }
-        if changed { self.feed(board, Input::Garbage(garbage)) } else { Ok(()) }
+        if garbage_changed { self.feed(board, Input::Garbage(garbage)) } else { Ok(()) }
     }
 
     pub(super) fn pull(&mut self, board: usize) -> Verdict {
@@ -106,8 +106,8 @@ impl World {
         let wanted: BTreeSet<Hash> = referenced.iter().map(|blob| blob.hash).collect();
         let offered: BTreeSet<Hash> = wanted.iter().copied().filter(is_offered).collect();
 
-        let one = &mut self.boards[board];
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let host = &mut self.boards[board];
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         let Inventory { missing, garbage, pulling, .. } = &mut member.blobs;
         *pulling = false;
         garbage.take_overdue().difference(&wanted).for_each(|hash| garbage.add(*hash));
@@ -116,75 +116,75 @@ impl World {
             checked[usize::from(folder)] = true;
         }
         let is_checked = |hash: &Hash| checked[usize::from(hash[0])];
-        one.card
+        host.card
             .blobs
             .difference(&wanted)
             .filter(|hash| is_checked(hash))
             .for_each(|hash| garbage.arrived(*hash));
         for blob in
-            referenced.iter().filter(|blob| is_checked(&blob.hash) && !one.card.blobs.contains(&blob.hash))
+            referenced.iter().filter(|blob| is_checked(&blob.hash) && !host.card.blobs.contains(&blob.hash))
         {
             missing.lacks(*blob, 0);
         }
         while let Some(blob) = missing.begin_fetch(self.now, |_| true) {
             if offered.contains(&blob.hash) {
-                one.card.blobs.insert(blob.hash);
-                one.card.unlinked.remove(&blob.hash);
+                host.card.blobs.insert(blob.hash);
+                host.card.unlinked.remove(&blob.hash);
             }
-            let is_missing = wanted.contains(&blob.hash) && !one.card.blobs.contains(&blob.hash);
+            let is_missing = wanted.contains(&blob.hash) && !host.card.blobs.contains(&blob.hash);
             missing.end_fetch(blob, is_missing.then_some(self.now + 1));
         }
-        self.blobs_moved(board)
+        self.on_blobs_changed(board)
     }
 
     /// Called when a `collect` entry was applied. Blobs that nothing refers to may be deleted once the state
     /// that says so is durable.
-    pub(super) fn collection(&mut self, board: usize, at: Index) -> Verdict {
-        let one = &mut self.boards[board];
-        let boot = one.boots;
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+    pub(super) fn begin_collection(&mut self, board: usize, at: Index) -> Verdict {
+        let host = &mut self.boards[board];
+        let boot = host.boots;
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         if member.blobs.collects_from.is_none_or(|from| at <= from) {
             return Ok(());
         }
         self.answers.collected += 1;
         member.blobs.collecting = Some(at);
         if is_planted(Bug::UnlinkBeforeFlush) {
-            unlink(member, &mut one.card);
+            unlink(member, &mut host.card);
             return Ok(());
         }
-        self.begin(board, boot, Job::Collect, TICK, 10 * TICK);
+        self.begin_job(board, boot, Job::Collect, TICK, 10 * TICK);
         Ok(())
     }
 
     pub(super) fn collect(&mut self, board: usize) -> Verdict {
-        let one = &mut self.boards[board];
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let host = &mut self.boards[board];
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         let applied = member.replica.applied();
-        flush_up_to(member, &mut one.card, applied)?;
-        unlink(member, &mut one.card);
+        flush_up_to(member, &mut host.card, applied)?;
+        unlink(member, &mut host.card);
         self.check_garbage(board)?;
-        self.blobs_moved(board)
+        self.on_blobs_changed(board)
     }
 
     /// What a process does about its blobs before it stops cleanly.
     pub(super) fn save_inventory(&mut self, board: usize) -> Verdict {
-        let one = &mut self.boards[board];
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let host = &mut self.boards[board];
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         let position =
             state::position(&member.state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
-        flush_up_to(member, &mut one.card, position.applied.index)?;
-        one.card.complete = Some((position.hash, member.blobs.missing.complete_folders()));
-        one.card.released = member.blobs.garbage.to_save();
+        flush_up_to(member, &mut host.card, position.applied.index)?;
+        host.card.complete = Some((position.hash, member.blobs.missing.complete_folders()));
+        host.card.released = member.blobs.garbage.to_save();
         Ok(())
     }
 
     /// Checks that no unreferenced blob on this board is forgotten.
     pub(super) fn check_garbage(&self, board: usize) -> Verdict {
-        let one = &self.boards[board];
-        let Some(member) = one.member() else { return Ok(()) };
+        let host = &self.boards[board];
+        let Some(member) = host.member() else { return Ok(()) };
         let mut known = member.blobs.garbage.to_save();
         known.folders.extend(member.blobs.missing.unchecked());
-        BlobsAreHeld::garbage_is_known(one.id, &references(&member.state), &one.card.blobs, &known)
+        BlobsAreHeld::garbage_is_known(host.id, &references(&member.state), &host.card.blobs, &known)
     }
 
     /// Checks that every blob to which the newest state refers is on the board of a current member.
@@ -192,7 +192,7 @@ impl World {
         self.count_check(Property::BlobsAreHeld);
         let membership = self.ledger.membership();
         BlobsAreHeld::recount(&self.model.blobs_at(self.ledger.end()), |hash| {
-            self.boards.iter().any(|one| membership.contains(one.id) && one.card.blobs.contains(hash))
+            self.boards.iter().any(|board| membership.contains(board.id) && board.card.blobs.contains(hash))
         })
     }
 }
@@ -223,9 +223,9 @@ fn unlink(member: &mut Member, card: &mut Card) {
             || candidates.contains(hash) && !state::refers_to(&member.state, hash).unwrap_or(true)
     };
     let is_promised = |hash: &Hash| member.blobs.promised.get(hash).is_some_and(|collect| *collect >= at);
-    let (kept, gone): (BTreeSet<Hash>, _) =
+    let (kept, to_unlink): (BTreeSet<Hash>, _) =
         card.blobs.iter().copied().filter(is_garbage).partition(is_promised);
-    for hash in gone {
+    for hash in to_unlink {
         card.blobs.remove(&hash);
         card.unlinked.insert(hash);
         card.unlinked_in = member.generation;

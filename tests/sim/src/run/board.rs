@@ -66,7 +66,7 @@ pub struct Member {
     /// The log as this process sees it: the entries on the disk, and those that it has handed out for writing
     /// since.
     pub view: LogModel,
-    pub handed: VecDeque<PendingBatch>,
+    pub pending_batches: VecDeque<PendingBatch>,
     pub groups: u64,
     pub in_flight: usize,
     pub applying: Option<ApplyJob>,
@@ -142,18 +142,18 @@ impl Board {
     pub fn crash(&mut self, mut survives: impl FnMut() -> bool) -> bool {
         let mut lost = false;
         if let Some(Process::Member(mut member)) = self.process.take() {
-            while let Some(handed) = member.handed.pop_front() {
-                let written = handed.complete || handed.group.is_some() && survives();
+            while let Some(pending) = member.pending_batches.pop_front() {
+                let written = pending.complete || pending.group.is_some() && survives();
                 if !written {
-                    lost = handed.group.is_some();
-                    if is_planted(Bug::FoundTakenForDurable) && handed.group.is_some() {
-                        let mut found = self.card.log.clone();
-                        found.apply(&handed.batch);
-                        self.card.found = Some(found);
+                    lost = pending.group.is_some();
+                    if is_planted(Bug::FoundTakenForDurable) && pending.group.is_some() {
+                        let mut cached_log = self.card.log.clone();
+                        cached_log.apply(&pending.batch);
+                        self.card.cached_log = Some(cached_log);
                     }
                     break;
                 }
-                self.card.log.apply(&handed.batch);
+                self.card.log.apply(&pending.batch);
             }
         }
         self.card.crash();
@@ -177,21 +177,21 @@ impl Board {
 impl Member {
     /// The number of batches whose sync has not begun.
     pub fn waiting(&self) -> usize {
-        self.handed.iter().filter(|handed| handed.group.is_none()).count()
+        self.pending_batches.iter().filter(|pending| pending.group.is_none()).count()
     }
 
     /// Completes a sync. Its batches count as durable, and reach the disk as soon as no earlier batch is
     /// missing.
     pub fn complete(&mut self, group: u64, log: &mut LogModel) -> Vec<Seq> {
         let mut done = Vec::new();
-        for handed in &mut self.handed {
-            if handed.group == Some(group) && !handed.complete {
-                handed.complete = true;
-                done.push(handed.seq);
+        for pending in &mut self.pending_batches {
+            if pending.group == Some(group) && !pending.complete {
+                pending.complete = true;
+                done.push(pending.seq);
             }
         }
-        while let Some(handed) = self.handed.pop_front_if(|handed| handed.complete) {
-            log.apply(&handed.batch);
+        while let Some(pending) = self.pending_batches.pop_front_if(|pending| pending.complete) {
+            log.apply(&pending.batch);
         }
         self.in_flight -= 1;
         done

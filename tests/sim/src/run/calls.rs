@@ -8,7 +8,8 @@ use replica::{
 };
 
 use super::{
-    card::Hash, client_history::number_of, clients::PendingCall, plan::TICK, transactions::LOCK, world::World,
+    card::Hash, client_history::key_number, clients::PendingCall, plan::TICK, transactions::LOCK,
+    world::World,
 };
 use crate::{
     Rng,
@@ -17,7 +18,7 @@ use crate::{
 
 pub const KEYS: [&[u8]; 5] = [b"a", b"a/", b"a/\xff", b"\xff\xff", b"c"];
 /// The key in the only bucket that uploads in parts are for.
-pub const UPLOADED: usize = 1;
+pub const UPLOAD_KEY: usize = 1;
 const COPY_PERMILLE: u64 = 600;
 /// The share of the copies within the bucket that are moves.
 const MOVE_PERMILLE: u64 = 700;
@@ -156,14 +157,13 @@ impl World {
                 CallKind::Put { condition, blob: false, bytes, expires: None }
             }
         };
-        let kind = match self.plan.tokens && rng.chance(TRUST_PERMILLE) {
-            true => trust_call(rng, &self.model.tokens, self.now),
-            false => kind,
+        let kind = if self.plan.tokens && rng.chance(TRUST_PERMILLE) {
+            trust_call(rng, &self.model.tokens, self.now)
+        } else {
+            kind
         };
-        let kind = match self.plan.objects {
-            true => object_call(rng, kind, key, self.plan.keys, &self.model),
-            false => kind,
-        };
+        let kind =
+            if self.plan.objects { object_call(rng, kind, key, self.plan.keys, &self.model) } else { kind };
         if self.plan.objects && self.model.has_bucket && self.client_rng.chance(RETENTION_PERMILLE) {
             return self.retention_call(key);
         }
@@ -171,30 +171,30 @@ impl World {
             return self.trash_call();
         }
         let kind = if self.plan.transactions { self.transaction_call(kind) } else { kind };
-        (if matches!(kind, CallKind::CompleteUpload { .. }) { UPLOADED } else { key }, kind)
+        (if matches!(kind, CallKind::CompleteUpload { .. }) { UPLOAD_KEY } else { key }, kind)
     }
 
     /// Changes the rules of the bucket, or does what a leader does because of them. The state that it goes by
     /// may be old.
     fn retention_call(&mut self, key: usize) -> (usize, CallKind) {
         let reader = self.any_member().and_then(|board| self.boards[board].member());
-        let aged = reader.map(|member| state::age_entries(&member.state, BUCKET, 0, KEYS.len()));
-        let aged = aged.and_then(Result::ok).unwrap_or_default();
+        let by_age = reader.map(|member| state::age_entries(&member.state, BUCKET, 0, KEYS.len()));
+        let by_age = by_age.and_then(Result::ok).unwrap_or_default();
         let rng = &mut self.client_rng;
         match rng.index(6) {
             0 | 1 => {
                 let unit = if self.plan.transactions && rng.chance(300) { SMALL_BYTES } else { BLOB_BYTES };
-                let most = rng.between(1, BUCKET_BLOBS_MAX) * unit;
+                let max_bytes = rng.between(1, BUCKET_BLOBS_MAX) * unit;
                 let when_full = if rng.chance(400) { WhenFull::Refuse } else { WhenFull::DeleteOldest };
-                let rules = BucketRules { keep_s: Some(1), max_bytes: Some(most), when_full };
+                let rules = BucketRules { keep_s: Some(1), max_bytes: Some(max_bytes), when_full };
                 (key, CallKind::SetRules(if rng.chance(200) { BucketRules::default() } else { rules }))
             }
             2 => (key, CallKind::ListOlder),
-            5 if aged.is_empty() => (key, CallKind::IndexPictures),
-            _ if aged.is_empty() => (key, CallKind::ListOlder),
+            5 if by_age.is_empty() => (key, CallKind::IndexPictures),
+            _ if by_age.is_empty() => (key, CallKind::ListOlder),
             _ => {
-                let oldest = &aged[rng.index(aged.len())];
-                (number_of(&oldest.key), CallKind::Retire { revision: oldest.revision })
+                let entry = &by_age[rng.index(by_age.len())];
+                (key_number(&entry.key), CallKind::Retire { revision: entry.revision })
             }
         }
     }
@@ -203,12 +203,12 @@ impl World {
     pub(super) fn command(&mut self, client: usize, board: usize) -> Option<Command> {
         let applied = self.boards[board].member().map_or(0, |member| member.seen.applied);
         let session = self.client_rng.draw();
-        let one = &mut self.clients[client];
-        let pending = one.pending.as_mut().expect("it asks for something");
+        let caller = &mut self.clients[client];
+        let pending = caller.pending.as_mut().expect("it asks for something");
         let operation = pending.operation()?;
         let stamp = *pending.stamp.get_or_insert_with(|| {
-            let (session, opened): (u64, Index) = *one.session.get_or_insert((session, applied));
-            Stamp { session, opened, serial: one.serial }
+            let (session, opened): (u64, Index) = *caller.session.get_or_insert((session, applied));
+            Stamp { session, opened, serial: caller.serial }
         });
         Some(Command { session: Some(stamp), operation, origin: pending.origin.clone() })
     }
@@ -222,17 +222,19 @@ impl PendingCall {
         Some(match self.kind {
             CallKind::Read => return None,
             CallKind::Put { condition, blob, bytes, expires } => {
-                let value = match blob {
-                    true => Value::Blob { hash: self.unique(), size: BLOB_BYTES },
-                    false => Value::Inline(content(self.value, bytes)),
+                let value = if blob {
+                    Value::Blob { hash: self.unique_hash(), size: BLOB_BYTES }
+                } else {
+                    Value::Inline(content(self.value, bytes))
                 };
-                match expires {
-                    _ if !self.is_object => Operation::Put { key, value, condition, expires },
-                    _ if self.value.is_multiple_of(4) => {
-                        Operation::Restore { key, value, condition, metadata, expires }
-                    }
-                    Some(expires) => Operation::StoreUntil { key, value, condition, metadata, expires },
-                    None => Operation::Store { key, value, condition, metadata, in_bucket: false },
+                if !self.is_object {
+                    Operation::Put { key, value, condition, expires }
+                } else if self.value.is_multiple_of(4) {
+                    Operation::Restore { key, value, condition, metadata, expires }
+                } else if let Some(expires) = expires {
+                    Operation::StoreUntil { key, value, condition, metadata, expires }
+                } else {
+                    Operation::Store { key, value, condition, metadata, in_bucket: false }
                 }
             }
             CallKind::Delete { condition } => Operation::Delete { key, condition },
@@ -245,11 +247,11 @@ impl PendingCall {
                 }
             }
             CallKind::BeginUpload => {
-                let key = Key::new(KEYS[UPLOADED]).expect("a short key");
+                let key = Key::new(KEYS[UPLOAD_KEY]).expect("a short key");
                 Operation::Upload(UploadChange::Begin { key, metadata })
             }
             CallKind::Part { upload, number, content } => {
-                let hash = content.map_or_else(|| self.unique(), |content| [content; 32]);
+                let hash = content.map_or_else(|| self.unique_hash(), |content| [content; 32]);
                 let md5 = [0; 16];
                 Operation::Upload(UploadChange::Part { upload, number, hash, size: BLOB_BYTES, md5, at })
             }
@@ -332,7 +334,7 @@ impl PendingCall {
     }
 
     /// A blob that only this call has. It begins with the number of the call.
-    fn unique(&self) -> Hash {
+    fn unique_hash(&self) -> Hash {
         let mut content = [FILLER; 32];
         content[..8].copy_from_slice(&self.value.to_le_bytes());
         content
@@ -351,10 +353,16 @@ pub fn content(number: u64, bytes: usize) -> Vec<u8> {
 /// The first calls prepare the cluster for copies and uploads. From then on, many writes to the key in the
 /// bucket copy the value of some key.
 fn object_call(rng: &mut Rng, kind: CallKind, key: usize, keys: usize, model: &ExactlyOnce) -> CallKind {
+    if model.level < LEVEL {
+        return CallKind::RaiseLevel;
+    }
+    if !model.has_bucket {
+        return CallKind::MakeBucket;
+    }
+    if rng.chance(UPLOAD_PERMILLE) {
+        return upload_call(rng, model);
+    }
     match kind {
-        _ if model.level < LEVEL => CallKind::RaiseLevel,
-        _ if !model.has_bucket => CallKind::MakeBucket,
-        _ if rng.chance(UPLOAD_PERMILLE) => upload_call(rng, model),
         CallKind::Put { condition, .. } if is_in_bucket(KEYS[key]) && rng.chance(COPY_PERMILLE) => {
             let from = rng.index(keys);
             let revision = model.at(KEYS[from], u64::MAX).map_or(0, |record| record.modified);
@@ -389,8 +397,11 @@ fn upload_call(rng: &mut Rng, model: &ExactlyOnce) -> CallKind {
 /// Several clients use the newest token at about the same time, some of them too late.
 fn trust_call(rng: &mut Rng, tokens: &Tokens, now: u64) -> CallKind {
     let newest = tokens.newest();
-    match (rng.index(12), newest) {
-        _ if !tokens.is_founded() => CallKind::Found,
+    let choice = rng.index(12);
+    if !tokens.is_founded() {
+        return CallKind::Found;
+    }
+    match (choice, newest) {
         (0, _) => CallKind::Found,
         (1, _) => CallKind::SetTime(now),
         (2, Some(id)) => CallKind::RevokeToken(id),

@@ -35,12 +35,12 @@ pub struct Card {
     /// The highest applied index at which no blob was missing.
     pub complete_through: Index,
     /// The log that a killed process left in the page cache. A start with a planted bug takes it for durable.
-    pub found: Option<LogModel>,
+    pub cached_log: Option<LogModel>,
     /// With a planted bug: the older data that stays on the disk although a flush has saved the newer applied
     /// index.
-    pub left_out: Option<(u64, FrozenState)>,
+    pub stale_state: Option<(u64, FrozenState)>,
     /// The log before this disk lost a part of it.
-    pub before: Option<LogModel>,
+    pub log_before_loss: Option<LogModel>,
 }
 
 /// A read-only copy of a state.
@@ -66,9 +66,9 @@ impl Card {
             released: GarbageCandidates::default(),
             rotten: None,
             complete_through: 0,
-            found: None,
-            left_out: None,
-            before: None,
+            cached_log: None,
+            stale_state: None,
+            log_before_loss: None,
         }
     }
 
@@ -105,13 +105,13 @@ impl Card {
     }
 
     pub fn keep_only(&mut self, generation: u64) {
-        self.states.retain(|found, _| *found == generation);
-        self.frozen.retain(|found, _| *found == generation);
+        self.states.retain(|stored, _| *stored == generation);
+        self.frozen.retain(|stored, _| *stored == generation);
     }
 
     /// Cuts the power: all unflushed data is lost.
     pub fn crash(&mut self) {
-        if let Some((generation, frozen)) = self.left_out.take() {
+        if let Some((generation, frozen)) = self.stale_state.take() {
             self.states.values().for_each(MemState::crash);
             let applied = self.state(generation).applied().expect("memory can be read");
             self.stage(generation, &FrozenState { applied, ..frozen });
@@ -125,9 +125,9 @@ impl Card {
         // If the damaged entry was compacted away in the meantime, nothing is missing.
         let rotten = self.rotten.take();
         if rotten.is_some_and(|rotten| rotten <= self.log.mark.index) {
-            self.before = None;
+            self.log_before_loss = None;
         } else if let Some(rotten) = rotten {
-            self.before = Some(self.log.clone());
+            self.log_before_loss = Some(self.log.clone());
             self.log.lose_after(rotten - 1);
         }
         self.log.image(&self.formation, tail_bytes_max)
@@ -135,13 +135,13 @@ impl Card {
 
     /// Removes the log after `index`, as if it had never been synced.
     pub fn forget_after(&mut self, index: Index) {
-        self.before.get_or_insert_with(|| self.log.clone());
+        self.log_before_loss.get_or_insert_with(|| self.log.clone());
         self.log.lose_after(index);
     }
 
     /// From now on the entry at `index` cannot be read any more.
     pub fn rot(&mut self, index: Index) {
-        self.before.get_or_insert_with(|| self.log.clone());
+        self.log_before_loss.get_or_insert_with(|| self.log.clone());
         self.rotten = Some(index);
     }
 
@@ -152,8 +152,8 @@ impl Card {
 
     /// Whether this disk has the entry or had it before it lost data. An entry may have been committed on the
     /// basis of such a disk.
-    pub fn had(&self, id: LogId) -> bool {
-        self.log.covers(id) || self.before.as_ref().is_some_and(|before| before.covers(id))
+    pub fn had_entry(&self, id: LogId) -> bool {
+        self.log.covers(id) || self.log_before_loss.as_ref().is_some_and(|log| log.covers(id))
     }
 }
 

@@ -19,7 +19,7 @@ use super::{
 use crate::properties::{ExactlyOnce, Linearizability, Property, Verdict, Violation};
 
 impl World {
-    pub(super) fn replied(&mut self, board: usize, ticket: u64, reply: Reply) -> Verdict {
+    pub(super) fn on_reply(&mut self, board: usize, ticket: u64, reply: Reply) -> Verdict {
         match self.take_ticket(board, ticket, &reply)? {
             TicketOwner::Client(client) => self.client_answered(client, board, ticket, reply),
             TicketOwner::Change => {
@@ -33,7 +33,13 @@ impl World {
                     }
                     _ => {
                         let longest = if self.plan.repeated_crashes { 4 } else { 60 };
-                        self.begin(board, self.boards[board].boots, Job::Inquire, TICK, longest * TICK);
+                        self.begin_job(
+                            board,
+                            self.boards[board].boots,
+                            Job::InitialRead,
+                            TICK,
+                            longest * TICK,
+                        );
                     }
                 }
                 Ok(())
@@ -75,7 +81,7 @@ impl World {
         match reply {
             Reply::ReadNow => {
                 self.answers.read += 1;
-                let found = self.read_here(board, client)?;
+                let found = self.read_from_state(board, client)?;
                 self.finish(client, Some(Action::Read { found }));
             }
             Reply::Written(Outcome::Done(_) | Outcome::Absent) => {
@@ -84,7 +90,7 @@ impl World {
                 self.answers.moved += u64::from(matches!(pending.kind, CallKind::Copy { is_move: true, .. }));
                 self.answers.restored += u64::from(matches!(pending.kind, CallKind::Undelete { .. }));
                 self.answers.completed += u64::from(matches!(pending.kind, CallKind::CompleteUpload { .. }));
-                self.answers.relayed += u64::from(pending.is_passed_on);
+                self.answers.relayed += u64::from(pending.is_relayed);
                 let seen = match pending.kind {
                     kind if kind.writes_a_value() => Action::Write { value: pending.value },
                     _ => Action::Delete { existed: None },
@@ -103,13 +109,13 @@ impl World {
                     self.count_check(Property::ExactlyOnce);
                     self.model.tokens.check_reply(id, outcome)?;
                 }
-                self.served(client);
+                self.finish_without_history(client);
             }
             Reply::Written(Outcome::Object(ObjectOutcome::Changed))
                 if matches!(pending.kind, CallKind::Retire { .. }) =>
             {
                 self.answers.retired += 1;
-                self.served(client);
+                self.finish_without_history(client);
             }
             Reply::Written(Outcome::Committed { .. }) => {
                 self.answers.transacted += 1;
@@ -118,20 +124,20 @@ impl World {
             }
             Reply::Written(Outcome::ConditionFailed { .. }) => {
                 self.answers.untrue += 1;
-                self.served(client);
+                self.finish_without_history(client);
             }
             Reply::Written(Outcome::Lock(outcome)) => {
                 self.answers.locked += u64::from(matches!(outcome, LockOutcome::Taken { .. }));
                 self.count_check(Property::Locks);
                 self.model.locks.check_reply(client, outcome)?;
-                self.served(client);
+                self.finish_without_history(client);
             }
             Reply::Written(Outcome::Object(_) | Outcome::Housekeeping) => {
                 let is_made_of_others =
                     matches!(pending.kind, CallKind::Copy { .. } | CallKind::CompleteUpload { .. });
                 self.answers.source_changed += u64::from(is_made_of_others);
-                self.answers.relayed += u64::from(pending.is_passed_on);
-                self.served(client);
+                self.answers.relayed += u64::from(pending.is_relayed);
+                self.finish_without_history(client);
             }
             Reply::Written(Outcome::Expired { .. }) => {
                 self.answers.expired += 1;
@@ -163,7 +169,7 @@ impl World {
     }
 
     /// A process that has ended does not answer its pending requests.
-    pub(super) fn requests_die(&mut self, board: usize) {
+    pub(super) fn abandon_requests(&mut self, board: usize) {
         for client in 0..self.clients.len() {
             let Some(pending) = &mut self.clients[client].pending else { continue };
             let Some(ticket) = pending.ticket else { continue };
@@ -197,7 +203,7 @@ impl World {
         let pending = self.clients[client].pending.take().expect("it asks for something");
         self.clock += 1;
         if !pending.kind.concerns_a_key() {
-            return self.rest(client);
+            return self.schedule_next_call(client);
         }
         let action = seen.unwrap_or(match pending.kind {
             kind if kind.writes_a_value() => Action::Write { value: pending.value },
@@ -216,12 +222,12 @@ impl World {
             }
         }
         self.clients[client].served += u64::from(seen.is_some());
-        self.trace_in(pending.value << 8 | u64::from(seen.is_some()));
-        self.rest(client);
+        self.add_to_trace(pending.value << 8 | u64::from(seen.is_some()));
+        self.schedule_next_call(client);
     }
 
     /// Ends a call that was answered, and whose effect does not belong to the history of a key.
-    fn served(&mut self, client: usize) {
+    fn finish_without_history(&mut self, client: usize) {
         self.clients[client].served += 1;
         self.drop_call(client);
     }
@@ -230,15 +236,15 @@ impl World {
     /// of a key.
     pub(super) fn drop_call(&mut self, client: usize) {
         self.clients[client].pending = None;
-        self.rest(client);
+        self.schedule_next_call(client);
     }
 
-    fn rest(&mut self, client: usize) {
+    fn schedule_next_call(&mut self, client: usize) {
         let at = self.now + self.client_rng.between(100, self.plan.think_max);
         self.wake_client(client, at);
     }
 
-    fn read_here(&mut self, board: usize, client: usize) -> Result<Option<u64>, Violation> {
+    fn read_from_state(&mut self, board: usize, client: usize) -> Result<Option<u64>, Violation> {
         let key = self.clients[client].pending.as_ref().map_or(0, |pending| pending.key);
         let member = self.boards[board].member().expect("it has just answered");
         let key = Key::new(KEYS[key]).expect("a short key");
@@ -247,7 +253,7 @@ impl World {
         let at = member.state.applied().map_err(|error| Property::Asserts.broken(error.to_string()))?;
         let same = record.as_ref() == self.model.at(key.as_bytes(), at.index);
         Property::Linearizability.holds(same, || format!("a read at {at} finds {record:?} under {key:?}"))?;
-        let found = record.map(|record| number(&self.model, &record));
+        let found = record.map(|record| write_number(&self.model, &record));
         // The planted bug returns a value that was never written.
         let canary = raft::planted::is_planted(raft::planted::Bug::Canary);
         Ok(if canary { Some(u64::MAX) } else { found })
@@ -259,7 +265,7 @@ impl World {
         let record =
             self.model.at(KEYS[key], meta.modified).filter(|record| record.modified == meta.modified);
         match record {
-            Some(record) => Ok(Some(number(&self.model, record))),
+            Some(record) => Ok(Some(write_number(&self.model, record))),
             None => Err(Property::ExactlyOnce.broken(format!("{meta:?} was never written"))),
         }
     }
@@ -271,17 +277,17 @@ fn actions(transaction: &Transaction, value: u64) -> Vec<(usize, Action)> {
         TransactionWrite::Put { .. } => Action::Write { value },
         TransactionWrite::Delete => Action::Delete { existed: None },
     };
-    transaction.writes().iter().map(|(key, write)| (number_of(key.as_bytes()), action(write))).collect()
+    transaction.writes().iter().map(|(key, write)| (key_number(key.as_bytes()), action(write))).collect()
 }
 
 /// The number of a key in the history.
-pub fn number_of(key: &[u8]) -> usize {
+pub fn key_number(key: &[u8]) -> usize {
     KEYS.iter().position(|known| *known == key).expect("a key of a client")
 }
 
 /// The number of the write that produced a record. A copy has the value of another write, and a restored value also
 /// its time.
-fn number(model: &ExactlyOnce, record: &Record) -> u64 {
+fn write_number(model: &ExactlyOnce, record: &Record) -> u64 {
     if let Some(ms) = model.restored_ms(record.modified) {
         return ms;
     }

@@ -57,7 +57,7 @@ pub struct PendingCall {
     /// Writes as HTTP clients do.
     pub is_object: bool,
     /// The leader has the answers of the others from another board.
-    pub is_passed_on: bool,
+    pub is_relayed: bool,
     pub reading: Option<PartsRead>,
     pub joined: Option<JoinedParts>,
 }
@@ -139,7 +139,7 @@ impl World {
             held: None,
             stamp: None,
             is_object: is_object || matches!(kind, CallKind::Part { .. }),
-            is_passed_on: false,
+            is_relayed: false,
             reading: None,
             joined: None,
         });
@@ -152,34 +152,36 @@ impl World {
         let kind = pending.kind;
         let is_object = pending.is_object;
         let held = pending.held.take();
-        let is_read = pending.joined.is_some();
+        let has_read_parts = pending.joined.is_some();
         if give_up {
             return self.give_up(client);
         }
-        if let (CallKind::CompleteUpload { upload, .. }, false) = (kind, is_read) {
+        if let CallKind::CompleteUpload { upload, .. } = kind
+            && !has_read_parts
+        {
             return self.read_parts(client, upload);
         }
         // A leader that has asked itself goes on with the write.
-        let asker = held.as_ref().filter(|_| !is_object).map(|held| held.asker);
+        let asker = if is_object { None } else { held.as_ref().map(|held| held.asker) };
         let board = self.choose_board(client, kind, asker);
-        self.count(7, client as u64);
+        self.count_event(7, client as u64);
         if self.boards[board].member().is_none() || self.boards[board].paused_until > self.now {
             return self.retry_later(client);
         }
         let Some(command) = self.command(client, board) else {
-            let ticket = self.ticket(TicketOwner::Client(client), board);
+            let ticket = self.issue_ticket(TicketOwner::Client(client), board);
             return self.submit(client, board, ticket, Input::Read { ticket });
         };
         let mut acks = None;
         if let Some(hash) = command.operation.spec().needs_blob() {
-            let held = match held.and_then(|held| self.passed_on(held)) {
+            let held = match held.and_then(|held| self.surviving_acks(held)) {
                 Some(held) => held,
                 None => {
                     let asker = if is_object { self.any_member() } else { Some(board) };
                     let Some(held) = asker.and_then(|asker| self.upload(asker, hash)) else {
                         return self.retry_later(client);
                     };
-                    (0..self.boards.len()).try_for_each(|board| self.blobs_moved(board))?;
+                    (0..self.boards.len()).try_for_each(|board| self.on_blobs_changed(board))?;
                     if self.client_rng.chance(SLOW_UPLOAD_PERMILLE) {
                         let pending = self.clients[client].pending.as_mut().expect("it asks for something");
                         pending.held = Some(held);
@@ -191,10 +193,10 @@ impl World {
                 }
             };
             let pending = self.clients[client].pending.as_mut().expect("it asks for something");
-            pending.is_passed_on = held.asker != board;
+            pending.is_relayed = held.asker != board;
             acks = Some(held.acks);
         }
-        let ticket = self.ticket(TicketOwner::Client(client), board);
+        let ticket = self.issue_ticket(TicketOwner::Client(client), board);
         self.submit(client, board, ticket, Input::Write { ticket, command, acks })
     }
 

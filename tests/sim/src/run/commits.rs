@@ -9,7 +9,7 @@ use replica::{
 use super::{
     board::{Member, ObservedStatus, index_of},
     card::{Card, Hash},
-    client_history::number_of,
+    client_history::key_number,
     world::World,
 };
 use crate::properties::{
@@ -22,7 +22,7 @@ impl World {
     ///
     /// `config` is the configuration that was active before, if a newer one was appended to the log in the
     /// same step. The changes were made under the earlier one.
-    pub(super) fn moved(
+    pub(super) fn check_status_change(
         &mut self,
         board: usize,
         before: ObservedStatus,
@@ -34,7 +34,7 @@ impl World {
         self.count_check(Property::Monotonic);
         self.monotonic.check_progress(id, boot, seen.term, seen.commit, seen.applied)?;
         if seen.leads && (!before.leads || before.term != seen.term) {
-            self.trace_in(id.0 << 40 | seen.term.0);
+            self.add_to_trace(id.0 << 40 | seen.term.0);
             self.count_check(Property::ElectionSafety);
             self.count_check(Property::LeaderCompleteness);
             self.election.leads(seen.term, id, self.boards[board].card.log.hard)?;
@@ -50,13 +50,13 @@ impl World {
         } else if before.leads && !seen.leads {
             self.completeness.resigned(id);
         }
-        match seen.commit > before.commit {
-            true => self.committed(board, before, seen, config),
-            false => Ok(()),
+        if seen.commit > before.commit {
+            self.check_commits(board, before, seen, config)?;
         }
+        Ok(())
     }
 
-    pub(super) fn committed(
+    pub(super) fn check_commits(
         &mut self,
         board: usize,
         before: ObservedStatus,
@@ -64,7 +64,9 @@ impl World {
         config: Option<&(Index, Membership)>,
     ) -> Verdict {
         let id = self.boards[board].id;
-        if let (true, Some(member)) = (seen.leads, self.boards[board].member()) {
+        if seen.leads
+            && let Some(member) = self.boards[board].member()
+        {
             self.checks.increment(Property::LeaderCompleteness);
             let newest = LogId::new(member.view.term_at(seen.commit).unwrap_or_default(), seen.commit);
             LeaderCompleteness::counts(id, seen.term, newest)?;
@@ -77,8 +79,9 @@ impl World {
             let at = LogId::new(term, index);
             if index <= self.ledger.end() {
                 self.checks.increment(Property::CommittedIsImmutable);
-                let found = member.view.entry(index).map(|_| self.matching.digest_of(at)).unwrap_or_default();
-                CommittedIsImmutable::again(id, at, found, &self.ledger)?;
+                let entry_digest =
+                    member.view.entry(index).map(|_| self.matching.digest_of(at)).unwrap_or_default();
+                CommittedIsImmutable::again(id, at, entry_digest, &self.ledger)?;
                 continue;
             }
             let Some(entry) = member.view.entry(index).cloned() else {
@@ -86,14 +89,14 @@ impl World {
                     .broken(format!("{id:?} commits {at}, which nobody has committed before its snapshot")));
             };
             LeaderCompleteness::decides(id, at, before.leads || seen.leads)?;
-            self.first_to_commit(board, &entry, seen, config)?;
+            self.record_first_commit(board, &entry, seen, config)?;
         }
         Property::CommittedIsImmutable.holds(self.ledger.end() >= seen.commit, || {
             format!("{id:?} commits {} out of nowhere", seen.commit)
         })
     }
 
-    pub(super) fn first_to_commit(
+    pub(super) fn record_first_commit(
         &mut self,
         board: usize,
         entry: &raft::Entry,
@@ -106,10 +109,10 @@ impl World {
         let member = self.boards[board].member().expect("it has just committed");
         let nobody = (0, Membership::default());
         let (_, membership) = config.or(member.view.membership()).unwrap_or(&nobody);
-        let holders = DurableOnAQuorum::committed(at, membership, |id| self.had(id, at))?;
+        let holders = DurableOnAQuorum::committed(at, membership, |id| self.had_entry(id, at))?;
         self.completeness.committed(at, seen.term, |id| {
-            let one = &self.boards[index_of(id)];
-            if one.id == id { one.member().map(|member| &member.view) } else { None }
+            let host = &self.boards[index_of(id)];
+            if host.id == id { host.member().map(|member| &member.view) } else { None }
         })?;
         let outcome = match &entry.payload {
             raft::Payload::Command(bytes) => {
@@ -129,16 +132,16 @@ impl World {
         };
         // Entries are committed in order, so this configuration was active when the entry was appended to
         // the log.
-        let now = self.ledger.membership();
-        if let Some(hash) = is_manifest(entry) {
+        let active = self.ledger.membership();
+        if let Some(hash) = manifest_blob(entry) {
             self.checks.increment(Property::BlobsAreHeld);
-            BlobsAreHeld::committed(at, now, |id| self.has_blob(id, &hash))?;
+            BlobsAreHeld::committed(at, active, |id| self.has_blob(id, &hash))?;
         }
         if let Some(record) = self.model.written_at(at.index) {
             // In a joint phase, the new voters may still lack what was there before, and copies and values in
             // parts refer to that. They must have it when the phase ends.
-            let old = Membership::of_voters(now.outgoing.iter().copied());
-            let asked = if now.is_joint() { &old } else { now };
+            let old = Membership::of_voters(active.outgoing.iter().copied());
+            let required = if active.is_joint() { &old } else { active };
             let mut blobs = Vec::new();
             match record.value {
                 Value::Inline(_) => {}
@@ -151,15 +154,15 @@ impl World {
             }
             for hash in blobs {
                 self.checks.increment(Property::BlobsAreHeld);
-                BlobsAreHeld::committed(at, asked, |id| self.has_blob(id, &hash))?;
+                BlobsAreHeld::committed(at, required, |id| self.has_blob(id, &hash))?;
             }
         }
-        self.trace_in(at.index);
+        self.add_to_trace(at.index);
         self.ledger
             .push(entry, CommittedEntry { id: at, digest: digest(entry), by: seen.term, holders, outcome });
         for change in self.model.ended_at(at.index) {
             self.answers.ended += u64::from(change.kind == ChangeKind::Deleted(DeleteReason::Expired));
-            self.linearizability.ended(number_of(&change.key) as u64, &mut self.clock);
+            self.linearizability.ended(key_number(&change.key) as u64, &mut self.clock);
         }
         Ok(())
     }
@@ -172,7 +175,8 @@ impl World {
         since: Option<LogId>,
     ) -> Verdict {
         let member = self.boards[board].member().expect("it has just changed its membership");
-        let (Some((_, next)), (at, before)) = (member.view.membership(), before) else { return Ok(()) };
+        let Some((_, next)) = member.view.membership() else { return Ok(()) };
+        let (at, before) = before;
         if before.is_joint() {
             self.checks.increment(Property::BlobsAreHeld);
             BlobsAreHeld::joint_ends(*at, next, |id| {
@@ -182,37 +186,37 @@ impl World {
         for id in next.voters.iter().filter(|id| !before.is_voter(**id)) {
             if let Some(since) = since {
                 self.checks.increment(Property::QuorumOverlap);
-                caught_up(*id, since, self.had(*id, since))?;
+                caught_up(*id, since, self.had_entry(*id, since))?;
             }
         }
         Ok(())
     }
 
     pub(super) fn card_of(&self, id: NodeId) -> Option<&Card> {
-        let one = &self.boards[index_of(id)];
-        if one.id == id { Some(&one.card) } else { self.dead.get(&id) }
+        let host = &self.boards[index_of(id)];
+        if host.id == id { Some(&host.card) } else { self.dead_cards.get(&id) }
     }
 
     /// Whether this node has the blob on its disk. Nobody knows it of a disk that is gone.
     fn has_blob(&self, id: NodeId, hash: &Hash) -> bool {
-        let one = &self.boards[index_of(id)];
-        if one.id == id { one.card.blobs.contains(hash) } else { self.dead.contains_key(&id) }
+        let host = &self.boards[index_of(id)];
+        if host.id == id { host.card.blobs.contains(hash) } else { self.dead_cards.contains_key(&id) }
     }
 
     /// Whether this node has the entry on its disk, or had it once.
-    pub(super) fn had(&self, id: NodeId, at: LogId) -> bool {
-        self.card_of(id).is_some_and(|card| card.had(at))
+    pub(super) fn had_entry(&self, id: NodeId, at: LogId) -> bool {
+        self.card_of(id).is_some_and(|card| card.had_entry(at))
     }
 }
 
 /// The entry with which the member's leadership began.
-pub(super) fn node_since(member: &Member) -> Option<LogId> {
+pub(super) fn leadership_start(member: &Member) -> Option<LogId> {
     let since = member.replica.node().leads_since()?;
     member.view.term_at(since).map(|term| LogId::new(term, since))
 }
 
 /// The blob that an entry refers to.
-pub(super) fn is_manifest(entry: &raft::Entry) -> Option<Hash> {
+pub(super) fn manifest_blob(entry: &raft::Entry) -> Option<Hash> {
     match &entry.payload {
         raft::Payload::Command(bytes) => replica::Command::decode(bytes).ok()?.operation.spec().needs_blob(),
         _ => None,

@@ -5,7 +5,7 @@ use replica::{Effects, Input};
 
 use super::{
     board::{ObservedStatus, PendingBatch, Process},
-    commits::node_since,
+    commits::leadership_start,
     jobs::Job,
     plan::TICK,
     world::{Phase, World},
@@ -23,22 +23,22 @@ impl World {
         let is_message = matches!(input, Input::Message(_) | Input::Persisted(_) | Input::Connected(_));
         member.replica.handle(input);
         // Every new leader must be checked, even one that is deposed at once.
-        let is_seen = member.replica.node().is_leader() == member.seen.leads;
+        let is_role_checked = member.replica.node().is_leader() == member.seen.leads;
         if is_message
-            && is_seen
+            && is_role_checked
             && self.phase == Phase::Safety
             && self.disk_rng.chance(self.plan.batching_permille)
         {
             return Ok(());
         }
-        self.settle(board)
+        self.execute_effects(board)
     }
 
-    pub(super) fn settle(&mut self, board: usize) -> Verdict {
-        let one = &mut self.boards[board];
-        let id = one.id;
-        let boot = one.boots;
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+    pub(super) fn execute_effects(&mut self, board: usize) -> Verdict {
+        let host = &mut self.boards[board];
+        let id = host.id;
+        let boot = host.boots;
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         let effects = member.replica.effects();
         let node = member.replica.node();
         let before = member.seen;
@@ -102,16 +102,17 @@ impl World {
                     member.view.set_base(base);
                 }
             }
-            let mut before_it =
+            let mut previous_term =
                 batch.entries.first().and_then(|entry| member.view.term_at(entry.id.index - 1));
             for entry in &batch.entries {
-                if let Some(before_it) = before_it {
+                if let Some(previous_term) = previous_term {
                     self.checks.increment(Property::LogMatching);
-                    self.matching.appended(entry, before_it)?;
+                    self.matching.appended(entry, previous_term)?;
                 }
-                before_it = Some(entry.id.term);
-                if let (raft::Payload::Membership(next), Some(before), true) =
-                    (&entry.payload, &config_before, seen.leads)
+                previous_term = Some(entry.id.term);
+                if seen.leads
+                    && let raft::Payload::Membership(next) = &entry.payload
+                    && let Some(before) = &config_before
                 {
                     self.checks.increment(Property::QuorumOverlap);
                     quorum_overlap(before, next, seen.commit)?;
@@ -126,15 +127,17 @@ impl World {
                 word ^= digest(last);
             }
             self.trace = (self.trace ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
-            let since = node_since(member);
-            member.handed.push_back(PendingBatch { seq, batch, group: None, complete: false });
-            if let (Some(before), true) = (&config_before, seen.leads) {
+            let since = leadership_start(member);
+            member.pending_batches.push_back(PendingBatch { seq, batch, group: None, complete: false });
+            if seen.leads
+                && let Some(before) = &config_before
+            {
                 self.check_change(board, before, since)?;
             }
             self.begin_syncs(board);
         }
         if seen != before {
-            self.moved(board, before, seen, config_before.as_ref())?;
+            self.check_status_change(board, before, seen, config_before.as_ref())?;
         }
         self.send(board, send)?;
         if let Some(why) = alarm {
@@ -147,24 +150,24 @@ impl World {
             self.begin_read(board, boot, need);
         }
         if let Some(index) = flush {
-            self.begin(board, boot, Job::Flush(index), TICK / 2, 6 * TICK);
+            self.begin_job(board, boot, Job::Flush(index), TICK / 2, 6 * TICK);
         }
         if checkpoint {
-            self.begin(board, boot, Job::Freeze, TICK / 2, 6 * TICK);
+            self.begin_job(board, boot, Job::Freeze, TICK / 2, 6 * TICK);
         }
         if release_checkpoint {
-            let one = &mut self.boards[board];
-            let generation = one.card.log.generation;
-            one.card.release(generation);
+            let host = &mut self.boards[board];
+            let generation = host.card.log.generation;
+            host.card.release(generation);
         }
         if let Some(fetch) = fetch {
             self.begin_fetch(board, boot, fetch);
         }
         if let Some(at) = collected {
-            self.collection(board, at)?;
+            self.begin_collection(board, at)?;
         }
         for (ticket, reply) in replies {
-            self.replied(board, ticket, reply)?;
+            self.on_reply(board, ticket, reply)?;
         }
         match suspect {
             Some(why) => self.check_suspect(board, &why),
@@ -173,13 +176,13 @@ impl World {
     }
 
     pub(super) fn begin_read(&mut self, board: usize, boot: u64, need: NeedEntries) {
-        self.begin(board, boot, Job::Read(need), 100, 2 * TICK);
+        self.begin_job(board, boot, Job::Read(need), 100, 2 * TICK);
     }
 
     /// Whichever member detects it, only a disk that has lost data may be suspect.
     pub(super) fn check_suspect(&mut self, board: usize, why: &replica::SuspectReason) -> Verdict {
-        let one = &self.boards[board];
-        let forgot = one.card.before.is_some();
+        let host = &self.boards[board];
+        let forgot = host.card.log_before_loss.is_some();
         self.count_check(Property::HonestDisks);
         suspected(self.boards[board].id, Some(&why.to_string()), forgot)?;
         self.answers.suspected += 1;

@@ -36,18 +36,18 @@ impl Forming {
 
     /// The node's answer to the question who it is.
     pub fn identify(&self) -> Sighting {
-        let writing = self.writing.as_ref().filter(|_| is_planted(Bug::PromiseNotDurable));
+        let writing = if is_planted(Bug::PromiseNotDurable) { self.writing.as_ref() } else { None };
         identify(writing.unwrap_or(self.formation.record()))
     }
 
-    pub fn sees(&mut self, sighting: Sighting) {
+    pub fn on_sighting(&mut self, sighting: Sighting) {
         self.sightings.insert(sighting.id, (self.ticks, sighting));
     }
 
     /// Processes a message from a member of a started cluster. Returns the record to write, if any.
-    pub fn hears(&mut self, from: NodeId, cluster: [u8; 16]) -> Option<Record> {
+    pub fn on_member_message(&mut self, from: NodeId, cluster: [u8; 16]) -> Option<Record> {
         let step = self.formation.heard_started(from, cluster, NAME);
-        if matches!(step, Step::Start(_)) { self.take(step) } else { None }
+        if matches!(step, Step::Start(_)) { self.begin_write(step) } else { None }
     }
 
     /// Processes one tick. Returns the record to write, if any.
@@ -57,7 +57,7 @@ impl Forming {
         self.sightings.retain(|_, (at, _)| *at + SIGHTING_MAX_TICKS >= now);
         let seen: Vec<Sighting> = self.sightings.values().map(|(_, sighting)| sighting.clone()).collect();
         let step = self.formation.step(&seen);
-        self.take(step)
+        self.begin_write(step)
     }
 
     /// Called when the record is on the disk.
@@ -67,7 +67,7 @@ impl Forming {
         Some(record)
     }
 
-    fn take(&mut self, step: Step) -> Option<Record> {
+    fn begin_write(&mut self, step: Step) -> Option<Record> {
         if self.writing.is_some() {
             return None;
         }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::properties::Verdict;
 
-const STRIKES: [Fault; 13] = [
+const INJECTED_FAULTS: [Fault; 13] = [
     Fault::OneWay,
     Fault::Partition,
     Fault::Crash,
@@ -43,7 +43,7 @@ impl World {
         if self.fault_rng.chance(250) {
             self.reconnect()?;
         }
-        let enabled: Vec<Fault> = STRIKES.into_iter().filter(|fault| self.plan.has(*fault)).collect();
+        let enabled: Vec<Fault> = INJECTED_FAULTS.into_iter().filter(|fault| self.plan.has(*fault)).collect();
         if enabled.is_empty() {
             return Ok(());
         }
@@ -65,37 +65,36 @@ impl World {
         };
         self.apply_fault(fault, board)?;
         // Often a second fault affects the same board.
-        match !self.plan.hunts_leaders && self.fault_rng.chance(400) {
-            true => {
-                let other = enabled[self.fault_rng.index(enabled.len())];
-                self.apply_fault(other, board)
-            }
-            false => Ok(()),
+        if !self.plan.hunts_leaders && self.fault_rng.chance(400) {
+            let other = enabled[self.fault_rng.index(enabled.len())];
+            self.apply_fault(other, board)?;
         }
+        Ok(())
     }
 
     fn apply_fault(&mut self, fault: Fault, board: usize) -> Verdict {
         let now = self.now;
         let count = self.boards.len();
-        let long = self.fault_rng.between(20, 200) * TICK;
-        let chosen = self.fault_rng.draw();
-        let up = self.boards[board].process.is_some();
+        let duration = self.fault_rng.between(20, 200) * TICK;
+        let draw = self.fault_rng.draw();
+        let is_up = self.boards[board].process.is_some();
         let has_effect = match fault {
             Fault::OneWay => {
-                let other = chosen as usize % count;
-                let (from, to) = if chosen & 1 << 40 == 0 { (board, other) } else { (other, board) };
+                let other = draw as usize % count;
+                let (from, to) = if draw & 1 << 40 == 0 { (board, other) } else { (other, board) };
                 self.network.set_cut(from, to, true);
                 from != to
             }
             Fault::Partition => {
-                let alone = self.plan.hunts_leaders || chosen & 3 << 55 == 0;
+                let alone = self.plan.hunts_leaders || draw & 3 << 55 == 0;
                 for from in 0..count {
                     for to in 0..count {
                         // Sometimes one board still reaches both sides.
-                        let bridge = !alone && chosen & 1 << 50 != 0 && (from == board || to == board);
-                        let apart = match alone {
-                            true => from == board || to == board,
-                            false => (chosen >> from) & 1 != (chosen >> to) & 1,
+                        let bridge = !alone && draw & 1 << 50 != 0 && (from == board || to == board);
+                        let apart = if alone {
+                            from == board || to == board
+                        } else {
+                            (draw >> from) & 1 != (draw >> to) & 1
                         };
                         self.network.set_cut(from, to, apart && !bridge);
                     }
@@ -103,61 +102,63 @@ impl World {
                 if self.plan.hunts_leaders {
                     // Its writes from the time of the partition are then still being synced when it learns of
                     // its successor.
-                    self.boards[board].next_sync = NextSync::Stalls(long);
+                    self.boards[board].next_sync = NextSync::Stalls(duration);
                     let back = now + self.fault_rng.between(15, 70) * TICK;
                     self.queue.post(back, Event::Reconnect);
                 }
-                alone || chosen & ((1 << count) - 1) != 0
+                alone || draw & ((1 << count) - 1) != 0
             }
-            Fault::Crash if up => {
+            Fault::Crash if is_up => {
                 // Sometimes the board crashes repeatedly, soon after each start.
-                self.boards[board].crashes_left = match self.plan.repeated_crashes {
-                    true => 1 + (chosen >> 2 & 7),
-                    false if chosen & 3 == 0 => chosen >> 2 & 3,
-                    false => 0,
+                self.boards[board].crashes_left = if self.plan.repeated_crashes {
+                    1 + (draw >> 2 & 7)
+                } else if draw & 3 == 0 {
+                    draw >> 2 & 3
+                } else {
+                    0
                 };
                 return self.crash_and_count(Fault::Crash, board);
             }
-            Fault::SlowSync if up => {
-                self.boards[board].slow_until = now + long;
+            Fault::SlowSync if is_up => {
+                self.boards[board].slow_until = now + duration;
                 true
             }
-            Fault::StalledSync if up => {
-                self.boards[board].next_sync = NextSync::Stalls(long * 2);
+            Fault::StalledSync if is_up => {
+                self.boards[board].next_sync = NextSync::Stalls(duration * 2);
                 true
             }
-            Fault::FailingSync if up => {
+            Fault::FailingSync if is_up => {
                 // The fault is counted when the sync fails.
                 self.boards[board].next_sync = NextSync::Fails;
                 false
             }
-            Fault::LostTail => return self.forget(fault, board, chosen),
-            Fault::BitFlip => return self.forget(fault, board, chosen),
-            Fault::DiskFull if up => {
+            Fault::LostTail => return self.lose_synced_data(fault, board, draw),
+            Fault::BitFlip => return self.lose_synced_data(fault, board, draw),
+            Fault::DiskFull if is_up => {
                 let disk_space = [
                     DiskSpace::Enough,
                     DiskSpace::Enough,
                     DiskSpace::Enough,
                     DiskSpace::Low,
                     DiskSpace::Floor,
-                ][chosen as usize % 5];
+                ][draw as usize % 5];
                 self.boards[board].disk_space = disk_space;
                 if disk_space != DiskSpace::Enough {
                     self.fault_counts.increment(fault);
-                    self.count(4, board as u64);
+                    self.count_event(4, board as u64);
                 }
                 return self.feed(board, Input::DiskSpace(disk_space));
             }
-            Fault::Wipe if self.may_forget(board) => {
+            Fault::Wipe if self.may_lose_data(board) => {
                 self.fault_counts.increment(fault);
-                self.count(4, board as u64);
+                self.count_event(4, board as u64);
                 return self.wipe(board);
             }
-            Fault::Pause if up => {
-                self.boards[board].paused_until = now + long;
+            Fault::Pause if is_up => {
+                self.boards[board].paused_until = now + duration;
                 true
             }
-            Fault::Reconfigure if up => {
+            Fault::Reconfigure if is_up => {
                 self.boards[board].settings = Settings::any(&mut self.fault_rng);
                 self.save_inventory(board)?;
                 return self.crash_and_count(fault, board);
@@ -166,7 +167,7 @@ impl World {
         };
         if has_effect {
             self.fault_counts.increment(fault);
-            self.count(4, (fault as u64) << 8 | board as u64);
+            self.count_event(4, (fault as u64) << 8 | board as u64);
         }
         Ok(())
     }
@@ -178,43 +179,43 @@ impl World {
 
     /// Called after a board has started. Schedules the next of its repeated crashes, if any are left.
     pub(super) fn schedule_repeated_crash(&mut self, board: usize) {
-        let one = &mut self.boards[board];
-        if one.crashes_left > 0 && self.phase == Phase::Safety {
-            one.crashes_left -= 1;
+        let host = &mut self.boards[board];
+        if host.crashes_left > 0 && self.phase == Phase::Safety {
+            host.crashes_left -= 1;
             let at = self.now + self.fault_rng.between(TICK, 16 * TICK);
-            self.queue.post(at, Event::Die { board, boot: one.boots });
+            self.queue.post(at, Event::Die { board, boot: host.boots });
         }
     }
 
     pub(super) fn die(&mut self, board: usize, boot: u64) -> Verdict {
-        match self.boards[board].boots == boot
+        if self.boards[board].boots == boot
             && self.boards[board].process.is_some()
             && self.phase == Phase::Safety
         {
-            true => self.crash_and_count(Fault::Crash, board),
-            false => Ok(()),
+            self.crash_and_count(Fault::Crash, board)?;
         }
+        Ok(())
     }
 
     fn crash_and_count(&mut self, fault: Fault, board: usize) -> Verdict {
         self.fault_counts.increment(fault);
-        self.count(5, board as u64);
+        self.count_event(5, board as u64);
         self.crash(board)
     }
 
     /// Makes a disk lose a part of its synced data. This is detected when the board starts again.
-    fn forget(&mut self, fault: Fault, board: usize, chosen: u64) -> Verdict {
+    fn lose_synced_data(&mut self, fault: Fault, board: usize, draw: u64) -> Verdict {
         let card = &self.boards[board].card;
         let mark = card.log.mark.index;
         let reached = card.anchor.reached.index;
-        if reached <= mark || !self.may_forget(board) {
+        if reached <= mark || !self.may_lose_data(board) {
             return Ok(());
         }
         self.fault_counts.increment(fault);
-        self.count(6, board as u64);
+        self.count_event(6, board as u64);
         // The entry at the anchor's index, or one before it.
-        let first_lost = mark + 1 + chosen % (reached - mark);
-        if fault == Fault::BitFlip && chosen & 1 << 60 == 0 {
+        let first_lost = mark + 1 + draw % (reached - mark);
+        if fault == Fault::BitFlip && draw & 1 << 60 == 0 {
             // The next read of the entry detects the damage.
             self.boards[board].card.rot(first_lost);
             return Ok(());
@@ -226,7 +227,7 @@ impl World {
         if reached <= mark {
             return Ok(());
         }
-        let first_lost = mark + 1 + chosen % (reached - mark);
+        let first_lost = mark + 1 + draw % (reached - mark);
         if fault == Fault::BitFlip {
             card.rot(first_lost)
         } else {
@@ -239,18 +240,18 @@ impl World {
     pub(super) fn wipe(&mut self, board: usize) -> Verdict {
         let id = self.boards[board].id;
         if self.boards[board].process.is_some() {
-            self.crash_for_good(board)?;
+            self.power_off(board)?;
         }
         let old = self.boards[board].start_over(false);
-        self.dead.insert(id, old);
+        self.dead_cards.insert(id, old);
         let back = self.fault_rng.between(TICK, 100 * TICK);
         self.queue.post(self.now + back, Event::Start { board });
         Ok(())
     }
 
-    fn may_forget(&self, board: usize) -> bool {
-        let one = &self.boards[board];
-        self.has_formed() && one.card.before.is_none() && self.can_do_without(board, &[])
+    fn may_lose_data(&self, board: usize) -> bool {
+        let host = &self.boards[board];
+        self.has_formed() && host.card.log_before_loss.is_none() && self.can_do_without(board, &[])
     }
 
     /// A cluster that is still forming needs all its boards.
@@ -263,18 +264,18 @@ impl World {
     /// the others given.
     pub(super) fn can_do_without(&self, board: usize, others: &[usize]) -> bool {
         let gone: Vec<NodeId> = others.iter().chain([&board]).map(|board| self.boards[*board].id).collect();
-        self.configurations().iter().all(|membership| self.decides_without(membership, &gone))
+        self.configurations().iter().all(|membership| self.has_quorum_without(membership, &gone))
     }
 
     /// Whether the remaining voters of a configuration can form a quorum.
-    pub(super) fn decides_without(&self, membership: &Membership, gone: &[NodeId]) -> bool {
+    pub(super) fn has_quorum_without(&self, membership: &Membership, gone: &[NodeId]) -> bool {
         membership.has_quorum_of(|id| !gone.contains(&id) && self.is_alive(id))
     }
 
     /// Whether a board still has this id and its disk has not lost data.
     pub(super) fn is_alive(&self, id: NodeId) -> bool {
         let board = &self.boards[super::board::index_of(id)];
-        board.id == id && board.card.before.is_none()
+        board.id == id && board.card.log_before_loss.is_none()
     }
 
     /// The active configuration, the uncommitted ones, and all to which they lead without a further
@@ -306,12 +307,12 @@ impl World {
                 _ => None,
             }));
         }
-        all_that_follow(all)
+        with_successors(all)
     }
 }
 
 /// These configurations, and all to which the cluster changes from them without a further request.
-pub(super) fn all_that_follow(mut all: Vec<Membership>) -> Vec<Membership> {
+pub(super) fn with_successors(mut all: Vec<Membership>) -> Vec<Membership> {
     let mut looked_at = 0;
     while looked_at < all.len() {
         let settled = all[looked_at].leave_joint();

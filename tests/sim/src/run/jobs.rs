@@ -41,29 +41,29 @@ pub enum Job {
     /// Check some folders, and fetch missing blobs.
     Pull,
     /// Reads before it collects blobs.
-    Inquire,
+    InitialRead,
     /// Make the whole state durable, and delete the blobs that nothing refers to.
     Collect,
 }
 
 impl World {
-    pub(super) fn begin(&mut self, board: usize, boot: u64, job: Job, from: u64, to: u64) {
-        let at = self.now + self.disk_rng.between(from, to.max(from));
+    pub(super) fn begin_job(&mut self, board: usize, boot: u64, job: Job, shortest: u64, longest: u64) {
+        let at = self.now + self.disk_rng.between(shortest, longest.max(shortest));
         self.queue.post(at, Event::Done { board, boot, job });
     }
 
     pub(super) fn begin_apply(&mut self, board: usize, boot: u64, job: ApplyJob) -> Verdict {
-        let one = &mut self.boards[board];
-        let Some(Process::Member(member)) = &mut one.process else { unreachable!("it asks for work") };
+        let host = &mut self.boards[board];
+        let Some(Process::Member(member)) = &mut host.process else { unreachable!("it asks for work") };
         let last = match &job {
             ApplyJob::Entries(entries) => entries.last().map(|entry| entry.id),
             ApplyJob::FromLog { last, .. } => member.view.term_at(*last).map(|term| LogId::new(term, *last)),
             ApplyJob::Switch { .. } => None,
         };
-        last.map_or(Ok(()), |last| StateMachineSafety::begins(one.id, last, &one.card.log))?;
+        last.map_or(Ok(()), |last| StateMachineSafety::begins(host.id, last, &host.card.log))?;
         assert!(member.applying.is_none(), "one apply job at a time");
         member.applying = Some(job);
-        self.begin(board, boot, Job::Apply, 100, self.plan.apply_max);
+        self.begin_job(board, boot, Job::Apply, 100, self.plan.apply_max);
         Ok(())
     }
 
@@ -72,7 +72,7 @@ impl World {
         if member.fetching.is_none() {
             member.fetching = Some(fetch);
             let longest = if self.disk_rng.chance(500) { 2 } else { 15 };
-            self.begin(board, boot, Job::Fetch(fetch), 100, longest * TICK);
+            self.begin_job(board, boot, Job::Fetch(fetch), 100, longest * TICK);
         }
     }
 
@@ -84,28 +84,28 @@ impl World {
             Job::Flush(index) => self.flush(board, index),
             Job::Flushed(flushed) => self.feed(board, Input::Flushed(flushed)),
             Job::Freeze => {
-                let one = &mut self.boards[board];
-                let Some(generation) = one.member().map(|member| member.generation) else { return Ok(()) };
-                let applied = one.card.freeze(generation);
+                let host = &mut self.boards[board];
+                let Some(generation) = host.member().map(|member| member.generation) else { return Ok(()) };
+                let applied = host.card.freeze(generation);
                 self.feed(board, Input::Checkpointed(applied))
             }
             Job::Fetch(fetch) => self.fetch(board, fetch),
             Job::Pull => self.pull(board),
-            Job::Inquire => self.request_read(board),
+            Job::InitialRead => self.request_read(board),
             Job::Collect => self.collect(board),
         }
     }
 
     pub(super) fn request_read(&mut self, board: usize) -> Verdict {
-        let ticket = self.ticket(TicketOwner::Start, board);
+        let ticket = self.issue_ticket(TicketOwner::Start, board);
         self.feed(board, Input::Read { ticket })
     }
 
     fn record_written(&mut self, board: usize) -> Verdict {
-        let one = &mut self.boards[board];
-        let Some(Process::Forming(forming)) = &mut one.process else { return Ok(()) };
+        let host = &mut self.boards[board];
+        let Some(Process::Forming(forming)) = &mut host.process else { return Ok(()) };
         let Some(record) = forming.written() else { return Ok(()) };
-        one.card.formation = record.clone();
+        host.card.formation = record.clone();
         self.fault_counts.increment(Fault::Formation);
         self.count_check(Property::OneCluster);
         self.one_cluster.stored(&record)?;
@@ -118,19 +118,19 @@ impl World {
     }
 
     fn apply(&mut self, board: usize) -> Verdict {
-        let one = &mut self.boards[board];
-        let id = one.id;
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let host = &mut self.boards[board];
+        let id = host.id;
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         let job = member.applying.take().expect("a job that ends was begun");
         let entries: Vec<Entry> = match job {
             ApplyJob::Entries(entries) => entries,
             ApplyJob::FromLog { first, last, max_bytes } => {
                 // The log may return fewer entries than requested.
                 let max_bytes = max_bytes.min(self.disk_rng.between(1, 4_000) as usize);
-                if one.card.rotten.is_some_and(|rotten| rotten <= last) {
+                if host.card.rotten.is_some_and(|rotten| rotten <= last) {
                     return self.crash(board);
                 }
-                let entries = one.card.log.read(first, last, max_bytes);
+                let entries = host.card.log.read(first, last, max_bytes);
                 if entries.is_empty() {
                     return self.feed(board, Input::NothingApplied);
                 }
@@ -142,57 +142,57 @@ impl World {
         let mut applied = applied.map_err(|error| Property::StateMachineSafety.broken(error.to_string()))?;
         member.change_history.add(&mut applied);
         // A database also writes by itself, when its buffer is full.
-        flush_up_to(member, &mut one.card, applied.through.index.saturating_sub(BUFFER_ENTRIES))?;
+        flush_up_to(member, &mut host.card, applied.through.index.saturating_sub(BUFFER_ENTRIES))?;
         for blob in &applied.blobs {
             // A blob that is referred to again does not count as unlinked any more.
-            one.card.unlinked.remove(&blob.hash);
+            host.card.unlinked.remove(&blob.hash);
         }
         member.blobs.missing.applied(&applied);
         member.blobs.garbage.applied(&applied);
         self.count_check(Property::StateMachineSafety);
         self.state_machine.applied(id, &entries, &applied, &self.ledger)?;
         self.feed(board, Input::Applied(applied))?;
-        self.blobs_moved(board)
+        self.on_blobs_changed(board)
     }
 
     fn switch(&mut self, board: usize, generation: u64) -> Verdict {
-        let one = &mut self.boards[board];
-        let id = one.id;
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
-        assert_eq!(one.card.log.generation, generation, "the log on the disk names what is switched to");
-        let old = std::mem::replace(&mut member.state, one.card.state(generation));
+        let host = &mut self.boards[board];
+        let id = host.id;
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
+        assert_eq!(host.card.log.generation, generation, "the log on the disk names what is switched to");
+        let old = std::mem::replace(&mut member.state, host.card.state(generation));
         member.applier = Applier::new(self.rules, Arc::new(member.state.clone()));
         member.generation = generation;
-        one.card.keep_only(generation);
+        host.card.keep_only(generation);
         let position =
             state::position(&member.state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
-        member.change_history.jump(position.applied.index);
-        blobs::state_replaced(id, member, &old, &one.card, position.applied.index)?;
+        member.change_history.jump_to(position.applied.index);
+        blobs::state_replaced(id, member, &old, &host.card, position.applied.index)?;
         for blob in state::blobs(&member.state, None, usize::MAX).unwrap_or_default() {
-            one.card.unlinked.remove(&blob.hash);
+            host.card.unlinked.remove(&blob.hash);
         }
         self.state_machine.hash(id, position.applied.index, position.hash)?;
         self.feed(board, Input::Switched(position))?;
-        self.blobs_moved(board)
+        self.on_blobs_changed(board)
     }
 
     fn read(&mut self, board: usize, need: NeedEntries) -> Verdict {
-        let one = &self.boards[board];
-        if one.card.rotten.is_some_and(|rotten| rotten <= need.last) {
+        let host = &self.boards[board];
+        if host.card.rotten.is_some_and(|rotten| rotten <= need.last) {
             return self.crash(board);
         }
         // If the log was truncated or compacted in the meantime, the answer is useless.
-        let entries = one.card.log.read(need.first, need.last, need.max_bytes);
+        let entries = host.card.log.read(need.first, need.last, need.max_bytes);
         self.feed(board, Input::EntriesRead(EntriesRead { peer: need.peer, term: need.term, entries }))
     }
 
     fn flush(&mut self, board: usize, index: Index) -> Verdict {
-        let one = &mut self.boards[board];
-        let boot = one.boots;
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
-        let flushed = flush_up_to(member, &mut one.card, index)?;
+        let host = &mut self.boards[board];
+        let boot = host.boots;
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
+        let flushed = flush_up_to(member, &mut host.card, index)?;
         // More entries are applied before the replica learns of the flush.
-        self.begin(board, boot, Job::Flushed(flushed), 100, 8 * TICK);
+        self.begin_job(board, boot, Job::Flushed(flushed), 100, 8 * TICK);
         Ok(())
     }
 
@@ -206,8 +206,8 @@ impl World {
             }
             _ => None,
         };
-        let one = &mut self.boards[board];
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let host = &mut self.boards[board];
+        let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         member.fetching = None;
         let Some(copy) = copy else { return Ok(()) };
         let generation = member.replica.next_generation();
@@ -217,10 +217,10 @@ impl World {
             return Ok(());
         }
         // A generation that the log already names must not be overwritten.
-        if generation == member.generation || one.card.log.generation >= generation {
+        if generation == member.generation || host.card.log.generation >= generation {
             return Ok(());
         }
-        let position = one.card.stage(generation, &copy);
+        let position = host.card.stage(generation, &copy);
         member.staged = Some((generation, position.membership.clone()));
         let snapshot = Snapshot { mark: position.applied, generation, membership: position.membership };
         self.feed(board, Input::Staged(snapshot))
@@ -228,9 +228,9 @@ impl World {
 
     /// Cuts the power and restores it some time later.
     pub(super) fn crash(&mut self, board: usize) -> Verdict {
-        let back = if self.phase == Phase::Safety { self.down_time() } else { TICK };
-        self.crash_for_good(board)?;
-        self.queue.post(self.now + back, Event::Start { board });
+        let down_time = if self.phase == Phase::Safety { self.down_time() } else { TICK };
+        self.power_off(board)?;
+        self.queue.post(self.now + down_time, Event::Start { board });
         Ok(())
     }
 
@@ -240,17 +240,21 @@ impl World {
         self.fault_rng.between(TICK / 2, longest * TICK)
     }
 
-    pub(super) fn crash_for_good(&mut self, board: usize) -> Verdict {
+    pub(super) fn power_off(&mut self, board: usize) -> Verdict {
         if self.boards[board].process.is_none() {
             return Ok(());
         }
-        let luck = if self.plan.has(Fault::LostWrites) { 500 } else { 1_000 };
+        let survival_permille = if self.plan.has(Fault::LostWrites) { 500 } else { 1_000 };
         let written = match &self.boards[board].process {
-            Some(Process::Forming(forming)) => forming.writing.clone().filter(|_| self.disk_rng.chance(luck)),
+            Some(Process::Forming(forming))
+                if forming.writing.is_some() && self.disk_rng.chance(survival_permille) =>
+            {
+                forming.writing.clone()
+            }
             _ => None,
         };
         let rng = &mut self.disk_rng;
-        let lost = self.boards[board].crash(|| rng.chance(luck));
+        let lost = self.boards[board].crash(|| rng.chance(survival_permille));
         if lost {
             self.fault_counts.increment(Fault::LostWrites);
         }
@@ -261,7 +265,7 @@ impl World {
                 self.cluster = Some(started.cluster_id);
             }
         }
-        self.requests_die(board);
+        self.abandon_requests(board);
         Ok(())
     }
 
@@ -270,10 +274,10 @@ impl World {
     pub(super) fn set_aside(&mut self, board: usize) -> Verdict {
         let id = self.boards[board].id;
         if self.boards[board].process.is_some() {
-            self.crash_for_good(board)?;
+            self.power_off(board)?;
         }
         let old = self.boards[board].start_over(true);
-        self.dead.insert(id, old);
+        self.dead_cards.insert(id, old);
         self.queue.post(self.now + 10 * TICK, Event::Start { board });
         Ok(())
     }
@@ -286,7 +290,7 @@ pub(super) fn flush_up_to(member: &mut Member, card: &mut Card, index: Index) ->
         // The planted bug: of the writes since the last flush, only the applied index is saved.
         let newest = FrozenState::of(&member.state);
         let older = member.flushed.replace(newest);
-        card.left_out = older.map(|older| (member.generation, older));
+        card.stale_state = older.map(|older| (member.generation, older));
     }
     member.state.flush_up_to(index).map_err(|error| Property::Asserts.broken(error.to_string()))
 }

@@ -5,7 +5,7 @@ use replica::Input;
 
 use super::{
     board::{Process, index_of},
-    network::{Packet, ends},
+    network::{Packet, endpoints},
     world::{Event, World},
 };
 use crate::properties::{
@@ -17,7 +17,7 @@ impl World {
         let arrival_times =
             self.network.arrival_times(from, to, self.now, &self.plan, &mut self.fault_counts);
         if arrival_times[0].is_none() {
-            self.count(9, to as u64);
+            self.count_event(9, to as u64);
         }
         if let Some(again) = arrival_times[1] {
             self.queue.post(again, Event::Deliver { to, packet: packet.clone() });
@@ -42,11 +42,11 @@ impl World {
                 Ok(())
             }
             (Packet::IAm(sighting), Some(Process::Forming(forming))) => {
-                forming.sees(*sighting);
+                forming.on_sighting(*sighting);
                 Ok(())
             }
             (Packet::Raft(envelope, cluster), Some(Process::Forming(forming))) => {
-                let record = forming.hears(envelope.from, cluster);
+                let record = forming.on_member_message(envelope.from, cluster);
                 self.write_record(to, record);
                 Ok(())
             }
@@ -65,32 +65,39 @@ impl World {
     pub(super) fn send(&mut self, board: usize, envelopes: Vec<Envelope>) -> Verdict {
         let Some(cluster) = self.cluster_of(board) else { return Ok(()) };
         for envelope in envelopes {
-            let one = &self.boards[board];
-            let member = one.member().expect("it speaks");
+            let host = &self.boards[board];
+            let member = host.member().expect("it speaks");
             // A message from an earlier term was true when it was created, but the sender may have replaced
             // entries since.
             let is_current = envelope.term == member.seen.term;
             if is_current {
                 self.checks.increment(Property::AckedIsDurable);
-                acked_is_durable(&envelope, &member.view, &one.card.log)?;
+                acked_is_durable(&envelope, &member.view, &host.card.log)?;
             }
-            check_may_send(one.id, one.card.before.is_some() && one.card.rotten.is_none())?;
+            check_may_send(host.id, host.card.log_before_loss.is_some() && host.card.rotten.is_none())?;
             let other = &self.boards[index_of(envelope.to)];
             let leader = other.member().filter(|to| to.seen.leads && to.seen.term == envelope.term);
-            if let Some(leader) = leader.filter(|_| is_current && other.id == envelope.to) {
+            if let Some(leader) = leader
+                && is_current
+                && other.id == envelope.to
+            {
                 acked_is_the_leaders(&envelope, &member.view, &leader.view)?;
             }
             // A receiver that is already in a later term ignores the message.
             let listens = self.card_of(envelope.to).is_none_or(|card| card.log.hard.term <= envelope.term);
             if listens && is_current && matches!(envelope.message, raft::Message::TimeoutNow) {
-                let everything = member.view.last();
-                LeaderCompleteness::hands_over(envelope.to, everything, self.had(envelope.to, everything))?;
+                let last_entry = member.view.last();
+                LeaderCompleteness::hands_over(
+                    envelope.to,
+                    last_entry,
+                    self.had_entry(envelope.to, last_entry),
+                )?;
             }
             if let Some(member) = self.boards[board].member_mut() {
                 member.acked.record_sent(&envelope);
             }
             self.monotonic.check_sent(envelope.from, envelope.term)?;
-            let (from, to) = ends(&envelope);
+            let (from, to) = endpoints(&envelope);
             if to < self.boards.len() {
                 self.post(from, to, Packet::Raft(Box::new(envelope), cluster));
             }

@@ -105,6 +105,6 @@ impl Network {
     }
 }
 
-pub fn ends(envelope: &Envelope) -> (usize, usize) {
+pub fn endpoints(envelope: &Envelope) -> (usize, usize) {
     (index_of(envelope.from), index_of(envelope.to))
 }

@@ -108,7 +108,7 @@ impl World {
                     member.replica.node().membership(),
                     member.applying.is_some(),
                     member.blobs.missing.count(),
-                    member.handed.len(),
+                    member.pending_batches.len(),
                 ),
             });
         }
@@ -117,16 +117,16 @@ impl World {
 
     pub(super) fn heal(&mut self) -> Verdict {
         self.network.heal();
-        let resting = self.resting();
+        let to_stop = self.choose_boards_to_stop();
         for board in 0..self.boards.len() {
-            let one = &mut self.boards[board];
-            one.paused_until = 0;
-            one.slow_until = 0;
-            one.next_sync = NextSync::Fine;
-            one.interval = TICK;
-            one.disk_space = DiskSpace::Enough;
-            if resting.contains(&board) {
-                self.crash_for_good(board)?;
+            let host = &mut self.boards[board];
+            host.paused_until = 0;
+            host.slow_until = 0;
+            host.next_sync = NextSync::Fine;
+            host.interval = TICK;
+            host.disk_space = DiskSpace::Enough;
+            if to_stop.contains(&board) {
+                self.power_off(board)?;
                 continue;
             }
             self.feed(board, Input::DiskSpace(DiskSpace::Enough))?;
@@ -137,16 +137,16 @@ impl World {
     }
 
     /// Sometimes chooses a minority of boards that stay off.
-    pub(super) fn resting(&mut self) -> Vec<usize> {
-        let mut resting = Vec::new();
+    pub(super) fn choose_boards_to_stop(&mut self) -> Vec<usize> {
+        let mut to_stop = Vec::new();
         if !self.has_formed() {
-            return resting;
+            return to_stop;
         }
         for board in 0..self.boards.len() {
-            if self.fault_rng.chance(250) && self.can_do_without(board, &resting) {
-                resting.push(board);
+            if self.fault_rng.chance(250) && self.can_do_without(board, &to_stop) {
+                to_stop.push(board);
             }
         }
-        resting
+        to_stop
     }
 }

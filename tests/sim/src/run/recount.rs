@@ -19,13 +19,13 @@ impl World {
         for property in [Property::DurableOnAQuorum, Property::LogMatching, Property::StateMachineSafety] {
             self.count_check(property);
         }
-        DurableOnAQuorum::recount(&self.ledger, self.recounted, |id, at| self.had(id, at))?;
+        DurableOnAQuorum::recount(&self.ledger, self.recounted, |id, at| self.had_entry(id, at))?;
         // Otherwise, input that a member has received but not yet acted on would look like a difference.
-        (0..self.boards.len()).try_for_each(|board| self.settle(board))?;
+        (0..self.boards.len()).try_for_each(|board| self.execute_effects(board))?;
         for board in 0..self.boards.len() {
-            let one = &self.boards[board];
-            let Some(member) = one.member() else { continue };
-            let id = one.id;
+            let host = &self.boards[board];
+            let Some(member) = host.member() else { continue };
+            let id = host.id;
             let node = member.replica.node();
             for entry in &member.view.entries {
                 let same = node.term_at(entry.id.index) == Some(entry.id.term);
@@ -44,7 +44,7 @@ impl World {
                 .all()
                 .iter()
                 .skip(member.view.mark.index as usize)
-                .take_while(|one| one.id.index <= member.seen.commit)
+                .take_while(|entry| entry.id.index <= member.seen.commit)
             {
                 CommittedIsImmutable::again(
                     id,
@@ -68,7 +68,7 @@ impl World {
             let references = references.map_err(|error| Property::BlobsAreHeld.broken(error.to_string()))?;
             BlobsAreHeld::referred(id, &self.model.blobs_at(applied.index), &references)?;
             self.check_garbage(board)?;
-            ages_are_right(id, &member.state, &listed, &self.model)?;
+            check_age_index(id, &member.state, &listed, &self.model)?;
             let next = state::next_expiry(&member.state)
                 .map_err(|error| Property::StateMachineSafety.broken(error.to_string()))?;
             let ends = listed.iter().filter_map(|(key, _)| self.model.at(key, applied.index)?.expires);
@@ -107,16 +107,16 @@ fn trashed(store: &dyn StateStore) -> Result<Vec<(TrashEntry, Record)>, replica:
 }
 
 /// A bucket with rules counts its values, and lists each of them once, as it is.
-fn ages_are_right(
+fn check_age_index(
     id: NodeId,
     store: &dyn StateStore,
     listed: &[(Vec<u8>, Meta)],
     model: &ExactlyOnce,
 ) -> Verdict {
-    let read = |error: replica::Error| Property::StateMachineSafety.broken(error.to_string());
-    for bucket in state::buckets(store).map_err(read)? {
+    let to_violation = |error: replica::Error| Property::StateMachineSafety.broken(error.to_string());
+    for bucket in state::buckets(store).map_err(to_violation)? {
         let Some(usage) = bucket.usage else { continue };
-        let aged = state::age_entries(store, &bucket.name, 0, usize::MAX).map_err(read)?;
+        let aged = state::age_entries(store, &bucket.name, 0, usize::MAX).map_err(to_violation)?;
         let is_there = |value: &state::AgeEntry| {
             listed.iter().any(|(key, meta)| {
                 (key, model.arrival(meta.modified), meta.size) == (&value.key, value.revision, value.size)

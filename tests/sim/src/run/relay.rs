@@ -45,20 +45,20 @@ pub struct PartsRead {
 impl World {
     /// A member that takes requests.
     pub(super) fn any_member(&mut self) -> Option<usize> {
-        let takes = |board: &usize| {
-            let one = &self.boards[*board];
-            one.member().is_some() && one.paused_until <= self.now
+        let is_available = |board: &usize| {
+            let host = &self.boards[*board];
+            host.member().is_some() && host.paused_until <= self.now
         };
-        let members: Vec<usize> = (0..self.boards.len()).filter(takes).collect();
+        let members: Vec<usize> = (0..self.boards.len()).filter(is_available).collect();
         (!members.is_empty()).then(|| members[self.client_rng.index(members.len())])
     }
 
     /// Copies a blob to the boards that `asker` reaches, and collects their answers. Returns `None` if it is
     /// a leader that cannot ask yet.
     pub(super) fn upload(&mut self, asker: usize, hash: Hash) -> Option<CollectedAcks> {
-        let one = &self.boards[asker];
-        let boot = one.boots;
-        let member = one.member()?;
+        let host = &self.boards[asker];
+        let boot = host.boots;
+        let member = host.member()?;
         let mut acks = BlobAcks {
             term: member.seen.term,
             collect: member.replica.collect_index()?,
@@ -72,11 +72,11 @@ impl World {
                 continue;
             }
             let volatile = is_planted(Bug::DirectoryNotSynced) && self.client_rng.chance(300);
-            let one = &mut self.boards[to];
-            let Some(Process::Member(member)) = &mut one.process else { continue };
+            let host = &mut self.boards[to];
+            let Some(Process::Member(member)) = &mut host.process else { continue };
             if !volatile {
-                one.card.blobs.insert(hash);
-                one.card.unlinked.remove(&hash);
+                host.card.blobs.insert(hash);
+                host.card.unlinked.remove(&hash);
                 member.blobs.garbage.arrived(hash);
             }
             // A leader may ask about a collection that is not committed yet, and keeps its own copy then.
@@ -84,16 +84,19 @@ impl World {
                 // A delayed request, or one from a deposed leader, must not reduce what was confirmed before.
                 let promised = member.blobs.promised.entry(hash).or_default();
                 *promised = acks.collect.max(*promised);
-                acks.nodes.insert(one.id);
+                acks.nodes.insert(host.id);
             }
         }
         Some(CollectedAcks { asker, boot, acks })
     }
 
     /// The answers, if the process that asked for them still runs.
-    pub(super) fn passed_on(&self, mut held: CollectedAcks) -> Option<CollectedAcks> {
-        let one = &self.boards[held.asker];
-        let member = one.member().filter(|_| one.boots == held.boot)?;
+    pub(super) fn surviving_acks(&self, mut held: CollectedAcks) -> Option<CollectedAcks> {
+        let host = &self.boards[held.asker];
+        if host.boots != held.boot {
+            return None;
+        }
+        let member = host.member()?;
         if is_planted(Bug::AnswersRestamped) {
             held.acks.term = member.seen.term;
             held.acks.collect = member.replica.collect_index()?;
@@ -107,33 +110,36 @@ impl World {
         let pending = self.clients[client].pending.as_mut().expect("it completes an upload");
         let next = match pending.reading.take() {
             None => self.begin_reading(upload).map(|reading| {
-                let takes = self.client_rng.between(1, READING_MAX_TICKS) * TICK;
-                (Some(reading), None, takes)
+                let duration = self.client_rng.between(1, READING_MAX_TICKS) * TICK;
+                (Some(reading), None, duration)
             }),
             Some(reading) => self.end_reading(upload, reading).map(|joined| (None, Some(joined), 1)),
         };
-        let Some((reading, joined, takes)) = next else {
+        let Some((reading, joined, duration)) = next else {
             self.drop_call(client);
             return Ok(());
         };
         let pending = self.clients[client].pending.as_mut().expect("it completes an upload");
         pending.reading = reading;
         pending.joined = joined;
-        self.wake_client(client, self.now + takes);
+        self.wake_client(client, self.now + duration);
         Ok(())
     }
 
     fn begin_reading(&mut self, upload: u64) -> Option<PartsRead> {
         let board = self.any_member()?;
-        let one = &self.boards[board];
-        let known = state::upload(&one.member()?.state, upload).ok()??;
-        Some(PartsRead { board, boot: one.boots, changed: known.changed })
+        let host = &self.boards[board];
+        let known = state::upload(&host.member()?.state, upload).ok()??;
+        Some(PartsRead { board, boot: host.boots, changed: known.changed })
     }
 
     /// The client chooses all parts, or some of them.
     fn end_reading(&mut self, upload: u64, reading: PartsRead) -> Option<JoinedParts> {
-        let one = &self.boards[reading.board];
-        let member = one.member().filter(|_| one.boots == reading.boot)?;
+        let host = &self.boards[reading.board];
+        if host.boots != reading.boot {
+            return None;
+        }
+        let member = host.member()?;
         let mut parts = state::parts(&member.state, upload, 0, usize::MAX).ok()?;
         if parts.len() > 1 && self.client_rng.chance(300) {
             parts.remove(self.client_rng.index(parts.len()));

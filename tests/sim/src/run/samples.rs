@@ -38,8 +38,8 @@ impl World {
             let Some(member) = self.boards[leader].member() else { break };
             let command =
                 Command { session: None, operation: kind.sample(&member.state, &mut draw), origin: None };
-            let ticket = self.ticket(TicketOwner::Admin, leader);
-            self.count(8, leader as u64);
+            let ticket = self.issue_ticket(TicketOwner::Admin, leader);
+            self.count_event(8, leader as u64);
             self.feed(leader, Input::Write { ticket, command, acks: None })?;
             if draw.below(2) == 0 {
                 kind = draw.pick(&kinds);

@@ -28,13 +28,13 @@ impl World {
         let is_voter_board = !self.boards[board].is_newcomer;
         if self.boards[board].card.formation.started.is_none() {
             if is_voter_board {
-                let one = &mut self.boards[board];
-                one.boots += 1;
-                one.process = Some(Process::Forming(Box::new(Forming::new(
-                    one.card.formation.clone(),
+                let host = &mut self.boards[board];
+                host.boots += 1;
+                host.process = Some(Process::Forming(Box::new(Forming::new(
+                    host.card.formation.clone(),
                     self.plan.voters,
                 ))));
-                self.queue.post(self.now + one.interval, Event::Tick { board, boot: one.boots });
+                self.queue.post(self.now + host.interval, Event::Tick { board, boot: host.boots });
                 return Ok(());
             }
             // There is no cluster yet that could add the board.
@@ -50,58 +50,59 @@ impl World {
 
     pub(super) fn start_member(&mut self, board: usize) -> Verdict {
         let seed = self.fault_rng.draw();
-        let one = &mut self.boards[board];
-        let config_cache = one.settings.cache_max_bytes;
-        let mut image = one.card.load(config_cache);
-        let found = one.card.found.take();
-        if let Some(found) = &found {
-            image = found.image(&one.card.formation, config_cache);
+        let host = &mut self.boards[board];
+        let cache_max_bytes = host.settings.cache_max_bytes;
+        let mut image = host.card.load(cache_max_bytes);
+        let cached_log = host.card.cached_log.take();
+        if let Some(cached_log) = &cached_log {
+            image = cached_log.image(&host.card.formation, cache_max_bytes);
         }
-        let forgot = one.card.before.is_some();
+        let forgot = host.card.log_before_loss.is_some();
         let generation = image.generation;
-        let state = one.card.state(generation);
+        let state = host.card.state(generation);
         let position =
             replica::state::position(&state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
         let suspicion =
-            storage::detect_loss(&one.card.anchor, &image, position.applied).map(|why| why.to_string());
+            storage::detect_loss(&host.card.anchor, &image, position.applied).map(|why| why.to_string());
         self.count_check(Property::HonestDisks);
         suspected(self.boards[board].id, suspicion.as_deref(), forgot)?;
         if suspicion.is_some() && !planted::is_planted(planted::Bug::SuspectCounted) {
             self.answers.suspected += 1;
             return self.set_aside(board);
         }
-        let one = &mut self.boards[board];
-        one.boots += 1;
-        one.card.keep_only(generation);
-        let boot = one.boots;
-        let mut view = found.unwrap_or_else(|| one.card.log.clone());
-        let started = one.card.formation.started.as_ref().expect("only members are started here");
+        let host = &mut self.boards[board];
+        host.boots += 1;
+        host.card.keep_only(generation);
+        let boot = host.boots;
+        let mut view = cached_log.unwrap_or_else(|| host.card.log.clone());
+        let started = host.card.formation.started.as_ref().expect("only members are started here");
         view.set_base(position.membership.clone().or(Some((0, started.membership.clone()))));
-        let config = one.settings.config(one.id, seed, boot);
-        let blobs = Inventory::open(&mut one.card, &position, seed);
+        let config = host.settings.config(host.id, seed, boot);
+        let blobs = Inventory::open(&mut host.card, &position, seed);
         let opened = Replica::open(config, self.limits, image, position);
-        let mut replica = opened
-            .map_err(|error| Property::HonestDisks.broken(format!("{:?} does not start: {error}", one.id)))?;
-        replica.handle(Input::DiskSpace(one.disk_space));
+        let mut replica = opened.map_err(|error| {
+            Property::HonestDisks.broken(format!("{:?} does not start: {error}", host.id))
+        })?;
+        replica.handle(Input::DiskSpace(host.disk_space));
         let seen = ObservedStatus { applied: replica.applied(), ..ObservedStatus::default() };
         let mut missing = BTreeSet::new();
         for blob in replica::state::blobs(&state, None, usize::MAX).unwrap_or_default() {
-            if !one.card.blobs.contains(&blob.hash) {
+            if !host.card.blobs.contains(&blob.hash) {
                 missing.insert(blob.hash);
             }
         }
-        if generation != one.card.unlinked_in {
+        if generation != host.card.unlinked_in {
             // The state was replaced by a snapshot, which may refer to these blobs again.
-            one.card.unlinked.clear();
+            host.card.unlinked.clear();
         }
-        let given_up = missing.iter().find(|hash| one.card.unlinked.contains(*hash)).copied();
+        let wrongly_unlinked = missing.iter().find(|hash| host.card.unlinked.contains(*hash)).copied();
         let member = Member {
             replica,
             applier: Applier::new(self.rules, Arc::new(state.clone())),
             state,
             generation,
             view,
-            handed: VecDeque::new(),
+            pending_batches: VecDeque::new(),
             groups: 0,
             in_flight: 0,
             applying: None,
@@ -113,12 +114,12 @@ impl World {
             acked: AckedEntries::default(),
             flushed: None,
         };
-        one.process = Some(Process::Member(Box::new(member)));
-        let at = self.now + one.interval;
-        let id = one.id;
+        host.process = Some(Process::Member(Box::new(member)));
+        let at = self.now + host.interval;
+        let id = host.id;
         self.queue.post(at, Event::Tick { board, boot });
         self.count_check(Property::BlobsAreHeld);
-        Property::BlobsAreHeld.holds(given_up.is_none(), || {
+        Property::BlobsAreHeld.holds(wrongly_unlinked.is_none(), || {
             format!("{id:?} has unlinked a blob that its recovered state refers to")
         })?;
         let cluster = self.boards[board]
@@ -129,7 +130,7 @@ impl World {
             .map(|started| started.cluster_id)
             .unwrap_or_default();
         self.one_cluster.belongs(id, cluster)?;
-        self.blobs_moved(board)?;
+        self.on_blobs_changed(board)?;
         self.schedule_repeated_crash(board);
         self.connect(board)?;
         self.request_read(board)

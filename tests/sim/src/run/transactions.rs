@@ -16,7 +16,7 @@ use crate::properties::Verdict;
 const CONDITIONS_MAX: u64 = 2;
 const WRITES_MAX: u64 = 4;
 /// The share of small writes that end by themselves, and how long their keys live at most.
-const MORTAL_PERMILLE: u64 = 500;
+const EXPIRING_PERMILLE: u64 = 500;
 const LIFE_MAX: u64 = 6;
 /// A leader advances the time by at most so much.
 const STEP_MAX: u64 = 3;
@@ -40,15 +40,15 @@ impl World {
                 CallKind::FreeLock { fence: held.fence, term: is_silent.then_some(member.seen.term.0) }
             }
             (_, CallKind::Put { condition, blob, bytes, .. }) => {
-                CallKind::Put { condition, blob, bytes, expires: self.end_of_life() }
+                CallKind::Put { condition, blob, bytes, expires: self.choose_expiry() }
             }
             _ => kind,
         }
     }
 
-    fn end_of_life(&mut self) -> Option<u64> {
+    fn choose_expiry(&mut self) -> Option<u64> {
         let life = self.client_rng.between(0, LIFE_MAX);
-        self.client_rng.chance(MORTAL_PERMILLE).then_some(self.model.expiry_time + life)
+        self.client_rng.chance(EXPIRING_PERMILLE).then_some(self.model.expiry_time + life)
     }
 
     /// Writes some neighbouring keys if conditions hold, as most of them do. `number`: of the call.
@@ -72,9 +72,10 @@ impl World {
         let mut writes = Vec::new();
         for offset in 0..self.client_rng.between(1, WRITES_MAX.min(keys as u64)) as usize {
             let bytes = self.client_rng.between(8, 60) as usize;
-            let write = match self.client_rng.chance(200) {
-                true => TransactionWrite::Delete,
-                false => TransactionWrite::Put { value: content(number, bytes), expires: self.end_of_life() },
+            let write = if self.client_rng.chance(200) {
+                TransactionWrite::Delete
+            } else {
+                TransactionWrite::Put { value: content(number, bytes), expires: self.choose_expiry() }
             };
             writes.push((Key::new(KEYS[(first + offset) % keys]).expect("a short key"), write));
         }
@@ -87,8 +88,8 @@ impl World {
         let Some(member) = self.boards[leader].member() else { return Ok(()) };
         let now = state::expiry_time(&member.state).unwrap_or(0);
         let operation = Operation::Clock { at: now + self.client_rng.between(0, STEP_MAX) };
-        let ticket = self.ticket(TicketOwner::Admin, leader);
-        self.count(8, leader as u64);
+        let ticket = self.issue_ticket(TicketOwner::Admin, leader);
+        self.count_event(8, leader as u64);
         let command = Command { session: None, operation, origin: None };
         self.feed(leader, Input::Write { ticket, command, acks: None })
     }

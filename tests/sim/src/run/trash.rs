@@ -3,8 +3,8 @@
 use replica::{Actor, Condition, Origin, WallTime, state::PurgeCause};
 
 use super::{
-    calls::{CallKind, UPLOADED},
-    client_history::number_of,
+    calls::{CallKind, UPLOAD_KEY},
+    client_history::key_number,
     world::World,
 };
 
@@ -26,7 +26,7 @@ impl World {
         let entries: Vec<_> = trash.at(u64::MAX).collect();
         if entries.is_empty() || rng.chance(if trash.is_on() { 100 } else { 500 }) {
             let keep_s = KEEPS_S[rng.index(KEEPS_S.len())];
-            return (UPLOADED, CallKind::SetTrash { keep_s, may_shorten: rng.chance(600) });
+            return (UPLOAD_KEY, CallKind::SetTrash { keep_s, may_shorten: rng.chance(600) });
         }
         let (&id, entry) = entries[entries.len() - 1 - rng.index(entries.len().min(CHOSEN_MAX))];
         let ids = [*entries[rng.index(entries.len())].0, id];
@@ -38,7 +38,7 @@ impl World {
             6 => CallKind::Purge { ids, cause: PurgeCause::ShortLived },
             _ => CallKind::Undelete { id, condition: Condition::Always },
         };
-        (if rng.chance(200) { UPLOADED } else { number_of(&entry.key) }, kind)
+        (if rng.chance(200) { UPLOAD_KEY } else { key_number(&entry.key) }, kind)
     }
 
     /// Its time is the number of the call. A restore always has one: its value has the number of an earlier call.

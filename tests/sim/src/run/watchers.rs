@@ -44,7 +44,7 @@ pub struct Watcher {
     /// Everything up to this entry was received.
     after: Index,
     /// What was received of later entries, the last of which may have changed more.
-    part: Vec<Change>,
+    partial: Vec<Change>,
     /// The board, and the run of its process.
     follows: Option<(usize, u64)>,
     refused: u32,
@@ -57,10 +57,11 @@ impl ChangeHistory {
     }
 
     /// The state was replaced by a snapshot.
-    pub fn jump(&mut self, applied: Index) {
-        match is_planted(Bug::SnapshotHidesChanges) {
-            true => self.through = applied,
-            false => *self = ChangeHistory::begin(applied),
+    pub fn jump_to(&mut self, applied: Index) {
+        if is_planted(Bug::SnapshotHidesChanges) {
+            self.through = applied;
+        } else {
+            *self = ChangeHistory::begin(applied);
         }
     }
 
@@ -75,24 +76,27 @@ impl ChangeHistory {
         if !std::mem::take(&mut self.is_silent) {
             self.changes.append(&mut applied.changes.keys);
         }
-        if let Some(gone) = self.changes.len().checked_sub(KEPT_MAX + 1) {
-            self.since = self.changes[gone].revision;
+        if let Some(last_dropped) = self.changes.len().checked_sub(KEPT_MAX + 1) {
+            self.since = self.changes[last_dropped].revision;
             self.changes.retain(|change| change.revision > self.since);
         }
     }
 
     /// The next changes after an entry, and the entry that is complete with them. `None` if this member does
     /// not know all of them. `received`: how many of them this connection has delivered already.
-    fn next(&self, after: Index, received: usize, most: usize) -> Option<(&[Change], Option<Index>)> {
+    fn next(&self, after: Index, received: usize, changes_max: usize) -> Option<(&[Change], Option<Index>)> {
         if after < self.since {
             return None;
         }
-        let is_known = |change: &Change| match is_planted(Bug::ChangeReportedTwice) {
-            true => change.revision < after,
-            false => change.revision <= after,
+        let is_known = |change: &Change| {
+            if is_planted(Bug::ChangeReportedTwice) {
+                change.revision < after
+            } else {
+                change.revision <= after
+            }
         };
         let left = &self.changes[self.changes.partition_point(is_known) + received..];
-        let (now, later) = left.split_at(most.min(left.len()));
+        let (now, later) = left.split_at(changes_max.min(left.len()));
         let complete = match (now.last(), later.first()) {
             (_, None) => Some(self.through),
             (Some(last), Some(next)) if last.revision < next.revision => Some(last.revision),
@@ -111,27 +115,31 @@ impl World {
 
     /// The watcher receives something, or looks for another member.
     fn listen(&mut self, watcher: usize) -> Verdict {
-        let runs = |(board, boot): &(usize, u64)| {
+        let is_running = |(board, boot): &(usize, u64)| {
             self.boards[*board].boots == *boot && self.boards[*board].member().is_some()
         };
-        let most = self.client_rng.between(1, MESSAGE_MAX_CHANGES) as usize;
-        let stays = !self.client_rng.chance(MOVES_PERMILLE);
-        let Some((board, _)) = self.watchers[watcher].follows.filter(runs).filter(|_| stays) else {
+        let changes_max = self.client_rng.between(1, MESSAGE_MAX_CHANGES) as usize;
+        if self.client_rng.chance(MOVES_PERMILLE) {
+            return self.move_on(watcher);
+        }
+        let Some((board, _)) = self.watchers[watcher].follows.filter(is_running) else {
             return self.move_on(watcher);
         };
-        let one = &mut self.watchers[watcher];
+        let observer = &mut self.watchers[watcher];
         let change_history = &self.boards[board].member().expect("it runs").change_history;
-        let Some((changes, complete)) = change_history.next(one.after, one.part.len(), most) else {
-            one.follows = None;
-            one.refused += 1;
-            if one.refused > REFUSED_MAX {
-                *one = Watcher { after: change_history.through, ..Watcher::default() };
+        let Some((changes, complete)) =
+            change_history.next(observer.after, observer.partial.len(), changes_max)
+        else {
+            observer.follows = None;
+            observer.refused += 1;
+            if observer.refused > REFUSED_MAX {
+                *observer = Watcher { after: change_history.through, ..Watcher::default() };
                 self.answers.watch_restarts += 1;
             }
             return Ok(());
         };
-        one.part.extend_from_slice(changes);
-        match complete.filter(|complete| *complete > one.after) {
+        observer.partial.extend_from_slice(changes);
+        match complete.filter(|complete| *complete > observer.after) {
             Some(complete) => self.complete(watcher, complete),
             None => Ok(()),
         }
@@ -139,12 +147,14 @@ impl World {
 
     /// Looks for a member. What was received of an incomplete entry does not count.
     fn move_on(&mut self, watcher: usize) -> Verdict {
-        let last = self.watchers[watcher].part.last().map(|change| change.revision);
-        if let Some(last) = last.filter(|_| is_planted(Bug::PartOfRevisionCounts)) {
+        let last = self.watchers[watcher].partial.last().map(|change| change.revision);
+        if let Some(last) = last
+            && is_planted(Bug::PartOfRevisionCounts)
+        {
             self.complete(watcher, last)?;
         }
         self.answers.watched_on += u64::from(last.is_some());
-        self.watchers[watcher].part.clear();
+        self.watchers[watcher].partial.clear();
         let board = self.any_member();
         self.watchers[watcher].follows = board.map(|board| (board, self.boards[board].boots));
         Ok(())
@@ -152,10 +162,10 @@ impl World {
 
     fn complete(&mut self, watcher: usize, through: Index) -> Verdict {
         self.count_check(Property::Watches);
-        let one = &mut self.watchers[watcher];
-        one.refused = 0;
-        let after = std::mem::replace(&mut one.after, through);
-        let received = std::mem::take(&mut one.part);
+        let observer = &mut self.watchers[watcher];
+        observer.refused = 0;
+        let after = std::mem::replace(&mut observer.after, through);
+        let received = std::mem::take(&mut observer.partial);
         self.answers.watched += received.len() as u64;
         all_delivered(&self.model, after, through, &received)
     }

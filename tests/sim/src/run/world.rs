@@ -38,7 +38,7 @@ const ASK_TICKS: u64 = 4;
 /// Those who follow the changes of the keys.
 const WATCHERS: usize = 2;
 /// The duration of the separate formation.
-const FORMED_APART_TICKS: u64 = 250;
+const SEPARATE_FORMATION_TICKS: u64 = 250;
 
 pub struct World {
     pub(super) plan: Plan,
@@ -61,7 +61,7 @@ pub struct World {
     pub(super) limits: Limits,
     pub(super) cluster: Option<[u8; 16]>,
     /// The cards of node ids that are never used again.
-    pub(super) dead: BTreeMap<NodeId, Card>,
+    pub(super) dead_cards: BTreeMap<NodeId, Card>,
     pub(super) ledger: Ledger,
     pub(super) model: ExactlyOnce,
     pub(super) linearizability: Linearizability,
@@ -139,7 +139,7 @@ impl World {
             rules,
             limits,
             cluster: None,
-            dead: BTreeMap::new(),
+            dead_cards: BTreeMap::new(),
             ledger: Ledger::started(membership.clone()),
             model: ExactlyOnce::new(rules.sessions_max),
             linearizability: Linearizability::default(),
@@ -158,14 +158,14 @@ impl World {
             trace: plan.seed,
             plan,
         };
-        world.lay_out(membership);
+        world.set_up(membership);
         world
     }
 
     /// Runs to the end, or until a property is violated.
     pub fn run(&mut self) -> Result<Report, Violation> {
         if self.plan.has(Fault::Formation) {
-            self.form_apart()?;
+            self.run_separate_formation()?;
         }
         if self.plan.cards {
             self.count_check(Property::Responsiveness);
@@ -205,19 +205,19 @@ impl World {
 
     /// Runs a separate formation with other boards on another LAN, in any constellation. This run does not
     /// use the clusters that they form.
-    fn form_apart(&mut self) -> Verdict {
+    fn run_separate_formation(&mut self) -> Verdict {
         let mut rng = Rng::new(self.plan.seed ^ 0xf0);
         let scenario = Scenario::any(&mut rng);
         let mut apart = formation::World::new(scenario, rng);
         self.count_check(Property::OneCluster);
-        apart.run(FORMED_APART_TICKS).map_err(|what| Property::OneCluster.broken(what))
+        apart.run(SEPARATE_FORMATION_TICKS).map_err(|what| Property::OneCluster.broken(what))
     }
 
     pub fn now(&self) -> u64 {
         self.now
     }
 
-    fn lay_out(&mut self, membership: Membership) {
+    fn set_up(&mut self, membership: Membership) {
         let forms_itself = self.plan.has(Fault::Formation);
         for board in 0..self.boards.len() {
             let is_voter = board < self.plan.voters;
@@ -252,7 +252,7 @@ impl World {
     }
 
     fn handle_event(&mut self, event: Event) -> Verdict {
-        if let Some((board, paused_until)) = self.paused(&event) {
+        if let Some((board, paused_until)) = self.paused_board(&event) {
             self.boards[board].paused_until = paused_until;
             self.queue.post(paused_until, event);
             return Ok(());
@@ -260,15 +260,15 @@ impl World {
         match event {
             Event::Tick { board, boot } => self.tick(board, boot),
             Event::Deliver { to, packet } => {
-                self.count(1, to as u64);
+                self.count_event(1, to as u64);
                 self.deliver(to, packet)
             }
             Event::Synced { board, boot, group } => {
-                self.count(2, board as u64);
-                self.synced(board, boot, group)
+                self.count_event(2, board as u64);
+                self.on_synced(board, boot, group)
             }
             Event::Done { board, boot, job } => {
-                self.count(3, board as u64);
+                self.count_event(3, board as u64);
                 if self.boards[board].boots == boot && self.boards[board].process.is_some() {
                     self.job_done(board, job)
                 } else {
@@ -287,12 +287,12 @@ impl World {
     }
 
     /// Counts an event and adds it to the trace.
-    pub(super) fn count(&mut self, kind: u64, of: u64) {
+    pub(super) fn count_event(&mut self, kind: u64, subject: u64) {
         self.events += 1;
-        self.trace_in(kind << 32 | of);
+        self.add_to_trace(kind << 32 | subject);
     }
 
-    pub(super) fn trace_in(&mut self, word: u64) {
+    pub(super) fn add_to_trace(&mut self, word: u64) {
         self.trace = (self.trace ^ word ^ self.now).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
     }
 
@@ -300,7 +300,7 @@ impl World {
         self.checks.increment(property);
     }
 
-    fn paused(&self, event: &Event) -> Option<(usize, u64)> {
+    fn paused_board(&self, event: &Event) -> Option<(usize, u64)> {
         let board = match event {
             Event::Tick { board, .. } | Event::Synced { board, .. } | Event::Done { board, .. } => *board,
             Event::Deliver { to, .. } => *to,
@@ -311,12 +311,12 @@ impl World {
     }
 
     fn tick(&mut self, board: usize, boot: u64) -> Verdict {
-        let one = &mut self.boards[board];
-        if one.boots != boot || one.process.is_none() {
+        let host = &mut self.boards[board];
+        if host.boots != boot || host.process.is_none() {
             return Ok(());
         }
-        self.queue.post(self.now + one.interval, Event::Tick { board, boot });
-        match &mut one.process {
+        self.queue.post(self.now + host.interval, Event::Tick { board, boot });
+        match &mut host.process {
             Some(Process::Forming(forming)) => {
                 let record = forming.tick();
                 self.write_record(board, record);
@@ -331,7 +331,7 @@ impl World {
         }
     }
 
-    pub(super) fn ticket(&mut self, owner: TicketOwner, board: usize) -> u64 {
+    pub(super) fn issue_ticket(&mut self, owner: TicketOwner, board: usize) -> u64 {
         let floor = self.ledger.end();
         self.tickets.push(Ticket { owner, board, boot: self.boards[board].boots, answered: false, floor });
         self.tickets.len() as u64 - 1
@@ -345,12 +345,13 @@ impl World {
         reply: &Reply,
     ) -> Result<TicketOwner, Violation> {
         let boot = self.boards[board].boots;
-        let known = &mut self.tickets[ticket as usize];
-        let again = std::mem::replace(&mut known.answered, true);
-        let mine = known.board == board && known.boot == boot;
-        let owner = known.owner;
-        let floor = known.floor;
-        Property::ExactlyOnce.holds(mine && !again, || format!("a second or foreign answer: {reply:?}"))?;
+        let request = &mut self.tickets[ticket as usize];
+        let was_answered = std::mem::replace(&mut request.answered, true);
+        let is_same_process = request.board == board && request.boot == boot;
+        let owner = request.owner;
+        let floor = request.floor;
+        Property::ExactlyOnce
+            .holds(is_same_process && !was_answered, || format!("a second or foreign answer: {reply:?}"))?;
         if let (Reply::ReadNow, Some(member)) = (reply, self.boards[board].member()) {
             let at = member.replica.applied();
             self.count_check(Property::Linearizability);
