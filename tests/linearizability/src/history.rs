@@ -5,16 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 /// An operation, together with its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// All writes to a key write different values, so that a read identifies the write that it saw.
+    /// An unconditional write. All writes to a key must write different values, so that a read identifies the
+    /// write that it saw.
     Write { value: u64 },
-    /// `existed`: whether the answer said that the key existed; `None` if it did not say.
+    /// An unconditional delete. `existed` is whether the key existed; `None` if the answer did not say.
     Delete { existed: Option<bool> },
-    /// `found`: the value; `None` if the key does not exist.
+    /// A read of the value. `found` is `None` if the key does not exist.
     Read { found: Option<u64> },
     /// A conditional write, or one whose answer contains a revision. `reply` is `None` until there
     /// is one.
     Put { value: u64, when: When, reply: Option<Reply> },
-    /// A conditional delete. `reply`: as for `Put`.
+    /// A conditional delete. `reply` is `None` until there is one.
     Remove { when: When, reply: Option<Reply> },
     /// A read whose answer also contains the revision.
     Get { found: Option<Held> },
@@ -35,7 +36,7 @@ pub enum Reply {
     /// The operation was executed. `revision`: the new revision; `None` if the answer does not contain it, as
     /// after a `Remove`.
     Done { revision: Option<u64> },
-    /// `now`: the current revision of the key; `None` if the key does not exist.
+    /// The condition was false. `now` is the key's current revision; `None` if the key does not exist.
     ConditionFalse { now: Option<u64> },
     /// The key to remove did not exist.
     Absent,
@@ -58,24 +59,26 @@ pub struct Operation {
     /// as concurrent, even those of one client, so a clock that does not advance between an answer and the
     /// next call hides faults. In that case, number the events instead.
     pub called: u64,
-    /// `None` if the outcome is unknown.
+    /// The time of the answer; `None` if the outcome is unknown.
     pub returned: Option<u64>,
 }
 
-/// An operation in progress. Drop it if it was not executed.
+/// An operation in progress. Pass it to `History::done` or `History::unknown`, or drop it if it is known not
+/// to have been executed.
 #[derive(Debug)]
 #[must_use = "an operation ends somehow"]
 pub struct Call {
     operation: Operation,
 }
 
+/// The operations of all clients on all keys, in any order.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     operations: Vec<Operation>,
 }
 
 impl Call {
-    /// The answer to a read or delete is filled in when it returns.
+    /// Begins an operation at the time `now`. Any answer in `action` is only a placeholder.
     pub fn new(client: u64, key: u64, action: Action, now: u64) -> Call {
         Call { operation: Operation { client, key, action, called: now, returned: None } }
     }
@@ -117,12 +120,16 @@ impl History {
         &self.operations
     }
 
-    /// The operations on each key, ordered by the time of their calls.
+    /// Returns the operations on each key, ordered by the time of their calls.
+    ///
+    /// Panics if a value is written twice to one key, or if a `Put` or `Remove` has only one of a reply and a
+    /// return time.
     pub fn by_key(&self) -> BTreeMap<u64, Vec<Operation>> {
         let mut by_key: BTreeMap<u64, Vec<Operation>> = BTreeMap::new();
         for operation in &self.operations {
             by_key.entry(operation.key).or_default().push(*operation);
         }
+
         for operations in by_key.values_mut() {
             operations.sort_by_key(|operation| operation.called);
             assert_values_differ(operations);

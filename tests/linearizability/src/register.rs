@@ -9,16 +9,18 @@ use std::collections::HashMap;
 
 use crate::history::{Action, Operation, Reply, When};
 
-/// The revisions of values, from all answers in the history. They only save the search from trying orders
-/// that must fail.
+/// The revision of each value, as far as any answer in the history reveals it. This only saves the search
+/// from trying orders that must fail.
 #[derive(Debug, Default)]
 pub struct KnownRevisions {
     revision_by_value: HashMap<u64, u64>,
     value_by_revision: HashMap<u64, u64>,
 }
 
+/// The state of the key at one point of a candidate order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct State {
+    /// The current value; `None` if the key does not exist.
     pub value: Option<u64>,
     /// The highest known revision; 0 before the first.
     revision: u64,
@@ -88,6 +90,8 @@ impl State {
         (self.value.is_some() && self.is_current).then_some(self.revision)
     }
 
+    /// Returns the state after a write, or `None` if the write's revision is impossible here. `revision` is
+    /// the one in the answer, if any.
     fn after_write(self, value: u64, revision: Option<u64>, known: &KnownRevisions) -> Option<State> {
         let unknown = State { value: Some(value), is_current: false, ..self };
         match revision.or_else(|| known.revision_by_value.get(&value).copied()) {
@@ -100,7 +104,7 @@ impl State {
         State { value: None, is_current: false, ..self }
     }
 
-    /// The same state, with the information that the value has this revision.
+    /// Returns this state with the knowledge that its value has `revision`, or `None` if that is impossible.
     fn assume_revision(self, revision: u64, known: &KnownRevisions) -> Option<State> {
         let value = self.value?;
         let possible = if self.is_current {
@@ -112,6 +116,7 @@ impl State {
         possible.then_some(State { revision, is_current: true, ..self })
     }
 
+    /// Returns this state with the knowledge that `when` holds, or `None` if it cannot hold.
     fn assume_condition_true(self, when: When, known: &KnownRevisions) -> Option<State> {
         match when {
             When::Always => Some(self),
@@ -120,6 +125,8 @@ impl State {
         }
     }
 
+    /// Returns this state with the knowledge that `when` is false, or `None` if that answer is impossible.
+    /// `now` is the key's revision according to the answer.
     fn assume_condition_false(self, when: When, now: Option<u64>, known: &KnownRevisions) -> Option<State> {
         match (when, now) {
             (When::Always, _) | (When::Absent, None) => None,

@@ -15,6 +15,9 @@
 //!   the same or fewer of them.
 //! - If two operations do the same and nobody read their values, the one called first is taken first, unless
 //!   its deadline is later. In any valid order that takes them the other way round, the two can be exchanged.
+//!
+//! An operation is *taken* once it is part of the order being tried. It is *required* if it has a deadline,
+//! and *optional* otherwise. The second rule above is called *lookahead*.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -31,8 +34,8 @@ pub const STEPS_MAX: u64 = 1_000_000;
 /// The limit for finding a better explanation of a violation that is already certain.
 const EXPLANATION_STEPS_MAX: u64 = 100_000;
 
-/// The number of entries that are cached for each state. Beyond it, the search may repeat work, which counts
-/// as steps.
+/// The most sets of optional operations that are cached for each `CacheKey`. Beyond it, the search may repeat
+/// work, which counts as steps.
 const OPTIONAL_SETS_MAX: usize = 1_000;
 
 /// How many operations an explanation shows before the point at which the search got stuck.
@@ -42,8 +45,8 @@ const EXPLAINED_BEFORE: usize = 8;
 #[must_use = "a violation or a missing verdict is a failure"]
 pub enum Verdict {
     Ok,
-    /// The explanation: the key, the longest order that was found, and the operation that does not fit after
-    /// it.
+    /// The history is not linearizable. The text names the key and the operation that does not fit, after the
+    /// end of the longest valid order if a search was needed.
     Violation(String),
     /// The search for this key was given up, and no other key has a violation. Nothing is known, so this is a
     /// failure.
@@ -54,7 +57,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Returns `Err` also if there is no verdict.
+    /// Returns `Ok` only if the history is linearizable. A missing verdict is an error, like a violation.
     pub fn accepted(self) -> Result<(), String> {
         match self {
             Verdict::Ok => Ok(()),
@@ -72,6 +75,7 @@ pub fn check(history: &History, steps_max: u64) -> Verdict {
         if let Some(explanation) = find_read_of_unwritten_value(key, &operations) {
             return Verdict::Violation(explanation);
         }
+
         let operations = without_unnoticed_writes(operations);
         match Search::new(&operations).run(steps_max) {
             SearchResult::Order => {}
@@ -79,6 +83,7 @@ pub fn check(history: &History, steps_max: u64) -> Verdict {
                 let stuck = stuck_without_lookahead(&operations, steps_max).unwrap_or(stuck);
                 return Verdict::Violation(explain(key, &operations, &stuck));
             }
+            // Keep checking, because a later key may have a definite violation.
             SearchResult::OutOfSteps if verdict == Verdict::Ok => {
                 verdict = Verdict::NoVerdict { key, steps: steps_max }
             }
@@ -88,8 +93,9 @@ pub fn check(history: &History, steps_max: u64) -> Verdict {
     verdict
 }
 
-/// A search without lookahead gets further before it is stuck: it stops at the read that does not fit, not at
-/// the write that makes the read impossible. It takes longer, so it may not finish.
+/// Repeats a failed search without lookahead, for a better explanation: this one stops at the read that does
+/// not fit, not at the write that makes the read impossible. It takes longer, and returns `None` if it runs
+/// out of steps.
 fn stuck_without_lookahead(operations: &[Operation], steps_max: u64) -> Option<Stuck> {
     match Search::without_lookahead(operations).run(steps_max.min(EXPLANATION_STEPS_MAX)) {
         SearchResult::NoOrder(stuck) => Some(stuck),
@@ -98,12 +104,14 @@ fn stuck_without_lookahead(operations: &[Operation], steps_max: u64) -> Option<S
     }
 }
 
-/// Finds reads of values that were not written yet. This needs no search, which could take long.
+/// Describes the first read of a value that was never written, or only after the read returned. This needs no
+/// search, which could take long.
 fn find_read_of_unwritten_value(key: u64, operations: &[Operation]) -> Option<String> {
     let written_from: BTreeMap<u64, u64> = operations
         .iter()
         .filter_map(|operation| Some((operation.action.value_written()?, operation.called)))
         .collect();
+
     operations.iter().find_map(|operation| {
         let value = operation.action.value_read()?;
         let returned = operation.returned?;
@@ -131,6 +139,7 @@ fn without_unnoticed_writes(mut operations: Vec<Operation>) -> Vec<Operation> {
     if operations.iter().any(notices) {
         return operations;
     }
+
     let read: BTreeSet<u64> =
         operations.iter().filter_map(|operation| operation.action.value_read()).collect();
     operations.retain(|operation| {
@@ -162,7 +171,8 @@ fn deadlines(operations: &[Operation], first_reads: &BTreeMap<u64, u64>) -> Vec<
         .collect()
 }
 
-/// For each operation, the last earlier one that does the same and whose deadline is not later.
+/// For each operation, the last earlier one with the same effect whose deadline is not later. The search
+/// takes that one first (the module's last rule). `None` if the operation need not wait for another.
 fn alike_before(
     operations: &[Operation],
     first_reads: &BTreeMap<u64, u64>,
@@ -172,6 +182,7 @@ fn alike_before(
     let mut alike: BTreeMap<(bool, When), Vec<usize>> = BTreeMap::new();
     let mut before = vec![None; operations.len()];
     for (index, operation) in operations.iter().enumerate() {
+        // Whether the operation writes (rather than deletes), and its condition.
         let effect = match operation.action {
             Action::Write { .. } => (true, When::Always),
             Action::Put { when, reply: None | Some(Reply::Done { revision: None }), .. } => (true, when),
@@ -182,6 +193,7 @@ fn alike_before(
         if operation.action.value_written().is_some_and(|value| first_reads.contains_key(&value)) {
             continue;
         }
+
         let alike = alike.entry(effect).or_default();
         before[index] = alike.iter().rev().copied().find(|other| end(*other) <= end(index));
         alike.push(index);
@@ -201,6 +213,7 @@ fn read_counts(operations: &[Operation]) -> HashMap<u64, usize> {
 }
 
 enum SearchResult {
+    /// A valid order exists.
     Order,
     NoOrder(Stuck),
     OutOfSteps,
@@ -214,28 +227,35 @@ struct Stuck {
     state: State,
 }
 
+/// An event in the list, with the index of its operation. A `Return` stands at the operation's deadline.
 #[derive(Clone, Copy)]
 enum Entry {
     Call(usize),
     Return(usize),
 }
 
+/// A position of the search, apart from the optional operations that were taken.
 #[derive(PartialEq, Eq, Hash)]
 struct CacheKey {
+    /// The required operations that were taken, from `compact_required_set`.
     required: Box<[u64]>,
+    /// Whether any operation reads the current value. If none does, `state` has 0 in that value's place.
     is_read: bool,
     state: State,
 }
 
+/// The backtracking search for one key. Operations are identified by their indexes in `operations`.
 struct Search<'a> {
     operations: &'a [Operation],
     entries: Vec<Entry>,
     /// The linked list of remaining entries: slot 0 is its head, entry `i` has slot `i + 1`.
     next: Vec<usize>,
     previous: Vec<usize>,
+    /// The slot of each operation's call.
     call_slot: Vec<usize>,
-    /// `None` if the operation may be left out.
+    /// The slot of each operation's return; `None` if the operation is optional.
     return_slot: Vec<Option<usize>>,
+    /// The number of required operations that are not taken yet. At 0, the order is complete.
     returns_left: usize,
     alike_before: Vec<Option<usize>>,
     /// For each value, the reads that are not taken yet. Empty if the search does not look ahead.
@@ -243,15 +263,16 @@ struct Search<'a> {
     /// The position of each operation's bit in `taken`. Operations without a deadline come first, in separate
     /// words, because they may remain untaken long after everything around them is done.
     bit: Vec<usize>,
+    /// The number of words at the start of `taken` that belong to optional operations.
     optional_words: usize,
+    /// A bit set of the operations in `order`.
     taken: Vec<u64>,
     /// The operations taken, each with the state before it.
     order: Vec<(usize, State)>,
     state: State,
     known_revisions: KnownRevisions,
     first_reads: BTreeMap<u64, u64>,
-    /// For each state and set of taken operations with a deadline: the sets of operations without a deadline
-    /// with which it was reached.
+    /// For each position, the sets of optional operations with which it was reached.
     failed_before: HashMap<CacheKey, Vec<Box<[u64]>>>,
     steps: u64,
     stuck: Stuck,
@@ -269,6 +290,7 @@ impl<'a> Search<'a> {
         let first_reads = first_reads(operations);
         let deadlines = deadlines(operations, &first_reads);
         let alike_before = alike_before(operations, &first_reads, &deadlines);
+
         let mut timed: Vec<(u64, bool, Entry)> = Vec::new();
         for (index, operation) in operations.iter().enumerate() {
             timed.push((operation.called, false, Entry::Call(index)));
@@ -278,6 +300,7 @@ impl<'a> Search<'a> {
         // avoids false violations.
         timed.sort_by_key(|(time, is_return, _)| (*time, *is_return));
         let entries: Vec<Entry> = timed.into_iter().map(|(_, _, entry)| entry).collect();
+
         let slots = entries.len() + 1;
         let mut call_slot = vec![0; operations.len()];
         let mut return_slot = vec![None; operations.len()];
@@ -287,6 +310,7 @@ impl<'a> Search<'a> {
                 Entry::Return(operation) => return_slot[*operation] = Some(index + 1),
             }
         }
+
         let optional_words =
             deadlines.iter().filter(|deadline| deadline.is_none()).count().div_ceil(WORD_BITS);
         let (mut next_optional, mut next_required) = (0, optional_words * WORD_BITS);
@@ -296,6 +320,7 @@ impl<'a> Search<'a> {
             *next - 1
         };
         let bit = deadlines.iter().map(bit_of).collect();
+
         Search {
             operations,
             next: (0..slots).map(|slot| (slot + 1) % slots).collect(),
@@ -319,8 +344,10 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Searches until all required operations are taken, every order has failed, or the steps are used up.
     fn run(mut self, steps_max: u64) -> SearchResult {
         self.visit(self.state);
+
         let mut slot = self.next[HEAD];
         // First try the operations that must be taken, then the optional ones.
         let mut trying_optional = false;
@@ -338,6 +365,7 @@ impl<'a> Search<'a> {
                 }
                 Entry::Return(_) if !trying_optional => (slot, trying_optional) = (self.next[HEAD], true),
                 Entry::Return(operation) => {
+                    // No candidate fits here: undo the last step, and try the candidates after it.
                     self.note_stuck(operation);
                     let Some(last) = self.take_back() else { return SearchResult::NoOrder(self.stuck) };
                     (slot, trying_optional) =
@@ -348,6 +376,8 @@ impl<'a> Search<'a> {
         SearchResult::Order
     }
 
+    /// Appends `operation` to the order. Returns false if its answer is impossible here, or if a pruning rule
+    /// or the cache rules it out.
     fn take(&mut self, operation: usize) -> bool {
         if self.alike_before[operation].is_some_and(|before| !self.is_taken(before)) {
             return false;
@@ -360,11 +390,13 @@ impl<'a> Search<'a> {
         if after.value != self.state.value && self.is_still_to_be_read() {
             return false;
         }
+
         self.toggle_taken(operation);
         if !self.visit(after) {
             self.toggle_taken(operation);
             return false;
         }
+
         self.order.push((operation, self.state));
         self.state = after;
         self.unlink(self.call_slot[operation]);
@@ -378,6 +410,7 @@ impl<'a> Search<'a> {
         true
     }
 
+    /// Undoes the last `take`, and returns its operation; `None` if the order is empty.
     fn take_back(&mut self) -> Option<usize> {
         let (operation, before) = self.order.pop()?;
         if let Some(left) = self.reads_left_of(operation) {
@@ -385,6 +418,7 @@ impl<'a> Search<'a> {
         }
         self.state = before;
         self.toggle_taken(operation);
+
         // In the reverse order of `take`, so that each entry finds its neighbours as it left them.
         if let Some(slot) = self.return_slot[operation] {
             self.link(slot);
@@ -394,10 +428,12 @@ impl<'a> Search<'a> {
         Some(operation)
     }
 
+    /// Whether a read of the current value is not taken yet. Always false without lookahead.
     fn is_still_to_be_read(&self) -> bool {
         self.state.value.and_then(|value| self.reads_left.get(&value)).is_some_and(|left| *left > 0)
     }
 
+    /// Returns the counter in `reads_left` for the value that `operation` reads, if any.
     fn reads_left_of(&mut self, operation: usize) -> Option<&mut usize> {
         let Operation { action, returned, .. } = self.operations[operation];
         returned.and(action.value_read()).and_then(|value| self.reads_left.get_mut(&value))
@@ -413,13 +449,16 @@ impl<'a> Search<'a> {
         self.taken[bit / WORD_BITS] ^= 1 << (bit % WORD_BITS);
     }
 
-    /// Returns false if the search has reached this state before with the same optional operations or fewer.
-    /// That attempt has failed, so this one would, too. All values that nobody reads count as equal.
+    /// Counts a step, and caches `state` with the taken operations. Returns false if the search has been here
+    /// before with the same optional operations or a subset: that attempt failed, so this one would, too.
     fn visit(&mut self, mut state: State) -> bool {
         self.steps += 1;
+
+        // All values that nobody reads count as equal.
         let is_read = state.value.is_some_and(|value| self.first_reads.contains_key(&value));
         state.value = state.value.map(|value| if is_read { value } else { 0 });
         let cache_key = CacheKey { required: self.compact_required_set(), is_read, state };
+
         let optional = &self.taken[..self.optional_words];
         let failed = self.failed_before.entry(cache_key).or_default();
         if failed
@@ -428,6 +467,7 @@ impl<'a> Search<'a> {
         {
             return false;
         }
+
         if failed.len() < OPTIONAL_SETS_MAX {
             failed.push(optional.into());
         }
@@ -451,12 +491,14 @@ impl<'a> Search<'a> {
         self.previous[next] = previous;
     }
 
+    /// Undoes `unlink`, which leaves the slot's own pointers intact.
     fn link(&mut self, slot: usize) {
         let (previous, next) = (self.previous[slot], self.next[slot]);
         self.next[previous] = slot;
         self.previous[next] = slot;
     }
 
+    /// Remembers the current dead end for the explanation, if its order is the longest so far.
     fn note_stuck(&mut self, at_return_of: usize) {
         if self.stuck.order.is_empty() || self.order.len() > self.stuck.order.len() {
             let order = self.order.iter().map(|(operation, _)| *operation).collect();
@@ -465,6 +507,7 @@ impl<'a> Search<'a> {
     }
 }
 
+/// Describes a violation: the end of the longest valid order, and the operation that cannot follow it.
 fn explain(key: u64, operations: &[Operation], stuck: &Stuck) -> String {
     let omitted = stuck.order.len().saturating_sub(EXPLAINED_BEFORE);
     let mut lines = vec![format!(
@@ -475,6 +518,7 @@ fn explain(key: u64, operations: &[Operation], stuck: &Stuck) -> String {
         lines.push(format!("  ... {omitted} before"));
     }
     lines.extend(stuck.order[omitted..].iter().map(|index| format!("  {}", operations[*index])));
+
     lines.push(format!("then the key holds {}, which does not fit", format_state(stuck.state)));
     lines.push(format!("  {}", operations[stuck.at_return_of]));
     lines.join("\n")
@@ -528,11 +572,13 @@ impl fmt::Display for Operation {
             Action::Put { value, when, .. } => write!(f, "wrote {value}{when}")?,
             Action::Remove { when, .. } => write!(f, "deleted{when}")?,
         }
+
         if let Action::Put { reply: Some(reply), .. } | Action::Remove { reply: Some(reply), .. } =
             self.action
         {
             write!(f, "{reply}")?;
         }
+
         match self.returned {
             Some(returned) => write!(f, " between {} and {returned}", self.called),
             None => write!(f, " after {}, outcome unknown", self.called),

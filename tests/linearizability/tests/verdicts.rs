@@ -3,7 +3,7 @@
 use fastrand::Rng;
 use linearizability::{Action, Call, Held, History, Operation, Reply, STEPS_MAX, Verdict, When, check};
 
-/// `(action, called, returned)` on key 1, each by its own client.
+/// Builds a history on key 1 from `(action, called, returned)`, with a client for each operation.
 fn history(operations: &[(Action, u64, Option<u64>)]) -> History {
     let operation = |(client, (action, called, returned)): (usize, &(Action, u64, Option<u64>))| Operation {
         client: client as u64,
@@ -32,7 +32,7 @@ fn assert_linearizable(operations: &[(Action, u64, Option<u64>)]) {
     assert_eq!(check(&history(operations), STEPS_MAX), Verdict::Ok);
 }
 
-/// `named`: text that the explanation must contain.
+/// Asserts that the history is rejected, with an explanation that contains `expected_text`.
 #[track_caller]
 fn assert_violation(operations: &[(Action, u64, Option<u64>)], expected_text: &str) {
     match check(&history(operations), STEPS_MAX) {
@@ -133,11 +133,12 @@ fn keys_do_not_disturb_each_other() {
         recorded.done(Call::new(2, key, Action::Read { found: None }, 2), read(key + 10), 3);
     }
     assert_eq!(check(&recorded, STEPS_MAX), Verdict::Ok);
+
     recorded.done(Call::new(3, 2, Action::Read { found: None }, 4), read(11), 5);
     assert!(matches!(check(&recorded, STEPS_MAX), Verdict::Violation(text) if text.starts_with("key 2")));
 }
 
-/// Each write begins later and ends sooner than the one before, so that all of them are concurrent.
+/// Returns concurrent writes of `values`. Each begins later and ends sooner than the one before.
 fn nested_writes(
     values: std::ops::Range<u64>,
     start: u64,
@@ -188,6 +189,7 @@ fn hundred_unknown_writes_get_a_verdict() {
     operations.extend((0..20).map(|turn| (DELETED, 200 + 2 * turn, Some(201 + 2 * turn))));
     operations.push((write(1_000), 300, Some(301)));
     assert_linearizable(&operations);
+
     operations.extend([(read(1_000), 302, Some(303)), (READ_NOTHING, 304, Some(305))]);
     assert_violation(&operations, "read nothing");
 }
@@ -197,6 +199,7 @@ fn hundred_unknown_writes_with_reads_get_a_verdict() {
     let mut operations: Vec<_> = (0..100).map(|value| (write(value), value, None)).collect();
     operations.extend((0..100).rev().map(|value| (read(value), 1_000 - 2 * value, Some(1_001 - 2 * value))));
     assert_linearizable(&operations);
+
     operations.push((read(7), 2_000, Some(2_001)));
     assert_violation(&operations, "read 7");
 }
@@ -322,6 +325,7 @@ fn values_that_do_not_differ_prove_nothing() {
     let _ = check(&history(&[(write(1), 0, Some(1)), (write(1), 2, Some(3))]), STEPS_MAX);
 }
 
+/// Returns up to six operations with random times and answers, which need not be linearizable.
 fn random_history(random: &mut Rng) -> Vec<(Action, u64, Option<u64>)> {
     (0..random.u64(1..=6))
         .map(|number| {
@@ -332,6 +336,7 @@ fn random_history(random: &mut Rng) -> Vec<(Action, u64, Option<u64>)> {
                 5 => READ_NOTHING,
                 _ => read(random.u64(..6)),
             };
+
             let called = random.u64(..12);
             let open = !matches!(action, Action::Read { .. }) && random.u64(..4) == 0;
             let returned = (!open).then(|| called + random.u64(1..=5));
@@ -343,7 +348,8 @@ fn random_history(random: &mut Rng) -> Vec<(Action, u64, Option<u64>)> {
         .collect()
 }
 
-/// Tries every order of every selection of operations, without the shortcuts of the real search.
+/// Whether the operations with the indexes `left` have a valid order from `state` on. Tries every order of
+/// every selection, without the shortcuts of the real search.
 fn explained_by_some_order(
     operations: &[(Action, u64, Option<u64>)],
     left: &[usize],
@@ -352,11 +358,13 @@ fn explained_by_some_order(
     if left.iter().all(|index| operations[*index].2.is_none()) {
         return true;
     }
+
     left.iter().any(|first| {
         let (action, called, _) = operations[*first];
         if left.iter().any(|other| operations[*other].2.is_some_and(|returned| returned < called)) {
             return false;
         }
+
         let after = match action {
             Action::Write { value } => Some(value),
             Action::Delete { existed: Some(existed) } if existed != state.is_some() => return false,
@@ -382,5 +390,6 @@ fn verdicts_match_exhaustive_search() {
         assert_eq!(matches!(verdict, Verdict::Ok), expected, "round {round}: {operations:?}: {verdict:?}");
         counts[expected as usize] += 1;
     }
+
     assert!(counts.iter().all(|count| *count > 5_000), "too one-sided to prove anything: {counts:?}");
 }

@@ -1,5 +1,7 @@
-//! The fields of sample commands. Neighbouring fields of one type get different values, so that swapping two of them
-//! changes the fixed bytes. A state that cannot be read counts as empty.
+//! Draws the fields of sample commands.
+//!
+//! Tests compare the encoded samples with fixed bytes, so the order of the draws must not change.
+//! Neighbouring fields of one type get different values, so that swapping two of them changes those bytes.
 
 use replica::{
     AuthorityRecord, Condition, Etag, Key, Metadata, TokenGrant, TokenRecord, Value, WallTime,
@@ -15,6 +17,7 @@ use crate::Draw;
 
 const KEYS: [&str; 6] = ["cams/a", "cams/b", "cams/b/c", "cams0", "docs/a", "k"];
 
+/// A source of random fields, most of which fit `state`. A state that cannot be read counts as empty.
 pub struct Fields<'a> {
     pub state: &'a dyn StateStore,
     pub draw: &'a mut Draw,
@@ -29,6 +32,7 @@ impl Fields<'_> {
         self.below(times) == 0
     }
 
+    /// Draws `field` half of the time, and returns `None` otherwise.
     pub fn maybe<T>(&mut self, field: impl FnOnce(&mut Self) -> T) -> Option<T> {
         self.one_in(2).then(|| field(self))
     }
@@ -41,7 +45,7 @@ impl Fields<'_> {
         self.below(99).to_string()
     }
 
-    /// Of a camera, a lock or an alert's subject.
+    /// One of two names for a camera, a lock, a mirror or the like.
     pub fn name(&mut self) -> String {
         self.draw.pick(&["a", "b"]).into()
     }
@@ -60,7 +64,7 @@ impl Fields<'_> {
         WallTime { ms: self.number(), is_certain: self.one_in(2) }
     }
 
-    /// What a node may have decided about a file.
+    /// A file's classification as a picture or a video; `None` if it is neither.
     pub fn media(&mut self) -> Option<state::Media> {
         let ms = self.below(9_000_000);
         let time =
@@ -75,7 +79,7 @@ impl Fields<'_> {
         (!self.one_in(4)).then_some(media)
     }
 
-    /// An expiry time.
+    /// A time at or shortly after that of the state's expiry clock.
     pub fn soon(&mut self) -> u64 {
         state::expiry_time(self.state).unwrap_or(0) + self.below(9)
     }
@@ -84,7 +88,8 @@ impl Fields<'_> {
         self.maybe(Fields::soon)
     }
 
-    /// The revision or version that the state has, but sometimes an outdated one.
+    /// Returns `known`, the revision or version that the state has. One time in eight, or if there is none,
+    /// returns a random number instead.
     fn usually_current(&mut self, known: Option<u64>) -> u64 {
         if let Some(known) = known
             && !self.one_in(8)
@@ -95,7 +100,7 @@ impl Fields<'_> {
         }
     }
 
-    /// Usually one of these.
+    /// Picks one of the state's records. Returns `None` one time in ten, or if there are none.
     fn existing<T: Clone>(&mut self, all: Result<Vec<T>, replica::Error>) -> Option<T> {
         let all = all.ok()?;
         if all.is_empty() || self.one_in(10) {
@@ -112,12 +117,14 @@ impl Fields<'_> {
         state::get(self.state, key).ok().flatten()
     }
 
+    /// A key to read from, usually with its current revision.
     pub fn source(&mut self) -> (Key, u64) {
         let key = self.key();
         let revision = self.usually_current(self.record(&key).map(|record| record.modified));
         (key, revision)
     }
 
+    /// A key to write to, and the condition of the write.
     pub fn target(&mut self) -> (Key, Condition) {
         let (key, revision) = self.source();
         (key, self.condition(revision))
@@ -131,6 +138,7 @@ impl Fields<'_> {
         }
     }
 
+    /// The hash and the size of one of five blobs.
     pub fn blob(&mut self) -> ([u8; 32], u64) {
         let name = self.below(5);
         ([name as u8; 32], 1_000 + name)
@@ -153,9 +161,10 @@ impl Fields<'_> {
         Metadata { written: self.time(), etag: self.etag(), headers }
     }
 
-    /// Most of its conditions hold.
+    /// A transaction with one to four writes, and up to two conditions that usually hold.
     pub fn transaction(&mut self) -> Transaction {
         let conditions = (0..self.below(3)).map(|_| self.check()).collect();
+
         let first = self.draw.below(KEYS.len());
         let write = |f: &mut Self| match f.below(4) {
             0 => TransactionWrite::Delete,
@@ -164,9 +173,11 @@ impl Fields<'_> {
         let writes = (first..=first + self.draw.below(4))
             .map(|at| (key(KEYS[at % KEYS.len()]), write(self)))
             .collect();
+
         Transaction::new(conditions, writes, self.metadata()).expect("a small transaction")
     }
 
+    /// One condition of a transaction.
     fn check(&mut self) -> (Key, Check) {
         let (key, revision) = self.source();
         let value = match self.record(&key).map(|record| record.value) {
@@ -189,7 +200,7 @@ impl Fields<'_> {
         }
     }
 
-    /// The revisions of some of the bucket's oldest values.
+    /// The revisions of some of the bucket's oldest values, or a random one if its age index is empty.
     pub fn oldest_revisions(&mut self, bucket: &str) -> Vec<u64> {
         let aged = state::age_entries(self.state, bucket, 0, 1 + self.draw.below(3)).unwrap_or_default();
         let mut revisions: Vec<u64> = aged.iter().map(|aged| aged.revision).collect();
@@ -197,7 +208,7 @@ impl Fields<'_> {
         if revisions.is_empty() { vec![1 + self.below(300)] } else { revisions }
     }
 
-    /// The id of an entry in the bucket's trash.
+    /// An id that usually belongs to an entry in the bucket's trash.
     pub fn trash_id(&mut self, bucket: &str) -> u64 {
         let ids = state::oldest_trash_ids(self.state, bucket, TrashList::All, usize::MAX);
         self.existing(ids).unwrap_or_else(|| self.number())
@@ -219,12 +230,14 @@ impl Fields<'_> {
         }
     }
 
+    /// A change that saves a position, usually for an existing mirror.
     pub fn mirror_position(&mut self) -> state::MirrorChange {
         let known = self.existing(state::mirrors(self.state)).map(|known| known.mirror);
         let name = known.as_ref().map_or_else(|| self.name(), |known| known.settings.name.clone());
         let fingerprint = self.usually_current(known.map(|known| known.settings.fingerprint));
         let head = self.below(900);
         let gaps = Vec::from_iter(self.maybe(|f| (f.below(head + 1), head)));
+
         state::MirrorChange::Save {
             name,
             fingerprint,
@@ -233,6 +246,7 @@ impl Fields<'_> {
         }
     }
 
+    /// A change that replaces a proof, usually for an existing mirror.
     pub fn mirror_proof(&mut self) -> state::MirrorChange {
         let known = self.existing(state::mirrors(self.state)).map(|known| known.mirror);
         state::MirrorChange::Prove {
@@ -265,13 +279,14 @@ impl Fields<'_> {
         self.maybe(rule).into_iter().collect()
     }
 
-    /// Its id, and the entry that changed it last.
+    /// An upload's id and the index of the entry that changed it last. Both usually match an open upload.
     pub fn upload(&mut self) -> (u64, u64) {
         let open = self.existing(state::uploads(self.state));
         let id = open.as_ref().map_or_else(|| self.below(300), |open| open.id);
         (id, self.usually_current(open.map(|open| open.changed)))
     }
 
+    /// A change that completes an upload with some of the parts 1 to 4.
     pub fn completion(&mut self) -> UploadChange {
         let (upload, changed) = self.upload();
         let mut chosen = PartSet::default();
@@ -280,6 +295,7 @@ impl Fields<'_> {
                 chosen.add(number);
             }
         }
+
         let etag = self.etag();
         let at = self.time();
         let condition = self.condition(changed);
@@ -293,7 +309,7 @@ impl Fields<'_> {
         Lock { name, holder, who, silence_s: 9, since: self.time(), fence: 0 }
     }
 
-    /// Its name and its fence.
+    /// A lock's name and a fencing number, which is usually the holder's if the lock is held.
     pub fn held_lock(&mut self) -> (String, u64) {
         let name = self.name();
         let fence =
@@ -311,7 +327,7 @@ impl Fields<'_> {
         TokenRecord { id: self.id(), secret_hash: self.id(), grants, expires, uses_left }
     }
 
-    /// A revoked id never comes back, so there are many.
+    /// A new access key. Its id is drawn from many, because a revoked id cannot be used again.
     pub fn access_key(&mut self) -> AccessKey {
         AccessKey {
             id: self.text(),
@@ -324,10 +340,12 @@ impl Fields<'_> {
         }
     }
 
+    /// An id that usually belongs to an existing access key.
     pub fn key_id(&mut self) -> String {
         self.existing(state::access_keys(self.state)).map_or_else(|| self.text(), |key| key.id)
     }
 
+    /// A rotation of the access key `id`, usually with the next number.
     pub fn rotation(&mut self, id: &str) -> Rotation {
         let next = state::last_rotation(self.state, id).ok().flatten().map_or(1, |last| last.number + 1);
         Rotation { number: self.usually_current(Some(next)), request: self.number(), at: self.time() }
@@ -350,6 +368,7 @@ impl Fields<'_> {
         }
     }
 
+    /// The settings of an alert receiver that is not a chat service.
     pub fn settings(&mut self) -> ReceiverSettings {
         let format = self.draw.pick(&[ReceiverFormat::Json, ReceiverFormat::Ntfy, ReceiverFormat::Heartbeat]);
         ReceiverSettings { url: self.name(), format, after_s: self.below(2) }
@@ -361,13 +380,14 @@ impl Fields<'_> {
         ReceiverSettings { format, ..self.settings() }
     }
 
-    /// Its id and its version.
+    /// An alert receiver's id and version. Both usually match an existing receiver.
     pub fn receiver(&mut self) -> (u64, u64) {
         let known = self.existing(state::receivers(self.state));
         let id = known.as_ref().map_or_else(|| self.below(9), |known| known.id);
         (id, self.usually_current(known.map(|known| known.version)))
     }
 
+    /// The delivery progress of an alert receiver.
     pub fn progress(&mut self) -> Progress {
         let announced = SentAlert {
             alert: self.text(),
@@ -383,6 +403,7 @@ impl Fields<'_> {
             message: self.text(),
             since_ms: self.number(),
         };
+
         Progress {
             announced: vec![announced],
             outbox: vec![notification],
@@ -393,6 +414,7 @@ impl Fields<'_> {
         }
     }
 
+    /// A login, usually with the id of an existing one that is not revoked.
     pub fn login(&mut self) -> Login {
         let valid = |all: Vec<Login>| all.into_iter().filter(|login| login.revoked.is_none()).collect();
         Login {

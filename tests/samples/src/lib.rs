@@ -1,7 +1,9 @@
-//! Generates every kind of command and sub-command, for the tests of bytes and batching, the fuzz corpus and the
-//! simulator. The table below is an exhaustive match, so a new variant does not compile until it has its row.
+//! Generates every kind of command and sub-command, for the tests of encoding and batching, the fuzz corpus
+//! and the simulator. The table below is an exhaustive match, so a new variant does not compile until it has
+//! its row.
 //!
-//! Samples use few names, so that they collide, and most ask for something that is possible in the given state.
+//! Samples use few names, so that they collide, and most ask for something that is possible in the given
+//! state.
 
 mod draw;
 mod fields;
@@ -22,8 +24,11 @@ use storage::StateStore;
 pub use draw::Draw;
 use fields::Fields;
 
+/// Defines `Kind` from rows of the form `Name: pattern => sample`. The pattern recognizes the operations of
+/// that kind, and the sample builds one from the `Fields` in `$f`.
 macro_rules! kinds {
     (|$f:ident| $($kind:ident: $pattern:pat => $sample:expr,)*) => {
+        /// A kind of operation, down to its sub-command.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Kind { $($kind),* }
 
@@ -34,6 +39,7 @@ macro_rules! kinds {
                 match operation { $($pattern => Kind::$kind),* }
             }
 
+            /// Draws an operation of this kind, which usually fits `state`.
             pub fn sample(self, state: &dyn StateStore, draw: &mut Draw) -> Operation {
                 let $f = &mut Fields { state, draw };
                 let operation = match self { $(Kind::$kind => $sample),* };
@@ -242,7 +248,7 @@ kinds! { |f|
     },
 }
 
-/// Who asks for a command. Only feature level 8 allows that.
+/// Draws a command's origin: who asked for it, and when. Origins need feature level 8 or higher.
 pub fn origin(state: &dyn StateStore, draw: &mut Draw) -> Origin {
     let f = &mut Fields { state, draw };
     let login = Actor::Login(f.number());

@@ -9,7 +9,9 @@ use storage::{Formation, LogImage};
 #[derive(Clone, Debug, Default)]
 pub struct LogModel {
     pub hard: HardState,
+    /// The position just before the first entry that the log still has.
     pub mark: LogId,
+    /// The generation of the state database, which installing a snapshot changes.
     pub generation: u64,
     /// The entries after the mark, without gaps.
     pub entries: VecDeque<Entry>,
@@ -20,8 +22,11 @@ pub struct LogModel {
 }
 
 impl LogModel {
+    /// Applies the parts of a batch in order: hard state, snapshot, truncation, new entries, and the cut of
+    /// old ones.
     pub fn apply(&mut self, batch: &Batch) {
         self.hard = batch.hard.unwrap_or(self.hard);
+
         if let Some(install) = batch.install {
             if self.holds(install.mark) {
                 self.drop_through(install.mark);
@@ -32,10 +37,12 @@ impl LogModel {
             }
             self.generation = install.generation;
         }
+
         if let Some(from) = batch.truncate {
             self.entries.truncate(from.saturating_sub(self.mark.index + 1) as usize);
             self.configs.retain(|(index, _)| *index < from);
         }
+
         for entry in &batch.entries {
             assert_eq!(entry.id.index, self.last().index + 1, "a batch continues the log");
             if let Payload::Membership(membership) = &entry.payload {
@@ -43,12 +50,14 @@ impl LogModel {
             }
             self.entries.push_back(entry.clone());
         }
+
         if let Some(cut) = batch.cut {
             assert!(self.holds(cut), "a log is cut at an entry that it holds");
             self.drop_through(cut);
         }
     }
 
+    /// The id of the last entry, or the mark if there are no entries.
     pub fn last(&self) -> LogId {
         self.entries.back().map_or(self.mark, |entry| entry.id)
     }
@@ -65,6 +74,7 @@ impl LogModel {
         }
     }
 
+    /// Whether `id` is an entry of the log, or its mark.
     pub fn holds(&self, id: LogId) -> bool {
         self.term_at(id.index) == Some(id.term)
     }
@@ -74,7 +84,7 @@ impl LogModel {
         id.index < self.mark.index || self.holds(id)
     }
 
-    /// The active configuration.
+    /// The active configuration, which is the newest one, and its index; `None` if none is known.
     pub fn membership(&self) -> Option<&(Index, Membership)> {
         self.configs.last().or(self.base.as_ref())
     }
@@ -90,6 +100,7 @@ impl LogModel {
         &self.configs
     }
 
+    /// Sets the configuration at the mark, which the entries do not reveal after a start or a snapshot.
     pub fn set_base(&mut self, base: Option<(Index, Membership)>) {
         self.base = base;
     }
@@ -100,18 +111,21 @@ impl LogModel {
         self.configs.retain(|(at, _)| *at <= index);
     }
 
-    /// The log as a starting process finds it.
+    /// Returns the log as a starting process finds it. Its tail has the newest entries that fit into
+    /// `tail_bytes_max`, and always the last one.
     pub fn image(&self, formation: &Formation, tail_bytes_max: usize) -> LogImage {
         let memberships = self.entries.iter().filter_map(|entry| match &entry.payload {
             Payload::Membership(membership) => Some((entry.id, membership.clone())),
             _ => None,
         });
+
         let mut bytes = 0;
         let tail = self.entries.iter().rev().enumerate().take_while(|(offset, entry)| {
             bytes += entry.size_bytes();
             *offset == 0 || bytes <= tail_bytes_max
         });
         let tail_len = tail.count();
+
         LogImage {
             hard: self.hard,
             mark: self.mark,
@@ -124,7 +138,8 @@ impl LogModel {
         }
     }
 
-    /// Returns entries from `first` on; at least one, if it exists.
+    /// Returns as many of the entries `first..=last` as fit into `max_bytes`, but at least one. The result is
+    /// empty if the log does not have `first`.
     pub fn read(&self, first: Index, last: Index, max_bytes: usize) -> Vec<Entry> {
         let Some(skip) = first.checked_sub(self.mark.index + 1) else { return Vec::new() };
         let mut bytes = 0;
@@ -136,6 +151,7 @@ impl LogModel {
         wanted.cloned().collect()
     }
 
+    /// Drops the entries up to and including `mark`, which becomes the log's mark.
     fn drop_through(&mut self, mark: LogId) {
         while self.entries.front().is_some_and(|entry| entry.id.index <= mark.index) {
             self.entries.pop_front();

@@ -92,7 +92,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns true if nothing failed. An error is a mistake in the arguments.
+/// Runs the command, and returns true if nothing failed. An error is a mistake in the arguments.
 fn run(command: Command) -> Result<bool, String> {
     match command {
         Command::Run { seed, seeds } => {
@@ -133,6 +133,7 @@ fn plant(bug: Option<&str>) -> Result<(), String> {
     if bug.is_some() { Err(NOT_PLANTED.into()) } else { Ok(()) }
 }
 
+/// Runs the slow-card scenario of each seed, and prints the failures. Returns true if there were none.
 fn run_card_scenarios(seeds: Range<u64>) -> bool {
     let mut all_passed = true;
     for seed in seeds {
@@ -144,6 +145,8 @@ fn run_card_scenarios(seeds: Range<u64>) -> bool {
     all_passed
 }
 
+/// Runs one seed, and returns true if it passes. `faults` and `events` override the seed's plan, unless they
+/// are `None` and 0.
 fn replay(seed: u64, faults: Option<u32>, events: u64) -> bool {
     let mut plan = Plan::of(seed);
     if let Some(bits) = faults {
@@ -153,6 +156,7 @@ fn replay(seed: u64, faults: Option<u32>, events: u64) -> bool {
         plan.events_max = events;
     }
     println!("{plan:?}");
+
     let line = replay_line(&plan);
     let outcome = runner::run(plan);
     println!("{:?}", outcome.report);
@@ -163,11 +167,14 @@ fn replay(seed: u64, faults: Option<u32>, events: u64) -> bool {
     outcome.broken.is_none()
 }
 
+/// Runs the seeds in parallel until all are done or `until` has passed. Returns the results and the time
+/// taken.
 fn run_seeds(seeds: Range<u64>, until: Option<Instant>) -> (Summary, Duration) {
     runner::catch_panics();
     let start = Instant::now();
     let mut summary = Summary::default();
     let threads = runner::threads();
+
     runner::run_many(
         seeds,
         threads,

@@ -8,6 +8,7 @@ use raft::planted::Bug;
 
 use crate::properties::Property;
 
+/// A bug that the feature `planted` can switch on, to prove that the simulator detects it.
 #[derive(Clone, Copy, Debug)]
 pub struct Mutant {
     pub bug: Bug,

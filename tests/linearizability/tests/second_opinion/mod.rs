@@ -16,6 +16,7 @@ use scene::{Scene, Size, Source};
 
 const HISTORIES: u64 = 120_000;
 const SMALL: Size = Size { clients_max: 4, operations_min: 2, operations_max: 8 };
+/// The least share that the accepted and the rejected histories must each have.
 const SHARE_MIN_PERCENT: u64 = 20;
 
 const LONG_HISTORIES: u64 = 200;
@@ -47,6 +48,7 @@ fn two_checkers_that_share_nothing_agree_on_every_history() {
         let scene = Scene::play(Rng::with_seed(seed), SMALL, source);
         let history = History::from(scene.operations.clone());
         let verdict = check(&history, STEPS_MAX);
+
         let shown = || format!("seed {seed}, {source:?}:\n{}", format_operations(&scene));
         let accepted = match verdict {
             Verdict::Ok => true,
@@ -59,9 +61,11 @@ fn two_checkers_that_share_nothing_agree_on_every_history() {
             shown()
         );
         assert!(accepted || scene.is_corrupted, "nothing was done wrong, yet {verdict:?}; {}", shown());
+
         counts.entry(format!("{source:?}")).or_default()[usize::from(!accepted)] += 1;
         rejected += u64::from(!accepted);
     }
+
     println!("accepted and rejected: {counts:?}");
     let rejected_percent = rejected * 100 / HISTORIES;
     assert!(
@@ -84,6 +88,7 @@ fn long_histories_get_no_wrong_verdict() {
     for seed in 0..LONG_HISTORIES {
         let sound = Scene::play(Rng::with_seed(seed), LONG, Source::Sound).operations;
         assert_eq!(check(&History::from(sound.clone()), LONG_STEPS_MAX), Verdict::Ok, "seed {seed}");
+
         let end = sound
             .iter()
             .map(|operation| operation.returned.unwrap_or(operation.called))
@@ -102,12 +107,14 @@ fn long_histories_get_no_wrong_verdict() {
             at_end(Action::Write { value: second }, 3),
             at_end(Action::Read { found: Some(first) }, 5),
         ];
+
         match check(&History::from([&sound[..], &stale[..]].concat()), LONG_STEPS_MAX) {
             Verdict::Ok => panic!("seed {seed}: a stale read was accepted"),
             Verdict::Violation(_) => found_out += 1,
             Verdict::NoVerdict { .. } => {}
         }
     }
+
     println!("found out: {found_out} of {LONG_HISTORIES}");
     assert!(
         found_out >= LONG_HISTORIES / 2,

@@ -4,6 +4,7 @@ use linearizability::{Action, Held, Reply, When};
 
 #[derive(Default)]
 pub struct Register {
+    /// The current contents; `None` if the key does not exist.
     now: Option<Held>,
     /// The contents before the last change.
     earlier: Option<Held>,
@@ -22,7 +23,8 @@ pub enum Fault {
 }
 
 impl Register {
-    /// Returns the action with its full answer, and whether the fault was applied.
+    /// Executes `asked`, with `fault` if that applies to this kind of action. Returns the action with its
+    /// full answer, and whether the fault was applied.
     pub fn execute(&mut self, asked: Action, fault: Option<Fault>) -> (Action, bool) {
         self.index += 1;
         let fault = fault.filter(|fault| fault.applies_to(asked));
@@ -30,6 +32,7 @@ impl Register {
             Some(Fault::StaleRead | Fault::StaleCondition) => self.earlier,
             _ => self.now,
         };
+
         let (seen, after) = self.outcome(asked, visible);
         if let Some(after) = after
             && fault != Some(Fault::LostWrite)
@@ -40,10 +43,11 @@ impl Register {
         (seen, fault.is_some())
     }
 
-    /// Returns the answer, and the new contents of the key if they change.
+    /// Returns the answer, and the effect on the key: `None` leaves it as it is, and `Some(None)` deletes it.
     fn outcome(&self, asked: Action, now: Option<Held>) -> (Action, Option<Option<Held>>) {
         let written = |value| Some(Some(Held { value, revision: self.index }));
         let refused = Some(Reply::ConditionFalse { now: now.map(|held| held.revision) });
+
         match asked {
             Action::Write { value } => (asked, written(value)),
             Action::Delete { .. } => (Action::Delete { existed: Some(now.is_some()) }, Some(None)),

@@ -25,7 +25,8 @@ pub fn accepts(operations: &[Operation]) -> bool {
     tester.is_consistent()
 }
 
-/// Ordered by time, with calls before returns.
+/// Returns all calls and returns as `(time, is_return, operation)`, ordered by time. At equal times, calls
+/// come first.
 fn events(operations: &[Operation]) -> Vec<(u64, bool, &Operation)> {
     let calls = operations.iter().map(|operation| (operation.called, false, operation));
     let returns = operations.iter().filter_map(|operation| Some((operation.returned?, true, operation)));
@@ -36,14 +37,18 @@ fn events(operations: &[Operation]) -> Vec<(u64, bool, &Operation)> {
 
 #[derive(Clone)]
 struct Reference {
+    /// The marks that a write can get.
     marks: Rc<BTreeSet<u64>>,
+    /// The states that agree with all operations so far.
     possible: BTreeSet<Guess>,
 }
 
+/// One possible state of the key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Guess {
-    /// The value and its mark.
+    /// The value and its mark; `None` if the key does not exist.
     now: Option<(u64, u64)>,
+    /// The mark of the last write, which outlasts a delete; 0 before the first.
     last_mark: u64,
 }
 
@@ -57,6 +62,7 @@ impl Reference {
         Reference { marks: Rc::new(marks), possible: BTreeSet::from([Guess { now: None, last_mark: 0 }]) }
     }
 
+    /// Returns every state that a write can lead to. `revision` is the one in the answer, if any.
     fn write(&self, guess: Guess, value: u64, revision: Option<u64>) -> Vec<Guess> {
         let rises = |mark: &u64| {
             if mark.is_multiple_of(2) { *mark > guess.last_mark } else { *mark >= guess.last_mark }
@@ -66,7 +72,8 @@ impl Reference {
         marks.map(|mark| Guess { now: Some((value, mark)), last_mark: mark }).collect()
     }
 
-    /// Without an answer, all possible results are followed.
+    /// Applies `action` to all possible states, and returns whether any of them allows it. Without an answer,
+    /// all possible results are followed.
     fn step(&mut self, action: Action, answered: bool) -> bool {
         let next = |guess: &Guess| {
             let guess = *guess;
@@ -80,6 +87,7 @@ impl Reference {
                 When::Revision(revision) => guess.now.is_some() && revision_is(Some(revision)),
             };
             let only_if = |fits: bool, after: Guess| if fits { vec![after] } else { vec![] };
+
             match action {
                 Action::Write { value } => self.write(guess, value, None),
                 Action::Delete { existed } => {
@@ -109,6 +117,7 @@ impl Reference {
                 },
             }
         };
+
         self.possible = self.possible.iter().flat_map(next).collect();
         !self.possible.is_empty()
     }
@@ -128,6 +137,7 @@ impl SequentialSpec for Reference {
     }
 }
 
+/// Returns the revisions in the action's condition and answer.
 fn named_revisions(action: Action) -> Vec<u64> {
     let compared = |when| if let When::Revision(revision) = when { Some(revision) } else { None };
     let answered = |reply| match reply {
@@ -135,6 +145,7 @@ fn named_revisions(action: Action) -> Vec<u64> {
         Some(Reply::ConditionFalse { now }) => now,
         Some(Reply::Absent) | None => None,
     };
+
     match action {
         Action::Put { when, reply, .. } | Action::Remove { when, reply } => {
             [compared(when), answered(reply)].into_iter().flatten().collect()

@@ -1,10 +1,11 @@
-//! A few clients and one key: which client calls what, when it takes effect, and how it is answered.
+//! Generates random histories of a few clients on one key: which client calls what, when it takes effect, and
+//! how it is answered.
 //!
 //! Invariants:
 //! - A client has one operation at a time. After an operation of unknown outcome, it continues under a new
 //!   number.
 //! - A client's next call is later than its last answer. Other events may coincide.
-//! - If a history of a correct register is changed afterwards, it is marked as spoilt.
+//! - If a history of a correct register is changed afterwards, it is marked as corrupted.
 
 use fastrand::Rng;
 use linearizability::{Action, Held, Operation, Reply, When};
@@ -17,6 +18,7 @@ const INVENTED_MAX: u64 = 8;
 /// The source of the answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
+    /// A correct register.
     Sound,
     /// A register that executes one operation incorrectly.
     Faulty(Fault),
@@ -24,6 +26,7 @@ pub enum Source {
     SwappedRead,
     /// A correct register. Afterwards, two operations are swapped in time, with their answers.
     Reordered,
+    /// Random answers, without any register.
     Invented,
 }
 
@@ -35,13 +38,15 @@ pub struct Size {
     pub operations_max: u64,
 }
 
+/// A generated history.
 pub struct Scene {
     pub operations: Vec<Operation>,
-    /// Whether the source's fault was applied.
+    /// Whether a fault was applied or the answers are invented. The history may still be linearizable.
     pub is_corrupted: bool,
 }
 
 impl Scene {
+    /// Generates a history whose answers come from `source`.
     pub fn play(mut rng: Rng, size: Size, source: Source) -> Scene {
         let clients = rng.u64(1..=size.clients_max);
         let operation_count = rng.u64(size.operations_min..=size.operations_max);
@@ -61,11 +66,13 @@ impl Scene {
             scene: Scene { operations: Vec::new(), is_corrupted: source == Source::Invented },
             rng,
         };
+
         while generator.started < operation_count
             || generator.clients.iter().any(|client| client.running.is_some())
         {
             generator.step();
         }
+
         let mut scene = generator.scene;
         let mut rng = generator.rng;
         match source {
@@ -76,6 +83,7 @@ impl Scene {
         scene
     }
 
+    /// Gives one read, if there is any, a random answer.
     fn swap_read(&mut self, rng: &mut Rng) {
         let operations = &mut self.operations;
         let reads: Vec<usize> = (0..operations.len())
@@ -84,6 +92,7 @@ impl Scene {
         if reads.is_empty() {
             return;
         }
+
         let action = &mut operations[rng.choice(&reads).copied().unwrap()].action;
         let before = *action;
         let (value, revision) = (rng.u64(1..=INVENTED_MAX), rng.u64(1..=INVENTED_MAX));
@@ -100,12 +109,14 @@ impl Scene {
         self.is_corrupted = *action != before;
     }
 
+    /// Swaps the actions of two answered operations, which keep their times.
     fn reorder(&mut self, rng: &mut Rng) {
         let done: Vec<usize> =
             (0..self.operations.len()).filter(|index| self.operations[*index].returned.is_some()).collect();
         if done.is_empty() {
             return;
         }
+
         let (one, other) = (rng.choice(&done).copied().unwrap(), rng.choice(&done).copied().unwrap());
         let (first, second) = (self.operations[one].action, self.operations[other].action);
         self.operations[one].action = second;
@@ -114,17 +125,21 @@ impl Scene {
     }
 }
 
+/// The clients and the register while a history is being generated.
 struct Generator {
     source: Source,
-    /// The number of the operation that is executed incorrectly.
+    /// The number of operations to execute before the fault is due. It hits the next one that it applies to.
     fault_after: u64,
+    /// Whether clients also use `Put`, `Remove` and `Get`.
     uses_conditions: bool,
+    /// The number of calls so far, which also gives each write a unique value.
     started: u64,
     operation_count: u64,
     executed: u64,
     next_client: u64,
     clock: u64,
     register: Register,
+    /// The revisions for conditions to choose from: those in answers, and an invented one.
     seen_revisions: Vec<u64>,
     /// Operations of unknown outcome that are not executed yet.
     abandoned: Vec<Action>,
@@ -139,20 +154,26 @@ struct Client {
     running: Option<Running>,
 }
 
+/// A client's operation in progress.
 #[derive(Clone, Copy)]
 struct Running {
     asked: Action,
     called: u64,
+    /// The action with its answer; `None` until it is executed.
     seen: Option<Action>,
 }
 
 impl Generator {
+    /// Advances a random client: its operation is called, executed, answered or abandoned.
     fn step(&mut self) {
+        // An abandoned operation may still take effect.
         if !self.abandoned.is_empty() && self.rng.u8(..100) < 20 {
             let which = self.rng.usize(..self.abandoned.len());
             let asked = self.abandoned.swap_remove(which);
             self.execute(asked);
         }
+
+        // The clock stands still in one step of four, so that events coincide.
         self.clock += self.rng.u64(..4).min(1);
         let index = self.rng.usize(..self.clients.len());
         let Some(running) = self.clients[index].running else {
@@ -161,11 +182,13 @@ impl Generator {
             }
             return;
         };
+
         let may_be_abandoned = !matches!(running.asked, Action::Read { .. } | Action::Get { .. });
         if may_be_abandoned && self.rng.u8(..100) < 10 {
             self.abandon(index, running);
             return;
         }
+
         match running.seen {
             None => {
                 let seen = self.execute(running.asked);
@@ -183,6 +206,7 @@ impl Generator {
         client.running = Some(Running { asked, called: self.clock, seen: None });
     }
 
+    /// Records the client's operation with an unknown outcome, and gives the client a new number.
     fn abandon(&mut self, index: usize, running: Running) {
         self.record(self.clients[index].number, running.asked, running.called, None);
         if running.seen.is_none() {
@@ -192,6 +216,7 @@ impl Generator {
         self.next_client += 1;
     }
 
+    /// Delivers the answer to the client, and records its operation.
     fn answer(&mut self, index: usize, running: Running, seen: Action) {
         let seen = self.with_less_detail(seen);
         match seen {
@@ -209,6 +234,7 @@ impl Generator {
             }
             _ => {}
         }
+
         self.record(self.clients[index].number, seen, running.called, Some(self.clock));
         let client = &mut self.clients[index];
         client.last_return = self.clock;
@@ -219,6 +245,7 @@ impl Generator {
         self.scene.operations.push(Operation { client, key: 1, action, called, returned });
     }
 
+    /// Returns `asked` with the answer that the source gives.
     fn execute(&mut self, asked: Action) -> Action {
         let fault = match self.source {
             Source::Invented => return self.invent_answer(asked),
@@ -228,6 +255,7 @@ impl Generator {
             }
             Source::Sound | Source::SwappedRead | Source::Reordered => None,
         };
+
         self.executed += 1;
         let (seen, is_corrupted) = self.register.execute(asked, fault);
         self.scene.is_corrupted |= is_corrupted;
@@ -260,6 +288,7 @@ impl Generator {
                 self.rng.choice(plain).unwrap()
             };
         }
+
         let when = match self.rng.u64(..5) {
             0 => When::Always,
             1 | 2 => When::Absent,
@@ -280,6 +309,7 @@ impl Generator {
         let revision = rng.u64(1..=self.started);
         let refused =
             Reply::ConditionFalse { now: rng.choice([None, Some(revision), Some(revision)]).unwrap() };
+
         match asked {
             Action::Write { .. } => asked,
             Action::Delete { .. } => Action::Delete { existed: Some(rng.bool()) },

@@ -4,6 +4,8 @@
 //! with the timing of real boards. A [`World`] has fewer faults and no state machine, so that each measured
 //! delay has a single cause. Each [`Scenario`] has a limit that a user would notice. [`table`]
 //! shows the effect of a changed rule in the core.
+//!
+//! A *card* is a board's SD card, of which only the duration of its syncs is modelled.
 
 mod scenario;
 mod table;

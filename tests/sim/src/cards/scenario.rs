@@ -19,7 +19,8 @@ pub enum Scenario {
     LeaderHangsApart,
     /// A board with a slow card is added during writes, and becomes a voter.
     SlowNewcomer,
-    /// One of three voters is off. A fourth board is added and dies as soon as it is a voter.
+    /// One of three voters is off. A fourth board is added, and dies as soon as it is a voter, or else after
+    /// ten seconds. Writes continue.
     NewcomerDies,
     /// Like `NewcomerDies`, but no board dies. The fourth board becomes a voter once the third is back.
     NewcomerWaits,
@@ -43,8 +44,9 @@ const NEWCOMER: NodeId = NodeId(9);
 const FIRST_LEADER_MS: u64 = 120_000;
 /// The speed of a healthy card.
 const FAST: Speed = Speed { least_ms: 2, most_ms: 30 };
-/// From the packaged timing: the longest election timeout, and how long a disk may stall.
+/// The longest election timeout of the packaged timing.
 const ELECTION_MS: u64 = 2_000;
+/// How long a leader's disk may stall with the packaged timing.
 const STALL_MS: u64 = 2_000;
 
 impl Scenario {
@@ -69,7 +71,7 @@ impl Scenario {
     }
 }
 
-/// Three boards with a leader.
+/// Starts three voters, except those in `off`. Returns the world and its leader, once that is stable.
 fn start_cluster(
     rng: &mut Rng,
     timing: Timing,
@@ -86,11 +88,13 @@ fn all_slow(rng: &mut Rng) -> Result<(), String> {
     let least_ms = rng.between(300, 1_200);
     let speed = Speed { least_ms, most_ms: least_ms * 3 / 2 };
     let (mut world, _) = start_cluster(rng, Timing::Packaged, speed, &[])?;
+
     let term = world.term();
     world.write_every_ms = Some(500);
     world.run(WATCHED_MS);
     world.write_every_ms = None;
     world.run(4 * speed.most_ms);
+
     let done = world.answered.len() as u64;
     let tried = world.tried;
     let terms = world.term() - term;
@@ -101,8 +105,8 @@ fn all_slow(rng: &mut Rng) -> Result<(), String> {
     }
 }
 
-/// Sometimes both remaining boards become candidates at the same moment and neither wins. That does not
-/// happen twice in a row.
+/// Runs `LeaderDies`, and repeats it once if it fails. Sometimes both remaining boards become candidates at
+/// the same moment and neither wins, but not twice in a row.
 fn leader_dies(rng: &mut Rng) -> Result<(), String> {
     leader_dies_once(rng).or_else(|_| leader_dies_once(rng))
 }
@@ -114,22 +118,26 @@ fn leader_dies_once(rng: &mut Rng) -> Result<(), String> {
     let (mut world, leader) = start_cluster(rng, Timing::Packaged, speed, &[])?;
     // Waits until all syncs are done.
     world.run(4 * speed.most_ms);
+
     world.switch_off(leader);
     let bound = ELECTION_MS + 2 * speed.most_ms + 200;
     let took = world.until(bound, |world| world.leader().is_some());
     took.map(drop).ok_or(format!("nobody leads {bound} ms after the leader died, with syncs of {speed:?}"))
 }
 
+/// Runs `LeaderHangs`, or `LeaderHangsApart` if `cut_link` is set.
 fn leader_hangs(rng: &mut Rng, cut_link: bool) -> Result<(), String> {
     let (mut world, leader) = start_cluster(rng, Timing::Packaged, FAST, &[])?;
     world.write_every_ms = Some(rng.between(20, 500));
     world.run(5_000);
+
     if cut_link {
         let other = NodeId(leader.0 % 3 + 1);
         world.cut = Some((leader.min(other), leader.max(other)));
     }
     let hung_at = world.now;
     world.hang(leader);
+
     // A leader that reaches too few others gets five times as long. Then another board notices and is
     // elected.
     let bound = if cut_link { 5 * STALL_MS + 3 * ELECTION_MS } else { STALL_MS + ELECTION_MS };
@@ -147,24 +155,29 @@ fn slow_newcomer(rng: &mut Rng) -> Result<(), String> {
     let timing = if rng.chance(500) { Timing::BuiltIn } else { Timing::Packaged };
     let (mut world, _) = start_cluster(rng, timing, FAST, &[])?;
     world.write_every_ms = Some(rng.between(5, 100));
+
     let least_ms = rng.between(300, 1_000);
     let speed = Speed { least_ms, most_ms: least_ms * 5 / 4 };
     world.start(NEWCOMER, Membership::default(), speed);
     add_newcomer(&mut world, Intent::Promote)?;
+
     let took = world
         .until(BOUND_MS, |world| world.members().is_some_and(|members| members.voters.contains(&NEWCOMER)));
     took.map(drop)
         .ok_or(format!("still a learner after {BOUND_MS} ms, with {timing:?} timing and syncs of {speed:?}"))
 }
 
+/// Runs `NewcomerDies` if `dies` is set, and `NewcomerWaits` otherwise.
 fn newcomer_with_voter_off(rng: &mut Rng, dies: bool) -> Result<(), String> {
     const WATCHED_MS: u64 = 10_000;
     let (mut world, _) = start_cluster(rng, Timing::Packaged, FAST, &[3])?;
     world.write_every_ms = Some(100);
+
     world.start(NEWCOMER, Membership::default(), FAST);
     add_newcomer(&mut world, Intent::Promote)?;
     let is_voter = |world: &World| world.members().is_some_and(|members| members.voters.contains(&NEWCOMER));
     world.until(WATCHED_MS, is_voter);
+
     if dies {
         world.switch_off(NEWCOMER);
         let died_at = world.now;
@@ -176,6 +189,7 @@ fn newcomer_with_voter_off(rng: &mut Rng, dies: bool) -> Result<(), String> {
             Err(format!("no write for {gap} ms after the newcomer died"))
         };
     }
+
     world.start(NodeId(3), Membership::of_voters([1, 2, 3].map(NodeId)), FAST);
     let took = world.until(WATCHED_MS, |world| {
         is_voter(world) && world.members().is_some_and(|members| !members.is_joint())
@@ -184,12 +198,14 @@ fn newcomer_with_voter_off(rng: &mut Rng, dies: bool) -> Result<(), String> {
 }
 
 fn leader_replaced(rng: &mut Rng) -> Result<(), String> {
-    /// Less than the shortest election timeout, so the clients must not have to wait until the boards notice
-    /// that there is no leader.
+    /// The longest allowed gap between writes. It is below the shortest election timeout, because clients
+    /// must not have to wait until the boards notice that there is no leader.
     const BOUND_MS: u64 = 700;
+
     let (mut world, leader) = start_cluster(rng, Timing::Packaged, FAST, &[])?;
     world.write_every_ms = Some(rng.between(3, 30));
     world.run(2_000);
+
     let started_at = world.now;
     world.start(NEWCOMER, Membership::default(), FAST);
     add_newcomer(&mut world, Intent::Replace(leader))?;
@@ -201,6 +217,7 @@ fn leader_replaced(rng: &mut Rng) -> Result<(), String> {
     };
     world.until(20_000, is_replaced).ok_or("it was never replaced")?;
     world.run(4_000);
+
     let gap = world.longest_gap(started_at, world.now);
     if gap <= BOUND_MS {
         Ok(())
@@ -209,7 +226,7 @@ fn leader_replaced(rng: &mut Rng) -> Result<(), String> {
     }
 }
 
-/// Repeats the request until the leader accepts it.
+/// Adds the newcomer as a learner, retrying for up to ten seconds until a leader accepts the change.
 fn add_newcomer(world: &mut World, intent: Intent) -> Result<(), String> {
     for _ in 0..100 {
         match world.change(Change::AddLearner(NEWCOMER, intent)) {

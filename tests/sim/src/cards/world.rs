@@ -51,14 +51,18 @@ struct Board {
     speed: Speed,
     /// Neither the sync in progress nor any later one ever ends.
     hangs: bool,
+    /// The batches that wait for the next sync.
     waiting: Vec<Seq>,
     /// The end of the sync in progress, and the newest batch in it.
     syncing: Option<(u64, Seq)>,
+    /// The newest batch that the core knows to be durable.
     synced: Seq,
+    /// The messages on their way to this board, each with its time of arrival.
     inbox: VecDeque<(u64, Envelope)>,
     applied: Index,
 }
 
+/// A write that the leader `by` accepted at the time `at`, and has not answered yet.
 #[derive(Clone, Copy, Debug)]
 struct PendingWrite {
     by: NodeId,
@@ -66,26 +70,27 @@ struct PendingWrite {
     at: u64,
 }
 
-/// Times are in milliseconds since the start.
+/// The boards, their network and the client. Times are in milliseconds since the start.
 #[derive(Debug)]
 pub struct World {
     pub now: u64,
     rng: Rng,
     timing: Timing,
     boards: BTreeMap<NodeId, Board>,
-    /// No messages pass between these two boards.
+    /// Two boards between which no messages pass. The lower id must come first.
     pub cut: Option<(NodeId, NodeId)>,
     pub pauses: Option<Pauses>,
     /// The time between two writes; `None` while the client does not write.
     pub write_every_ms: Option<u64>,
     in_flight: Vec<PendingWrite>,
+    /// The number of writes that the client has attempted.
     pub tried: u64,
     /// The times at which writes were acknowledged, in order.
     pub answered: Vec<u64>,
 }
 
 impl World {
-    /// Blank boards. Those in `off` are members but are not running.
+    /// Starts blank boards with the ids `1..=voters`. Those in `off` are members but are not running.
     pub fn new(seed: u64, timing: Timing, voters: u64, speed: Speed, off: &[u64]) -> World {
         let mut world = World {
             now: 0,
@@ -99,6 +104,7 @@ impl World {
             tried: 0,
             answered: Vec::new(),
         };
+
         let members = Membership::of_voters((1..=voters).map(NodeId));
         for id in (1..=voters).filter(|id| !off.contains(id)) {
             world.start(NodeId(id), members.clone(), speed);
@@ -115,6 +121,7 @@ impl World {
                 Config { heartbeat_ticks: 20, election_min_ticks: 100, election_max_ticks: 200, ..defaults }
             }
         };
+
         let recovered = Recovered {
             hard: HardState::default(),
             terms: Terms::default(),
@@ -124,6 +131,7 @@ impl World {
         };
         let mut node = Node::new(config, recovered);
         node.set_disk_space(DiskSpace::Enough);
+
         let waiting = Vec::new();
         let inbox = VecDeque::new();
         let board =
@@ -136,7 +144,7 @@ impl World {
         self.boards.remove(&id);
     }
 
-    /// From now on no sync of this board ends.
+    /// Makes the board's card hang: from now on, none of its syncs ends.
     pub fn hang(&mut self, id: NodeId) {
         if let Some(board) = self.boards.get_mut(&id) {
             board.hangs = true;
@@ -156,6 +164,7 @@ impl World {
         self.boards.get_mut(&id).expect("the board runs").node.set_disk_space(space);
     }
 
+    /// Proposes a membership change to the current leader.
     pub fn change(&mut self, change: Change) -> Result<LogId, Refusal> {
         let leader = self.leader().ok_or(Refusal::NotLeader(None))?;
         self.boards.get_mut(&leader).map_or(Err(Refusal::Busy), |board| board.node.change(change))
@@ -167,6 +176,7 @@ impl World {
         leaders.max_by_key(|node| node.term()).map(Node::id)
     }
 
+    /// The leader of the newest term, once it has committed an entry of that term.
     pub fn settled_leader(&self) -> Option<NodeId> {
         self.leader().filter(|id| self.boards[id].node.is_settled_leader())
     }
@@ -176,7 +186,7 @@ impl World {
         self.boards.values().map(|board| board.node.term().0).max().unwrap_or(0)
     }
 
-    /// The configuration that the leader uses.
+    /// The configuration that the leader uses; `None` if there is no leader.
     pub fn members(&self) -> Option<&Membership> {
         self.leader().map(|id| self.boards[&id].node.membership())
     }
@@ -201,8 +211,10 @@ impl World {
         Some(self.now - started_at)
     }
 
-    /// Runs until a leader has stayed for a while. On slow cards, another board often became a candidate
-    /// before it heard of the first one, and then deposes the first leader. This waits until that is over.
+    /// Runs until a leader has stayed for `SETTLED_MS`, and returns it; `None` if `most_ms` pass first.
+    ///
+    /// On slow cards, the first leader is often deposed by a board that became a candidate before hearing of
+    /// it.
     pub fn settle(&mut self, most_ms: u64) -> Option<NodeId> {
         let until = self.now + most_ms;
         while self.now < until {
@@ -231,6 +243,7 @@ impl World {
         if self.write_every_ms.is_some_and(|every| now.is_multiple_of(every)) {
             self.write();
         }
+
         let mut sent = Vec::new();
         for (id, board) in &mut self.boards {
             let mut had_input = board.process_input(now);
@@ -242,6 +255,7 @@ impl World {
                 sent.append(&mut board.output(now, self.pauses, &mut self.rng));
             }
         }
+
         for envelope in sent {
             let ends = (envelope.from.min(envelope.to), envelope.from.max(envelope.to));
             if let Some(board) = self.boards.get_mut(&envelope.to)
@@ -250,11 +264,12 @@ impl World {
                 board.inbox.push_back((now + NETWORK_MS, envelope));
             }
         }
+
         self.settle_writes();
     }
 
-    /// The client sends each write to the current leader and does not retry, so every write that no leader
-    /// accepts is missing at the end.
+    /// Sends one write to the current leader. The client does not retry, so a write that no leader accepts is
+    /// missing at the end.
     fn write(&mut self) {
         self.tried += 1;
         let Some(by) = self.leader() else { return };
@@ -264,6 +279,8 @@ impl World {
         }
     }
 
+    /// Acknowledges the writes that their leader has applied. Drops those that timed out, whose board is off,
+    /// or whose entry was replaced.
     fn settle_writes(&mut self) {
         let now = self.now;
         let boards = &self.boards;
@@ -273,6 +290,7 @@ impl World {
             if now - write.at >= WRITE_TIMEOUT_MS {
                 return false;
             }
+
             if board.applied < write.id.index {
                 return true;
             }
@@ -299,6 +317,7 @@ impl Board {
             }
             had_input = true;
         }
+
         while self.inbox.front().is_some_and(|(due, _)| *due <= now) {
             let (_, envelope) = self.inbox.pop_front().expect("just seen");
             self.node.receive(envelope);
@@ -307,9 +326,12 @@ impl Board {
         had_input
     }
 
+    /// Takes the core's output, and starts a sync if batches wait and the card is idle. Returns the messages
+    /// to send.
     fn output(&mut self, now: u64, pauses: Option<Pauses>, rng: &mut Rng) -> Vec<Envelope> {
         let out = self.node.output();
         assert!(out.need_entries.is_empty() && !out.need_snapshot, "so few entries all stay in memory");
+
         self.waiting.extend(out.persist.map(|(seq, _)| seq));
         if self.syncing.is_none()
             && let Some(newest) = self.waiting.last().copied()
@@ -322,6 +344,8 @@ impl Board {
             };
             self.syncing = Some((now + rng.between(speed.least_ms, speed.most_ms), newest));
         }
+
+        // There is no state machine and there are no blobs, so applying takes no time.
         self.applied = out.apply_through;
         self.node.set_complete_through(self.applied);
         out.send

@@ -15,6 +15,7 @@ pub const SIGHTING_MAX_TICKS: u64 = 30;
 pub struct Board {
     pub setup: Setup,
     disk: Record,
+    /// The running process; `None` while the board is down.
     process: Option<Process>,
     flaw: Option<Flaw>,
 }
@@ -23,6 +24,7 @@ pub struct Board {
 #[derive(Clone, Debug)]
 struct Process {
     formation: Formation,
+    /// The last answer received from each node, with the tick at which it arrived.
     sightings: BTreeMap<NodeId, (u64, Sighting)>,
     /// A record that is being written, and the tick at which it reaches the disk.
     writing: Option<(u64, Record)>,
@@ -71,7 +73,7 @@ impl Board {
             Some(Process { formation, sightings: BTreeMap::new(), writing: None, waits: String::new() });
     }
 
-    /// Ends the process. A write in progress may or may not have reached the disk.
+    /// Ends the process. A write in progress reaches the disk if `write_survives` is set.
     pub fn crash(&mut self, write_survives: bool, ledger: &mut Ledger) -> Result<(), String> {
         let writing = self.process.take().and_then(|process| process.writing);
         match writing {
@@ -85,17 +87,19 @@ impl Board {
         *self = Board::new(self.setup.clone(), id, self.flaw);
     }
 
+    /// Changes the board's configuration. The new plan takes effect at the next start.
     pub fn replan(&mut self, plan: Plan, asks: Vec<usize>) {
         self.setup = Setup { plan, asks, ..self.setup.clone() };
     }
 
-    /// The board's answer to the question who it is.
+    /// The board's answer to the question who it is; `None` while it is down.
     pub fn identify(&self) -> Option<Sighting> {
         let process = self.process.as_ref()?;
         let mut record = process.formation.record();
         if let (Some(Flaw::SentBeforeDurable), Some((_, writing))) = (self.flaw, &process.writing) {
             record = writing;
         }
+
         Some(Sighting {
             id: record.node,
             cluster_name: record.cluster_name.clone(),
@@ -104,7 +108,7 @@ impl Board {
         })
     }
 
-    /// The record of a started node, which contacts all members of its cluster.
+    /// The node's record, if it is running and has started its cluster. Such a node contacts all members.
     pub fn started(&self) -> Option<&Record> {
         let record = self.process.as_ref()?.formation.record();
         record.started.is_some().then_some(record)
@@ -116,6 +120,8 @@ impl Board {
         }
     }
 
+    /// Handles a hello from a node that has started its cluster. If this node can now start too, it begins a
+    /// write that is done at `write_done_at`.
     pub fn receive_hello(
         &mut self,
         from: NodeId,
@@ -131,14 +137,15 @@ impl Board {
         }
     }
 
-    /// One tick: completes a write if it is due, otherwise takes the next step. A write that begins now is
-    /// done at `write_done`.
+    /// Completes a write if it is due, and otherwise takes the next step. A write that begins now is done at
+    /// `write_done_at`.
     pub fn tick(&mut self, now: u64, write_done_at: u64, ledger: &mut Ledger) -> Result<(), String> {
         let Some(process) = &mut self.process else { return Ok(()) };
         if let Some((_, record)) = process.writing.take_if(|(due, _)| *due <= now) {
             process.formation.written(record.clone());
             return self.store(record, ledger);
         }
+
         process.sightings.retain(|_, (at, _)| *at + SIGHTING_MAX_TICKS >= now);
         let seen: Vec<Sighting> = process.sightings.values().map(|(_, sighting)| sighting.clone()).collect();
         let step = match self.flaw {
@@ -150,6 +157,7 @@ impl Board {
         Ok(())
     }
 
+    /// Makes the record durable, and checks it against the ledger.
     fn store(&mut self, record: Record, ledger: &mut Ledger) -> Result<(), String> {
         self.disk = record;
         ledger.stored(&self.disk)
@@ -157,10 +165,12 @@ impl Board {
 }
 
 impl Process {
+    /// Carries out a step of the formation code. Steps are ignored while a write is in progress.
     fn execute(&mut self, step: Step, write_done_at: u64) {
         if self.writing.is_some() {
             return;
         }
+
         match step {
             Step::Promise(promised) => {
                 self.writing = Some((write_done_at, self.formation.with_promise(promised)))
@@ -171,11 +181,13 @@ impl Process {
         }
     }
 
+    /// Returns the next step of a node with `Flaw::SecondPromise`.
     fn flawed_second_promise(&mut self, seen: &[Sighting], plan: Plan) -> Step {
         let step = self.formation.step(seen);
         if !matches!(step, Step::Wait(_)) {
             return step;
         }
+
         let forgetful = Formation::new(Record { promised: None, ..self.formation.record().clone() }, plan);
         match forgetful.step(seen) {
             Step::Promise(promised) => {
@@ -186,10 +198,13 @@ impl Process {
         }
     }
 
+    /// Returns the next step of a node with `Flaw::MajorityIsEnough`: once a majority has promised, the
+    /// missing promises are forged.
     fn flawed_majority(&mut self, mut seen: Vec<Sighting>) -> Step {
         let Some(promised) = self.formation.record().promised.clone() else {
             return self.formation.step(&seen);
         };
+
         let (mut agreeing, others): (Vec<Sighting>, Vec<Sighting>) =
             seen.drain(..).partition(|other| other.promised.as_deref() == Some(&promised[..]));
         if (agreeing.len() + 1) * 2 > promised.len() {
@@ -201,6 +216,7 @@ impl Process {
                 promised: Some(promised.clone()),
             }));
         }
+
         agreeing.extend(others);
         self.formation.step(&agreeing)
     }

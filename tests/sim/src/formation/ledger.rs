@@ -18,7 +18,9 @@ use storage::Formation as Record;
 pub struct Ledger {
     /// The cluster name and the list that each node has promised.
     promises: BTreeMap<NodeId, (String, Vec<NodeId>)>,
+    /// The name and the members of each started cluster, by cluster id.
     clusters: BTreeMap<[u8; 16], (String, Vec<NodeId>)>,
+    /// The id of the cluster that each node has started.
     started: BTreeMap<NodeId, [u8; 16]>,
 }
 
@@ -36,10 +38,11 @@ impl Ledger {
         self.started.contains_key(&id)
     }
 
-    /// Checks a node's record that has reached its disk.
+    /// Remembers a record that has reached its node's disk, and checks the invariants.
     pub fn stored(&mut self, record: &Record) -> Result<(), String> {
         let id = record.node;
         let name = &record.cluster_name;
+
         let Some(list) = &record.promised else {
             return Err(format!("{id:?} wrote a record without a promise"));
         };
@@ -47,6 +50,7 @@ impl Ledger {
         if *before != (name.clone(), list.clone()) {
             return Err(format!("{id:?} has promised {before:?} and now {list:?}"));
         }
+
         let Some(started) = &record.started else {
             return match self.started.get(&id) {
                 Some(_) => Err(format!("{id:?} has forgotten that it started")),
@@ -64,6 +68,7 @@ impl Ledger {
         if self.started.insert(id, started.cluster_id).is_some_and(|before| before != started.cluster_id) {
             return Err(format!("{id:?} started twice"));
         }
+
         let cluster = (name.clone(), list.clone());
         if *self.clusters.entry(started.cluster_id).or_insert_with(|| cluster.clone()) != cluster {
             return Err(format!("two lists share one cluster id: {list:?}"));
@@ -81,6 +86,7 @@ impl Ledger {
         }
     }
 
+    /// Checks that no node is a member of two clusters with this name.
     fn check_disjoint(&self, name: &str) -> Result<(), String> {
         let mut members = BTreeSet::new();
         for (_, list) in self.clusters.values().filter(|(cluster_name, _)| cluster_name == name) {

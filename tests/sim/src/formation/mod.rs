@@ -8,6 +8,9 @@
 //! A world models lost, delayed, reordered and duplicated identity answers and Raft hellos; links that are
 //! cut in one direction; crashes that keep or lose a write in progress; wiped boards; more boards than
 //! wanted; boards with another cluster name; and operators who change a plan.
+//!
+//! A node *promises* to form a cluster with one list of nodes, and *starts* that cluster once all of them
+//! have promised the same list. A *sighting* is a node's answer to the question who it is.
 
 mod board;
 mod ledger;

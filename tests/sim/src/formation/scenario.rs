@@ -21,7 +21,8 @@ pub struct Scenario {
 pub struct Setup {
     pub cluster_name: String,
     pub plan: Plan,
-    /// The boards that it asks. With [`Plan::Expect`] these are all others, because mDNS finds them.
+    /// The indexes of the boards that this one asks who they are. With [`Plan::Expect`] these are all others,
+    /// because mDNS finds them.
     pub asks: Vec<usize>,
 }
 
@@ -41,6 +42,7 @@ pub struct FaultRates {
 }
 
 impl FaultRates {
+    /// No faults, and short delays.
     pub const CALM: FaultRates = FaultRates {
         lost: 0,
         doubled: 0,
@@ -89,6 +91,7 @@ impl Scenario {
         let wanted = rng.between(2, count as u64) as usize;
         let two_names = rng.chance(300);
         let sizes_may_differ = rng.chance(300);
+
         let boards = (0..count).map(|me| {
             let name = if two_names && rng.chance(400) { "garden" } else { "home" };
             let wanted = if sizes_may_differ && rng.chance(300) {
@@ -99,6 +102,7 @@ impl Scenario {
             Setup::new(rng, me, count, wanted, name)
         });
         let boards = boards.collect();
+
         let mut fault_rates = FaultRates::any(rng);
         fault_rates.wipe = if rng.chance(500) { rng.between(0, 10) } else { 0 };
         fault_rates.replan = if rng.chance(200) { rng.between(0, 10) } else { 0 };
@@ -107,19 +111,22 @@ impl Scenario {
 }
 
 impl Setup {
+    /// Configures board `me` of `count` for a cluster of `wanted` nodes. Half of the time it finds the others
+    /// on the LAN, and otherwise it gets a random list of peers.
     pub fn new(rng: &mut Rng, me: usize, count: usize, wanted: usize, name: &str) -> Setup {
         let mut others: Vec<usize> = (0..count).filter(|other| *other != me).collect();
         let cluster_name = name.to_string();
         if rng.chance(500) {
             return Setup { cluster_name, plan: Plan::Expect { nodes: wanted }, asks: others };
         }
+
         while others.len() + 1 > wanted {
             others.swap_remove(rng.index(others.len()));
         }
         Setup { cluster_name, plan: Plan::Peers { addresses: others.len() }, asks: others }
     }
 
-    /// The size of the cluster that this board is to form.
+    /// The size of the cluster that this board is to form; 0 if it only waits to be admitted.
     pub fn wanted(&self) -> usize {
         match self.plan {
             Plan::Wait | Plan::Forgot => 0,

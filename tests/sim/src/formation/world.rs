@@ -15,6 +15,7 @@ const HELLO_EVERY_TICKS: u64 = 20;
 /// The longest time until a crashed board restarts.
 const DOWN_MAX_TICKS: u64 = 60;
 
+/// The boards and their network. A board is identified by its index, which a wipe does not change.
 pub struct World {
     pub boards: Vec<Board>,
     pub ledger: Ledger,
@@ -25,7 +26,9 @@ pub struct World {
     smallest_wanted: BTreeMap<String, usize>,
     rng: Rng,
     now: u64,
+    /// For each board, the tick at which it starts if it is down.
     start_at: Vec<u64>,
+    /// The packets on their way, by their tick of arrival and then in the order of sending.
     in_flight: BTreeMap<(u64, u64), Delivery>,
     packets_sent: u64,
     /// `(a, b)`: no message from `a` reaches `b`.
@@ -43,7 +46,7 @@ struct Delivery {
 enum Packet {
     WhoAreYou,
     IAm(Sighting),
-    /// Addressed to this node id. A board that has another id by now ignores it.
+    /// A started node's greeting to the member `to`. A board that has another id by now ignores it.
     Hello {
         to: NodeId,
         from: NodeId,
@@ -67,6 +70,7 @@ impl World {
             packets_sent: 0,
             cuts: BTreeSet::new(),
         };
+
         for setup in scenario.boards {
             let id = world.new_id(&setup);
             world.boards.push(Board::new(setup, id, scenario.flaw));
@@ -85,7 +89,7 @@ impl World {
         Ok(())
     }
 
-    /// From now on there are no faults, and every board is running.
+    /// Ends all faults. Boards that are down start at the next tick.
     pub fn calm_down(&mut self) {
         self.fault_rates = FaultRates::CALM;
         self.cuts.clear();
@@ -110,6 +114,7 @@ impl World {
             let delivery = first.remove();
             self.deliver(delivery)?;
         }
+
         for board in 0..self.boards.len() {
             if !self.boards[board].is_running() && self.start_at[board] <= self.now {
                 self.boards[board].start();
@@ -119,6 +124,7 @@ impl World {
             self.contact_peers(board);
             self.inject_fault(board)?;
         }
+
         self.check_cluster_count()
     }
 
@@ -141,12 +147,14 @@ impl World {
         Ok(())
     }
 
+    /// Sends the board's periodic identity questions and, once it has started its cluster, its hellos.
     fn contact_peers(&mut self, board: usize) {
         if self.boards[board].is_running() && (self.now + board as u64).is_multiple_of(ASK_EVERY_TICKS) {
             for other in self.boards[board].setup.asks.clone() {
                 self.send(board, other, Packet::WhoAreYou);
             }
         }
+
         let Some(record) = self.boards[board].started().cloned() else { return };
         let Some(started) = &record.started else { return };
         for other in 0..self.boards.len() {
@@ -160,6 +168,7 @@ impl World {
         }
     }
 
+    /// Gives each kind of fault its chance to hit the board in this tick.
     fn inject_fault(&mut self, board: usize) -> Result<(), String> {
         if self.rng.chance(self.fault_rates.cut) {
             let pair = (board, self.rng.index(self.boards.len()));
@@ -167,12 +176,14 @@ impl World {
                 self.cuts.insert(pair);
             }
         }
+
         if self.rng.chance(self.fault_rates.crash) {
             self.crash(board)?;
         }
         if self.rng.chance(self.fault_rates.wipe) {
             self.wipe(board);
         }
+
         if self.rng.chance(self.fault_rates.replan) {
             self.crash(board)?;
             let count = self.boards.len();
@@ -192,10 +203,12 @@ impl World {
         Ok(())
     }
 
+    /// Puts a packet on the network, which may lose, duplicate or delay it.
     fn send(&mut self, from: usize, to: usize, packet: Packet) {
         if self.cuts.contains(&(from, to)) || self.rng.chance(self.fault_rates.lost) {
             return;
         }
+
         let copies = if self.rng.chance(self.fault_rates.doubled) { 2 } else { 1 };
         for _ in 0..copies {
             let due = self.now + self.rng.between(1, self.fault_rates.delay_max_ticks);
@@ -204,10 +217,12 @@ impl World {
         }
     }
 
+    /// Draws the tick at which a write that begins now would be durable.
     fn draw_write_end(&mut self) -> u64 {
         self.now + self.rng.between(1, self.fault_rates.write_max_ticks)
     }
 
+    /// Draws the id of a new node, and counts the node for `check_cluster_count`.
     fn new_id(&mut self, setup: &Setup) -> NodeId {
         *self.identities.entry(setup.cluster_name.clone()).or_default() += 1;
         self.record_plan(setup);
@@ -219,7 +234,8 @@ impl World {
         *smallest_wanted = (*smallest_wanted).min(setup.wanted());
     }
 
-    /// Fewer than 2N nodes with the same cluster name never form two clusters.
+    /// Checks that fewer than 2N nodes with the same cluster name never form two clusters, where N is the
+    /// smallest size that any of them was configured for.
     fn check_cluster_count(&self) -> Result<(), String> {
         for (name, identities) in &self.identities {
             let clusters = self.ledger.clusters(name);

@@ -6,7 +6,7 @@ use raft::{Envelope, HardState, Index, Message, NodeId, Term};
 use super::{Property, Verdict};
 use crate::log_model::LogModel;
 
-/// Entries that a node has acknowledged in a term are not removed in the same term.
+/// The highest index that a node has acknowledged as durable, in the term of its last acknowledgement.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AckedEntries {
     term: Term,
@@ -21,6 +21,7 @@ impl AckedEntries {
         }
     }
 
+    /// Checks that a truncation from index `from` on removes no entry that was acknowledged in the same term.
     pub fn truncates(&self, id: NodeId, term: Term, from: Index) -> Verdict {
         let removes_acked = self.term == term && from <= self.durable;
         Property::AckedIsDurable.holds(!removes_acked, || {
@@ -29,7 +30,8 @@ impl AckedEntries {
     }
 }
 
-/// `view` is the log as the sender's process sees it; `disk` is what would remain after a power cut.
+/// Checks that the term, vote or entries that a message claims are on its sender's disk. `view` is the log as
+/// the sender's process sees it; `disk` is what would remain after a power cut.
 pub fn acked_is_durable(envelope: &Envelope, view: &LogModel, disk: &LogModel) -> Verdict {
     let me = envelope.from;
     let term = envelope.term;
@@ -44,6 +46,7 @@ pub fn acked_is_durable(envelope: &Envelope, view: &LogModel, disk: &LogModel) -
         },
         _ => true,
     };
+
     Property::AckedIsDurable.holds(claim_is_durable && hard.term >= term, || {
         format!(
             "{me:?} says {:?} in {term:?}, but its disk ends at {} with {hard:?}",
@@ -53,13 +56,15 @@ pub fn acked_is_durable(envelope: &Envelope, view: &LogModel, disk: &LogModel) -
     })
 }
 
-/// Both logs are as their processes see them. Where one of them is already cut, there is nothing to compare.
+/// Checks that a follower acknowledges the same entries as its leader has at those indexes. Both logs are as
+/// their processes see them. Where one of them is already cut, there is nothing to compare.
 pub fn acked_is_the_leaders(envelope: &Envelope, view: &LogModel, leader: &LogModel) -> Verdict {
     let Message::Accepted { matched, durable, .. } = envelope.message else { return Ok(()) };
     let differs = |index: &Index| {
         view.term_at(*index).zip(leader.term_at(*index)).is_some_and(|(own, other)| own != other)
     };
     let wrong = [matched, durable].into_iter().find(differs);
+
     Property::AckedIsDurable.holds(wrong.is_none(), || {
         format!(
             "{:?} acknowledges {wrong:?} to {:?}, which has another entry there",

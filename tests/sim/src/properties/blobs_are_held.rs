@@ -16,8 +16,8 @@ pub type Hash = [u8; 32];
 pub struct BlobsAreHeld;
 
 impl BlobsAreHeld {
-    /// Checks an entry that is committed and refers to a blob. `membership` has the voters of which a quorum
-    /// must hold it. `held` returns whether it is on a node's disk.
+    /// Checks that a quorum of `membership` holds a blob to which a newly committed entry refers. `held`
+    /// returns whether the blob is on a node's disk.
     pub fn committed(entry: LogId, membership: &Membership, held: impl Fn(NodeId) -> bool) -> Verdict {
         let enough = membership.has_quorum(held);
         Property::BlobsAreHeld.holds(enough, || {
@@ -25,15 +25,15 @@ impl BlobsAreHeld {
         })
     }
 
-    /// Checks a value that is made of parts.
+    /// Checks that a value in parts has at least one part, and that its hash is that of its parts.
     pub fn made_of(entry: LogId, hash: Hash, parts: &[Hash]) -> Verdict {
         Property::BlobsAreHeld.holds(!parts.is_empty() && joined(parts) == hash, || {
             format!("the value at {entry} is not the one that its parts {parts:x?} make")
         })
     }
 
-    /// Checks the end of a joint phase that began at `joint`. `complete_through` returns the log index through which a
-    /// member has had every blob.
+    /// Checks that the joint phase that began at `joint` ends only once a majority of the new voters has the
+    /// blobs up to there. `complete_through` returns the index through which a member has had every blob.
     pub fn joint_ends(
         joint: Index,
         next: &Membership,
@@ -46,21 +46,22 @@ impl BlobsAreHeld {
         })
     }
 
-    /// A member refers to the blobs of its keys, uploads and trash, and to no others.
+    /// Checks that a member refers to exactly the `expected` blobs: those of its keys, uploads and trash.
     pub fn referred(id: NodeId, expected: &BTreeSet<Hash>, references: &[BlobRef]) -> Verdict {
         let same = references.iter().map(|blob| &blob.hash).eq(expected);
         Property::BlobsAreHeld
             .holds(same, || format!("{id:?} refers to {references:x?}, and not to {expected:x?}"))
     }
 
-    /// A member that reports its blobs as complete has them all.
+    /// Checks that a member that reports its blobs as complete has a file for each reference.
     pub fn complete(id: NodeId, through: Index, references: &[BlobRef], files: &BTreeSet<Hash>) -> Verdict {
         let lacking = references.iter().find(|blob| !files.contains(&blob.hash));
         Property::BlobsAreHeld
             .holds(lacking.is_none(), || format!("{id:?} is complete through {through} without {lacking:x?}"))
     }
 
-    /// Each unreferenced file of a member is among those that it will look at.
+    /// Checks that each unreferenced file of a member is a candidate for its garbage collection. `references`
+    /// must be sorted by hash.
     pub fn garbage_is_known(
         id: NodeId,
         references: &[BlobRef],
@@ -73,7 +74,7 @@ impl BlobsAreHeld {
             .holds(forgotten.is_none(), || format!("{id:?} will never collect {forgotten:x?}"))
     }
 
-    /// Every blob that something refers to is on at least one undamaged disk.
+    /// Checks that every referenced blob in `live` is still on at least one disk.
     pub fn recount(live: &BTreeSet<Hash>, is_held: impl Fn(&Hash) -> bool) -> Verdict {
         let lost = live.iter().find(|hash| !is_held(hash));
         Property::BlobsAreHeld.holds(lost.is_none(), || format!("nobody holds the blob {lost:x?} any more"))

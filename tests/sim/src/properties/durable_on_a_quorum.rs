@@ -9,7 +9,7 @@ use super::{Ledger, Property, Verdict};
 pub struct DurableOnAQuorum;
 
 impl DurableOnAQuorum {
-    /// Returns the nodes that hold the entry, if they are a quorum.
+    /// Checks that a newly committed entry is on the disks of a quorum, and returns the members that hold it.
     pub fn committed(
         entry: LogId,
         membership: &Membership,
@@ -21,6 +21,7 @@ impl DurableOnAQuorum {
         };
         let has_quorum = is_majority(&membership.voters)
             && (membership.outgoing.is_empty() || is_majority(&membership.outgoing));
+
         if has_quorum {
             Ok(holders)
         } else {
@@ -30,7 +31,8 @@ impl DurableOnAQuorum {
         }
     }
 
-    /// Checks again that every holder still has its committed entries.
+    /// Checks that each committed entry after index `from` is still held by the nodes that had it at its
+    /// commit.
     pub fn recount(ledger: &Ledger, from: Index, still_holds: impl Fn(NodeId, LogId) -> bool) -> Verdict {
         for committed in ledger.all().iter().skip(from as usize) {
             let lost = committed.holders.iter().find(|id| !still_holds(**id, committed.id));

@@ -12,25 +12,27 @@ pub struct ElectionSafety {
 }
 
 impl ElectionSafety {
-    /// `disk`: the term and vote that would remain after a power cut.
+    /// Records a new leader, and checks that its own vote is durable and that its term has no other leader.
+    /// `disk` has the term and vote that would remain after a power cut.
     pub fn leads(&mut self, term: Term, id: NodeId, disk: HardState) -> Verdict {
         let voted = disk == HardState { term, vote: Some(id) };
         Property::ElectionSafety
             .holds(voted, || format!("{id:?} leads {term:?} while its disk says {disk:?}"))?;
+
         let first = *self.leaders.entry(term).or_insert(id);
         Property::ElectionSafety.holds(first == id, || format!("{first:?} and {id:?} both lead {term:?}"))
     }
 
-    /// A leader is a member of some configuration that may be active. `known`: the newest one that the
-    /// leader knew to be committed, and the later ones in its log.
+    /// Checks that a leader is a member of some configuration that may be active. `known` has the newest one
+    /// that the leader knew to be committed, and the later ones in its log.
     pub fn belongs<'a>(term: Term, id: NodeId, mut known: impl Iterator<Item = &'a Membership>) -> Verdict {
         Property::ElectionSafety.holds(known.any(|membership| membership.contains(id)), || {
             format!("{id:?} leads {term:?} and is no member")
         })
     }
 
-    /// A leader has the votes of its term on the disks of a quorum. A disk that is already in a later term
-    /// may have held such a vote.
+    /// Checks that a leader has the votes of its term on the disks of a quorum. A disk that is already in a
+    /// later term, or for which `disk_of` returns `None`, may have held such a vote.
     pub fn elected(
         term: Term,
         id: NodeId,
@@ -43,12 +45,13 @@ impl ElectionSafety {
             |half: &BTreeSet<NodeId>| half.iter().filter(may_have_voted).count() * 2 > half.len();
         let has_quorum = is_majority(&membership.voters)
             && (membership.outgoing.is_empty() || is_majority(&membership.outgoing));
+
         Property::ElectionSafety.holds(has_quorum, || {
             format!("{id:?} leads {term:?} without the votes of a quorum of {membership:?}")
         })
     }
 
-    /// Checks a member's change of term or vote.
+    /// Checks that a member's term does not decrease, and that a vote does not change within its term.
     pub fn votes(id: NodeId, before: HardState, next: HardState) -> Verdict {
         let is_allowed = next.term > before.term
             || next.term == before.term && before.vote.is_none_or(|vote| next.vote == Some(vote));

@@ -1,5 +1,9 @@
 //! A write takes effect once, however often it was sent. The expected effect of commands is computed with a
 //! plain map and a table of sessions, implemented independently of the state machine.
+//!
+//! A value's *arrival* is the revision of its first write, with its ordinal in that transaction. The bucket's
+//! rules measure age by arrival. A moved value keeps its arrival, and one that is restored from the trash
+//! may.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,19 +24,20 @@ use replica::{
 /// The only bucket that has keys.
 pub const BUCKET: &str = "a";
 
-/// The contents of the map at every log index.
+/// The model of the state machine. It executes the committed log, and remembers the keys at every index.
 #[derive(Debug, Default)]
 pub struct ExactlyOnce {
+    /// The current record of each key.
     records: BTreeMap<Vec<u8>, Record>,
     /// For each key: the index of every change, in ascending order, and the record from then on.
     history: BTreeMap<Vec<u8>, Vec<(u64, Option<Record>)>>,
-    /// Entries that deleted keys other than those that a call names as its own.
+    /// The reason for each entry that deleted keys by expiry, by a rule, or as the source of a move.
     delete_reasons: BTreeMap<u64, DeleteReason>,
-    /// For each entry that moved or restored a value: the entry that first wrote it, and its ordinal there.
+    /// For each entry that moved or restored a value: the arrival that the value kept, if any.
     arrivals: BTreeMap<u64, (u64, u16)>,
     /// For each entry that restored a value from the trash: the time in its origin.
     restores: BTreeMap<u64, u64>,
-    /// Of the command that is being executed.
+    /// The origin of the command that is being executed.
     origin: Origin,
     pub trash: Trash,
     pub tokens: Tokens,
@@ -40,10 +45,11 @@ pub struct ExactlyOnce {
     pub uploads: Uploads,
     /// The active feature level.
     pub level: u32,
-    /// [`BUCKET`], and its rules.
+    /// Whether [`BUCKET`] has been created.
     pub has_bucket: bool,
+    /// The bucket's rules; `None` until it gets its first ones.
     pub retention: Option<Retention>,
-    /// Keys live until this time reaches their end.
+    /// The time on the expiry clock. A key lives until this reaches its `expires`.
     pub expiry_time: u64,
     sessions: BTreeMap<u64, Session>,
     sessions_max: usize,
@@ -52,6 +58,7 @@ pub struct ExactlyOnce {
     floor: u64,
 }
 
+/// A session's last write, by which a retry is recognized and answered.
 #[derive(Clone, Copy, Debug)]
 struct Session {
     opened: u64,
@@ -62,15 +69,18 @@ struct Session {
 }
 
 impl ExactlyOnce {
-    /// `sessions_max`: the same limit as on the members.
+    /// Creates an empty model. `sessions_max` must be the same limit as on the members.
     pub fn new(sessions_max: usize) -> ExactlyOnce {
         ExactlyOnce { sessions_max, ..ExactlyOnce::default() }
     }
 
+    /// Executes a committed command, and returns the outcome that every member must get. A retry of a
+    /// session's last write returns the first outcome, and has no effect.
     pub fn execute(&mut self, at: LogId, command: &Command) -> Outcome {
         let index = at.index;
         self.origin = command.origin.clone().unwrap_or_default();
         let Some(stamp) = command.session else { return self.apply_operation(at, &command.operation) };
+
         match self.sessions.get(&stamp.session) {
             Some(known) if known.opened != stamp.opened => return Outcome::Expired { index },
             Some(known) if known.serial == stamp.serial => return known.outcome,
@@ -79,6 +89,7 @@ impl ExactlyOnce {
             None if stamp.opened < self.floor || stamp.opened >= index => return Outcome::Expired { index },
             None => self.evict_sessions(),
         }
+
         let outcome = self.apply_operation(at, &command.operation);
         self.sessions.insert(
             stamp.session,
@@ -121,10 +132,12 @@ impl ExactlyOnce {
         Property::ExactlyOnce.holds(same, || format!("the state at {index} is {listed:?}"))
     }
 
+    /// If the table is full, forgets the least recently used tenth of the sessions, and at least one.
     fn evict_sessions(&mut self) {
         if self.sessions.len() < self.sessions_max {
             return;
         }
+
         let mut by_age: Vec<(u64, u64)> =
             self.sessions.iter().map(|(id, session)| (session.last, *id)).collect();
         by_age.sort_unstable();
@@ -146,7 +159,7 @@ impl ExactlyOnce {
         self.history.keys().filter_map(move |key| self.at(key, index).map(|record| (key, meta(record))))
     }
 
-    /// What the entry at `index` changed of the keys, in byte order.
+    /// The changes that the entry at `index` made, in the byte order of their keys.
     pub fn changes_at(&self, index: u64) -> impl Iterator<Item = Change> {
         self.history.iter().filter_map(move |(key, changes)| {
             let at = changes.binary_search_by_key(&index, |(at, _)| *at).ok()?;
@@ -169,7 +182,7 @@ impl ExactlyOnce {
         })
     }
 
-    /// The keys that the entry at `index` deleted by a rule, by their time, or by moving their values.
+    /// The deletions that the entry at `index` made by a rule, by expiry, or by moving a value.
     pub fn ended_at(&self, index: u64) -> impl Iterator<Item = Change> {
         let has_reason = self.delete_reasons.contains_key(&index);
         has_reason
@@ -179,12 +192,13 @@ impl ExactlyOnce {
             .filter(|change| matches!(change.kind, ChangeKind::Deleted(_)))
     }
 
-    /// The revision by which the rules of the bucket know a value.
+    /// The revision at which the value with this `revision` arrived. They differ only after a move or
+    /// restore.
     pub fn arrival(&self, revision: u64) -> u64 {
         self.arrivals.get(&revision).map_or(revision, |(first, _)| *first)
     }
 
-    /// As [`ExactlyOnce::arrival`], with the order among the values of a transaction.
+    /// The record's arrival, including its ordinal among the values of a transaction.
     fn exact_arrival(&self, record: &Record) -> (u64, u16) {
         self.arrivals.get(&record.modified).copied().unwrap_or((record.modified, record.ordinal))
     }
@@ -212,8 +226,11 @@ impl ExactlyOnce {
         blobs
     }
 
+    /// Applies an operation to the model, regardless of sessions.
     fn apply_operation(&mut self, at: LogId, operation: &Operation) -> Outcome {
         let index = at.index;
+
+        // Only writes and deletes of a single key get past this match.
         let (key, condition) = match operation {
             Operation::Undelete { id, .. } if self.trash.get(*id).is_none() => {
                 return Outcome::Object(ObjectOutcome::SourceChanged);
@@ -308,11 +325,13 @@ impl ExactlyOnce {
             | Operation::Settings(_)
             | Operation::Used { .. } => return self.reference.apply(operation),
         };
+
         if let Operation::Copy { from, revision, .. } | Operation::Move { from, revision, .. } = operation
             && self.records.get(from.as_bytes()).is_none_or(|source| source.modified != *revision)
         {
             return Outcome::Object(ObjectOutcome::SourceChanged);
         }
+
         let old = self.records.get(&key).cloned();
         let refused = match condition {
             Condition::Always => false,
@@ -322,6 +341,7 @@ impl ExactlyOnce {
         if refused {
             return Outcome::ConditionFalse(old.as_ref().map(meta));
         }
+
         let size = self.new_size(operation);
         let is_undelete = matches!(operation, Operation::Undelete { .. });
         if let Some(size) = size
@@ -331,6 +351,8 @@ impl ExactlyOnce {
         {
             return Outcome::Object(ObjectOutcome::BucketFull);
         }
+
+        // `new_value` must read the source of a move before `inherit_arrival` deletes it.
         let created = old.as_ref().map_or(index, |record| record.created);
         let new = self.new_value(index, operation);
         let ordinal = self.inherit_arrival(index, operation);
@@ -345,12 +367,14 @@ impl ExactlyOnce {
         if new.is_none() && old.is_none() {
             return Outcome::Absent;
         }
+
         let outcome = Outcome::Done(new.as_ref().map(meta));
         self.put(index, key, new);
         outcome
     }
 
-    /// What a move or a restore does besides writing its key. Returns the ordinal of the new value.
+    /// Passes the source's arrival on to a moved or restored value, and deletes the source of a move. Returns
+    /// the new value's ordinal: `MOVED_ORDINAL` if it inherits an arrival, and otherwise 0.
     fn inherit_arrival(&mut self, index: u64, operation: &Operation) -> u16 {
         let arrival = match operation {
             Operation::Move { from, .. } => {
@@ -365,10 +389,12 @@ impl ExactlyOnce {
             }
             _ => None,
         };
+
         self.arrivals.extend(arrival.map(|arrival| (index, arrival)));
         if arrival.is_some() { MOVED_ORDINAL } else { 0 }
     }
 
+    /// Applies all writes of a transaction, or none if a condition fails or the bucket refuses them.
     fn transact(&mut self, index: u64, transaction: &Transaction) -> Outcome {
         let fails = |(key, check): &(Key, Check)| {
             let record = self.records.get(key.as_bytes());
@@ -384,6 +410,8 @@ impl ExactlyOnce {
         if let Some(condition) = transaction.conditions().iter().position(fails) {
             return Outcome::ConditionFailed { condition: condition as u16 };
         }
+
+        // Write to a copy first, because the bucket's rules judge the result as a whole.
         let mut records_after = self.records.clone();
         for ((key, write), ordinal) in transaction.writes().iter().zip(1..) {
             let created = records_after.remove(key.as_bytes()).map_or(index, |old| old.created);
@@ -394,6 +422,7 @@ impl ExactlyOnce {
                 records_after.insert(key.as_bytes().to_vec(), record);
             }
         }
+
         let written =
             records_after.iter().filter(|(key, record)| is_in_bucket(key) && record.modified == index);
         let bytes = written.map(|(_, record)| record.value.size()).sum();
@@ -403,6 +432,7 @@ impl ExactlyOnce {
         if self.retention.as_ref().is_some_and(refuses) {
             return Outcome::Object(ObjectOutcome::BucketFull);
         }
+
         for (key, _) in transaction.writes() {
             let new = records_after.remove(key.as_bytes());
             if new.is_some() || self.records.contains_key(key.as_bytes()) {
@@ -420,12 +450,13 @@ impl ExactlyOnce {
         keys.into_iter().for_each(|key| self.put(index, key, None));
     }
 
-    /// Gives a key its new record, or deletes it.
+    /// Gives a key its new record, or deletes it if `new` is `None`. The old value is trashed or freed.
     fn put(&mut self, index: u64, key: Vec<u8>, new: Option<Record>) {
         let old = match &new {
             Some(record) => self.records.insert(key.clone(), record.clone()),
             None => self.records.remove(&key),
         };
+
         if let Some(old) = old {
             let why = self.delete_reasons.get(&index).copied().unwrap_or(DeleteReason::Asked);
             let origin = self.origin.clone();
@@ -442,17 +473,18 @@ impl ExactlyOnce {
                 self.free(index, &old);
             }
         }
+
         self.history.entry(key).or_default().push((index, new));
     }
 
-    /// For a value that is gone for good.
+    /// Releases the parts, if any, of a value that is gone for good.
     fn free(&mut self, index: u64, record: &Record) {
         if let Value::Parts { list, .. } = record.value {
             self.uploads.forget(list, index);
         }
     }
 
-    /// Deletes the values with these revisions that the rules of the bucket may delete.
+    /// Deletes the values that arrived at these revisions, oldest first, if the bucket's rules cover them.
     fn retire(&mut self, index: u64, revisions: &[u64]) -> ObjectOutcome {
         let is_retired = |(key, record): &(&Vec<u8>, &Record)| {
             revisions.contains(&self.arrival(record.modified))
@@ -461,12 +493,13 @@ impl ExactlyOnce {
         let mut keys: Vec<Vec<u8>> =
             self.records.iter().filter(is_retired).map(|(key, _)| key.clone()).collect();
         keys.sort_by_key(|key| self.exact_arrival(&self.records[key]));
+
         let outcome = if keys.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
         self.delete_keys(index, keys, DeleteReason::Rule);
         outcome
     }
 
-    /// The size of the value that a key would get.
+    /// The size of the new value, to check against the bucket's limit; `None` for a delete or a move.
     fn new_size(&self, operation: &Operation) -> Option<u64> {
         match operation {
             Operation::Put { value, .. }
@@ -482,7 +515,8 @@ impl ExactlyOnce {
         }
     }
 
-    /// The value that a key gets, when it expires, and what is known about it. `None` if the key is deleted.
+    /// Returns the key's new value, expiry time and metadata, or `None` if the key is deleted. Also completes
+    /// the upload, or copies the list of parts, that the value comes from.
     fn new_value(
         &mut self,
         index: u64,

@@ -17,8 +17,10 @@ pub struct LeaderCompleteness {
 }
 
 impl LeaderCompleteness {
+    /// Records a new leader, and checks that it has every entry that was committed in an earlier term.
     pub fn elected(&mut self, id: NodeId, term: Term, log: &LogModel, ledger: &Ledger) -> Verdict {
         self.leaders.insert(id, term);
+
         // By log matching, the newest entry implies all entries before it.
         let newest = ledger.all().iter().rev().find(|committed| committed.by < term);
         let holds = newest.is_none_or(|committed| log.covers(committed.id));
@@ -27,29 +29,32 @@ impl LeaderCompleteness {
         })
     }
 
-    /// Checks the first member to commit an entry. All others must learn it from this one.
+    /// Checks that the first member to commit an entry did so as a leader. All others must learn it from
+    /// there.
     pub fn decides(id: NodeId, entry: LogId, was_leader: bool) -> Verdict {
         Property::LeaderCompleteness
             .holds(was_leader, || format!("{id:?} commits {entry} before any leader does"))
     }
 
-    /// A leader that commits by counting replicas may commit only up to an entry of its own term.
+    /// Checks that a leader, which commits by counting replicas, commits only up to an entry of its own term.
     pub fn counts(id: NodeId, term: Term, newest: LogId) -> Verdict {
         Property::LeaderCompleteness
             .holds(newest.term == term, || format!("{id:?} in {term:?} commits up to {newest} by counting"))
     }
 
-    /// Leadership may be transferred only to a member that has every entry.
+    /// Checks that leadership is transferred only to a member that has the leader's last entry on its disk.
     pub fn hands_over(to: NodeId, last_entry: LogId, is_on_disk: bool) -> Verdict {
         Property::LeaderCompleteness
             .holds(is_on_disk, || format!("{to:?} is to lead without {last_entry} on its disk"))
     }
 
+    /// Records that a member no longer leads.
     pub fn resigned(&mut self, id: NodeId) {
         self.leaders.remove(&id);
     }
 
-    /// Checks an entry that is committed while other members lead in later terms.
+    /// Checks that an entry that is committed in term `by` is in the log of each current leader of a later
+    /// term.
     pub fn committed<'a>(
         &self,
         entry: LogId,

@@ -22,10 +22,12 @@ pub struct CommittedEntry {
 }
 
 impl Ledger {
+    /// Creates the empty ledger of a cluster that starts with this configuration.
     pub fn started(membership: Membership) -> Ledger {
         Ledger { entries: Vec::new(), memberships: vec![(0, membership)] }
     }
 
+    /// The index of the last committed entry; 0 if there is none.
     pub fn end(&self) -> Index {
         self.entries.len() as Index
     }
@@ -43,6 +45,7 @@ impl Ledger {
         &self.memberships
     }
 
+    /// The newest committed configuration.
     pub fn membership(&self) -> &Membership {
         &self.memberships.last().expect("there is one from the start").1
     }
@@ -56,10 +59,11 @@ impl Ledger {
     }
 }
 
-/// A hash that distinguishes payloads.
+/// A fast, non-cryptographic hash of an entry's term and payload, for comparing copies of the entry.
 pub fn digest(entry: &Entry) -> u64 {
     let mut hash = entry.id.term.0 ^ 0xcbf2_9ce4_8422_2325;
     let mut mix = |word: u64| hash = (hash ^ word).wrapping_mul(0x0100_0000_01b3).rotate_left(23);
+
     match &entry.payload {
         Payload::Noop => mix(1),
         Payload::Command(bytes) => {

@@ -13,7 +13,7 @@ use raft::Index;
 
 use super::{Property, Verdict};
 
-/// The client that deletes keys by itself.
+/// The client number for deletions that no call in the history accounts for.
 const NOBODY: u64 = u64::MAX;
 /// The maximum number of search steps for each key. A search without a verdict is a failure.
 const STEPS_MAX: u64 = 300_000;
@@ -24,40 +24,45 @@ pub struct Linearizability {
 }
 
 impl Linearizability {
+    /// Records an answered call. `seen` is the action together with its answer.
     pub fn done(&mut self, call: Call, seen: Action, now: u64) {
         self.history.done(call, seen, now);
     }
 
-    /// The call stays open forever, because its outcome is unknown.
+    /// Records a call of unknown outcome, which stays open forever.
     pub fn unknown(&mut self, call: Call) {
         self.history.unknown(call);
     }
 
-    /// A key was deleted although no client asked for it. Nothing else happens at that tick of the `clock`.
+    /// Records that a key was deleted by expiry, by a rule or by a move. Advances `clock`, so that no other
+    /// event coincides with the deletion.
     pub fn ended(&mut self, key: u64, clock: &mut u64) {
         let delete = Action::Delete { existed: None };
         self.history.done(Call::new(NOBODY, key, delete, *clock + 1), delete, *clock + 2);
         *clock += 2;
     }
 
-    /// Checks a write that is answered now. Entry `at` executed it. `floor` was committed when it was called
-    /// for, and everything up to `end` is committed.
+    /// Checks that the entry `at`, which executed a write, was committed between the write's call and its
+    /// answer. `floor` and `end` are the commit indexes at those two times.
     pub fn write(at: Index, floor: Index, end: Index) -> Verdict {
         Property::Linearizability.holds(floor < at && at <= end, || {
             format!("entry {at} executed a write that was called for at {floor} and answered at {end}")
         })
     }
 
-    /// Checks a read that is answered from the state at `at`. `floor` was committed when it was requested.
+    /// Checks that a read from the state at index `at` is not stale. `floor` was the commit index at its
+    /// call.
     pub fn read(at: Index, floor: Index) -> Verdict {
         Property::Linearizability
             .holds(at >= floor, || format!("a read at {at} misses what was committed up to {floor}"))
     }
 
+    /// The number of operations in the history.
     pub fn calls(&self) -> usize {
         self.history.operations().len()
     }
 
+    /// Searches the recorded history for a valid order of each key's operations.
     pub fn check(&self) -> Verdict {
         match linearizability::check(&self.history, STEPS_MAX) {
             SearchVerdict::Ok => Ok(()),

@@ -1,7 +1,7 @@
-//! Nobody gets the lock while somebody else holds it, and the number of its holder is valid.
+//! No client gets the lock while another holds it with a valid fencing number. A run has only one lock.
 //!
-//! A number is valid until somebody asks to free it. From then on it may end at any time, so later
-//! replies to its holder do not count.
+//! A fencing number is valid until any client asks to free it. From then on the lock may be freed at any
+//! time, so later replies to its holder do not count.
 
 use std::collections::BTreeSet;
 
@@ -12,17 +12,18 @@ use super::{Property, Verdict};
 
 #[derive(Clone, Debug, Default)]
 pub struct Locks {
-    /// The holder and the number of the lock, as the log has it.
+    /// The lock's holder and fencing number according to the log; `None` while it is free.
     held: Option<([u8; 16], u64)>,
     /// The client to which the lock was last granted, while its number is valid.
     granted: Option<(usize, u64)>,
+    /// The fencing numbers that are no longer valid.
     given_up: BTreeSet<u64>,
     /// How far fences are ahead of log indexes.
     offset: u64,
 }
 
 impl Locks {
-    /// Somebody is about to ask that this number ends.
+    /// Records that a client is about to ask to free or expire the lock with this fencing number.
     pub fn gives_up(&mut self, fence: u64) {
         self.given_up.insert(fence);
         self.granted.take_if(|(_, granted)| *granted == fence);
@@ -34,12 +35,14 @@ impl Locks {
         if self.given_up.contains(&fence) {
             return Ok(());
         }
+
         let before = self.granted.replace((client, fence));
         Property::Locks.holds(before.is_none_or(|before| before == (client, fence)), || {
             format!("client {client} gets the lock with number {fence}, and {before:?} still holds it")
         })
     }
 
+    /// Applies a committed change to the model, and returns the expected outcome.
     pub(super) fn change(&mut self, at: LogId, change: &LockChange) -> LockOutcome {
         match (change, self.held) {
             (LockChange::Take(wanted), Some((holder, fence))) if wanted.holder == holder => {

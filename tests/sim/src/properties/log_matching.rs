@@ -21,12 +21,15 @@ struct SeenEntry {
 }
 
 impl LogMatching {
+    /// Records an entry that a member appends, and checks it against the first copy with the same id.
+    /// `prev_term` is the term of the entry before it in that member's log.
     pub fn appended(&mut self, entry: &Entry, prev_term: Term) -> Verdict {
         let index = entry.id.index as usize;
         let term = entry.id.term;
         if self.seen.len() <= index {
             self.seen.resize_with(index + 1, Vec::new);
         }
+
         let digest = digest(entry);
         match self.seen[index].iter().find(|seen| seen.term == term) {
             None => {
@@ -45,7 +48,7 @@ impl LogMatching {
         }
     }
 
-    /// The digest of an entry that is in some log.
+    /// The digest of the entry with this id; `None` if no member has appended it.
     pub fn digest_of(&self, id: LogId) -> Option<u64> {
         self.seen.get(id.index as usize)?.iter().find(|seen| seen.term == id.term).map(|seen| seen.digest)
     }

@@ -118,17 +118,20 @@ pub struct CheckCounts([u64; ALL.len()]);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub property: Property,
+    /// A description of what went wrong.
     pub what: String,
 }
 
+/// The result of one check.
 pub type Verdict = Result<(), Violation>;
 
 impl Property {
-    /// Fails with `what` unless `holds`.
+    /// Returns `Ok` if `holds` is true, and otherwise a violation of this property that `what` describes.
     pub fn holds(self, holds: bool, what: impl FnOnce() -> String) -> Verdict {
         if holds { Ok(()) } else { Err(self.broken(what())) }
     }
 
+    /// Creates a violation of this property.
     pub fn broken(self, what: impl Into<String>) -> Violation {
         Violation { property: self, what: what.into() }
     }

@@ -12,6 +12,7 @@ pub struct Monotonic {
     members: BTreeMap<NodeId, SeenProgress>,
 }
 
+/// A member's progress at its last check.
 #[derive(Clone, Copy, Debug, Default)]
 struct SeenProgress {
     /// The newest term that the member has sent to others.
@@ -23,6 +24,8 @@ struct SeenProgress {
 }
 
 impl Monotonic {
+    /// Records a member's progress, and checks that it has neither gone back nor applied uncommitted entries.
+    /// `boot` tells its processes apart: after a restart, only a term that it has sent must survive.
     pub fn check_progress(
         &mut self,
         id: NodeId,
@@ -35,6 +38,7 @@ impl Monotonic {
         let before = *seen;
         let sent = before.sent;
         *seen = SeenProgress { sent, boot, term, commit, applied };
+
         let same_run = before.boot == boot;
         let forward =
             !same_run || (term >= before.term && commit >= before.commit && applied >= before.applied);
@@ -43,7 +47,7 @@ impl Monotonic {
         })
     }
 
-    /// Checks a term that the member sends to others.
+    /// Records the term of an outgoing message, and checks that the member has not sent a later one before.
     pub fn check_sent(&mut self, id: NodeId, term: Term) -> Verdict {
         let seen = self.members.entry(id).or_default();
         let forward = term >= seen.sent;

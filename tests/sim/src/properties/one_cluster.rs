@@ -10,6 +10,7 @@ use crate::formation::Ledger;
 #[derive(Debug, Default)]
 pub struct OneCluster {
     ledger: Ledger,
+    /// The first cluster id that any node reported.
     id: Option<[u8; 16]>,
 }
 
@@ -20,12 +21,12 @@ impl OneCluster {
         record.started.as_ref().map_or(Ok(()), |started| self.belongs(record.node, started.cluster_id))
     }
 
-    /// Checks a node's answer about its identity.
+    /// Checks that a node's answer about its identity matches its disk.
     pub fn check_sighting(&self, sighting: &Sighting, disk: &Formation) -> Verdict {
         self.ledger.check_sighting(sighting, disk).map_err(|what| Property::OneCluster.broken(what))
     }
 
-    /// Checks the cluster to which a node says that it belongs.
+    /// Checks that a node reports the same cluster id as all nodes before it.
     pub fn belongs(&mut self, node: NodeId, cluster: [u8; 16]) -> Verdict {
         let first = *self.id.get_or_insert(cluster);
         Property::OneCluster

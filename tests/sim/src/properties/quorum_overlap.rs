@@ -13,6 +13,8 @@ pub fn quorum_overlap(before: &(Index, Membership), next: &Membership, commit: I
     let (at, before) = before;
     Property::QuorumOverlap
         .holds(*at <= commit, || format!("{next:?} is begun while {before:?} at {at} is in doubt"))?;
+
+    // Try every split of the voters in two: the sides must never be an old and a new quorum.
     let all: Vec<NodeId> =
         before.members().chain(next.members()).collect::<BTreeSet<_>>().into_iter().collect();
     let all: Vec<NodeId> = all.into_iter().filter(|id| before.is_voter(*id) || next.is_voter(*id)).collect();
@@ -23,11 +25,12 @@ pub fn quorum_overlap(before: &(Index, Membership), next: &Membership, commit: I
         Property::QuorumOverlap
             .holds(!are_disjoint_quorums, || format!("{before:?} and {next:?} can decide apart: {with:?}"))?;
     }
+
     let has_no_voter = next.voters.is_empty();
     Property::QuorumOverlap.holds(!has_no_voter, || format!("{next:?} has no voter"))
 }
 
-/// The configuration that a member uses must be the one in its log.
+/// Checks that a member uses the newest configuration in its log, if that is known.
 pub fn active_configuration(
     id: NodeId,
     in_log: Option<&(Index, Membership)>,
@@ -37,7 +40,7 @@ pub fn active_configuration(
     Property::QuorumOverlap.holds(same, || format!("{id:?} goes by {in_use:?}, its log says {in_log:?}"))
 }
 
-/// A learner that becomes a voter must have the entry with which the leader's term began.
+/// Checks that a learner that becomes a voter has `term_start`, the first entry of the leader's term.
 pub fn caught_up(id: NodeId, term_start: LogId, is_on_disk: bool) -> Verdict {
     Property::QuorumOverlap
         .holds(is_on_disk, || format!("{id:?} becomes a voter without {term_start} on its disk"))

@@ -1,17 +1,18 @@
-//! What the rules of a bucket refuse and delete, computed from all its keys. The state machine keeps lists
-//! and counts instead.
+//! A model of the bucket's rules: which writes they refuse, and which values they may delete. It computes
+//! each answer from all keys, whereas the state machine keeps lists and counts.
 
 use std::collections::BTreeMap;
 
 use replica::state::{BucketChange, BucketRules, ObjectOutcome, Record, WhenFull};
 
-/// The only bucket, with rules.
+/// The rules of the only bucket that has keys.
 #[derive(Clone, Debug)]
 pub struct Retention {
     rules: BucketRules,
     /// The entry that gave the bucket its first rules.
     since: u64,
-    /// Values from before the rules count up to this key, and all of them if it is `None`.
+    /// The last key that `ListOlder` has reached. Values from before the rules count only up to this key.
+    /// `None` once the listing is finished and all of them count.
     counted_through: Option<Vec<u8>>,
 }
 
@@ -22,7 +23,8 @@ pub fn is_in_bucket(key: &[u8]) -> bool {
 }
 
 impl Retention {
-    /// Executes a change of the bucket that deletes nothing.
+    /// Applies `SetRules` or `ListOlder`, and returns the expected outcome. The first rules create
+    /// `retention`.
     pub fn change(
         retention: &mut Option<Retention>,
         index: u64,
@@ -52,13 +54,13 @@ impl Retention {
         }
     }
 
-    /// Whether a value counts and may be deleted.
+    /// Whether a value counts towards the bucket's size, and may be deleted by its rules.
     pub fn counts(&self, key: &[u8], record: &Record) -> bool {
         let is_counted = self.counted_through.as_ref().is_none_or(|last| key <= &last[..]);
         is_in_bucket(key) && (record.modified > self.since || is_counted)
     }
 
-    /// Whether the bucket is too large with the keys of `then`, and grows by them.
+    /// Whether the bucket refuses a transaction, because it would grow and end up above its limit.
     pub fn refuses_change(&self, before: &Keys, after: &Keys) -> bool {
         let size = |keys: &Keys| {
             let counted = keys.iter().filter(|(key, record)| self.counts(key, record));
@@ -67,19 +69,22 @@ impl Retention {
         self.rules.refuses_above().is_some_and(|limit| size(after) > size(before).max(limit))
     }
 
-    /// Whether one entry writes more into the bucket than it can ever hold.
+    /// Whether one entry's `bytes` exceed the whole limit of a bucket that deletes its oldest values. Such an
+    /// entry is refused from feature level 5 on.
     pub fn never_fits(&self, level: u32, bytes: u64) -> bool {
         let BucketRules { max_bytes, when_full, .. } = self.rules;
         level >= 5 && when_full == WhenFull::DeleteOldest && max_bytes.is_some_and(|limit| bytes > limit)
     }
 
-    /// Whether a value of this size would make the bucket too large.
+    /// Whether the bucket refuses a value of this size, because it would grow and end up above its limit. A
+    /// restore from the trash (`is_undelete`) is refused even by a bucket that deletes its oldest values.
     pub fn refuses(&self, keys: &Keys, key: &[u8], size: u64, is_undelete: bool) -> bool {
         let limit = if is_undelete { self.rules.max_bytes } else { self.rules.refuses_above() };
         let Some(limit) = limit else { return false };
         if !is_in_bucket(key) {
             return false;
         }
+
         let counted = keys.iter().filter(|(key, record)| self.counts(key, record));
         let (mut other_bytes, mut replaced_bytes) = (0, 0);
         for (other, record) in counted {

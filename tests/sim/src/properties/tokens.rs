@@ -23,15 +23,17 @@ pub struct Tokens {
 }
 
 impl Tokens {
+    /// Whether the cluster has a certificate authority.
     pub fn is_founded(&self) -> bool {
         self.time.is_some()
     }
 
+    /// The cluster time; 0 until the cluster has an authority.
     pub fn time(&self) -> u64 {
         self.time.unwrap_or(0)
     }
 
-    /// The token that callers compete for.
+    /// The token that was added last, which callers compete for.
     pub fn newest(&self) -> Option<TokenId> {
         self.newest
     }
@@ -44,6 +46,8 @@ impl Tokens {
             .holds(!is_second_use, || format!("two callers were let in by token {id:x?}, which is for one"))
     }
 
+    /// Applies a committed change to the model, and returns the expected outcome. `reference` is the
+    /// reference state's outcome, which decides for the changes that are not modelled here.
     pub(super) fn change(&mut self, change: &TrustChange, reference: TrustOutcome) -> TrustOutcome {
         match change {
             TrustChange::Found { at, .. } if self.time.is_none() => {
@@ -60,12 +64,15 @@ impl Tokens {
                 if self.table.contains_key(&token.id) {
                     return TrustOutcome::Unchanged;
                 }
+
+                // Only a full table drops its expired and used-up tokens.
                 if self.table.len() == TOKENS_MAX {
                     self.table.retain(|_, (end, left)| *end > time && *left > 0);
                 }
                 if self.table.len() == TOKENS_MAX {
                     return TrustOutcome::TooMany;
                 }
+
                 self.table.insert(
                     token.id,
                     (token.expires.unwrap_or(u64::MAX), token.uses_left.unwrap_or(u32::MAX)),

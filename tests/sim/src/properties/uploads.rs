@@ -1,5 +1,7 @@
 //! The lists of parts that uploads and large values have, at every log index. They are computed with plain
 //! tables, implemented independently of the state machine.
+//!
+//! The id of an upload, and of its list, is the index of the entry that began it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +18,8 @@ pub type List = BTreeMap<u16, Hash>;
 #[derive(Clone, Debug, Default)]
 pub struct Uploads {
     open: BTreeMap<u64, OpenUpload>,
-    /// For each list: the index of every change, in ascending order, and the parts from then on. Lists that
-    /// nothing has any more are empty.
+    /// For each list: the index of every change, in ascending order, and the parts from then on. A list is
+    /// empty once no upload or value refers to it.
     lists: BTreeMap<u64, Vec<(u64, List)>>,
 }
 
@@ -52,7 +54,8 @@ impl Uploads {
         lists.flat_map(List::values).copied().collect()
     }
 
-    /// Everything but the completion, which is a write to a key.
+    /// Applies a committed change, and returns the expected outcome. It must not be a completion, which
+    /// `ExactlyOnce` handles as a write to a key.
     pub(super) fn change(&mut self, index: u64, change: &UploadChange) -> ObjectOutcome {
         match change {
             UploadChange::Begin { key, metadata } => {
@@ -68,6 +71,7 @@ impl Uploads {
                 if *number == 0 || *number > PARTS_MAX {
                     return ObjectOutcome::TooMany;
                 }
+
                 open.changed = index;
                 let mut parts = self.list_at(*upload, index).cloned().unwrap_or_default();
                 parts.insert(*number, *hash);
@@ -90,7 +94,7 @@ impl Uploads {
         }
     }
 
-    /// The upload ends, and its list keeps only these parts.
+    /// Ends the upload, and keeps only the `chosen` parts in its list.
     pub(super) fn complete(&mut self, upload: u64, index: u64, chosen: &PartSet) {
         self.open.remove(&upload);
         let mut parts = self.list_at(upload, index).cloned().unwrap_or_default();
@@ -98,7 +102,8 @@ impl Uploads {
         self.set(upload, index, parts);
     }
 
-    /// The copy of a value in parts gets a second list with the same parts, which is named after the entry.
+    /// Returns a copy of the value. A value in parts gets a new list with the same parts, whose id is
+    /// `index`.
     pub(super) fn copy(&mut self, value: &Value, index: u64) -> Value {
         let Value::Parts { hash, size, list } = *value else { return value.clone() };
         let parts = self.list_at(list, index).cloned().unwrap_or_default();
@@ -106,6 +111,7 @@ impl Uploads {
         Value::Parts { hash, size, list: index }
     }
 
+    /// Empties a list from `index` on, which releases its blobs.
     pub(super) fn forget(&mut self, list: u64, index: u64) {
         self.set(list, index, List::new());
     }
@@ -115,7 +121,8 @@ impl Uploads {
     }
 }
 
-/// Stands for the hash of all these parts together. That of a single part is its own.
+/// Combines the hashes of parts into a stand-in for the hash of the whole value. A single part keeps its
+/// hash.
 pub fn joined<'a>(parts: impl IntoIterator<Item = &'a Hash>) -> Hash {
     parts.into_iter().fold(Hash::default(), |mut hash, part| {
         hash.rotate_left(5);
