@@ -9,6 +9,7 @@ impl Rng {
         Rng(seed)
     }
 
+    /// Returns the next 64 random bits.
     pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;

@@ -16,6 +16,7 @@ use crate::{
 };
 
 thread_local! {
+    /// The message and location of this thread's last panic, as recorded by `catch_panics`.
     static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
@@ -23,6 +24,7 @@ thread_local! {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RunOutcome {
     pub report: Report,
+    /// The violation that ended the run; `None` if the run passed.
     pub broken: Option<Violation>,
 }
 
@@ -55,8 +57,9 @@ pub fn threads() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Runs the seeds in order until all are done or `each` returns false. `each` is called at
-/// the end of every run.
+/// Runs the seeds on `threads` threads, until all are done or `each` returns false. Every thread calls
+/// `on_start` first. `each` gets the outcomes as the runs end, including runs that were still in progress
+/// when it returned false.
 pub fn run_many(
     seeds: std::ops::Range<u64>,
     threads: usize,
@@ -67,6 +70,7 @@ pub fn run_many(
     let next = AtomicU64::new(seeds.start);
     let should_stop = AtomicBool::new(false);
     let each = Mutex::new(each);
+
     thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
@@ -76,6 +80,7 @@ pub fn run_many(
                     if seed >= seeds.end {
                         break;
                     }
+
                     let outcome = run(plan_of(seed));
                     let mut each = each.lock().unwrap_or_else(PoisonError::into_inner);
                     if !each(seed, outcome) {

@@ -18,12 +18,14 @@ pub fn each(count: u64, mut property: impl FnMut(u64) -> Result<(), String>) {
         }
         Err(_) => 0..count,
     };
+
     for seed in seeds {
         let broken = match catch_unwind(AssertUnwindSafe(|| property(seed))) {
             Ok(Ok(())) => continue,
             Ok(Err(broken)) => broken,
             Err(_) => "panicked (see above)".into(),
         };
+
         // The test harness names each thread after its test.
         let test = thread::current().name().unwrap_or_default().to_owned();
         panic!("seed {seed}: {broken}\nreplay: SIM_SEED={seed} cargo test -p sim {test}");

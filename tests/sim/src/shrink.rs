@@ -10,7 +10,7 @@ use crate::{
 /// The maximum number of runs for one simplification.
 const TRIES_MAX: u32 = 60;
 
-/// The smallest plan found that still violates `property`.
+/// Returns the smallest plan found that still violates `property`.
 pub fn shrink(plan: Plan, property: Property) -> Plan {
     let mut smallest = plan;
     let mut tries = 0;
@@ -19,6 +19,8 @@ pub fn shrink(plan: Plan, property: Property) -> Plan {
         tries <= TRIES_MAX
             && runner::run(plan.clone()).broken.is_some_and(|broken| broken.property == property)
     };
+
+    // Disabling one class may make another unnecessary, so repeat until nothing changes.
     loop {
         let before = smallest.faults;
         for fault in fault::ALL {
@@ -31,6 +33,7 @@ pub fn shrink(plan: Plan, property: Property) -> Plan {
             break;
         }
     }
+
     let mut step = smallest.events_max / 2;
     while step > 10 {
         let shorter = Plan { events_max: smallest.events_max - step, ..smallest.clone() };

@@ -1,17 +1,22 @@
 //! The requirements of the test stage: runs are deterministic, each planted bug is found, enough seeds and
 //! events pass without a failure, and every class of faults takes effect.
+//!
+//! A *planted bug*, or *mutant*, is a deliberate defect that the properties must detect. The *canary* is the
+//! one that falsifies every read.
 
 use std::time::Instant;
 
 use raft::planted::{Bug, plant as plant_here};
 use sim::{mutants, run::Plan, runner, summary::Summary};
 
+/// Each planted bug must be found within this many seeds.
 pub const MUTANT_SEEDS: u64 = 500;
 const SEEDS_MIN: u64 = 5_000;
 const EVENTS_MIN: u64 = 30_000_000;
+/// The number of seeds that run twice, to check determinism.
 const TWICE_SEEDS: u64 = 100;
 
-/// Plants a bug on this thread.
+/// Plants the named bug, if any, on this thread. Fails if the name is unknown.
 pub fn plant(name: Option<&str>) -> Result<(), String> {
     let Some(name) = name else { return Ok(()) };
     let known = mutants::ALL.iter().find(|mutant| format!("{:?}", mutant.bug) == name);
@@ -19,15 +24,18 @@ pub fn plant(name: Option<&str>) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the number of planted bugs that were found, and of those that were not.
+/// Plants each bug in turn, or `only` the named one, and runs up to `seeds` seeds to find it. Returns how
+/// many bugs were found, and how many were missed.
 pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
     runner::catch_panics();
     let (mut found, mut missed) = (0, 0);
+
     for mutant in
         mutants::ALL.iter().filter(|mutant| only.is_none_or(|name| format!("{:?}", mutant.bug) == name))
     {
         let mut runs = 0;
         let mut detection = None;
+        // Counts the runs that violate an unexpected property. `u64::MAX` means that the canary was missed.
         let mut otherwise = 0;
         let wants_all = mutant.bug == Bug::Canary;
         runner::run_many(
@@ -52,6 +60,7 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
                 detection.is_none() || wants_all && runs < CANARY_SEEDS
             },
         );
+
         let name = format!("{:?}", mutant.bug);
         match detection {
             Some((seed, property)) if otherwise < u64::MAX => {
@@ -67,19 +76,25 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
             }
         }
     }
+
     (found, missed)
 }
 
+/// The canary runs for this many seeds, even after it was found.
 const CANARY_SEEDS: u64 = 50;
 
-/// The work is fixed and not the time, so that a slow or busy machine gets the same result.
+/// Runs the whole stage, prints the results, and returns whether it passed. The amount of work is fixed
+/// rather than the time, so that a slow or busy machine gets the same result.
 pub fn run() -> bool {
     runner::catch_panics();
     let start = Instant::now();
+
     println!("the same seed twice, {TWICE_SEEDS} times");
     let same = runs_twice();
+
     println!("planted bugs, each within {MUTANT_SEEDS} seeds");
     let (found, missed) = mutants(MUTANT_SEEDS, None);
+
     println!("{} s so far; the code as it is", start.elapsed().as_secs());
     let began = Instant::now();
     let mut summary = Summary::default();
@@ -94,6 +109,7 @@ pub fn run() -> bool {
         },
     );
     super::report(&summary, began.elapsed());
+
     let enough = summary.seeds >= SEEDS_MIN && summary.events >= EVENTS_MIN;
     let gaps = summary.gaps();
     gaps.iter().for_each(|gap| println!("GAP {gap}"));
@@ -101,6 +117,7 @@ pub fn run() -> bool {
         println!("TOO FEW: {SEEDS_MIN} seeds and {EVENTS_MIN} events are demanded");
     }
     println!("{} s in all", start.elapsed().as_secs());
+
     // `cargo xtask test` reads the lines from here on. Seeds and planted bugs do not count as tests.
     println!("simulator seeds: {} run, {} failed", summary.seeds, summary.failed);
     println!("planted bugs: {found} found, {missed} missed");
@@ -110,6 +127,7 @@ pub fn run() -> bool {
         ("no_seed_fails", summary.failed == 0),
         ("seeds_cover_all_faults_and_properties", enough && gaps.is_empty()),
     ];
+
     let verdict = |is_ok| if is_ok { "ok" } else { "FAILED" };
     for (name, is_ok) in tests {
         println!("test {name} ... {}", verdict(is_ok));
@@ -123,6 +141,7 @@ pub fn run() -> bool {
     failed == 0
 }
 
+/// Runs some seeds twice, and returns whether each had the same outcome both times.
 fn runs_twice() -> bool {
     let mut first = std::collections::BTreeMap::new();
     let mut same = true;

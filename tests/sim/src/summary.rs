@@ -1,4 +1,4 @@
-//! A summary of many runs for people.
+//! Adds up many runs, prints their failures, and shows which faults and properties they covered.
 
 use crate::run::Plan;
 use crate::{
@@ -19,17 +19,20 @@ pub struct Summary {
     pub failed: u64,
     pub events: u64,
     pub committed: u64,
+    /// For each class of faults: the number of runs in which it took effect.
     acted: [u64; fault::ALL.len()],
     /// For each property and class of faults: the number of checks in runs in which the class took effect.
     checks: Vec<[u64; fault::ALL.len()]>,
+    /// For each property: the number of checks in all runs.
     total_checks: Vec<u64>,
 }
 
 impl Summary {
-    /// Adds a run. A failed one is simplified and shown.
+    /// Adds a run. A failure is printed with the command that replays it; the first few are simplified first.
     pub fn take(&mut self, plan: Plan, outcome: &RunOutcome) {
         self.seeds += 1;
         self.count(&outcome.report);
+
         let Some(broken) = &outcome.broken else { return };
         self.failed += 1;
         println!("FAILED seed {}: {broken}", plan.seed);
@@ -50,6 +53,7 @@ impl Summary {
     fn count(&mut self, report: &Report) {
         self.events += report.events;
         self.committed += report.committed;
+
         self.checks.resize(properties::ALL.len(), [0; fault::ALL.len()]);
         self.total_checks.resize(properties::ALL.len(), 0);
         for (row, property) in properties::ALL.into_iter().enumerate() {
@@ -60,12 +64,13 @@ impl Summary {
                 }
             }
         }
+
         for (column, fault) in fault::ALL.into_iter().enumerate() {
             self.acted[column] += u64::from(report.acted(fault));
         }
     }
 
-    /// Classes of faults that took effect in too few runs, and properties that were never checked.
+    /// Describes the classes of faults that took effect in too few runs, and the properties never checked.
     pub fn gaps(&self) -> Vec<String> {
         let rare_faults = fault::ALL
             .into_iter()
@@ -74,6 +79,7 @@ impl Summary {
         let mut gaps: Vec<String> = rare_faults
             .map(|(fault, acted)| format!("{} acted in {acted} of {} seeds only", fault.name(), self.seeds))
             .collect();
+
         let was_checked =
             |property: Property| self.total_checks.get(property as usize).is_some_and(|checks| *checks > 0);
         let unchecked = properties::ALL
@@ -83,7 +89,8 @@ impl Summary {
         gaps
     }
 
-    /// The number of checks for each property and class of faults.
+    /// Formats the number of checks as a table, with a row for each property and a column for each class of
+    /// faults.
     pub fn table(&self) -> String {
         let mut lines = vec![
             "times that a property was looked at in runs in which a class of faults acted (k: \
@@ -94,6 +101,7 @@ impl Summary {
             fault::ALL.iter().map(|fault| fault.name().chars().take(7).collect()).collect();
         let cells = |cells: Vec<String>| cells.iter().map(|cell| format!("{cell:>8}")).collect::<String>();
         lines.push(format!("{:<22}{:>8}{}", "", "all", cells(names)));
+
         for (row, property) in properties::ALL
             .into_iter()
             .enumerate()
@@ -107,6 +115,7 @@ impl Summary {
                 cells(numbers)
             ));
         }
+
         lines.push(format!(
             "{:<22}{:>8}{}",
             "seeds",

@@ -32,6 +32,7 @@ fn every_fault_and_property_is_exercised() {
     let mut answers = [0; 12];
     let mut moved = 0;
     let mut commands = 0;
+
     for seed in first..first + SEEDS {
         let outcome = runner::run(Plan::of(seed));
         let seen = outcome.report.answers;
@@ -44,6 +45,7 @@ fn every_fault_and_property_is_exercised() {
         answers.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
         summary.take(Plan::of(seed), &outcome);
     }
+
     assert_eq!((summary.failed, summary.gaps()), (0, vec![]));
     assert!(answers.iter().all(|sum| *sum > SEEDS / 2), "{answers:?} events of each kind prove little");
     assert!(moved > SEEDS / 10, "{moved} moves prove little");

@@ -8,8 +8,10 @@ use sim::{
 };
 
 const SEEDS: u64 = 3_000;
+/// The longest duration of the faults.
 const STORM_TICKS: u64 = 300;
-/// Enough for late answers (60), their expiry (30), two writes, and a few rounds of questions.
+/// The time limit after the faults end. It allows for late answers (60 ticks), their expiry (30), two writes,
+/// and a few rounds of questions.
 const FORMED_WITHIN_TICKS: u64 = 200;
 
 #[test]
@@ -19,9 +21,11 @@ fn exactly_the_wanted_boards_become_one_cluster() {
         let scenario = Scenario::exact(&mut rng);
         let storm = rng.between(0, STORM_TICKS);
         let mut world = World::new(scenario, rng);
+
         world.run(storm)?;
         world.calm_down();
         world.run(FORMED_WITHIN_TICKS)?;
+
         if world.all_formed() && world.ledger.clusters("home") == 1 {
             Ok(())
         } else {

@@ -8,8 +8,10 @@ use sim::{
 };
 
 const SEEDS: u64 = 2_000;
+/// The duration of the faults.
 const STORM_TICKS: u64 = 300;
 const SETTLED_WITHIN_TICKS: u64 = 200;
+/// The flag that a stuck board advises its operator to use.
 const FORGET: &str = "--forget-formation";
 
 #[test]
@@ -19,6 +21,7 @@ fn each_board_starts_or_explains_why_not() {
         let mut scenario = Scenario::any(&mut rng);
         // A board with another plan may not ask the nodes any more to which it has made its promise.
         scenario.fault_rates.replan = 0;
+
         let mut world = World::new(scenario, rng);
         world.run(STORM_TICKS)?;
         world.calm_down();
@@ -39,12 +42,14 @@ fn following_the_advice_ends_a_stuck_formation() {
         if world.boards.iter().any(|board| board.disk().started.is_some()) {
             return Ok(());
         }
+
         for board in 0..world.boards.len() {
             if world.boards[board].disk().promised.is_some() && world.boards[board].waits().contains(FORGET) {
                 world.wipe(board);
                 world.run(SETTLED_WITHIN_TICKS)?;
             }
         }
+
         if world.all_formed() {
             Ok(())
         } else {
@@ -56,6 +61,8 @@ fn following_the_advice_ends_a_stuck_formation() {
     });
 }
 
+/// Checks that a board has started, or says why it waits. After a promise, it must be unable to start, name
+/// exactly the nodes that it waits for, and give the advice.
 fn check(world: &World, board: usize) -> Result<(), String> {
     let record = world.boards[board].disk();
     let waits = world.boards[board].waits();
@@ -65,6 +72,7 @@ fn check(world: &World, board: usize) -> Result<(), String> {
     if waits.is_empty() {
         return Err(format!("board {board} waits without a word: {record:?}"));
     }
+
     let Some(list) = &record.promised else { return Ok(()) };
     let present = |id| world.boards.iter().any(|other| other.id() == id);
     if list.iter().all(|id| present(*id) && world.ledger.has_promised(*id, list)) {
@@ -76,6 +84,7 @@ fn check(world: &World, board: usize) -> Result<(), String> {
     {
         return Err(format!("board {board} is called by a started node and does not start: {waits}"));
     }
+
     let awaited = |id| !world.ledger.has_promised(id, list) || !present(id);
     if list.iter().all(|id| awaited(*id) == waits.contains(&id.to_string())) && waits.contains(FORGET) {
         Ok(())

@@ -6,6 +6,7 @@ use sim::{
     cards::{Pauses, Speed, Timing, World},
 };
 
+/// The speed of a healthy card.
 const SOUND: Speed = Speed { least_ms: 2, most_ms: 30 };
 const MINUTE_MS: u64 = 60_000;
 const SEEDS: u64 = 20;
@@ -58,6 +59,7 @@ fn worn_speed(rng: &mut Rng) -> Speed {
     Speed { least_ms, most_ms: least_ms * 5 / 4 }
 }
 
+/// Runs for three minutes, and checks that the term rises by exactly `expected`.
 fn expect_elections(world: &mut World, expected: u64) -> Result<(), String> {
     let term = world.term();
     world.run(3 * MINUTE_MS);

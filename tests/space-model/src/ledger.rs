@@ -2,17 +2,21 @@
 
 use crate::Bucket;
 
+/// The data of one write, which copies and trash entries share.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Content {
     id: usize,
     pub bytes: u64,
 }
 
-/// A camera's files are those in a bucket with `delete-oldest`.
+/// A kind of reference to a content.
 #[derive(Clone, Copy)]
 pub enum Holder {
+    /// A live file in a bucket with `delete-oldest`.
     CameraFile,
+    /// A live file in any other bucket.
     OtherFile,
+    /// A trash entry.
     Entry,
 }
 
@@ -46,9 +50,11 @@ impl Holders {
 
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
+    /// The holders of each content, indexed by its id.
     holders: Vec<Holders>,
+    /// The total size of the contents that have any holder.
     pub stored_bytes: u64,
-    /// What is live only in buckets with `delete-oldest`.
+    /// The total size of the contents that are live only in buckets with `delete-oldest`.
     pub history_bytes: u64,
 }
 
@@ -74,6 +80,7 @@ impl Ledger {
         self.recount(content, before);
     }
 
+    /// Updates the totals after a content's holders have changed from `before`.
     fn recount(&mut self, content: Content, before: Holders) {
         let after = self.holders(content);
         let update = |total: &mut u64, counts: fn(Holders) -> bool| {

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use ledger::{Content, Holder, Ledger};
 
+/// The size of the disk, and its thresholds of free space.
 #[derive(Clone, Copy, Debug)]
 pub struct Card {
     pub bytes: u64,
@@ -27,7 +28,8 @@ pub struct Card {
     pub low_mark_bytes: u64,
     /// Eviction keeps this much free above the low mark.
     pub margin_bytes: u64,
-    /// What other buckets leave above the low mark to those with `delete-oldest`, free or deletable.
+    /// The space above the low mark, free or deletable, that other buckets must leave to those with
+    /// `delete-oldest`.
     pub working_bytes: u64,
 }
 
@@ -40,29 +42,32 @@ pub struct Bucket {
 #[derive(Clone, Copy, Debug)]
 struct File {
     content: Content,
-    /// Its place in the order of writes. The lowest is evicted first.
+    /// The file's place in the order of writes. The lowest is evicted first.
     order: u64,
     live_since: Duration,
 }
 
+/// A deleted or replaced file in the trash.
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     file: File,
     live_for: Duration,
 }
 
-/// Keys have the form `BUCKET/NAME`. An operation that returns false has changed nothing.
+/// The ideal store. Keys have the form `BUCKET/NAME`. An operation that returns false has changed nothing.
 #[derive(Clone, Debug)]
 pub struct Model {
     card: Card,
+    /// The space that the files of other programs take.
     other_bytes: u64,
     buckets: BTreeMap<String, Bucket>,
     files: BTreeMap<String, File>,
-    /// By key, and then by the order of deletion.
+    /// The trash entries of all buckets, by key and then by the order of deletion.
     trash: BTreeMap<(String, u64), Entry>,
     ledger: Ledger,
+    /// The highest `history_bytes` so far, lowered when users remove files from the history.
     peak_bytes: u64,
-    /// By how much the last deletion of a key has lowered the peak. Its restore undoes that.
+    /// For each key, how much its last deletion lowered the peak. Restoring the key undoes that.
     peak_reductions: BTreeMap<String, u64>,
     /// The highest peak before one of these deletions.
     former_peak_bytes: u64,
@@ -91,6 +96,7 @@ impl Model {
         assert!(self.buckets.insert(name.into(), bucket).is_none(), "{name} exists");
     }
 
+    /// Advances the model's clock.
     pub fn pass(&mut self, time: Duration) {
         self.now += time;
     }
@@ -109,6 +115,7 @@ impl Model {
         if !self.can_free(bytes + reserved_bytes) {
             return false;
         }
+
         self.free_up(bytes);
         let content = self.ledger.new_content(bytes);
         let order = self.next_order();
@@ -116,7 +123,8 @@ impl Model {
         true
     }
 
-    /// The copy shares the bytes, and counts as written now. Returns false if there is no such file.
+    /// Copies a file. The copy shares the bytes, and counts as written now. Returns false if there is no such
+    /// file.
     pub fn copy(&mut self, from: &str, to: &str) -> bool {
         let Some(file) = self.files.get(from).copied() else { return false };
         let order = self.next_order();
@@ -147,7 +155,8 @@ impl Model {
         true
     }
 
-    /// Brings back the key's newest entry with its age, and replaces what the key has. Returns false if there is none.
+    /// Restores the key's newest trash entry with its original age, replacing any live file. Returns false if
+    /// the key has no entry.
     pub fn restore(&mut self, key: &str) -> bool {
         let Some(file) = self.entries(key).last().map(|entry| entry.file) else { return false };
         let regained = self.peak_reductions.remove(key).unwrap_or(0);
@@ -161,7 +170,7 @@ impl Model {
         self.ledger.history_bytes
     }
 
-    /// The distinct bytes that are live or owed to a trash.
+    /// The distinct bytes that live files or trash entries hold.
     pub fn stored_bytes(&self) -> u64 {
         self.ledger.stored_bytes
     }
@@ -170,7 +179,7 @@ impl Model {
         self.card.bytes.saturating_sub(self.other_bytes + self.stored_bytes())
     }
 
-    /// Eviction stops when the bytes that only buckets with `delete-oldest` hold are down to this.
+    /// Returns the eviction limit: files are evicted only while `history_bytes` is above it.
     pub fn limit_bytes(&self) -> u64 {
         self.peak_bytes / 2
     }
@@ -206,6 +215,7 @@ impl Model {
         self.make_space();
     }
 
+    /// Stores a file under the key, and discards the key's previous file.
     fn link(&mut self, key: &str, content: Content, order: u64) {
         self.discard(key);
         self.ledger.hold(content, Holder::file_in(self.bucket(key)));
@@ -223,6 +233,7 @@ impl Model {
         }
     }
 
+    /// Removes and returns the key's file, bypassing the trash.
     fn unlink(&mut self, key: &str) -> Option<File> {
         let file = self.files.remove(key)?;
         self.ledger.release(file.content, Holder::file_in(self.bucket(key)));

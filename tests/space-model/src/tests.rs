@@ -1,6 +1,6 @@
 use super::*;
 
-/// It holds 1,000 bytes before it evicts.
+/// Returns an empty model that holds 1,000 bytes before it evicts.
 fn empty() -> Model {
     let mut model =
         Model::new(Card { bytes: 1_700, low_mark_bytes: 600, margin_bytes: 100, working_bytes: 200 });
@@ -25,10 +25,13 @@ fn moves_and_restores_take_no_space_and_keep_the_age() {
     let mut model = empty();
     store(&mut model, "cams/a", 100);
     move_all(&mut model, "cams/a", "cams/b", 50);
+
     assert!(model.delete("cams/b/0"));
     assert_eq!((model.history_bytes(), model.stored_bytes()), (990, 1_000));
+
     assert!(model.restore("cams/b/0"));
     assert_eq!((model.history_bytes(), model.stored_bytes()), (1_000, 1_000));
+
     store(&mut model, "cams/c", 1);
     assert!(!model.contains("cams/b/0") && model.contains("cams/b/1"));
 }
@@ -91,11 +94,14 @@ fn other_files_take_pictures_and_then_the_trash_but_only_if_that_helps() {
     move_all(&mut model, "album/a", "album/b", 50);
     assert!(model.delete("album/b/0"));
     store(&mut model, "cams/a", 20);
+
     model.set_other_bytes(511);
     assert!(!model.put("cams/new", 10));
     assert_eq!((model.history_bytes(), model.stored_bytes()), (200, 700));
+
     model.set_other_bytes(400);
     assert_eq!((model.history_bytes(), model.stored_bytes()), (100, 600));
+
     model.set_other_bytes(510);
     assert_eq!((model.history_bytes(), model.stored_bytes()), (100, 590));
 }

@@ -1,7 +1,7 @@
-//! Operators, who add boards, replace lost ones, transfer leadership and compact logs. Leaders that are short
-//! of space also collect early here.
+//! Simulated operators, who add boards, replace lost ones, transfer leadership and compact logs. This module
+//! also makes the leader collect blobs early, as it does when it is short of space.
 //!
-//! They never remove a voter if the remaining ones could not form a quorum.
+//! Operators never remove a voter if the remaining ones could not form a quorum.
 
 use raft::{Change, Intent, Membership, NodeId};
 use replica::{Input, LEVEL, Reply};
@@ -15,26 +15,31 @@ use super::{
 };
 use crate::properties::Verdict;
 
+/// The longest pause between two rounds of operator actions.
 const PAUSE_MAX_TICKS: u64 = 60;
 
 #[derive(Debug, Default)]
 pub struct Admin {
-    /// The time of the request in progress.
+    /// When the unanswered membership change was requested; `None` if there is none.
     waiting_since: Option<u64>,
 }
 
-/// A request that is not answered within this time is given up.
+/// Operators stop waiting for a membership change after this time.
 const TIMEOUT_TICKS: u64 = 300;
 
 impl World {
+    /// Performs one round of random operator actions and schedules the next, until the safety phase ends.
     pub(super) fn administer(&mut self) -> Verdict {
         if self.phase != Phase::Safety {
             return Ok(());
         }
+
         let pause = self.fault_rng.between(5, PAUSE_MAX_TICKS) * TICK;
         self.queue.post(self.now + pause, Event::Admin);
+
         let draw = self.fault_rng.draw();
         let Some(leader) = self.boards.iter().position(|board| board.leads()) else { return Ok(()) };
+
         if self.plan.has(Fault::Compact) && draw.is_multiple_of(3) {
             let board = draw as usize / 3 % self.boards.len();
             if self.boards[board].member().is_some() {
@@ -43,6 +48,7 @@ impl World {
                 self.feed(board, Input::Compact { ticket })?;
             }
         }
+
         if self.plan.objects && draw % 7 == 2 {
             self.feed(leader, Input::CollectSoon)?;
         }
@@ -52,6 +58,7 @@ impl World {
         if self.plan.objects && draw % 13 < 4 {
             self.propose_samples(leader, draw)?;
         }
+
         if self.plan.has(Fault::Transfer) && draw % 5 == 1 {
             self.fault_counts.increment(Fault::Transfer);
             let voters: Vec<NodeId> = self.ledger.membership().voters.iter().copied().collect();
@@ -60,6 +67,7 @@ impl World {
             self.count_event(8, leader as u64);
             self.feed(leader, Input::Transfer { ticket, to })?;
         }
+
         let idle = self.admin.waiting_since.is_none_or(|since| self.now > since + TIMEOUT_TICKS * TICK);
         if self.plan.has(Fault::Membership) && idle && self.boards[leader].leads() {
             let Some(change) = self.choose_safe_change(draw >> 20) else { return Ok(()) };
@@ -71,6 +79,7 @@ impl World {
         Ok(())
     }
 
+    /// Handles the reply to a membership change, after which the next one may be requested.
     pub(super) fn change_answered(&mut self, reply: &Reply) {
         self.admin.waiting_since = None;
         if matches!(reply, Reply::Changed(_)) {
@@ -79,10 +88,13 @@ impl World {
         }
     }
 
+    /// Chooses a membership change from the random bits in `draw`. Returns `None` if no node suits the chosen
+    /// kind of change, or if the change could leave the cluster without a quorum.
     fn choose_safe_change(&mut self, draw: u64) -> Option<Change> {
         let configurations = self.configurations();
         let membership = self.ledger.membership().clone();
         let pick = |ids: &[NodeId]| (!ids.is_empty()).then(|| ids[draw as usize / 16 % ids.len()]);
+
         let dead: Vec<NodeId> = membership.voters.iter().copied().filter(|id| !self.is_alive(*id)).collect();
         let is_known = |id: NodeId| configurations.iter().any(|other| other.contains(id));
         let spares: Vec<NodeId> =
@@ -92,6 +104,7 @@ impl World {
         let voters: Vec<NodeId> = membership.voters.iter().copied().collect();
         let learners: Vec<NodeId> =
             membership.learners.keys().copied().filter(|id| self.is_alive(*id)).collect();
+
         let change = match draw % 8 {
             0 | 1 if !dead.is_empty() => Change::AddLearner(pick(&spares)?, Intent::Replace(pick(&dead)?)),
             2 if !dead.is_empty() => Change::Remove(pick(&dead)?),
@@ -105,6 +118,7 @@ impl World {
             6 => Change::Replace { old: pick(&voters)?, new: pick(&learners)? },
             _ => Change::Remove(pick(&membership.learners.keys().copied().collect::<Vec<_>>())?),
         };
+
         // Whichever configuration is active when the change arrives, the resulting ones must still be able
         // to form a quorum.
         let is_safe = |before: &Membership| match before.leave_joint().after(change) {

@@ -1,5 +1,8 @@
-//! The fetcher and the collector of a member. They work from the product's own lists, with limits so low that
-//! these overflow.
+//! Simulates how a member fetches missing blobs and deletes unreferenced ones. It uses the product's own
+//! lists, often with limits so low that they overflow.
+//!
+//! A *folder* holds the blobs whose hashes have the same first byte. A *collection* deletes unreferenced
+//! blobs after a `collect` log entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,11 +28,12 @@ use crate::properties::{BlobsAreHeld, Property, Verdict};
 
 /// How often a board looks for blobs that it lacks.
 const PULL_TICKS: u64 = 6;
-/// Folders that are checked each time.
+/// The most folders that one pull checks.
 const CHECKED_FOLDERS: usize = 160;
+/// The possible capacities of the lists of missing and garbage blobs. Each process picks one.
 const LIMITS_BLOBS: [usize; 3] = [2, 8, 1_000];
 
-/// What a process knows about its blobs.
+/// A process's in-memory bookkeeping of its blobs.
 #[derive(Debug)]
 pub struct Inventory {
     pub missing: MissingBlobs,
@@ -38,20 +42,25 @@ pub struct Inventory {
     pub promised: BTreeMap<Hash, Index>,
     /// The applied index at the first read since the start. Only collections after it are carried out.
     pub collects_from: Option<Index>,
+    /// The index of the `collect` entry whose collection has yet to run.
     collecting: Option<Index>,
+    /// Whether a `Job::Pull` is scheduled.
     pulling: bool,
+    /// The last `Input::Garbage` that the replica was given.
     reported_garbage: bool,
+    /// The last `Input::CompleteThrough` that the replica was given.
     reported_complete: Index,
 }
 
 impl Inventory {
-    /// Continues from what a clean stop has left on the card.
+    /// Builds the inventory of a starting process from the lists that a clean stop saved on the card.
     pub fn open(card: &mut Card, position: &Position, seed: u64) -> Inventory {
         let limit = LIMITS_BLOBS[seed as usize % LIMITS_BLOBS.len()];
         let applied = position.applied.index;
         let complete = card.complete.take().filter(|(hash, _)| *hash == position.hash);
         let mut garbage = GarbageBlobs::new(limit, applied);
         garbage.add_all(card.released.clone());
+
         Inventory {
             missing: MissingBlobs::new(limit, applied, &complete.unwrap_or_default().1),
             garbage,
@@ -66,7 +75,8 @@ impl Inventory {
 }
 
 impl World {
-    /// Called when a board's blobs have changed, or the blobs to which its state refers.
+    /// Handles a change in a board's blobs, or in its state's references to blobs: schedules a pull if there
+    /// is work, and tells the replica about garbage and completeness.
     pub(super) fn on_blobs_changed(&mut self, board: usize) -> Verdict {
         let now = self.now;
         let host = &mut self.boards[board];
@@ -74,15 +84,18 @@ impl World {
         let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         let blobs = &mut member.blobs;
         let files = &host.card.blobs;
+
         for blob in
             blobs.missing.take_unchecked_blobs().into_iter().filter(|blob| !files.contains(&blob.hash))
         {
             blobs.missing.lacks(blob, 0);
         }
+
         let has_work = !blobs.missing.is_settled() || blobs.missing.next_folder().is_some();
         if (has_work || blobs.garbage.has_arrivals()) && !std::mem::replace(&mut blobs.pulling, true) {
             self.queue.post(now + PULL_TICKS * TICK, Event::Done { board, boot, job: Job::Pull });
         }
+
         let garbage = blobs.garbage.exists();
         let complete = blobs.missing.complete_through();
         let garbage_changed = std::mem::replace(&mut blobs.reported_garbage, garbage) != garbage;
@@ -94,6 +107,7 @@ impl World {
         if garbage_changed { self.feed(board, Input::Garbage(garbage)) } else { Ok(()) }
     }
 
+    /// Compares some folders with the state's references, and fetches missing blobs from reachable boards.
     pub(super) fn pull(&mut self, board: usize) -> Verdict {
         let reachable =
             |from: &usize| !self.network.is_cut(*from, board) && !self.network.is_cut(board, *from);
@@ -111,6 +125,7 @@ impl World {
         let Inventory { missing, garbage, pulling, .. } = &mut member.blobs;
         *pulling = false;
         garbage.take_overdue().difference(&wanted).for_each(|hash| garbage.add(*hash));
+
         let mut checked = [false; 256];
         for folder in std::iter::from_fn(|| missing.take_folder()).take(CHECKED_FOLDERS) {
             checked[usize::from(folder)] = true;
@@ -126,6 +141,7 @@ impl World {
         {
             missing.lacks(*blob, 0);
         }
+
         while let Some(blob) = missing.begin_fetch(self.now, |_| true) {
             if offered.contains(&blob.hash) {
                 host.card.blobs.insert(blob.hash);
@@ -134,11 +150,12 @@ impl World {
             let is_missing = wanted.contains(&blob.hash) && !host.card.blobs.contains(&blob.hash);
             missing.end_fetch(blob, is_missing.then_some(self.now + 1));
         }
+
         self.on_blobs_changed(board)
     }
 
-    /// Called when a `collect` entry was applied. Blobs that nothing refers to may be deleted once the state
-    /// that says so is durable.
+    /// Schedules the collection for the applied `collect` entry at `at`. Unreferenced blobs may be deleted
+    /// only once the state that released them is durable.
     pub(super) fn begin_collection(&mut self, board: usize, at: Index) -> Verdict {
         let host = &mut self.boards[board];
         let boot = host.boots;
@@ -146,6 +163,7 @@ impl World {
         if member.blobs.collects_from.is_none_or(|from| at <= from) {
             return Ok(());
         }
+
         self.answers.collected += 1;
         member.blobs.collecting = Some(at);
         if is_planted(Bug::UnlinkBeforeFlush) {
@@ -156,6 +174,7 @@ impl World {
         Ok(())
     }
 
+    /// Runs a collection: makes the state durable, and then deletes unreferenced blobs.
     pub(super) fn collect(&mut self, board: usize) -> Verdict {
         let host = &mut self.boards[board];
         let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
@@ -166,7 +185,7 @@ impl World {
         self.on_blobs_changed(board)
     }
 
-    /// What a process does about its blobs before it stops cleanly.
+    /// Flushes the state and saves the inventory on the card, as a process does before a clean stop.
     pub(super) fn save_inventory(&mut self, board: usize) -> Verdict {
         let host = &mut self.boards[board];
         let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
@@ -197,7 +216,8 @@ impl World {
     }
 }
 
-/// Called when a snapshot at `applied` has replaced the state `old`.
+/// Updates the inventory after a snapshot at `applied` has replaced the state `old`. Checks that the member
+/// does not report the space of released blobs as free while it still has them.
 pub fn state_replaced(
     id: NodeId,
     member: &mut Member,
@@ -207,6 +227,7 @@ pub fn state_replaced(
 ) -> Verdict {
     member.blobs.missing.replaced(applied);
     member.blobs.garbage.replaced(applied);
+
     let is_garbage =
         |hash: &Hash| card.blobs.contains(hash) && !state::refers_to(&member.state, hash).unwrap_or(true);
     let released = references(old).into_iter().map(|blob| blob.hash).find(is_garbage);
@@ -215,9 +236,12 @@ pub fn state_replaced(
     })
 }
 
+/// Deletes the unreferenced candidates of the pending collection, if any. Keeps blobs that the member has
+/// confirmed since that `collect` entry, because a write may be about to refer to them.
 fn unlink(member: &mut Member, card: &mut Card) {
     let Some(at) = member.blobs.collecting.take() else { return };
     let candidates = member.blobs.garbage.begin_collection();
+
     let is_garbage = |hash: &Hash| {
         is_planted(Bug::ReleasedCountsAsUnreferenced) && candidates.blobs.contains(hash)
             || candidates.contains(hash) && !state::refers_to(&member.state, hash).unwrap_or(true)
@@ -225,6 +249,7 @@ fn unlink(member: &mut Member, card: &mut Card) {
     let is_promised = |hash: &Hash| member.blobs.promised.get(hash).is_some_and(|collect| *collect >= at);
     let (kept, to_unlink): (BTreeSet<Hash>, _) =
         card.blobs.iter().copied().filter(is_garbage).partition(is_promised);
+
     for hash in to_unlink {
         card.blobs.remove(&hash);
         card.unlinked.insert(hash);
@@ -236,6 +261,7 @@ fn unlink(member: &mut Member, card: &mut Card) {
         .end_collection(GarbageCandidates { blobs: kept, folders: BTreeSet::new() }, Some(at));
 }
 
+/// Returns all blobs to which the state refers.
 fn references(state: &MemState) -> Vec<BlobRef> {
     state::blobs(state, None, usize::MAX).unwrap_or_default()
 }

@@ -21,15 +21,19 @@ use crate::{log_model::LogModel, properties::AckedEntries};
 /// The ids of successive nodes on one board differ by this number, so that an id identifies its board.
 const INCARNATION: u64 = 64;
 
+/// One simulated computer, with the faults that currently affect it.
 #[derive(Debug)]
 pub struct Board {
     pub id: NodeId,
     pub card: Card,
+    /// `None` while the board is off.
     pub process: Option<Process>,
+    /// The number of starts so far, which identifies the current process.
     pub boots: u64,
     pub settings: Settings,
     /// The virtual time between two ticks of this board.
     pub interval: u64,
+    /// The board's ticks, messages, syncs and jobs are postponed until this time.
     pub paused_until: u64,
     /// Syncs are slow until this time.
     pub slow_until: u64,
@@ -38,10 +42,11 @@ pub struct Board {
     pub disk_space: DiskSpace,
     /// How many more times the board crashes soon after a start.
     pub crashes_left: u64,
-    /// The board is waiting to be added to the cluster.
+    /// Whether the node joins an existing cluster, instead of being one of its first voters.
     pub is_newcomer: bool,
 }
 
+/// The fault, if any, that affects a board's next log sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextSync {
     Fine,
@@ -57,21 +62,27 @@ pub enum Process {
     Member(Box<Member>),
 }
 
+/// The process of a node that knows its cluster: the replica under test, and its simulated surroundings.
 #[derive(Debug)]
 pub struct Member {
     pub replica: Replica,
     pub state: MemState,
     pub applier: Applier,
+    /// The generation of `state`. Installing a snapshot starts a new one.
     pub generation: u64,
     /// The log as this process sees it: the entries on the disk, and those that it has handed out for writing
     /// since.
     pub view: LogModel,
+    /// The batches that have not reached the card yet, oldest first.
     pub pending_batches: VecDeque<PendingBatch>,
+    /// The number of syncs begun so far. A *group* is the batches of one sync, and has that sync's number.
     pub groups: u64,
+    /// The number of syncs in progress.
     pub in_flight: usize,
     pub applying: Option<ApplyJob>,
-    /// The changes that it can report to watchers.
+    /// The changes that the member can report to watchers.
     pub change_history: ChangeHistory,
+    /// The generation and the configuration of a snapshot that is fetched but not yet installed.
     pub staged: Option<(u64, Option<(Index, raft::Membership)>)>,
     pub fetching: Option<Fetch>,
     pub seen: ObservedStatus,
@@ -81,7 +92,7 @@ pub struct Member {
     pub flushed: Option<FrozenState>,
 }
 
-/// The values of this process at the last check.
+/// A member's Raft status at the last check of the properties.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ObservedStatus {
     pub term: Term,
@@ -97,6 +108,7 @@ pub struct PendingBatch {
     pub batch: Batch,
     /// The sync that writes the batch, once it has begun.
     pub group: Option<u64>,
+    /// Whether that sync has ended. The batch then waits only for earlier ones.
     pub complete: bool,
 }
 
@@ -133,6 +145,7 @@ impl Board {
         }
     }
 
+    /// Whether the member considered itself leader at the last check. It may be deposed without knowing it.
     pub fn leads(&self) -> bool {
         self.member().is_some_and(|member| member.seen.leads)
     }
@@ -156,12 +169,14 @@ impl Board {
                 self.card.log.apply(&pending.batch);
             }
         }
+
         self.card.crash();
         self.next_sync = NextSync::Fine;
         lost
     }
 
-    /// Inserts a new card, which makes the board another node. With `keep_blobs`, the old blobs stay.
+    /// Inserts a new card, which makes the board another node, and returns the old card. With `keep_blobs`,
+    /// the blobs are copied to the new one.
     pub fn start_over(&mut self, keep_blobs: bool) -> Card {
         self.process = None;
         self.id = NodeId(self.id.0 + INCARNATION);
@@ -180,8 +195,8 @@ impl Member {
         self.pending_batches.iter().filter(|pending| pending.group.is_none()).count()
     }
 
-    /// Completes a sync. Its batches count as durable, and reach the disk as soon as no earlier batch is
-    /// missing.
+    /// Completes a sync, and returns the sequence numbers of its batches. They count as durable, and reach
+    /// `log` as soon as no earlier batch is missing.
     pub fn complete(&mut self, group: u64, log: &mut LogModel) -> Vec<Seq> {
         let mut done = Vec::new();
         for pending in &mut self.pending_batches {
@@ -190,6 +205,7 @@ impl Member {
                 done.push(pending.seq);
             }
         }
+
         while let Some(pending) = self.pending_batches.pop_front_if(|pending| pending.complete) {
             log.apply(&pending.batch);
         }
@@ -197,6 +213,7 @@ impl Member {
         done
     }
 
+    /// Returns the last entry that is both committed and durable on this member.
     pub fn settled(&self) -> LogId {
         self.replica.settled()
     }

@@ -1,4 +1,7 @@
-//! What clients ask for, and the commands that this makes.
+//! Chooses the clients' random calls, and turns them into commands.
+//!
+//! Each call has a unique number, which it stores in the value or its metadata, so that a read can tell which
+//! write it sees. The `model` is the reference state, built from the committed log.
 
 use raft::Index;
 use replica::{
@@ -16,9 +19,11 @@ use crate::{
     properties::{BUCKET, ExactlyOnce, Tokens, is_in_bucket},
 };
 
+/// The keys that clients use. Calls refer to a key by its index here.
 pub const KEYS: [&[u8]; 5] = [b"a", b"a/", b"a/\xff", b"\xff\xff", b"c"];
-/// The key in the only bucket that uploads in parts are for.
+/// The index of the key that all multipart uploads write. It lies in the clients' only bucket.
 pub const UPLOAD_KEY: usize = 1;
+/// The share of the puts into the bucket that become copies.
 const COPY_PERMILLE: u64 = 600;
 /// The share of the copies within the bucket that are moves.
 const MOVE_PERMILLE: u64 = 700;
@@ -27,10 +32,10 @@ const RETENTION_PERMILLE: u64 = 120;
 const TRASH_PERMILLE: u64 = 200;
 /// The largest size of the bucket, as a number of blobs.
 const BUCKET_BLOBS_MAX: u64 = 6;
-/// Clients choose among so many open uploads, so that they get in each other's way.
+/// Clients choose among only this many open uploads, so that their calls conflict.
 const UPLOADS_CHOSEN_MAX: usize = 2;
 const PART_NUMBER_MAX: u64 = 4;
-/// Parts with these contents are uploaded again and again. Others are unique.
+/// The number of part contents that are uploaded again and again. All other parts are unique.
 const CONTENTS: u64 = 3;
 /// The share of calls that concern tokens, in a run with tokens.
 const TRUST_PERMILLE: u64 = 250;
@@ -40,6 +45,7 @@ const BLOB_BYTES: u64 = 1 << 20;
 /// The unit for the size of a bucket that small values can fill.
 const SMALL_BYTES: u64 = 30;
 
+/// The operation that a client asks for, with its random parameters.
 #[derive(Clone, Copy, Debug)]
 pub enum CallKind {
     Read,
@@ -63,7 +69,7 @@ pub enum CallKind {
     Part {
         upload: u64,
         number: u16,
-        /// `None` for one that is unique.
+        /// The byte that the hash of a shared content repeats; `None` for a unique content.
         content: Option<u8>,
     },
     AbortUpload {
@@ -76,7 +82,7 @@ pub enum CallKind {
     SetRules(BucketRules),
     ListOlder,
     IndexPictures,
-    /// Deletes the value that the key had at this revision, because of the rules.
+    /// Deletes the value that the key had at this revision, as the bucket's retention rules would.
     Retire {
         revision: u64,
     },
@@ -94,36 +100,37 @@ pub enum CallKind {
     },
     RaiseLevel,
     MakeBucket,
+    /// Creates the cluster's certificate authority.
     Found,
-    /// A token for one use.
+    /// Creates a single-use token.
     NewToken {
         expires: Option<u64>,
     },
     RevokeToken(TokenId),
-    /// Usually several clients compete for the same token.
+    /// Uses a token. Usually several clients compete for the same one.
     UseToken {
         id: TokenId,
         at: u64,
     },
     SetTime(u64),
-    /// Several keys at once.
+    /// Runs a transaction, which may write several keys at once.
     Transact,
     TakeLock,
-    /// The holder frees the lock, or a leader that has not heard of the holder for long.
+    /// Frees the lock, either as its holder or as a leader that has not heard from the holder for too long.
     FreeLock {
         fence: u64,
-        /// The leader's, if it frees the lock.
+        /// The leader's term; `None` if the holder frees the lock.
         term: Option<u64>,
     },
 }
 
 impl CallKind {
-    /// Whether the effect belongs to the history of a key.
+    /// Whether the call belongs in the per-key history that is checked for linearizability.
     pub fn concerns_a_key(self) -> bool {
         self.writes_a_value() || matches!(self, CallKind::Read | CallKind::Delete { .. } | CallKind::Transact)
     }
 
-    /// Whether it gives one key a value.
+    /// Whether the call stores a value under a single key.
     pub fn writes_a_value(self) -> bool {
         matches!(
             self,
@@ -136,7 +143,7 @@ impl CallKind {
 }
 
 impl World {
-    /// The next call of a client, and the key that it concerns.
+    /// Chooses a client's next call. Returns the index of its key, and its kind.
     pub(super) fn next_call(&mut self) -> (usize, CallKind) {
         let rng = &mut self.client_rng;
         let key = rng.index(self.plan.keys);
@@ -157,6 +164,8 @@ impl World {
                 CallKind::Put { condition, blob: false, bytes, expires: None }
             }
         };
+
+        // Each feature that the plan enables may replace the basic call.
         let kind = if self.plan.tokens && rng.chance(TRUST_PERMILLE) {
             trust_call(rng, &self.model.tokens, self.now)
         } else {
@@ -171,15 +180,17 @@ impl World {
             return self.trash_call();
         }
         let kind = if self.plan.transactions { self.transaction_call(kind) } else { kind };
+
         (if matches!(kind, CallKind::CompleteUpload { .. }) { UPLOAD_KEY } else { key }, kind)
     }
 
-    /// Changes the rules of the bucket, or does what a leader does because of them. The state that it goes by
-    /// may be old.
+    /// Chooses a call that changes the bucket's rules, or does a leader's background work on the bucket. The
+    /// choice is based on a random member's state, which may be stale.
     fn retention_call(&mut self, key: usize) -> (usize, CallKind) {
         let reader = self.any_member().and_then(|board| self.boards[board].member());
         let by_age = reader.map(|member| state::age_entries(&member.state, BUCKET, 0, KEYS.len()));
         let by_age = by_age.and_then(Result::ok).unwrap_or_default();
+
         let rng = &mut self.client_rng;
         match rng.index(6) {
             0 | 1 => {
@@ -199,13 +210,14 @@ impl World {
         }
     }
 
-    /// The command to write; `None` for a read. It is the same in all attempts.
+    /// Returns the command for the client's pending call; `None` for a read. It is the same in all attempts.
     pub(super) fn command(&mut self, client: usize, board: usize) -> Option<Command> {
         let applied = self.boards[board].member().map_or(0, |member| member.seen.applied);
         let session = self.client_rng.draw();
         let caller = &mut self.clients[client];
         let pending = caller.pending.as_mut().expect("it asks for something");
         let operation = pending.operation()?;
+
         let stamp = *pending.stamp.get_or_insert_with(|| {
             let (session, opened): (u64, Index) = *caller.session.get_or_insert((session, applied));
             Stamp { session, opened, serial: caller.serial }
@@ -215,10 +227,12 @@ impl World {
 }
 
 impl PendingCall {
+    /// Builds the call's operation; `None` for a read.
     fn operation(&self) -> Option<Operation> {
         let key = Key::new(KEYS[self.key]).expect("a short key");
         let at = WallTime { ms: self.value, is_certain: true };
         let metadata = Metadata::written(at);
+
         Some(match self.kind {
             CallKind::Read => return None,
             CallKind::Put { condition, blob, bytes, expires } => {
@@ -333,7 +347,7 @@ impl PendingCall {
         })
     }
 
-    /// A blob that only this call has. It begins with the number of the call.
+    /// Returns a blob hash that only this call uses. It begins with the number of the call.
     fn unique_hash(&self) -> Hash {
         let mut content = [FILLER; 32];
         content[..8].copy_from_slice(&self.value.to_le_bytes());
@@ -343,15 +357,15 @@ impl PendingCall {
 
 const FILLER: u8 = 0x5a;
 
-/// A value that begins with the number of the call that writes it.
+/// Returns a value of length `bytes` that begins with the number of the call that writes it.
 pub fn content(number: u64, bytes: usize) -> Vec<u8> {
     let mut content = number.to_le_bytes().to_vec();
     content.resize(bytes, FILLER);
     content
 }
 
-/// The first calls prepare the cluster for copies and uploads. From then on, many writes to the key in the
-/// bucket copy the value of some key.
+/// Returns `kind`, or an object call in its place. The first calls raise the feature level and create the
+/// bucket. From then on, some calls become upload steps, and many puts into the bucket become copies.
 fn object_call(rng: &mut Rng, kind: CallKind, key: usize, keys: usize, model: &ExactlyOnce) -> CallKind {
     if model.level < LEVEL {
         return CallKind::RaiseLevel;
@@ -359,6 +373,7 @@ fn object_call(rng: &mut Rng, kind: CallKind, key: usize, keys: usize, model: &E
     if !model.has_bucket {
         return CallKind::MakeBucket;
     }
+
     if rng.chance(UPLOAD_PERMILLE) {
         return upload_call(rng, model);
     }
@@ -373,12 +388,14 @@ fn object_call(rng: &mut Rng, kind: CallKind, key: usize, keys: usize, model: &E
     }
 }
 
-/// Several clients add parts to the newest uploads, and complete or abort them.
+/// Chooses a step of a multipart upload. Several clients add parts to the newest uploads, and complete or
+/// abort them.
 fn upload_call(rng: &mut Rng, model: &ExactlyOnce) -> CallKind {
     let newest: Vec<u64> = model.uploads.open().rev().take(UPLOADS_CHOSEN_MAX).collect();
     if newest.is_empty() || newest.len() < UPLOADS_CHOSEN_MAX && rng.chance(150) {
         return CallKind::BeginUpload;
     }
+
     let upload = newest[rng.index(newest.len())];
     let has_parts = model.uploads.list_at(upload, u64::MAX).is_some_and(|parts| !parts.is_empty());
     match rng.index(10) {
@@ -394,13 +411,15 @@ fn upload_call(rng: &mut Rng, model: &ExactlyOnce) -> CallKind {
     }
 }
 
-/// Several clients use the newest token at about the same time, some of them too late.
+/// Chooses a call about the authority or its tokens. Several clients use the newest token at about the same
+/// time, some of them too late.
 fn trust_call(rng: &mut Rng, tokens: &Tokens, now: u64) -> CallKind {
     let newest = tokens.newest();
     let choice = rng.index(12);
     if !tokens.is_founded() {
         return CallKind::Found;
     }
+
     match (choice, newest) {
         (0, _) => CallKind::Found,
         (1, _) => CallKind::SetTime(now),

@@ -11,14 +11,19 @@ use storage::{AnchorRecord, Formation, LogImage, MemState, Pair, Scan, StateStor
 
 use crate::log_model::LogModel;
 
+/// The hash that names a blob.
 pub type Hash = [u8; 32];
 
+/// A board's simulated disk, with the notes about its past that the properties need.
 #[derive(Debug)]
 pub struct Card {
     pub formation: Formation,
     pub log: LogModel,
+    /// Records how far the log once reached, so that a start can detect lost data.
     pub anchor: AnchorRecord,
+    /// The state databases, by generation. Installing a snapshot starts a new generation.
     states: BTreeMap<u64, MemState>,
+    /// The checkpoints that peers can fetch as snapshots, by generation. A crash discards them.
     frozen: BTreeMap<u64, FrozenState>,
     /// Complete blobs that are synced and have durable names.
     pub blobs: BTreeSet<Hash>,
@@ -39,7 +44,7 @@ pub struct Card {
     /// With a planted bug: the older data that stays on the disk although a flush has saved the newer applied
     /// index.
     pub stale_state: Option<(u64, FrozenState)>,
-    /// The log before this disk lost a part of it.
+    /// The log as it was before this disk lost or damaged a part of it; `None` if the disk is intact.
     pub log_before_loss: Option<LogModel>,
 }
 
@@ -72,11 +77,12 @@ impl Card {
         }
     }
 
+    /// Returns a shared handle to the state of this generation, creating an empty state if there is none.
     pub fn state(&mut self, generation: u64) -> MemState {
         self.states.entry(generation).or_default().clone()
     }
 
-    /// Makes a frozen copy of a state, which replaces an earlier copy.
+    /// Makes a frozen copy of a state, in place of any earlier copy. Returns the copy's last applied entry.
     pub fn freeze(&mut self, generation: u64) -> LogId {
         let frozen = FrozenState::of(&self.state(generation));
         let applied = frozen.applied;
@@ -104,6 +110,7 @@ impl Card {
         position
     }
 
+    /// Deletes the states and frozen copies of all other generations.
     pub fn keep_only(&mut self, generation: u64) {
         self.states.retain(|stored, _| *stored == generation);
         self.frozen.retain(|stored, _| *stored == generation);
@@ -120,7 +127,7 @@ impl Card {
         self.frozen.clear();
     }
 
-    /// The log as a starting process finds it. It ends before the first unreadable entry.
+    /// Loads the log for a starting process. If an entry is damaged, the log is cut off before it.
     pub fn load(&mut self, tail_bytes_max: usize) -> LogImage {
         // If the damaged entry was compacted away in the meantime, nothing is missing.
         let rotten = self.rotten.take();
@@ -139,7 +146,7 @@ impl Card {
         self.log.lose_after(index);
     }
 
-    /// From now on the entry at `index` cannot be read any more.
+    /// Damages the entry at `index`, so that it can no longer be read.
     pub fn rot(&mut self, index: Index) {
         self.log_before_loss.get_or_insert_with(|| self.log.clone());
         self.rotten = Some(index);

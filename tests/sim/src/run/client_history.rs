@@ -1,4 +1,6 @@
-//! What clients hear, and what they make of it: the history of the keys, which the checker judges.
+//! Handles the members' replies, and records what clients saw of each key for the linearizability checker.
+//!
+//! In that history, a key is its index in `KEYS`, and a value is the number of the call that wrote it.
 
 use linearizability::{Action, Call};
 use replica::{
@@ -19,6 +21,7 @@ use super::{
 use crate::properties::{ExactlyOnce, Linearizability, Property, Verdict, Violation};
 
 impl World {
+    /// Passes a member's reply to the owner of the request.
     pub(super) fn on_reply(&mut self, board: usize, ticket: u64, reply: Reply) -> Verdict {
         match self.take_ticket(board, ticket, &reply)? {
             TicketOwner::Client(client) => self.client_answered(client, board, ticket, reply),
@@ -55,6 +58,7 @@ impl World {
         }
     }
 
+    /// Checks a reply against the model, and then ends or retries the client's call.
     fn client_answered(&mut self, client: usize, board: usize, ticket: u64, reply: Reply) -> Verdict {
         if let (Reply::Written(outcome), Some(Some(stamp))) =
             (&reply, self.clients[client].pending.as_ref().map(|pending| pending.stamp))
@@ -68,6 +72,8 @@ impl World {
                 Linearizability::write(at, floor, self.ledger.end())?;
             }
         }
+
+        // The reply may be lost, or belong to an attempt that has timed out.
         if self.plan.has(Fault::Drop) && self.phase == Phase::Safety && self.client_rng.chance(40) {
             return Ok(());
         }
@@ -76,6 +82,7 @@ impl World {
         else {
             return Ok(());
         };
+
         pending.ticket = None;
         let uncertain = pending.uncertain;
         match reply {
@@ -168,7 +175,7 @@ impl World {
         Ok(())
     }
 
-    /// A process that has ended does not answer its pending requests.
+    /// Makes clients retry the requests that a stopped board left unanswered. Their outcome is unknown.
     pub(super) fn abandon_requests(&mut self, board: usize) {
         for client in 0..self.clients.len() {
             let Some(pending) = &mut self.clients[client].pending else { continue };
@@ -188,6 +195,7 @@ impl World {
         Ok(())
     }
 
+    /// Ends a call after too many attempts. A write that may have taken effect stays open in the history.
     pub(super) fn give_up(&mut self, client: usize) -> Verdict {
         let pending = self.clients[client].pending.as_ref().expect("it asks for something");
         if pending.uncertain && !matches!(pending.kind, CallKind::Read) {
@@ -198,13 +206,15 @@ impl World {
         Ok(())
     }
 
-    /// Ends the call, either with what was seen, or with an outcome that stays unknown.
+    /// Ends the call, and adds it to the history if it concerns a key. `seen` is the effect that the client
+    /// observed, or `None` if the outcome stays unknown.
     fn finish(&mut self, client: usize, seen: Option<Action>) {
         let pending = self.clients[client].pending.take().expect("it asks for something");
         self.clock += 1;
         if !pending.kind.concerns_a_key() {
             return self.schedule_next_call(client);
         }
+
         let action = seen.unwrap_or(match pending.kind {
             kind if kind.writes_a_value() => Action::Write { value: pending.value },
             CallKind::Delete { .. } => Action::Delete { existed: None },
@@ -221,6 +231,7 @@ impl World {
                 None => self.linearizability.unknown(call),
             }
         }
+
         self.clients[client].served += u64::from(seen.is_some());
         self.add_to_trace(pending.value << 8 | u64::from(seen.is_some()));
         self.schedule_next_call(client);
@@ -244,22 +255,26 @@ impl World {
         self.wake_client(client, at);
     }
 
+    /// Reads the client's key from the board's state, and checks it against the model. Returns the number of
+    /// the write that it finds; `None` if the key is absent.
     fn read_from_state(&mut self, board: usize, client: usize) -> Result<Option<u64>, Violation> {
         let key = self.clients[client].pending.as_ref().map_or(0, |pending| pending.key);
         let member = self.boards[board].member().expect("it has just answered");
         let key = Key::new(KEYS[key]).expect("a short key");
         let record = state::get(&member.state, &key)
             .map_err(|error| Property::StateMachineSafety.broken(error.to_string()))?;
+
         let at = member.state.applied().map_err(|error| Property::Asserts.broken(error.to_string()))?;
         let same = record.as_ref() == self.model.at(key.as_bytes(), at.index);
         Property::Linearizability.holds(same, || format!("a read at {at} finds {record:?} under {key:?}"))?;
+
         let found = record.map(|record| write_number(&self.model, &record));
         // The planted bug returns a value that was never written.
         let canary = raft::planted::is_planted(raft::planted::Bug::Canary);
         Ok(if canary { Some(u64::MAX) } else { found })
     }
 
-    /// The value of a key that an answer describes.
+    /// Returns the number of the write that a reply's `meta` describes; `None` if the key was absent.
     fn value_of(&self, key: usize, meta: Option<Meta>) -> Result<Option<u64>, Violation> {
         let Some(meta) = meta else { return Ok(None) };
         let record =
@@ -271,7 +286,7 @@ impl World {
     }
 }
 
-/// What a transaction does to each key, for the history of that key.
+/// Returns the number of each key that a transaction writes, with the action for that key's history.
 fn actions(transaction: &Transaction, value: u64) -> Vec<(usize, Action)> {
     let action = |write: &TransactionWrite| match write {
         TransactionWrite::Put { .. } => Action::Write { value },
@@ -285,8 +300,8 @@ pub fn key_number(key: &[u8]) -> usize {
     KEYS.iter().position(|known| *known == key).expect("a key of a client")
 }
 
-/// The number of the write that produced a record. A copy has the value of another write, and a restored value also
-/// its time.
+/// Returns the number of the call that produced a record. The value's bytes are the last resort: a copy has
+/// the bytes of another write, and a restored value also has that write's time.
 fn write_number(model: &ExactlyOnce, record: &Record) -> u64 {
     if let Some(ms) = model.restored_ms(record.modified) {
         return ms;
@@ -294,6 +309,7 @@ fn write_number(model: &ExactlyOnce, record: &Record) -> u64 {
     if let Some(metadata) = &record.metadata {
         return metadata.written.ms;
     }
+
     let bytes = match &record.value {
         Value::Inline(bytes) => &bytes[..],
         Value::Blob { hash, .. } | Value::Parts { hash, .. } => &hash[..],

@@ -26,39 +26,48 @@ const SLOW_UPLOAD_PERMILLE: u64 = 400;
 
 #[derive(Debug, Default)]
 pub struct Client {
+    /// The session's id, and the applied index at which it was opened. If `None`, the next write opens one.
     pub session: Option<(u64, Index)>,
     pub serial: u64,
     pub pending: Option<PendingCall>,
+    /// The number of the latest scheduled wake-up. Earlier ones are ignored.
     wakes: u64,
+    /// The board that a `NotLeader` reply named as the leader.
     pub hint: Option<usize>,
-    /// The number of calls answered in this phase.
+    /// The number of answered calls. It is reset when the faults end.
     pub served: u64,
 }
 
+/// A call in progress, across all its attempts.
 #[derive(Debug)]
 pub struct PendingCall {
     pub client: usize,
+    /// An index into `KEYS`.
     pub key: usize,
     pub kind: CallKind,
-    /// The value to write.
+    /// The call's unique number, which stands for the written value in the history.
     pub value: u64,
+    /// The logical time at which the call began.
     pub called: u64,
-    /// What was committed when the call began.
+    /// The last committed index when the call began.
     pub floor: Index,
     pub transaction: Option<Transaction>,
     pub origin: Option<Origin>,
     attempts: u32,
     /// An earlier attempt may have taken effect, or may still do so.
     pub uncertain: bool,
+    /// The ticket of the attempt that awaits a reply, if any.
     pub ticket: Option<u64>,
-    /// The boards that have the blob, while the upload is not over.
+    /// The boards' confirmations that they have the blob, kept while a slow upload is in progress.
     held: Option<CollectedAcks>,
     pub stamp: Option<Stamp>,
-    /// Writes as HTTP clients do.
+    /// Whether the call writes as HTTP clients do: with metadata, and uploading through any member.
     pub is_object: bool,
-    /// The leader has the answers of the others from another board.
+    /// Whether the blob's confirmations were collected by another board than the one that gets the write.
     pub is_relayed: bool,
+    /// Set while the call reads the parts of the upload that it is to complete.
     pub reading: Option<PartsRead>,
+    /// The result of that read.
     pub joined: Option<JoinedParts>,
 }
 
@@ -69,16 +78,18 @@ pub struct Ticket {
     pub board: usize,
     pub boot: u64,
     pub answered: bool,
-    /// What was committed when the request was made.
+    /// The last committed index when the request was made.
     pub floor: Index,
 }
 
+/// The sender of a request, who gets its reply.
 #[derive(Clone, Copy, Debug)]
 pub enum TicketOwner {
     Client(usize),
     Admin,
+    /// An operator who changes the membership.
     Change,
-    /// A member that reads before it collects blobs.
+    /// A member that has just started, and must complete a read before it collects blobs.
     Start,
 }
 
@@ -89,22 +100,27 @@ impl Client {
 }
 
 impl World {
+    /// Schedules the client's next wake-up, which cancels any earlier one.
     pub(super) fn wake_client(&mut self, client: usize, at: u64) {
         self.clients[client].wakes += 1;
         let wake = self.clients[client].wakes;
         self.queue.post(at, Event::Client { client, wake });
     }
 
+    /// Handles a wake-up: begins a new call, or makes the next attempt of the pending one.
     pub(super) fn client_wakes(&mut self, client: usize, wake: u64) -> Verdict {
         if self.clients[client].wakes != wake {
             return Ok(());
         }
+
         if self.clients[client].pending.is_none() {
             if matches!(self.phase, Phase::Silent | Phase::Over) {
                 return Ok(());
             }
             self.begin_call(client);
         }
+
+        // If a ticket is still open, this wake-up is its timeout.
         let pending = self.clients[client].pending.as_mut().expect("just begun");
         if pending.ticket.take().is_some() {
             pending.uncertain = true;
@@ -120,6 +136,7 @@ impl World {
         if self.client_rng.chance(NEW_SESSION_PERMILLE) {
             self.clients[client].session = None;
         }
+
         self.clock += 1;
         let transaction = matches!(kind, CallKind::Transact).then(|| self.transaction(self.clock));
         let origin = self.origin(client, kind);
@@ -145,6 +162,7 @@ impl World {
         });
     }
 
+    /// Makes one attempt at the pending call. Uploads the blob first, if the command needs one.
     fn attempt(&mut self, client: usize) -> Verdict {
         let pending = self.clients[client].pending.as_mut().expect("it asks for something");
         pending.attempts += 1;
@@ -153,6 +171,7 @@ impl World {
         let is_object = pending.is_object;
         let held = pending.held.take();
         let has_read_parts = pending.joined.is_some();
+
         if give_up {
             return self.give_up(client);
         }
@@ -161,17 +180,20 @@ impl World {
         {
             return self.read_parts(client, upload);
         }
-        // A leader that has asked itself goes on with the write.
+
+        // Except over HTTP, the write goes to the board that collected the confirmations.
         let asker = if is_object { None } else { held.as_ref().map(|held| held.asker) };
         let board = self.choose_board(client, kind, asker);
         self.count_event(7, client as u64);
         if self.boards[board].member().is_none() || self.boards[board].paused_until > self.now {
             return self.retry_later(client);
         }
+
         let Some(command) = self.command(client, board) else {
             let ticket = self.issue_ticket(TicketOwner::Client(client), board);
             return self.submit(client, board, ticket, Input::Read { ticket });
         };
+
         let mut acks = None;
         if let Some(hash) = command.operation.spec().needs_blob() {
             let held = match held.and_then(|held| self.surviving_acks(held)) {
@@ -182,6 +204,7 @@ impl World {
                         return self.retry_later(client);
                     };
                     (0..self.boards.len()).try_for_each(|board| self.on_blobs_changed(board))?;
+
                     if self.client_rng.chance(SLOW_UPLOAD_PERMILLE) {
                         let pending = self.clients[client].pending.as_mut().expect("it asks for something");
                         pending.held = Some(held);
@@ -196,14 +219,16 @@ impl World {
             pending.is_relayed = held.asker != board;
             acks = Some(held.acks);
         }
+
         let ticket = self.issue_ticket(TicketOwner::Client(client), board);
         self.submit(client, board, ticket, Input::Write { ticket, command, acks })
     }
 
-    /// The board that gets the request, in most cases a leader.
+    /// Chooses the board that gets the request: `asker` if given, and otherwise most often a leader.
     fn choose_board(&mut self, client: usize, kind: CallKind, asker: Option<usize>) -> usize {
         let draw = self.client_rng.draw();
         let is_read = matches!(kind, CallKind::Read);
+
         let leaders: Vec<usize> =
             (0..self.boards.len()).filter(|board| self.boards[*board].leads()).collect();
         // This includes a deposed leader that does not know it yet.
@@ -217,6 +242,7 @@ impl World {
             (false, _) if draw & 1 << 50 == 0 => oldest,
             (false, _) => leaders.get((draw >> 20) as usize % leaders.len().max(1)).copied(),
         };
+
         let hint = self.clients[client].hint.take();
         let any = draw as usize / 4 % self.boards.len();
         match (asker, hint) {
@@ -227,6 +253,7 @@ impl World {
         }
     }
 
+    /// Gives the request to the board, and schedules its timeout.
     fn submit(&mut self, client: usize, board: usize, ticket: u64, input: Input) -> Verdict {
         self.clients[client].pending.as_mut().expect("it asks for something").ticket = Some(ticket);
         let timeout = if self.plan.hunts_leaders { TIMEOUT_TICKS / 5 } else { TIMEOUT_TICKS };

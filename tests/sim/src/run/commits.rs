@@ -1,4 +1,5 @@
-//! Checks what members make of their log: who leads, what is committed, and which configuration is active.
+//! Checks elections, commits and membership changes, and records newly committed entries in the *ledger*, the
+//! simulator's own copy of the committed log.
 
 use raft::{Index, LogId, Membership, NodeId};
 use replica::{
@@ -33,6 +34,7 @@ impl World {
         let boot = self.boards[board].boots;
         self.count_check(Property::Monotonic);
         self.monotonic.check_progress(id, boot, seen.term, seen.commit, seen.applied)?;
+
         if seen.leads && (!before.leads || before.term != seen.term) {
             self.add_to_trace(id.0 << 40 | seen.term.0);
             self.count_check(Property::ElectionSafety);
@@ -50,12 +52,15 @@ impl World {
         } else if before.leads && !seen.leads {
             self.completeness.resigned(id);
         }
+
         if seen.commit > before.commit {
             self.check_commits(board, before, seen, config)?;
         }
         Ok(())
     }
 
+    /// Checks the entries that a member has newly committed. Those in the ledger must match it, and the
+    /// others are added to it.
     pub(super) fn check_commits(
         &mut self,
         board: usize,
@@ -71,12 +76,14 @@ impl World {
             let newest = LogId::new(member.view.term_at(seen.commit).unwrap_or_default(), seen.commit);
             LeaderCompleteness::counts(id, seen.term, newest)?;
         }
+
         let mut index = before.commit;
         while index < seen.commit {
             index += 1;
             let member = self.boards[board].member().expect("it has just committed");
             let Some(term) = member.view.term_at(index) else { continue };
             let at = LogId::new(term, index);
+
             if index <= self.ledger.end() {
                 self.checks.increment(Property::CommittedIsImmutable);
                 let entry_digest =
@@ -84,6 +91,7 @@ impl World {
                 CommittedIsImmutable::again(id, at, entry_digest, &self.ledger)?;
                 continue;
             }
+
             let Some(entry) = member.view.entry(index).cloned() else {
                 return Err(Property::CommittedIsImmutable
                     .broken(format!("{id:?} commits {at}, which nobody has committed before its snapshot")));
@@ -91,11 +99,14 @@ impl World {
             LeaderCompleteness::decides(id, at, before.leads || seen.leads)?;
             self.record_first_commit(board, &entry, seen, config)?;
         }
+
         Property::CommittedIsImmutable.holds(self.ledger.end() >= seen.commit, || {
             format!("{id:?} commits {} out of nowhere", seen.commit)
         })
     }
 
+    /// Handles an entry that no member has committed before: checks that a quorum holds it and its blobs,
+    /// executes it in the model, and adds it to the ledger.
     pub(super) fn record_first_commit(
         &mut self,
         board: usize,
@@ -114,6 +125,7 @@ impl World {
             let host = &self.boards[index_of(id)];
             if host.id == id { host.member().map(|member| &member.view) } else { None }
         })?;
+
         let outcome = match &entry.payload {
             raft::Payload::Command(bytes) => {
                 let command = replica::Command::decode(bytes)
@@ -130,6 +142,7 @@ impl World {
             }
             _ => None,
         };
+
         // Entries are committed in order, so this configuration was active when the entry was appended to
         // the log.
         let active = self.ledger.membership();
@@ -137,9 +150,10 @@ impl World {
             self.checks.increment(Property::BlobsAreHeld);
             BlobsAreHeld::committed(at, active, |id| self.has_blob(id, &hash))?;
         }
+
         if let Some(record) = self.model.written_at(at.index) {
-            // In a joint phase, the new voters may still lack what was there before, and copies and values in
-            // parts refer to that. They must have it when the phase ends.
+            // In a joint phase, the new voters may still lack older blobs, to which copies and multipart
+            // values refer. They must have those blobs when the phase ends.
             let old = Membership::of_voters(active.outgoing.iter().copied());
             let required = if active.is_joint() { &old } else { active };
             let mut blobs = Vec::new();
@@ -157,6 +171,7 @@ impl World {
                 BlobsAreHeld::committed(at, required, |id| self.has_blob(id, &hash))?;
             }
         }
+
         self.add_to_trace(at.index);
         self.ledger
             .push(entry, CommittedEntry { id: at, digest: digest(entry), by: seen.term, holders, outcome });
@@ -167,7 +182,8 @@ impl World {
         Ok(())
     }
 
-    /// Checks a configuration that a leader has appended after `before`.
+    /// Checks a configuration that a leader has appended after `before`. New voters must have caught up to
+    /// `since`, the first entry of this leadership.
     pub(super) fn check_change(
         &mut self,
         board: usize,
@@ -177,12 +193,14 @@ impl World {
         let member = self.boards[board].member().expect("it has just changed its membership");
         let Some((_, next)) = member.view.membership() else { return Ok(()) };
         let (at, before) = before;
+
         if before.is_joint() {
             self.checks.increment(Property::BlobsAreHeld);
             BlobsAreHeld::joint_ends(*at, next, |id| {
                 self.card_of(id).map_or(0, |card| card.complete_through)
             })?;
         }
+
         for id in next.voters.iter().filter(|id| !before.is_voter(**id)) {
             if let Some(since) = since {
                 self.checks.increment(Property::QuorumOverlap);
@@ -192,12 +210,14 @@ impl World {
         Ok(())
     }
 
+    /// Returns a node's card, even if its board has since become another node.
     pub(super) fn card_of(&self, id: NodeId) -> Option<&Card> {
         let host = &self.boards[index_of(id)];
         if host.id == id { Some(&host.card) } else { self.dead_cards.get(&id) }
     }
 
-    /// Whether this node has the blob on its disk. Nobody knows it of a disk that is gone.
+    /// Whether this node has the blob on its disk. A replaced disk counts as having it, because the cluster
+    /// cannot know otherwise.
     fn has_blob(&self, id: NodeId, hash: &Hash) -> bool {
         let host = &self.boards[index_of(id)];
         if host.id == id { host.card.blobs.contains(hash) } else { self.dead_cards.contains_key(&id) }
@@ -209,13 +229,14 @@ impl World {
     }
 }
 
-/// The entry with which the member's leadership began.
+/// Returns the entry with which the member's leadership began; `None` if the member does not lead, or the
+/// entry was compacted away.
 pub(super) fn leadership_start(member: &Member) -> Option<LogId> {
     let since = member.replica.node().leads_since()?;
     member.view.term_at(since).map(|term| LogId::new(term, since))
 }
 
-/// The blob that an entry refers to.
+/// Returns the blob that a quorum must hold for this entry's command, if it needs one.
 pub(super) fn manifest_blob(entry: &raft::Entry) -> Option<Hash> {
     match &entry.payload {
         raft::Payload::Command(bytes) => replica::Command::decode(bytes).ok()?.operation.spec().needs_blob(),

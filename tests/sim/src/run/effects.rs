@@ -1,4 +1,4 @@
-//! Gives members their input, and does what follows from it, as a server would.
+//! Feeds inputs to the members' replicas, and executes the resulting effects as a server would.
 
 use raft::NeedEntries;
 use replica::{Effects, Input};
@@ -16,12 +16,13 @@ use crate::properties::{
 };
 
 impl World {
-    /// Gives a member one input and processes the results. Like a real node, it may take further messages
-    /// first; a tick always ends that.
+    /// Gives a member one input and executes the effects. Like a real node, the member may batch several
+    /// messages first, at most until its next tick. Does nothing if the board runs no member.
     pub(super) fn feed(&mut self, board: usize, input: Input) -> Verdict {
         let Some(member) = self.boards[board].member_mut() else { return Ok(()) };
         let is_message = matches!(input, Input::Message(_) | Input::Persisted(_) | Input::Connected(_));
         member.replica.handle(input);
+
         // Every new leader must be checked, even one that is deposed at once.
         let is_role_checked = member.replica.node().is_leader() == member.seen.leads;
         if is_message
@@ -34,12 +35,14 @@ impl World {
         self.execute_effects(board)
     }
 
+    /// Takes the replica's accumulated effects, checks them against the properties, and executes them.
     pub(super) fn execute_effects(&mut self, board: usize) -> Verdict {
         let host = &mut self.boards[board];
         let id = host.id;
         let boot = host.boots;
         let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
         let effects = member.replica.effects();
+
         let node = member.replica.node();
         let before = member.seen;
         let seen = ObservedStatus {
@@ -52,6 +55,7 @@ impl World {
         if before.leads && !seen.leads {
             member.change_history.deposed();
         }
+
         let Effects {
             persist,
             send,
@@ -70,6 +74,8 @@ impl World {
         if let Some(contradiction) = contradiction {
             return Err(Property::CommittedIsImmutable.broken(format!("{id:?}: {contradiction}")));
         }
+
+        // Check the log batch, apply it to the member's view, and queue it for a sync.
         let mut config_before = None;
         if let Some((seq, batch)) = persist {
             if seen.leads {
@@ -89,6 +95,7 @@ impl World {
                 self.checks.increment(Property::CommittedIsImmutable);
                 CommittedIsImmutable::truncates(id, from, &member.view, &self.ledger)?;
             }
+
             if batch.entries.iter().any(|entry| matches!(entry.payload, raft::Payload::Membership(_))) {
                 config_before = member.view.membership().cloned();
             }
@@ -102,6 +109,7 @@ impl World {
                     member.view.set_base(base);
                 }
             }
+
             let mut previous_term =
                 batch.entries.first().and_then(|entry| member.view.term_at(entry.id.index - 1));
             for entry in &batch.entries {
@@ -122,11 +130,13 @@ impl World {
                 self.checks.increment(Property::QuorumOverlap);
                 active_configuration(id, member.view.membership(), member.replica.node().membership())?;
             }
+
             let mut word = seq.0 << 20;
             if let Some(last) = batch.entries.last() {
                 word ^= digest(last);
             }
             self.trace = (self.trace ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
+
             let since = leadership_start(member);
             member.pending_batches.push_back(PendingBatch { seq, batch, group: None, complete: false });
             if seen.leads
@@ -136,6 +146,7 @@ impl World {
             }
             self.begin_syncs(board);
         }
+
         if seen != before {
             self.check_status_change(board, before, seen, config_before.as_ref())?;
         }
@@ -143,6 +154,7 @@ impl World {
         if let Some(why) = alarm {
             return Err(Property::StateMachineSafety.broken(why));
         }
+
         if let Some(job) = apply {
             self.begin_apply(board, boot, job)?;
         }
@@ -166,6 +178,7 @@ impl World {
         if let Some(at) = collected {
             self.begin_collection(board, at)?;
         }
+
         for (ticket, reply) in replies {
             self.on_reply(board, ticket, reply)?;
         }
@@ -175,11 +188,13 @@ impl World {
         }
     }
 
+    /// Schedules a read of log entries that a peer needs.
     pub(super) fn begin_read(&mut self, board: usize, boot: u64, need: NeedEntries) {
         self.begin_job(board, boot, Job::Read(need), 100, 2 * TICK);
     }
 
-    /// Whichever member detects it, only a disk that has lost data may be suspect.
+    /// Checks that a member that has become suspect really lost data, whichever member detected it. Then
+    /// restarts its board as a new node.
     pub(super) fn check_suspect(&mut self, board: usize, why: &replica::SuspectReason) -> Verdict {
         let host = &self.boards[board];
         let forgot = host.card.log_before_loss.is_some();

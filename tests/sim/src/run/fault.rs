@@ -7,6 +7,7 @@ pub enum Fault {
     Delay,
     Duplicate,
     Reorder,
+    /// A link is cut in one direction only.
     OneWay,
     Partition,
     Crash,
@@ -22,14 +23,19 @@ pub enum Fault {
     /// A bit flips in the log on a minority of the disks.
     BitFlip,
     DiskFull,
+    /// A board gets a blank disk, and returns as a new node.
     Wipe,
+    /// The boards tick at different rates.
     ClockSkew,
+    /// A process freezes for a while, and then continues.
     Pause,
+    /// Operators add, promote, replace and remove members.
     Membership,
     /// A member saves its state and its inventory of blobs, and restarts with other settings.
     Reconfigure,
     /// Logs are compacted, so that a lagging member needs a snapshot.
     Compact,
+    /// Operators transfer the leadership.
     Transfer,
     /// The cluster is formed from blank boards.
     Formation,
@@ -61,7 +67,7 @@ pub const ALL: [Fault; 23] = [
     Fault::Formation,
 ];
 
-/// A set of classes.
+/// A set of fault classes, with one bit for each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Faults(u32);
 

@@ -1,4 +1,7 @@
 //! A process that belongs to no cluster yet and takes part in forming one.
+//!
+//! A *sighting* is a node's answer to the question who it is. A node's formation *record* stores the members
+//! with which it has promised to form a cluster, and the cluster once that has started.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +21,7 @@ const NAME: &str = "home";
 #[derive(Debug)]
 pub struct Forming {
     formation: Formation,
+    /// The latest sighting of each node, with the tick at which it arrived.
     sightings: BTreeMap<NodeId, (u64, Sighting)>,
     /// The record that is being written to the disk.
     pub writing: Option<Record>,
@@ -34,7 +38,7 @@ impl Forming {
         }
     }
 
-    /// The node's answer to the question who it is.
+    /// Returns the sighting that this node sends to others. It must reveal only durable promises.
     pub fn identify(&self) -> Sighting {
         let writing = if is_planted(Bug::PromiseNotDurable) { self.writing.as_ref() } else { None };
         identify(writing.unwrap_or(self.formation.record()))
@@ -60,13 +64,15 @@ impl Forming {
         self.begin_write(step)
     }
 
-    /// Called when the record is on the disk.
+    /// Completes the write in progress, if any, and returns the record that is now durable.
     pub fn written(&mut self) -> Option<Record> {
         let record = self.writing.take()?;
         self.formation.written(record.clone());
         Some(record)
     }
 
+    /// Begins the write that `step` asks for, and returns its record. Returns `None` if the step needs no
+    /// write, or if another write is in progress.
     fn begin_write(&mut self, step: Step) -> Option<Record> {
         if self.writing.is_some() {
             return None;
@@ -80,7 +86,7 @@ impl Forming {
     }
 }
 
-/// The identity that a record contains.
+/// Returns the sighting of the node that has this record.
 pub fn identify(record: &Record) -> Sighting {
     Sighting {
         id: record.node,

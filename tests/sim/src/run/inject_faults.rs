@@ -17,6 +17,7 @@ use super::{
 };
 use crate::properties::Verdict;
 
+/// The faults that `inject_fault` chooses from. `Crash` is listed twice to double its chance.
 const INJECTED_FAULTS: [Fault; 13] = [
     Fault::OneWay,
     Fault::Partition,
@@ -34,20 +35,24 @@ const INJECTED_FAULTS: [Fault; 13] = [
 ];
 
 impl World {
+    /// Injects random faults into one board and schedules the next injection, until the safety phase ends.
     pub(super) fn inject_fault(&mut self) -> Verdict {
         if self.phase != Phase::Safety {
             return Ok(());
         }
+
         let next = self.now + self.fault_rng.between(TICK, self.plan.fault_interval_max);
         self.queue.post(next, Event::InjectFault);
         if self.fault_rng.chance(250) {
             self.reconnect()?;
         }
+
         let enabled: Vec<Fault> = INJECTED_FAULTS.into_iter().filter(|fault| self.plan.has(*fault)).collect();
         if enabled.is_empty() {
             return Ok(());
         }
         let fault = enabled[self.fault_rng.index(enabled.len())];
+
         let leader = self
             .boards
             .iter()
@@ -64,6 +69,7 @@ impl World {
             _ => self.fault_rng.index(self.boards.len()),
         };
         self.apply_fault(fault, board)?;
+
         // Often a second fault affects the same board.
         if !self.plan.hunts_leaders && self.fault_rng.chance(400) {
             let other = enabled[self.fault_rng.index(enabled.len())];
@@ -72,12 +78,14 @@ impl World {
         Ok(())
     }
 
+    /// Applies a fault to the board or its links if that is possible now, and counts it if it has an effect.
     fn apply_fault(&mut self, fault: Fault, board: usize) -> Verdict {
         let now = self.now;
         let count = self.boards.len();
         let duration = self.fault_rng.between(20, 200) * TICK;
         let draw = self.fault_rng.draw();
         let is_up = self.boards[board].process.is_some();
+
         let has_effect = match fault {
             Fault::OneWay => {
                 let other = draw as usize % count;
@@ -99,9 +107,10 @@ impl World {
                         self.network.set_cut(from, to, apart && !bridge);
                     }
                 }
+
                 if self.plan.hunts_leaders {
-                    // Its writes from the time of the partition are then still being synced when it learns of
-                    // its successor.
+                    // Stall the isolated leader's disk, so that its writes from the time of the partition are
+                    // still being synced when it learns of its successor.
                     self.boards[board].next_sync = NextSync::Stalls(duration);
                     let back = now + self.fault_rng.between(15, 70) * TICK;
                     self.queue.post(back, Event::Reconnect);
@@ -165,6 +174,7 @@ impl World {
             }
             _ => false,
         };
+
         if has_effect {
             self.fault_counts.increment(fault);
             self.count_event(4, (fault as u64) << 8 | board as u64);
@@ -172,12 +182,13 @@ impl World {
         Ok(())
     }
 
+    /// Restores all links, and tells the members that their peers are connected.
     pub(super) fn reconnect(&mut self) -> Verdict {
         self.network.reconnect_all();
         (0..self.boards.len()).try_for_each(|board| self.connect(board))
     }
 
-    /// Called after a board has started. Schedules the next of its repeated crashes, if any are left.
+    /// Schedules the next repeated crash of a board that has just started, if any are left.
     pub(super) fn schedule_repeated_crash(&mut self, board: usize) {
         let host = &mut self.boards[board];
         if host.crashes_left > 0 && self.phase == Phase::Safety {
@@ -187,6 +198,7 @@ impl World {
         }
     }
 
+    /// Carries out a scheduled crash, unless that process or the safety phase has already ended.
     pub(super) fn die(&mut self, board: usize, boot: u64) -> Verdict {
         if self.boards[board].boots == boot
             && self.boards[board].process.is_some()
@@ -203,7 +215,8 @@ impl World {
         self.crash(board)
     }
 
-    /// Makes a disk lose a part of its synced data. This is detected when the board starts again.
+    /// Makes a disk lose a part of its synced log, if the cluster can tolerate that. The loss is detected
+    /// when the damaged entry is read, or when the board starts again.
     fn lose_synced_data(&mut self, fault: Fault, board: usize, draw: u64) -> Verdict {
         let card = &self.boards[board].card;
         let mark = card.log.mark.index;
@@ -211,8 +224,10 @@ impl World {
         if reached <= mark || !self.may_lose_data(board) {
             return Ok(());
         }
+
         self.fault_counts.increment(fault);
         self.count_event(6, board as u64);
+
         // The entry at the anchor's index, or one before it.
         let first_lost = mark + 1 + draw % (reached - mark);
         if fault == Fault::BitFlip && draw & 1 << 60 == 0 {
@@ -220,6 +235,7 @@ impl World {
             self.boards[board].card.rot(first_lost);
             return Ok(());
         }
+
         self.crash(board)?;
         let card = &mut self.boards[board].card;
         // A write that was in progress at the crash may have compacted the log.
@@ -227,6 +243,7 @@ impl World {
         if reached <= mark {
             return Ok(());
         }
+
         let first_lost = mark + 1 + draw % (reached - mark);
         if fault == Fault::BitFlip {
             card.rot(first_lost)
@@ -249,12 +266,14 @@ impl World {
         Ok(())
     }
 
+    /// Whether this board's disk is still intact, and the cluster would survive its loss.
     fn may_lose_data(&self, board: usize) -> bool {
         let host = &self.boards[board];
         self.has_formed() && host.card.log_before_loss.is_none() && self.can_do_without(board, &[])
     }
 
-    /// A cluster that is still forming needs all its boards.
+    /// Whether an entry is committed, and the boards of all initial voters know their cluster. A cluster that
+    /// is still forming needs all its boards.
     pub(super) fn has_formed(&self) -> bool {
         self.ledger.end() > 0
             && self.boards.iter().take(self.plan.voters).all(|board| board.card.formation.started.is_some())
@@ -267,7 +286,7 @@ impl World {
         self.configurations().iter().all(|membership| self.has_quorum_without(membership, &gone))
     }
 
-    /// Whether the remaining voters of a configuration can form a quorum.
+    /// Whether the live voters of a configuration can form a quorum without those in `gone`.
     pub(super) fn has_quorum_without(&self, membership: &Membership, gone: &[NodeId]) -> bool {
         membership.has_quorum_of(|id| !gone.contains(&id) && self.is_alive(id))
     }
@@ -287,6 +306,7 @@ impl World {
     pub(super) fn configurations(&self) -> Vec<Membership> {
         let (committed, active) = self.ledger.memberships().last().expect("there is one from the start");
         let mut all = vec![active.clone()];
+
         for board in &self.boards {
             let logs = board.member().map(|member| &member.view).into_iter().chain([&board.card.log]);
             for log in logs {
@@ -298,6 +318,7 @@ impl World {
                 );
             }
         }
+
         for event in self.queue.iter() {
             let Event::Deliver { packet: Packet::Raft(envelope, _), .. } = event else { continue };
             let Message::Append(append) = &envelope.message else { continue };
@@ -307,11 +328,12 @@ impl World {
                 _ => None,
             }));
         }
+
         with_successors(all)
     }
 }
 
-/// These configurations, and all to which the cluster changes from them without a further request.
+/// Extends `all` by the configurations that follow without a further request, as learners are promoted.
 pub(super) fn with_successors(mut all: Vec<Membership>) -> Vec<Membership> {
     let mut looked_at = 0;
     while looked_at < all.len() {

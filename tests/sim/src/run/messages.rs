@@ -13,12 +13,14 @@ use crate::properties::{
 };
 
 impl World {
+    /// Hands a packet to the network, which may deliver it once, twice or never.
     pub(super) fn post(&mut self, from: usize, to: usize, packet: Packet) {
         let arrival_times =
             self.network.arrival_times(from, to, self.now, &self.plan, &mut self.fault_counts);
         if arrival_times[0].is_none() {
             self.count_event(9, to as u64);
         }
+
         if let Some(again) = arrival_times[1] {
             self.queue.post(again, Event::Deliver { to, packet: packet.clone() });
         }
@@ -27,6 +29,7 @@ impl World {
         }
     }
 
+    /// Gives an arriving packet to the board's process. It is dropped if the board is off.
     pub(super) fn deliver(&mut self, to: usize, packet: Packet) -> Verdict {
         let board = &mut self.boards[to];
         match (packet, &mut board.process) {
@@ -62,11 +65,13 @@ impl World {
         }
     }
 
+    /// Checks a member's outgoing Raft messages against the properties, and posts them.
     pub(super) fn send(&mut self, board: usize, envelopes: Vec<Envelope>) -> Verdict {
         let Some(cluster) = self.cluster_of(board) else { return Ok(()) };
         for envelope in envelopes {
             let host = &self.boards[board];
             let member = host.member().expect("it speaks");
+
             // A message from an earlier term was true when it was created, but the sender may have replaced
             // entries since.
             let is_current = envelope.term == member.seen.term;
@@ -75,6 +80,7 @@ impl World {
                 acked_is_durable(&envelope, &member.view, &host.card.log)?;
             }
             check_may_send(host.id, host.card.log_before_loss.is_some() && host.card.rotten.is_none())?;
+
             let other = &self.boards[index_of(envelope.to)];
             let leader = other.member().filter(|to| to.seen.leads && to.seen.term == envelope.term);
             if let Some(leader) = leader
@@ -83,6 +89,7 @@ impl World {
             {
                 acked_is_the_leaders(&envelope, &member.view, &leader.view)?;
             }
+
             // A receiver that is already in a later term ignores the message.
             let listens = self.card_of(envelope.to).is_none_or(|card| card.log.hard.term <= envelope.term);
             if listens && is_current && matches!(envelope.message, raft::Message::TimeoutNow) {
@@ -93,10 +100,12 @@ impl World {
                     self.had_entry(envelope.to, last_entry),
                 )?;
             }
+
             if let Some(member) = self.boards[board].member_mut() {
                 member.acked.record_sent(&envelope);
             }
             self.monotonic.check_sent(envelope.from, envelope.term)?;
+
             let (from, to) = endpoints(&envelope);
             if to < self.boards.len() {
                 self.post(from, to, Packet::Raft(Box::new(envelope), cluster));

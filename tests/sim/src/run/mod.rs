@@ -9,6 +9,10 @@
 //!
 //! The [`Card`] of a board contains what remains after a power cut. The properties check the cards and do not
 //! rely on the nodes' reports.
+//!
+//! A *board* is one simulated computer, named by its index, and its *card* is its disk. A *boot* numbers the
+//! starts of a board's process, so that events for an earlier process can be ignored. A *planted bug* is a
+//! deliberate defect that is switched on to show that the properties detect it.
 
 mod admin;
 mod blobs;

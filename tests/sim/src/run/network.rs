@@ -12,6 +12,7 @@ use crate::Rng;
 
 /// The range of the random delay of an undisturbed message.
 const DELAY_MAX: u64 = 2 * TICK;
+/// The share of messages that `Fault::Delay` delays further.
 const LATE_PERMILLE: u64 = 100;
 
 #[derive(Debug)]
@@ -23,14 +24,19 @@ pub struct Network {
     /// The time at which the last message of each link arrives. Unless messages are reordered, the next one
     /// arrives later, as on a stream.
     last_due: Vec<u64>,
+    /// Whether the plan's message faults still apply.
     disturbed: bool,
 }
 
 /// The messages between boards.
 #[derive(Clone, Debug)]
 pub enum Packet {
+    /// A Raft message, with the id of the sender's cluster.
     Raft(Box<Envelope>, [u8; 16]),
-    WhoAreYou { from: usize },
+    /// Asks a board for its identity, while the cluster is forming.
+    WhoAreYou {
+        from: usize,
+    },
     IAm(Box<Sighting>),
 }
 
@@ -48,12 +54,13 @@ impl Network {
         }
     }
 
-    /// From now on every message arrives, in order.
+    /// Ends all network faults: from now on every message arrives, in order.
     pub fn heal(&mut self) {
         self.cuts.fill(false);
         self.disturbed = false;
     }
 
+    /// Restores all cut links. Other network faults continue.
     pub fn reconnect_all(&mut self) {
         self.cuts.fill(false);
     }
@@ -66,6 +73,8 @@ impl Network {
         self.cuts[from * self.boards + to]
     }
 
+    /// Decides whether and when a message that is sent at `now` arrives, and counts the faults that affect
+    /// it.
     pub fn arrival_times(
         &mut self,
         from: usize,
@@ -78,17 +87,20 @@ impl Network {
         if self.cuts[link] {
             return [None, None];
         }
+
         let disturbed = self.disturbed;
         let draw = self.rng.draw();
         if disturbed && plan.has(Fault::Drop) && draw % 1000 < plan.drop {
             fault_counts.increment(Fault::Drop);
             return [None, None];
         }
+
         let mut due = now + 50 + (draw >> 10) % DELAY_MAX;
         if disturbed && plan.has(Fault::Delay) && (draw >> 20) % 1000 < LATE_PERMILLE {
             fault_counts.increment(Fault::Delay);
             due += self.rng.between(TICK, plan.delay_max);
         }
+
         if disturbed && plan.has(Fault::Reorder) {
             if due < self.last_due[link] {
                 fault_counts.increment(Fault::Reorder);
@@ -97,6 +109,7 @@ impl Network {
             due = due.max(self.last_due[link] + 1);
         }
         self.last_due[link] = self.last_due[link].max(due);
+
         let doubled = disturbed && plan.has(Fault::Duplicate) && (draw >> 40) % 1000 < plan.duplicate;
         if doubled {
             fault_counts.increment(Fault::Duplicate);
@@ -105,6 +118,7 @@ impl Network {
     }
 }
 
+/// Returns the boards of the sender and the receiver.
 pub fn endpoints(envelope: &Envelope) -> (usize, usize) {
     (index_of(envelope.from), index_of(envelope.to))
 }

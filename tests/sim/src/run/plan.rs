@@ -19,6 +19,7 @@ const OBJECTS_PERMILLE: u64 = 400;
 const TRANSACTIONS_PERMILLE: u64 = 500;
 const TRASH_PERMILLE: u64 = 400;
 
+/// The size, workload and faults of one run. Durations are in virtual time, of which `TICK` is one tick.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub seed: u64,
@@ -31,13 +32,17 @@ pub struct Plan {
     pub think_max: u64,
     /// The safety phase ends after this many events.
     pub events_max: u64,
-    /// Chances for each message, per mille. They apply only if the class of faults is enabled.
+    /// The chance, per mille, that a message is lost, if `Fault::Drop` is enabled.
     pub drop: u64,
+    /// The chance, per mille, that a message arrives twice, if `Fault::Duplicate` is enabled.
     pub duplicate: u64,
+    /// The longest extra delay of a late or duplicated message.
     pub delay_max: u64,
     /// The longest time between two faults.
     pub fault_interval_max: u64,
+    /// The longest duration of a log sync on a healthy disk.
     pub sync_max: u64,
+    /// The longest duration of an apply job.
     pub apply_max: u64,
     pub settings: Settings,
     /// Every board has its own settings. For example, a leader with long timeouts may have followers with
@@ -77,6 +82,7 @@ pub struct Settings {
 }
 
 impl Plan {
+    /// Derives the plan from a seed. Reordering the random draws would change the run of every seed.
     pub fn of(seed: u64) -> Plan {
         let mut rng = Rng::new(seed);
         let mut faults =
@@ -84,15 +90,18 @@ impl Plan {
         if rng.chance(30) {
             faults = Faults::NONE;
         }
+
         let hunts_leaders = rng.chance(200);
         if hunts_leaders {
             let needed = [Fault::Partition, Fault::StalledSync, Fault::Delay];
             faults = needed.into_iter().fold(faults, Faults::with).without(Fault::DiskFull);
         }
+
         let repeated_crashes = rng.chance(150);
         if repeated_crashes {
             faults = faults.with(Fault::Crash).with(Fault::Duplicate).with(Fault::Delay);
         }
+
         Plan {
             hunts_leaders,
             repeated_crashes,
@@ -131,6 +140,7 @@ impl Plan {
 }
 
 impl Settings {
+    /// Chooses random settings.
     pub fn any(rng: &mut Rng) -> Settings {
         let heartbeat_ticks = rng.between(2, 7);
         let append_max_bytes = rng.between(100, 1_000) as usize;

@@ -11,6 +11,7 @@ pub struct Queue<E> {
 #[derive(Debug)]
 struct Slot<E> {
     at: u64,
+    /// The position in the order of posting, which breaks ties.
     number: u64,
     event: E,
 }
@@ -27,6 +28,7 @@ impl<E> Queue<E> {
         self.heap.push(Slot { at, number: self.posted, event });
     }
 
+    /// Removes the earliest event, and returns it with its time.
     pub fn pop(&mut self) -> Option<(u64, E)> {
         self.heap.pop().map(|slot| (slot.at, slot.event))
     }

@@ -14,19 +14,23 @@ use crate::properties::{
 };
 
 impl World {
-    /// Checks the complete state again.
+    /// Compares every member's log with the committed log, and its state with the reference model.
     pub(super) fn recount(&mut self) -> Verdict {
         for property in [Property::DurableOnAQuorum, Property::LogMatching, Property::StateMachineSafety] {
             self.count_check(property);
         }
         DurableOnAQuorum::recount(&self.ledger, self.recounted, |id, at| self.had_entry(id, at))?;
+
         // Otherwise, input that a member has received but not yet acted on would look like a difference.
         (0..self.boards.len()).try_for_each(|board| self.execute_effects(board))?;
+
         for board in 0..self.boards.len() {
             let host = &self.boards[board];
             let Some(member) = host.member() else { continue };
             let id = host.id;
             let node = member.replica.node();
+
+            // The log and the configuration.
             for entry in &member.view.entries {
                 let same = node.term_at(entry.id.index) == Some(entry.id.term);
                 Property::LogMatching.holds(same, || {
@@ -53,6 +57,8 @@ impl World {
                     &self.ledger,
                 )?;
             }
+
+            // The listing of the keys, and the trash.
             let applied =
                 member.state.applied().map_err(|error| Property::Asserts.broken(error.to_string()))?;
             let listed = state::list(&member.state, b"", b"", usize::MAX, usize::MAX);
@@ -64,6 +70,8 @@ impl World {
             if !trashed.is_empty() {
                 self.checks.increment(Property::Trash);
             }
+
+            // The blobs, and the indexes by age and by expiry.
             let references = state::blobs(&member.state, None, usize::MAX);
             let references = references.map_err(|error| Property::BlobsAreHeld.broken(error.to_string()))?;
             BlobsAreHeld::referred(id, &self.model.blobs_at(applied.index), &references)?;
@@ -75,6 +83,8 @@ impl World {
             Property::StateMachineSafety.holds(next == ends.min(), || {
                 format!("{id:?} takes {next:?} for the next end at {applied}")
             })?;
+
+            // Each record, and its parts.
             for (key, _) in &listed {
                 let key = Key::new(key.clone()).expect("a key that was written");
                 let record = state::get(&member.state, &key)
@@ -96,7 +106,7 @@ impl World {
     }
 }
 
-/// The entries of the trash with their records, by id.
+/// Returns the entries of the trash with their records, sorted by id.
 fn trashed(store: &dyn StateStore) -> Result<Vec<(TrashEntry, Record)>, replica::Error> {
     let mut entries = state::trash_entries(store, b"", None, usize::MAX, usize::MAX)?;
     entries.sort_by_key(|entry| entry.id);
@@ -106,7 +116,8 @@ fn trashed(store: &dyn StateStore) -> Result<Vec<(TrashEntry, Record)>, replica:
         .collect()
 }
 
-/// A bucket with rules counts its values, and lists each of them once, as it is.
+/// Checks, for each bucket that tracks its usage, that the entries of its age index match values in `listed`
+/// and add up to that usage.
 fn check_age_index(
     id: NodeId,
     store: &dyn StateStore,
@@ -117,6 +128,7 @@ fn check_age_index(
     for bucket in state::buckets(store).map_err(to_violation)? {
         let Some(usage) = bucket.usage else { continue };
         let aged = state::age_entries(store, &bucket.name, 0, usize::MAX).map_err(to_violation)?;
+
         let is_there = |value: &state::AgeEntry| {
             listed.iter().any(|(key, meta)| {
                 (key, model.arrival(meta.modified), meta.size) == (&value.key, value.revision, value.size)

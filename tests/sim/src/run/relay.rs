@@ -1,8 +1,8 @@
-//! Blobs on their way to the boards, and who has them.
+//! Simulates uploading blobs to the boards, and reading the parts of a multipart upload.
 //!
-//! Any board takes in a value over HTTP. It asks the others whether they have it, and passes their answers on
-//! to the leader with the command. Answers live as long as the process that asked. Our own client library
-//! uploads to the leader, which then asks itself.
+//! Any board accepts a value over HTTP. That board, the *asker*, collects the others' confirmations that they
+//! have the blob, and relays them to the leader with the command. The confirmations are lost if the asker
+//! restarts. Our own client library uploads to the leader, which is then the asker.
 
 use raft::planted::{Bug, is_planted};
 use replica::{
@@ -16,11 +16,12 @@ use crate::properties::{Verdict, joined};
 /// Reading the parts of an upload takes at most this long.
 const READING_MAX_TICKS: u64 = 12;
 
-/// Answers of boards that have a blob.
+/// The boards' confirmations that they have a blob.
 #[derive(Clone, Debug)]
 pub struct CollectedAcks {
-    /// Who asked, and in which run of its process.
+    /// The board that collected the confirmations.
     pub asker: usize,
+    /// The asker's boot number at that time.
     pub boot: u64,
     pub acks: BlobAcks,
 }
@@ -28,6 +29,7 @@ pub struct CollectedAcks {
 /// The chosen parts of an upload, as they were read.
 #[derive(Clone, Debug)]
 pub struct JoinedParts {
+    /// The upload's `changed` value when the read began, by which a later change is detected.
     pub changed: u64,
     pub chosen: PartSet,
     pub hash: Hash,
@@ -43,7 +45,7 @@ pub struct PartsRead {
 }
 
 impl World {
-    /// A member that takes requests.
+    /// Chooses a random board whose member is running and not paused; `None` if there is none.
     pub(super) fn any_member(&mut self) -> Option<usize> {
         let is_available = |board: &usize| {
             let host = &self.boards[*board];
@@ -53,8 +55,8 @@ impl World {
         (!members.is_empty()).then(|| members[self.client_rng.index(members.len())])
     }
 
-    /// Copies a blob to the boards that `asker` reaches, and collects their answers. Returns `None` if it is
-    /// a leader that cannot ask yet.
+    /// Copies a blob to most of the boards that `asker` reaches, and collects their confirmations. Returns
+    /// `None` if `asker` runs no member, or is a new leader that cannot ask yet.
     pub(super) fn upload(&mut self, asker: usize, hash: Hash) -> Option<CollectedAcks> {
         let host = &self.boards[asker];
         let boot = host.boots;
@@ -64,6 +66,7 @@ impl World {
             collect: member.replica.collect_index()?,
             nodes: Default::default(),
         };
+
         for to in 0..self.boards.len() {
             let apart = self.network.is_cut(asker, to)
                 || self.network.is_cut(to, asker)
@@ -71,6 +74,7 @@ impl World {
             if apart || to != asker && self.client_rng.chance(200) {
                 continue;
             }
+
             let volatile = is_planted(Bug::DirectoryNotSynced) && self.client_rng.chance(300);
             let host = &mut self.boards[to];
             let Some(Process::Member(member)) = &mut host.process else { continue };
@@ -79,6 +83,7 @@ impl World {
                 host.card.unlinked.remove(&hash);
                 member.blobs.garbage.arrived(hash);
             }
+
             // A leader may ask about a collection that is not committed yet, and keeps its own copy then.
             if to == asker || state::collect(&member.state).is_ok_and(|applied| applied >= acks.collect) {
                 // A delayed request, or one from a deposed leader, must not reduce what was confirmed before.
@@ -87,16 +92,18 @@ impl World {
                 acks.nodes.insert(host.id);
             }
         }
+
         Some(CollectedAcks { asker, boot, acks })
     }
 
-    /// The answers, if the process that asked for them still runs.
+    /// Returns the confirmations if the process that collected them is still running.
     pub(super) fn surviving_acks(&self, mut held: CollectedAcks) -> Option<CollectedAcks> {
         let host = &self.boards[held.asker];
         if host.boots != held.boot {
             return None;
         }
         let member = host.member()?;
+
         if is_planted(Bug::AnswersRestamped) {
             held.acks.term = member.seen.term;
             held.acks.collect = member.replica.collect_index()?;
@@ -104,8 +111,8 @@ impl World {
         Some(held)
     }
 
-    /// Reads an upload, and some time later its parts from the same board, to hash them. If this is not
-    /// possible, the call ends.
+    /// Takes the next of two steps before an upload is completed: reads the upload, and some time later its
+    /// parts from the same board, to hash them. If a step fails, the client's call ends.
     pub(super) fn read_parts(&mut self, client: usize, upload: u64) -> Verdict {
         let pending = self.clients[client].pending.as_mut().expect("it completes an upload");
         let next = match pending.reading.take() {
@@ -119,6 +126,7 @@ impl World {
             self.drop_call(client);
             return Ok(());
         };
+
         let pending = self.clients[client].pending.as_mut().expect("it completes an upload");
         pending.reading = reading;
         pending.joined = joined;
@@ -126,6 +134,7 @@ impl World {
         Ok(())
     }
 
+    /// Reads the upload on a random member. Returns `None` if there is no member, or it lacks the upload.
     fn begin_reading(&mut self, upload: u64) -> Option<PartsRead> {
         let board = self.any_member()?;
         let host = &self.boards[board];
@@ -133,17 +142,20 @@ impl World {
         Some(PartsRead { board, boot: host.boots, changed: known.changed })
     }
 
-    /// The client chooses all parts, or some of them.
+    /// Reads the upload's parts, sometimes leaves one out, and hashes them. Returns `None` if the member has
+    /// stopped since the read began, or has no parts.
     fn end_reading(&mut self, upload: u64, reading: PartsRead) -> Option<JoinedParts> {
         let host = &self.boards[reading.board];
         if host.boots != reading.boot {
             return None;
         }
         let member = host.member()?;
+
         let mut parts = state::parts(&member.state, upload, 0, usize::MAX).ok()?;
         if parts.len() > 1 && self.client_rng.chance(300) {
             parts.remove(self.client_rng.index(parts.len()));
         }
+
         let mut chosen = PartSet::default();
         parts.iter().for_each(|part| chosen.add(part.number));
         let hash = joined(parts.iter().map(|part| &part.hash));

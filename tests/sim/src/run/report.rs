@@ -23,6 +23,7 @@ pub struct Report {
 pub struct AnswerCounts {
     pub written: u64,
     pub condition_false: u64,
+    /// Writes whose session had expired.
     pub expired: u64,
     pub overwritten: u64,
     pub refused: u64,
@@ -30,17 +31,21 @@ pub struct AnswerCounts {
     pub blob_not_held: u64,
     pub unknown: u64,
     pub read: u64,
+    /// Membership changes.
     pub changed: u64,
     pub transferred: u64,
     pub compacted: u64,
+    /// Installed snapshots.
     pub installed: u64,
+    /// Blob collections that were begun.
     pub collected: u64,
+    /// Nodes that were found to have lost data.
     pub suspected: u64,
     pub timed_out: u64,
     /// Changes to the cluster's authorities and tokens.
     pub trusted: u64,
     pub copied: u64,
-    /// The copies among them that were moves.
+    /// The copies that were moves.
     pub moved: u64,
     /// Values that came back from the trash.
     pub restored: u64,
@@ -50,17 +55,18 @@ pub struct AnswerCounts {
     pub retired: u64,
     /// Copies and values in parts that were not made, because something had changed meanwhile.
     pub source_changed: u64,
-    /// Transactions that were executed, and those of which a condition did not hold.
+    /// Transactions that were executed.
     pub transacted: u64,
+    /// Transactions with a condition that did not hold.
     pub untrue: u64,
-    /// Keys that were deleted because their time was over.
+    /// Keys that were deleted because they expired.
     pub ended: u64,
     pub locked: u64,
     /// Changes that watchers received.
     pub watched: u64,
-    /// How often a watcher went on elsewhere in the middle of an entry.
+    /// How often a watcher reconnected in the middle of an entry's changes.
     pub watched_on: u64,
-    /// How often no member knew the changes that a watcher lacked.
+    /// How often a watcher started over, because members kept refusing to resume its watch.
     pub watch_restarts: u64,
     /// Writes for which a board that does not lead asked who has the blob.
     pub relayed: u64,
@@ -69,6 +75,7 @@ pub struct AnswerCounts {
 }
 
 impl Report {
+    /// Whether this class of faults had an effect in the run.
     pub fn acted(&self, fault: Fault) -> bool {
         self.fault_counts.of(fault) > 0
     }

@@ -1,5 +1,5 @@
-//! The commands that no simulated client sends come from the generator of samples, so that every kind of command
-//! meets crashes, snapshots and changes of leader.
+//! Proposes generated samples of the commands that simulated clients do not cover, so that every kind of
+//! command meets crashes, snapshots and changes of leader.
 
 use ::samples::{Draw, Kind};
 use replica::{Command, Input};
@@ -7,10 +7,12 @@ use replica::{Command, Input};
 use super::{clients::TicketOwner, world::World};
 use crate::properties::Verdict;
 
-/// Several at once, so that members apply them in different batches.
+/// The most samples in one burst. Several are proposed at once, so that members apply them in different
+/// batches.
 const BURST_MAX: usize = 4;
 
-/// Clients send the others, with keys and ids that the properties follow.
+/// Whether commands of this kind are proposed as samples. The other kinds are left to the rest of the
+/// simulation, which uses keys and ids that the properties follow.
 fn is_sampled(kind: Kind) -> bool {
     use Kind::*;
     match kind {
@@ -30,10 +32,12 @@ fn is_sampled(kind: Kind) -> bool {
 }
 
 impl World {
+    /// Gives the leader a burst of random sample commands.
     pub(super) fn propose_samples(&mut self, leader: usize, seed: u64) -> Verdict {
         let mut draw = Draw::new(seed);
         let kinds: Vec<Kind> = Kind::ALL.iter().copied().filter(|kind| is_sampled(*kind)).collect();
         let mut kind = draw.pick(&kinds);
+
         for _ in 0..=draw.below(BURST_MAX) {
             let Some(member) = self.boards[leader].member() else { break };
             let command =
@@ -41,6 +45,7 @@ impl World {
             let ticket = self.issue_ticket(TicketOwner::Admin, leader);
             self.count_event(8, leader as u64);
             self.feed(leader, Input::Write { ticket, command, acks: None })?;
+
             if draw.below(2) == 0 {
                 kind = draw.pick(&kinds);
             }

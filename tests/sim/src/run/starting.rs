@@ -21,10 +21,13 @@ use super::{
 use crate::properties::{AckedEntries, Property, Verdict, suspected};
 
 impl World {
+    /// Starts the board's process, unless it is running. Without a cluster on its card, an initial voter
+    /// takes part in forming one, and a newcomer waits until one exists.
     pub(super) fn start(&mut self, board: usize) -> Verdict {
         if self.boards[board].process.is_some() {
             return Ok(());
         }
+
         let is_voter_board = !self.boards[board].is_newcomer;
         if self.boards[board].card.formation.started.is_none() {
             if is_voter_board {
@@ -37,6 +40,7 @@ impl World {
                 self.queue.post(self.now + host.interval, Event::Tick { board, boot: host.boots });
                 return Ok(());
             }
+
             // There is no cluster yet that could add the board.
             let Some(cluster_id) = self.cluster else {
                 self.queue.post(self.now + 100 * TICK, Event::Start { board });
@@ -45,9 +49,12 @@ impl World {
             self.boards[board].card.formation.started =
                 Some(Started { cluster_id, membership: Membership::default() });
         }
+
         self.start_member(board)
     }
 
+    /// Recovers a member from the board's card, and checks the recovery. If the card has lost data, the board
+    /// starts over as a new node instead.
     pub(super) fn start_member(&mut self, board: usize) -> Verdict {
         let seed = self.fault_rng.draw();
         let host = &mut self.boards[board];
@@ -57,6 +64,7 @@ impl World {
         if let Some(cached_log) = &cached_log {
             image = cached_log.image(&host.card.formation, cache_max_bytes);
         }
+
         let forgot = host.card.log_before_loss.is_some();
         let generation = image.generation;
         let state = host.card.state(generation);
@@ -70,6 +78,7 @@ impl World {
             self.answers.suspected += 1;
             return self.set_aside(board);
         }
+
         let host = &mut self.boards[board];
         host.boots += 1;
         host.card.keep_only(generation);
@@ -77,6 +86,7 @@ impl World {
         let mut view = cached_log.unwrap_or_else(|| host.card.log.clone());
         let started = host.card.formation.started.as_ref().expect("only members are started here");
         view.set_base(position.membership.clone().or(Some((0, started.membership.clone()))));
+
         let config = host.settings.config(host.id, seed, boot);
         let blobs = Inventory::open(&mut host.card, &position, seed);
         let opened = Replica::open(config, self.limits, image, position);
@@ -85,6 +95,8 @@ impl World {
         })?;
         replica.handle(Input::DiskSpace(host.disk_space));
         let seen = ObservedStatus { applied: replica.applied(), ..ObservedStatus::default() };
+
+        // The recovered state may lack blobs, but none that this node has deleted itself.
         let mut missing = BTreeSet::new();
         for blob in replica::state::blobs(&state, None, usize::MAX).unwrap_or_default() {
             if !host.card.blobs.contains(&blob.hash) {
@@ -96,6 +108,7 @@ impl World {
             host.card.unlinked.clear();
         }
         let wrongly_unlinked = missing.iter().find(|hash| host.card.unlinked.contains(*hash)).copied();
+
         let member = Member {
             replica,
             applier: Applier::new(self.rules, Arc::new(state.clone())),
@@ -118,6 +131,7 @@ impl World {
         let at = self.now + host.interval;
         let id = host.id;
         self.queue.post(at, Event::Tick { board, boot });
+
         self.count_check(Property::BlobsAreHeld);
         Property::BlobsAreHeld.holds(wrongly_unlinked.is_none(), || {
             format!("{id:?} has unlinked a blob that its recovered state refers to")
@@ -130,12 +144,15 @@ impl World {
             .map(|started| started.cluster_id)
             .unwrap_or_default();
         self.one_cluster.belongs(id, cluster)?;
+
         self.on_blobs_changed(board)?;
         self.schedule_repeated_crash(board);
         self.connect(board)?;
         self.request_read(board)
     }
 
+    /// Schedules the end of the write if there is a formation record. The forming process holds the record
+    /// until then.
     pub(super) fn write_record(&mut self, board: usize, record: Option<storage::Formation>) {
         if record.is_some() {
             let at = self.now + self.disk_rng.between(TICK / 2, 3 * TICK);

@@ -1,4 +1,7 @@
 //! Syncs of the log and the anchor: several batches at a time, late, out of order or not at all.
+//!
+//! The *anchor* records how far the log once reached, so that a start can detect lost data. A *group* is the
+//! batches that share one sync.
 
 use raft::{Seq, planted};
 use replica::Input;
@@ -16,6 +19,7 @@ const SYNC_BATCHES_MAX: usize = 4;
 const ANCHOR_LAG_MAX: u64 = 8;
 
 impl World {
+    /// Begins syncs for the waiting batches. Only with `Fault::OutOfOrder` do several run at once.
     pub(super) fn begin_syncs(&mut self, board: usize) {
         let in_flight_max =
             if self.plan.has(Fault::OutOfOrder) && self.phase == Phase::Safety { 3 } else { 1 };
@@ -24,6 +28,7 @@ impl World {
         let boot = host.boots;
         let slow = host.slow_until > now;
         let Some(Process::Member(member)) = &mut host.process else { return };
+
         while member.in_flight < in_flight_max && member.waiting() > 0 {
             member.groups += 1;
             member.in_flight += 1;
@@ -34,6 +39,7 @@ impl World {
             {
                 pending.group = Some(group);
             }
+
             let mut duration = self.disk_rng.between(100, self.plan.sync_max);
             if slow {
                 duration *= 15;
@@ -46,12 +52,15 @@ impl World {
         }
     }
 
+    /// Handles the end of a sync: reports its batches as durable, and begins the next syncs. A failed sync
+    /// crashes the board.
     pub(super) fn on_synced(&mut self, board: usize, boot: u64, group: u64) -> Verdict {
         let host = &mut self.boards[board];
         if host.boots != boot {
             return Ok(());
         }
         let Some(Process::Member(member)) = &mut host.process else { return Ok(()) };
+
         if host.next_sync == NextSync::Fails {
             self.fault_counts.increment(Fault::FailingSync);
             return self.crash(board);
@@ -60,6 +69,7 @@ impl World {
         if !in_order {
             self.fault_counts.increment(Fault::OutOfOrder);
         }
+
         let too_early = planted::is_planted(planted::Bug::AnchorBeforeSync);
         if too_early && let Some(pending) = member.pending_batches.back() {
             // The planted bug: the anchor covers entries that the next sync has yet to write.
@@ -70,6 +80,7 @@ impl World {
                 host.card.write_anchor(hard, last.id);
             }
         }
+
         let done: Vec<Seq> = member.complete(group, &mut host.card.log);
         self.raise_anchor(board);
         for seq in done {

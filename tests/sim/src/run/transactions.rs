@@ -1,5 +1,5 @@
-//! What clients ask for from feature level 3 on: transactions, keys with a time to live, and a lock. A leader
-//! advances the time by which keys end.
+//! Generates the calls that feature level 3 added: transactions, keys with a time to live, and a lock. Also
+//! advances the expiry clock, as a leader does.
 
 use replica::{
     Command, Input, Key, LEVEL, Metadata, Operation, Value, WallTime,
@@ -15,19 +15,23 @@ use crate::properties::Verdict;
 
 const CONDITIONS_MAX: u64 = 2;
 const WRITES_MAX: u64 = 4;
-/// The share of small writes that end by themselves, and how long their keys live at most.
+/// The share of puts whose keys expire.
 const EXPIRING_PERMILLE: u64 = 500;
+/// The longest time to live, on the expiry clock.
 const LIFE_MAX: u64 = 6;
-/// A leader advances the time by at most so much.
+/// The largest step by which a leader advances the expiry clock.
 const STEP_MAX: u64 = 3;
+/// The name of the lock for which clients compete.
 pub const LOCK: &str = "gate";
 
 impl World {
-    /// Replaces some of a client's calls.
+    /// Sometimes replaces `kind` with a transaction or a lock call, or gives a put an expiry time. Until the
+    /// cluster has the newest feature level, returns the call that raises it.
     pub(super) fn transaction_call(&mut self, kind: CallKind) -> CallKind {
         if self.model.level < LEVEL {
             return CallKind::RaiseLevel;
         }
+
         match (self.client_rng.index(20), kind) {
             (0..6, _) => CallKind::Transact,
             (6, _) => CallKind::TakeLock,
@@ -46,14 +50,17 @@ impl World {
         }
     }
 
+    /// Chooses when a key expires; `None` for never.
     fn choose_expiry(&mut self) -> Option<u64> {
         let life = self.client_rng.between(0, LIFE_MAX);
         self.client_rng.chance(EXPIRING_PERMILLE).then_some(self.model.expiry_time + life)
     }
 
-    /// Writes some neighbouring keys if conditions hold, as most of them do. `number`: of the call.
+    /// Builds a random transaction for the call with this `number`. It writes some neighbouring keys, under
+    /// conditions that mostly hold.
     pub(super) fn transaction(&mut self, number: u64) -> Transaction {
         let keys = self.plan.keys;
+
         let mut conditions = Vec::new();
         for _ in 0..self.client_rng.between(0, CONDITIONS_MAX) {
             let key = KEYS[self.client_rng.index(keys)];
@@ -68,6 +75,7 @@ impl World {
             };
             conditions.push((Key::new(key).expect("a short key"), check));
         }
+
         let first = self.client_rng.index(keys);
         let mut writes = Vec::new();
         for offset in 0..self.client_rng.between(1, WRITES_MAX.min(keys as u64)) as usize {
@@ -79,11 +87,13 @@ impl World {
             };
             writes.push((Key::new(KEYS[(first + offset) % keys]).expect("a short key"), write));
         }
+
         let metadata = Metadata::written(WallTime { ms: number, is_certain: true });
         Transaction::new(conditions, writes, metadata).expect("a small transaction")
     }
 
-    /// A leader that lags, or is deposed and does not know it yet, proposes a time in the past.
+    /// Makes the leader propose a step of the expiry clock. A leader that lags, or is deposed and does not
+    /// know it yet, may propose a time in the past.
     pub(super) fn advance_clock(&mut self, leader: usize) -> Verdict {
         let Some(member) = self.boards[leader].member() else { return Ok(()) };
         let now = state::expiry_time(&member.state).unwrap_or(0);

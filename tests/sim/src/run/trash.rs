@@ -1,4 +1,4 @@
-//! What clients ask of the bucket's trash, and who they claim to be.
+//! Generates calls for the bucket's trash, and the *origins* of commands, which say who sent them and when.
 
 use replica::{Actor, Condition, Origin, WallTime, state::PurgeCause};
 
@@ -8,18 +8,19 @@ use super::{
     world::World,
 };
 
-/// Short ones are over within a run.
+/// The choices for how long the trash keeps its entries. The short periods end within a run.
 const KEEPS_S: [u64; 6] = [0, 1, 2, 4, 8, 1_000];
-/// Clients choose among so many of the newest entries, so that they get in each other's way.
+/// Clients choose among only this many of the newest entries, so that their calls conflict.
 const CHOSEN_MAX: usize = 6;
 
 impl World {
-    /// The bucket is made at the newest feature level.
+    /// Whether clients use the trash yet. The bucket's existence implies the newest feature level.
     pub(super) fn has_trash_calls(&self) -> bool {
         self.plan.trash && self.model.has_bucket
     }
 
-    /// A call, and the key that it concerns. The entry may be purged before the call is executed.
+    /// Chooses a call that configures the trash, or purges or restores entries. Returns the index of its key,
+    /// and its kind. The chosen entry may be purged before the call is executed.
     pub(super) fn trash_call(&mut self) -> (usize, CallKind) {
         let rng = &mut self.client_rng;
         let trash = &self.model.trash;
@@ -28,6 +29,7 @@ impl World {
             let keep_s = KEEPS_S[rng.index(KEEPS_S.len())];
             return (UPLOAD_KEY, CallKind::SetTrash { keep_s, may_shorten: rng.chance(600) });
         }
+
         let (&id, entry) = entries[entries.len() - 1 - rng.index(entries.len().min(CHOSEN_MAX))];
         let ids = [*entries[rng.index(entries.len())].0, id];
         let kind = match rng.index(11) {
@@ -41,7 +43,8 @@ impl World {
         (if rng.chance(200) { UPLOAD_KEY } else { key_number(&entry.key) }, kind)
     }
 
-    /// Its time is the number of the call. A restore always has one: its value has the number of an earlier call.
+    /// Chooses the origin of a call, if it gets one. The origin's time is the number of the call. A restore
+    /// always needs that, because its value has the number of an earlier call.
     pub(super) fn origin(&mut self, client: usize, kind: CallKind) -> Option<Origin> {
         let is_sent = self.has_trash_calls()
             && (matches!(kind, CallKind::Undelete { .. }) || self.client_rng.chance(800));

@@ -1,8 +1,8 @@
 //! Watchers of the keys, and the changes that members send them.
 //!
-//! Each member keeps what the entries changed that it has applied. A watcher follows one member, and goes on
-//! with another one when that member ends or the connection breaks. It then names the last entry that it
-//! has received completely. A member that does not know all changes since then refuses it.
+//! Each member keeps the changes of its recently applied entries. A watcher follows one member, and
+//! reconnects to any member when that one stops or the connection breaks. The watcher then names the last
+//! entry that it has received completely. A member that does not know all changes since then refuses it.
 
 use raft::{
     Index,
@@ -16,14 +16,15 @@ use super::{
 };
 use crate::properties::{Property, Verdict, all_delivered};
 
-/// A member remembers only so many changes.
+/// The most changes that a member remembers.
 const KEPT_MAX: usize = 100;
 const PAUSE_MAX_TICKS: u64 = 25;
-/// One message carries at most so many changes, so that connections break in the middle of an entry.
+/// The most changes in one message. It is low so that connections break in the middle of an entry.
 const MESSAGE_MAX_CHANGES: u64 = 3;
+/// The chance that a watcher's connection breaks before a message.
 const MOVES_PERMILLE: u64 = 150;
-/// A watcher that is refused so often, and receives nothing in between, restarts from the present keys. A
-/// member that was removed and does not know it yet refuses nobody, but has no news either.
+/// After more refusals than this without progress, a watcher restarts from the present keys. Only progress
+/// resets the count: a member that was removed and does not know it yet refuses nobody, but has no news.
 const REFUSED_MAX: u32 = 12;
 /// Rounds in which every watcher must have received everything, once all members agree.
 const LAST_ROUNDS: usize = 2_000;
@@ -31,11 +32,11 @@ const LAST_ROUNDS: usize = 2_000;
 /// The changes that a member can report.
 #[derive(Debug)]
 pub struct ChangeHistory {
-    /// It knows the changes of all entries after this one, up to `through`.
+    /// The history covers all entries after this one, up to `through`.
     since: Index,
     through: Index,
     changes: Vec<Change>,
-    /// With a planted bug: it does not report the next changes.
+    /// With a planted bug: the next changes are left out of the history.
     is_silent: bool,
 }
 
@@ -43,20 +44,21 @@ pub struct ChangeHistory {
 pub struct Watcher {
     /// Everything up to this entry was received.
     after: Index,
-    /// What was received of later entries, the last of which may have changed more.
+    /// The changes received for later entries. The last of those entries may have more.
     partial: Vec<Change>,
-    /// The board, and the run of its process.
+    /// The board to which the watcher is connected, and its boot number.
     follows: Option<(usize, u64)>,
+    /// The number of refusals since the watcher last made progress.
     refused: u32,
 }
 
 impl ChangeHistory {
-    /// A member begins with a state, and does not know what led to it.
+    /// Creates an empty history at `applied`. A member does not know the changes that led to its first state.
     pub fn begin(applied: Index) -> ChangeHistory {
         ChangeHistory { since: applied, through: applied, changes: Vec::new(), is_silent: false }
     }
 
-    /// The state was replaced by a snapshot.
+    /// Restarts the history at `applied`, after a snapshot has replaced the state.
     pub fn jump_to(&mut self, applied: Index) {
         if is_planted(Bug::SnapshotHidesChanges) {
             self.through = applied;
@@ -65,29 +67,32 @@ impl ChangeHistory {
         }
     }
 
-    /// The member does not lead any more, which must make no difference.
+    /// Handles the loss of leadership, which makes a difference only with a planted bug.
     pub fn deposed(&mut self) {
         self.is_silent = is_planted(Bug::DeposedHidesChanges);
     }
 
-    /// Takes the changes out of `applied`.
+    /// Moves the changes from `applied` into the history, and drops the oldest entries if it is full.
     pub fn add(&mut self, applied: &mut Applied) {
         self.through = applied.through.index;
         if !std::mem::take(&mut self.is_silent) {
             self.changes.append(&mut applied.changes.keys);
         }
+
         if let Some(last_dropped) = self.changes.len().checked_sub(KEPT_MAX + 1) {
             self.since = self.changes[last_dropped].revision;
             self.changes.retain(|change| change.revision > self.since);
         }
     }
 
-    /// The next changes after an entry, and the entry that is complete with them. `None` if this member does
-    /// not know all of them. `received`: how many of them this connection has delivered already.
+    /// Returns the next changes after the entry `after`, skipping the `received` ones that this connection
+    /// has delivered. If they end at an entry's boundary, also returns the index through which they are
+    /// complete. Returns `None` if the history does not reach back to `after`.
     fn next(&self, after: Index, received: usize, changes_max: usize) -> Option<(&[Change], Option<Index>)> {
         if after < self.since {
             return None;
         }
+
         let is_known = |change: &Change| {
             if is_planted(Bug::ChangeReportedTwice) {
                 change.revision < after
@@ -97,6 +102,7 @@ impl ChangeHistory {
         };
         let left = &self.changes[self.changes.partition_point(is_known) + received..];
         let (now, later) = left.split_at(changes_max.min(left.len()));
+
         let complete = match (now.last(), later.first()) {
             (_, None) => Some(self.through),
             (Some(last), Some(next)) if last.revision < next.revision => Some(last.revision),
@@ -107,13 +113,14 @@ impl ChangeHistory {
 }
 
 impl World {
+    /// Runs one step of a watcher, and schedules the next.
     pub(super) fn watch(&mut self, watcher: usize) -> Verdict {
         let pause = self.client_rng.between(1, PAUSE_MAX_TICKS) * TICK;
         self.queue.post(self.now + pause, Event::Watch { watcher });
         self.listen(watcher)
     }
 
-    /// The watcher receives something, or looks for another member.
+    /// Lets the watcher receive one message, or reconnect if its connection has broken.
     fn listen(&mut self, watcher: usize) -> Verdict {
         let is_running = |(board, boot): &(usize, u64)| {
             self.boards[*board].boots == *boot && self.boards[*board].member().is_some()
@@ -125,6 +132,7 @@ impl World {
         let Some((board, _)) = self.watchers[watcher].follows.filter(is_running) else {
             return self.move_on(watcher);
         };
+
         let observer = &mut self.watchers[watcher];
         let change_history = &self.boards[board].member().expect("it runs").change_history;
         let Some((changes, complete)) =
@@ -138,6 +146,7 @@ impl World {
             }
             return Ok(());
         };
+
         observer.partial.extend_from_slice(changes);
         match complete.filter(|complete| *complete > observer.after) {
             Some(complete) => self.complete(watcher, complete),
@@ -145,7 +154,7 @@ impl World {
         }
     }
 
-    /// Looks for a member. What was received of an incomplete entry does not count.
+    /// Connects the watcher to a random member, and discards the changes that are not known to be complete.
     fn move_on(&mut self, watcher: usize) -> Verdict {
         let last = self.watchers[watcher].partial.last().map(|change| change.revision);
         if let Some(last) = last
@@ -153,6 +162,7 @@ impl World {
         {
             self.complete(watcher, last)?;
         }
+
         self.answers.watched_on += u64::from(last.is_some());
         self.watchers[watcher].partial.clear();
         let board = self.any_member();
@@ -160,6 +170,7 @@ impl World {
         Ok(())
     }
 
+    /// Advances the watcher to `through`, and checks that it has received exactly the changes up to there.
     fn complete(&mut self, watcher: usize, through: Index) -> Verdict {
         self.count_check(Property::Watches);
         let observer = &mut self.watchers[watcher];
@@ -170,7 +181,7 @@ impl World {
         all_delivered(&self.model, after, through, &received)
     }
 
-    /// Once all members agree, every watcher hears of the last change.
+    /// Checks that every watcher catches up with the end of the log. All members must agree by now.
     pub(super) fn watch_to_the_end(&mut self) -> Verdict {
         let end = self.ledger.end();
         for watcher in 0..self.watchers.len() {
@@ -179,6 +190,7 @@ impl World {
                     self.listen(watcher)?;
                 }
             }
+
             let after = self.watchers[watcher].after;
             Property::Watches.holds(after == end, || {
                 format!("a watcher hears nothing after {after}; the log ends at {end}")

@@ -35,13 +35,15 @@ const RECOUNT_EVENTS: u64 = 1_000;
 const SAFETY_TICKS_MAX: u64 = 6_000;
 /// How often a board asks others who they are, while there is no cluster.
 const ASK_TICKS: u64 = 4;
-/// Those who follow the changes of the keys.
+/// The number of clients that watch the keys, in a run with transactions.
 const WATCHERS: usize = 2;
 /// The duration of the separate formation.
 const SEPARATE_FORMATION_TICKS: u64 = 250;
 
+/// The whole state of one run: the simulated cluster, its clients, and the checkers of the properties.
 pub struct World {
     pub(super) plan: Plan,
+    /// The virtual time. One tick is `TICK` units.
     pub(super) now: u64,
     /// A logical clock that orders calls and answers.
     pub(super) clock: u64,
@@ -50,19 +52,24 @@ pub struct World {
     pub(super) network: Network,
     pub(super) clients: Vec<Client>,
     pub(super) watchers: Vec<Watcher>,
+    /// All requests that members were given. A ticket's number is its index here.
     pub(super) tickets: Vec<Ticket>,
     pub(super) admin: Admin,
     pub(super) disk_rng: Rng,
     pub(super) fault_rng: Rng,
     pub(super) client_rng: Rng,
     pub(super) phase: Phase,
+    /// The deadline of the current phase.
     pub(super) phase_ends: u64,
     pub(super) rules: Rules,
     pub(super) limits: Limits,
+    /// The cluster's id; `None` until it has formed.
     pub(super) cluster: Option<[u8; 16]>,
     /// The cards of node ids that are never used again.
     pub(super) dead_cards: BTreeMap<NodeId, Card>,
+    /// The simulator's own record of the committed log, which survives every crash.
     pub(super) ledger: Ledger,
+    /// The reference state machine, which executes each committed command.
     pub(super) model: ExactlyOnce,
     pub(super) linearizability: Linearizability,
     pub(super) one_cluster: OneCluster,
@@ -75,21 +82,26 @@ pub struct World {
     pub(super) checks: CheckCounts,
     pub(super) answers: AnswerCounts,
     events: u64,
+    /// The number of events at which the next complete check is due.
     recount_at: u64,
+    /// The number of committed entries whose durability a recount skips. It stays 0.
     pub(super) recounted: Index,
+    /// A running hash of the events, which shows whether two runs were the same.
     pub(super) trace: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
+    /// Faults occur, and the cluster need not make progress.
     Safety,
     /// There are no more faults, and every client must be served.
     Served,
-    /// Clients make no more calls.
+    /// Clients begin no more calls, and all members must come to agree.
     Silent,
     Over,
 }
 
+/// An event in virtual time. One with a `boot` is ignored if that process of the board has ended.
 #[derive(Debug)]
 pub enum Event {
     Tick { board: usize, boot: u64 },
@@ -113,6 +125,7 @@ impl World {
         let voters: Vec<NodeId> = (0..plan.voters).map(|index| NodeId(index as u64 + 1)).collect();
         let membership = Membership::of_voters(voters.iter().copied());
         let boards = plan.boards();
+
         let rules = Rules {
             hash_period: client_rng.between(4, 40),
             sessions_max: client_rng.between(4, 40) as usize,
@@ -121,6 +134,7 @@ impl World {
         let keep_entries = if plan.has(Fault::Compact) { client_rng.between(8, 160) } else { 1 << 20 };
         let mut limits = Limits { collect_ticks: client_rng.between(20, 200), ..Limits::default() };
         limits.keep.entries = keep_entries;
+
         let mut world = World {
             now: 0,
             clock: 0,
@@ -171,6 +185,7 @@ impl World {
             self.count_check(Property::Responsiveness);
             cards::Scenario::of_seed(self.plan.seed).map_err(|what| Property::Responsiveness.broken(what))?;
         }
+
         while self.phase != Phase::Over {
             let (now, event) = self.queue.pop().expect("boards tick for ever");
             self.now = now;
@@ -183,6 +198,7 @@ impl World {
                 self.next_phase()?;
             }
         }
+
         self.recount()?;
         self.watch_to_the_end()?;
         self.check_all_blobs()?;
@@ -217,6 +233,7 @@ impl World {
         self.now
     }
 
+    /// Prepares the boards, and schedules the first events.
     fn set_up(&mut self, membership: Membership) {
         let forms_itself = self.plan.has(Fault::Formation);
         for board in 0..self.boards.len() {
@@ -239,6 +256,7 @@ impl World {
             self.queue.post(at, Event::Start { board });
         }
         self.cluster = (!forms_itself).then_some([1; 16]);
+
         for client in 0..self.clients.len() {
             let at = self.client_rng.between(20, 60) * TICK;
             self.wake_client(client, at);
@@ -251,12 +269,14 @@ impl World {
         self.queue.post(GOAL_CHECK_TICKS * TICK, Event::CheckGoal);
     }
 
+    /// Dispatches an event, or postpones it if its board is paused.
     fn handle_event(&mut self, event: Event) -> Verdict {
         if let Some((board, paused_until)) = self.paused_board(&event) {
             self.boards[board].paused_until = paused_until;
             self.queue.post(paused_until, event);
             return Ok(());
         }
+
         match event {
             Event::Tick { board, boot } => self.tick(board, boot),
             Event::Deliver { to, packet } => {
@@ -286,7 +306,8 @@ impl World {
         }
     }
 
-    /// Counts an event and adds it to the trace.
+    /// Counts an event and adds it to the trace. `kind` is an arbitrary tag that only feeds the hash, and
+    /// `subject` usually identifies a board or a client.
     pub(super) fn count_event(&mut self, kind: u64, subject: u64) {
         self.events += 1;
         self.add_to_trace(kind << 32 | subject);
@@ -300,6 +321,7 @@ impl World {
         self.checks.increment(property);
     }
 
+    /// Returns the event's board and the end of its pause, if the event has to wait for that.
     fn paused_board(&self, event: &Event) -> Option<(usize, u64)> {
         let board = match event {
             Event::Tick { board, .. } | Event::Synced { board, .. } | Event::Done { board, .. } => *board,
@@ -315,6 +337,7 @@ impl World {
         if host.boots != boot || host.process.is_none() {
             return Ok(());
         }
+
         self.queue.post(self.now + host.interval, Event::Tick { board, boot });
         match &mut host.process {
             Some(Process::Forming(forming)) => {
@@ -331,13 +354,15 @@ impl World {
         }
     }
 
+    /// Registers a request to the board's current process, and returns the ticket that its reply will carry.
     pub(super) fn issue_ticket(&mut self, owner: TicketOwner, board: usize) -> u64 {
         let floor = self.ledger.end();
         self.tickets.push(Ticket { owner, board, boot: self.boards[board].boots, answered: false, floor });
         self.tickets.len() as u64 - 1
     }
 
-    /// Returns the owner of the request, and checks that this board may answer it now.
+    /// Marks a request as answered, and returns its owner. Checks that this is the first reply, that it comes
+    /// from the process that was asked, and that a read is not stale.
     pub(super) fn take_ticket(
         &mut self,
         board: usize,
@@ -352,6 +377,7 @@ impl World {
         let floor = request.floor;
         Property::ExactlyOnce
             .holds(is_same_process && !was_answered, || format!("a second or foreign answer: {reply:?}"))?;
+
         if let (Reply::ReadNow, Some(member)) = (reply, self.boards[board].member()) {
             let at = member.replica.applied();
             self.count_check(Property::Linearizability);
