@@ -63,7 +63,8 @@ impl Kv {
     pub fn with_tls(address: &str, tls: &TlsClient) -> Kv {
         let tls = tls.clone();
         let connector = tower::service_fn(move |uri: Uri| {
-            let (tls, address) = (tls.clone(), uri.authority().map(ToString::to_string).unwrap_or_default());
+            let tls = tls.clone();
+            let address = uri.authority().map(ToString::to_string).unwrap_or_default();
             async move { tls.handshake(TcpStream::connect(address).await?).await.map(TokioIo::new) }
         });
         Kv { channel: endpoint(address).connect_with_connector_lazy(connector) }
@@ -86,26 +87,26 @@ impl Kv {
     }
 
     pub async fn status(&self) -> Result<StatusResponse, Status> {
-        let request = timed(v1::StatusRequest {}, STATUS_TIMEOUT_MS);
+        let request = request_with_timeout(v1::StatusRequest {}, STATUS_TIMEOUT_MS);
         Ok(AdminClient::new(self.channel()).status(request).await?.into_inner())
     }
 
     pub async fn set(&self, key: &[u8], value: impl Into<Bytes>) -> Result<(), Failure> {
         let request =
             v1::SetRequest { key: Bytes::copy_from_slice(key), value: value.into(), ..Default::default() };
-        self.service().set(timed(request, CALL_TIMEOUT_MS)).await?;
+        self.service().set(request_with_timeout(request, CALL_TIMEOUT_MS)).await?;
         Ok(())
     }
 
     pub async fn delete(&self, key: &[u8]) -> Result<v1::WriteResult, Failure> {
         let request = v1::DeleteRequest { key: Bytes::copy_from_slice(key), ..Default::default() };
-        Ok(self.service().delete(timed(request, CALL_TIMEOUT_MS)).await?.into_inner().result())
+        Ok(self.service().delete(request_with_timeout(request, CALL_TIMEOUT_MS)).await?.into_inner().result())
     }
 
     /// The value of a small key; `None` if the key does not exist.
     pub async fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Failure> {
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
-        let response = self.service().get(timed(request, CALL_TIMEOUT_MS)).await?.into_inner();
+        let response = self.service().get(request_with_timeout(request, CALL_TIMEOUT_MS)).await?.into_inner();
         Ok(response.meta.map(|_| response.value))
     }
 
@@ -135,7 +136,7 @@ fn endpoint(address: &str) -> Endpoint {
     endpoint.connect_timeout(Duration::from_millis(DIAL_TIMEOUT_MS))
 }
 
-fn timed<T>(message: T, timeout_ms: u64) -> Request<T> {
+fn request_with_timeout<T>(message: T, timeout_ms: u64) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(Duration::from_millis(timeout_ms));
     request

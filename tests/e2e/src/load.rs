@@ -24,11 +24,11 @@ const PAUSE_MS: u64 = 10;
 /// Connections that the writes of a volley share.
 const VOLLEY_CLIENTS: usize = 4;
 /// Long enough for several elections.
-const GO_ON_LIMIT_S: u64 = 60;
+const PROGRESS_LIMIT_S: u64 = 60;
 /// The number of operations whose latency is kept until it is asked for.
-const TIMES_MAX: usize = 1 << 20;
+const LATENCIES_MAX: usize = 1 << 20;
 /// The time limit for each of the last reads, because an election may be in progress.
-const LAST_READ_LIMIT_S: u64 = 60;
+const FINAL_READ_LIMIT_S: u64 = 60;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
@@ -42,13 +42,13 @@ pub struct Plan {
 }
 
 /// The number of the first client that reads at the end.
-const LAST_READER: u64 = 1_000;
+const FIRST_FINAL_READER: u64 = 1_000;
 
 /// Runs load on a cluster.
 pub struct Load {
     shared: Arc<Shared>,
     clients: JoinSet<History>,
-    volley: Vec<Client>,
+    volley_clients: Vec<Client>,
 }
 
 struct Shared {
@@ -64,13 +64,13 @@ struct Shared {
     gap: Mutex<Gap>,
     /// The number of answered reads for each node.
     reads: Vec<AtomicU64>,
-    /// The latencies of the latest operations. A failed operation counts as [`NEVER`].
-    times: Mutex<Vec<Duration>>,
+    /// The latencies of the latest operations. A failed operation counts as [`FAILURE_LATENCY`].
+    latencies: Mutex<Vec<Duration>>,
     plan: Plan,
 }
 
 /// Longer than any operation takes.
-const NEVER: Duration = Duration::from_secs(3_600);
+const FAILURE_LATENCY: Duration = Duration::from_secs(3_600);
 
 /// Measures periods without an acknowledged write.
 struct Gap {
@@ -100,30 +100,30 @@ impl Load {
             unknown: AtomicU64::new(0),
             gap: Mutex::new(Gap { since: Instant::now(), longest: Duration::ZERO }),
             reads: cluster.nodes.iter().map(|_| AtomicU64::new(0)).collect(),
-            times: Mutex::default(),
+            latencies: Mutex::default(),
             plan,
         });
         let mut clients = JoinSet::new();
         for number in 0..plan.writers {
-            clients.spawn(write(shared.clone(), cluster.client(plan.timeout).await, number));
+            clients.spawn(write_loop(shared.clone(), cluster.client(plan.timeout).await, number));
         }
         for (index, node) in cluster.nodes.iter().enumerate() {
             for reader in 0..plan.readers_per_node {
                 let number = plan.writers + index as u64 * plan.readers_per_node + reader;
-                clients.spawn(read(shared.clone(), node.kv(), number, index));
+                clients.spawn(read_loop(shared.clone(), node.kv(), number, index));
             }
         }
-        let mut volley = Vec::new();
+        let mut volley_clients = Vec::new();
         for _ in 0..VOLLEY_CLIENTS {
-            volley.push(cluster.client(plan.timeout).await);
+            volley_clients.push(cluster.client(plan.timeout).await);
         }
-        Load { shared, clients, volley }
+        Load { shared, clients, volley_clients }
     }
 
     /// Starts this many writes of 64 KiB at once, in addition to all other load.
     pub fn volley(&mut self, writes: u64) {
         for number in 0..writes {
-            let client = self.volley[number as usize % self.volley.len()].clone();
+            let client = self.volley_clients[number as usize % self.volley_clients.len()].clone();
             let shared = self.shared.clone();
             self.clients.spawn(async move {
                 let mut history = History::new();
@@ -179,16 +179,17 @@ impl Load {
     /// The 99th percentile of the latencies since the last call, and the number of operations. Failed
     /// operations count as the slowest.
     pub fn p99(&self) -> (Duration, usize) {
-        let mut times = std::mem::take(&mut *self.shared.times.lock().expect("no client panics"));
-        times.sort_unstable();
-        (times.get(times.len().saturating_sub(1 + times.len() / 100)).copied().unwrap_or(NEVER), times.len())
+        let mut latencies = std::mem::take(&mut *self.shared.latencies.lock().expect("no client panics"));
+        latencies.sort_unstable();
+        let index = latencies.len().saturating_sub(1 + latencies.len() / 100);
+        (latencies.get(index).copied().unwrap_or(FAILURE_LATENCY), latencies.len())
     }
 
     /// Waits until this many more writes are acknowledged.
     pub async fn wait_for_progress(&self, writes: u64) {
         let before = self.acknowledged();
         eventually(
-            GO_ON_LIMIT_S,
+            PROGRESS_LIMIT_S,
             "writes are acknowledged",
             || async { self.acknowledged() },
             |now| *now >= before + writes,
@@ -225,8 +226,8 @@ impl Load {
     pub async fn try_finish(mut self, cluster: &Cluster) -> Result<History, String> {
         self.shared.stop.store(true, Ordering::Relaxed);
         let mut history = History::new();
-        while let Some(seen) = self.clients.join_next().await {
-            history.merge(seen.map_err(|error| format!("a client gave up: {error}"))?);
+        while let Some(outcome) = self.clients.join_next().await {
+            history.merge(outcome.map_err(|error| format!("a client gave up: {error}"))?);
         }
         let mut readers = JoinSet::new();
         for (index, node) in cluster.nodes.iter().enumerate() {
@@ -234,11 +235,11 @@ impl Load {
                 self.shared.clone(),
                 node.kv(),
                 node.name.clone(),
-                LAST_READER + index as u64,
+                FIRST_FINAL_READER + index as u64,
             ));
         }
-        while let Some(seen) = readers.join_next().await {
-            history.merge(seen.map_err(|error| format!("a last read ended: {error}"))??);
+        while let Some(outcome) = readers.join_next().await {
+            history.merge(outcome.map_err(|error| format!("a last read ended: {error}"))??);
         }
         Ok(history)
     }
@@ -254,11 +255,11 @@ impl Shared {
         self.stop.load(Ordering::Relaxed)
     }
 
-    fn took(&self, time: Duration) {
-        let mut times = self.times.lock().expect("no client panics");
+    fn record_latency(&self, latency: Duration) {
+        let mut latencies = self.latencies.lock().expect("no client panics");
         // The list is limited, so that memory does not grow for hours if nobody asks for the latencies.
-        if times.len() < TIMES_MAX {
-            times.push(time);
+        if latencies.len() < LATENCIES_MAX {
+            latencies.push(latency);
         }
     }
 
@@ -272,18 +273,18 @@ impl Shared {
         let encoded = encode(value, bytes);
         let call = Call::new(number, self.key(turn), action, self.now());
         self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let sent = Instant::now();
+        let sent_at = Instant::now();
         let answer = client.set(&key_bytes(call.key()), encoded, None).await;
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
         match answer {
             Ok(_) => {
                 history.done(call, action, self.now());
-                self.took(sent.elapsed());
+                self.record_latency(sent_at.elapsed());
                 self.gap.lock().expect("no client panics").close();
                 self.acknowledged.fetch_add(1, Ordering::Relaxed);
             }
             Err(error) => {
-                self.took(NEVER);
+                self.record_latency(FAILURE_LATENCY);
                 match error.kind {
                     Kind::NotExecuted => tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await,
                     Kind::Unknown => {
@@ -297,7 +298,7 @@ impl Shared {
     }
 }
 
-async fn write(shared: Arc<Shared>, client: Client, number: u64) -> History {
+async fn write_loop(shared: Arc<Shared>, client: Client, number: u64) -> History {
     let mut history = History::new();
     let mut turn = number;
     while !shared.stopped() {
@@ -308,7 +309,7 @@ async fn write(shared: Arc<Shared>, client: Client, number: u64) -> History {
     history
 }
 
-async fn read(shared: Arc<Shared>, kv: Kv, number: u64, node: usize) -> History {
+async fn read_loop(shared: Arc<Shared>, kv: Kv, number: u64, node: usize) -> History {
     let mut history = History::new();
     let mut turn = number;
     let mut stream = None;
@@ -316,20 +317,20 @@ async fn read(shared: Arc<Shared>, kv: Kv, number: u64, node: usize) -> History 
         let key = shared.key(turn);
         turn += 1;
         let call = Call::new(number, key, Action::Read { found: None }, shared.now());
-        let sent = Instant::now();
+        let sent_at = Instant::now();
         let answer = match turn / shared.plan.keys % 2 {
             0 => kv.get(&key_bytes(key)).await,
-            _ => get_over(&mut stream, &kv, &key_bytes(key)).await,
+            _ => get_over_stream(&mut stream, &kv, &key_bytes(key)).await,
         };
         match answer {
             Ok(found) => {
                 history.done(call, Action::Read { found: found.map(|value| parse(&value)) }, shared.now());
-                shared.took(sent.elapsed());
+                shared.record_latency(sent_at.elapsed());
                 shared.reads[node].fetch_add(1, Ordering::Relaxed);
             }
             // The node is down or has no leader. The read has seen nothing.
             Err(_) => {
-                shared.took(NEVER);
+                shared.record_latency(FAILURE_LATENCY);
                 tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
             }
         }
@@ -343,7 +344,7 @@ async fn read_all(shared: Arc<Shared>, kv: Kv, name: String, number: u64) -> Res
     let mut history = History::new();
     let ranges = shared.range.load(Ordering::Relaxed) + 1;
     for key in 0..ranges * shared.plan.keys {
-        let end = Instant::now() + Duration::from_secs(LAST_READ_LIMIT_S);
+        let deadline = Instant::now() + Duration::from_secs(FINAL_READ_LIMIT_S);
         loop {
             let call = Call::new(number, key, Action::Read { found: None }, shared.now());
             match kv.get(&key_bytes(key)).await {
@@ -355,7 +356,7 @@ async fn read_all(shared: Arc<Shared>, kv: Kv, name: String, number: u64) -> Res
                     );
                     break;
                 }
-                Err(failure) if Instant::now() >= end => {
+                Err(failure) if Instant::now() >= deadline => {
                     return Err(format!("{name} does not read: {failure:?}"));
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await,
@@ -366,14 +367,14 @@ async fn read_all(shared: Arc<Shared>, kv: Kv, name: String, number: u64) -> Res
 }
 
 /// A stream that has failed is replaced by a new one.
-async fn get_over(stream: &mut Option<Calls>, kv: &Kv, key: &[u8]) -> Result<Option<Bytes>, Failure> {
-    let mut open = match stream.take() {
-        Some(open) => open,
+async fn get_over_stream(stream: &mut Option<Calls>, kv: &Kv, key: &[u8]) -> Result<Option<Bytes>, Failure> {
+    let mut calls = match stream.take() {
+        Some(calls) => calls,
         None => Calls::open(kv).await?,
     };
-    let found = open.get(key).await?;
-    *stream = Some(open);
-    Ok(found)
+    let value = calls.get(key).await?;
+    *stream = Some(calls);
+    Ok(value)
 }
 
 fn key_bytes(key: u64) -> Vec<u8> {

@@ -119,7 +119,7 @@ pub async fn start_all(dir: &Path, admin: &Program, mut user: impl FnMut() -> Pr
     for folder in ["lock-in", "lock-out", "elect-in", "elect-out", "remote", "folder"] {
         fs::create_dir(dir.join(folder)).expect("the scratch directory is writable");
     }
-    let mut all = Vec::new();
+    let mut commands = Vec::new();
     for spec in &COMMANDS {
         let mut program = user();
         if spec.line == MIRROR.line {
@@ -128,11 +128,11 @@ pub async fn start_all(dir: &Path, admin: &Program, mut user: impl FnMut() -> Pr
         let words: Vec<String> =
             spec.line.split(' ').map(|word| word.replace("DIR", &dir.to_string_lossy())).collect();
         let process = program.start(&words.iter().map(String::as_str).collect::<Vec<_>>());
-        let mut started = Started { spec, process, dir: dir.into(), admin: admin.clone(), tasks: 0 };
-        started.assert_works().await;
-        all.push(started);
+        let mut command = Started { spec, process, dir: dir.into(), admin: admin.clone(), tasks: 0 };
+        command.assert_works().await;
+        commands.push(command);
     }
-    all
+    commands
 }
 
 impl Started {
@@ -142,22 +142,22 @@ impl Started {
 
     /// Gives the command a task. Returns true when that is done, or false when the command has exited. Panics if it hangs.
     pub async fn works(&mut self) -> bool {
-        let pictures = self.pictures();
+        let pictures_before = self.stored_pictures();
         let task = self.give_task().await;
         let what = format!("{} works or exits", self.spec.name);
-        let look = || {
-            let is_decided = self.process.is_over() || self.has_done(&task, pictures);
+        let probe = || {
+            let is_decided = self.process.is_over() || self.has_done(&task, pictures_before);
             std::future::ready((is_decided, self.process.printed()))
         };
-        eventually(LIMIT_S, &what, look, |(is_decided, _)| *is_decided).await;
+        eventually(LIMIT_S, &what, probe, |(is_decided, _)| *is_decided).await;
         !self.process.is_over()
     }
 
     /// Gives the command a task, and checks how it exits.
     pub async fn assert_exits(mut self, code: Option<i32>) {
         self.give_task().await;
-        let look = || std::future::ready((self.process.is_over(), self.process.printed()));
-        eventually(LIMIT_S, &format!("{} exits", self.spec.name), look, |(is_over, _)| *is_over).await;
+        let probe = || std::future::ready((self.process.is_over(), self.process.printed()));
+        eventually(LIMIT_S, &format!("{} exits", self.spec.name), probe, |(is_over, _)| *is_over).await;
         let finished = self.process.end();
         assert!(code.is_some() && finished.status.code() == code, "{}: {finished:?}", self.spec.name);
     }
@@ -183,11 +183,11 @@ impl Started {
             Output::Stdout => self.process.printed()[0].contains(task),
             Output::KeyIn(folder) => self.admin.run(&["get", &format!("{folder}/{task}")]).status.success(),
             Output::FileIn(folder) => self.dir.join(folder).join(task).exists(),
-            Output::AnotherPicture => self.pictures() > pictures_before,
+            Output::AnotherPicture => self.stored_pictures() > pictures_before,
         }
     }
 
-    fn pictures(&self) -> usize {
+    fn stored_pictures(&self) -> usize {
         self.process.printed().concat().matches("stored cams/captured/").count()
     }
 
@@ -198,17 +198,17 @@ impl Started {
 
     /// Whether no thread runs or waits for a core. A busy loop has no wakeups, but shows here on any machine.
     pub fn is_asleep(&self) -> bool {
-        !of_threads(self.process.pid(), "State:").iter().any(|state| state.starts_with('R'))
+        !thread_status_values(self.process.pid(), "State:").iter().any(|state| state.starts_with('R'))
     }
 }
 
 /// How often the threads of a process that still exist have gone to sleep.
 pub fn wakeups(pid: u32) -> u64 {
-    let counts = of_threads(pid, "voluntary_ctxt_switches:");
+    let counts = thread_status_values(pid, "voluntary_ctxt_switches:");
     counts.iter().map(|count| count.parse::<u64>().expect("a number")).sum()
 }
 
-fn of_threads(pid: u32, field: &str) -> Vec<String> {
+fn thread_status_values(pid: u32, field: &str) -> Vec<String> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).expect("the process runs");
     threads
         .flatten()

@@ -68,26 +68,22 @@ impl Node {
     /// otherwise.
     pub fn new(home: &Path, name: &str, port: u16) -> Node {
         let env = vec![("RUSTY_KV_STORAGE_LOW_MARK_MIB".into(), LOW_MARK_MIB.into())];
-        let (data, log) = (home.join(name), home.join(format!("{name}.log")));
-        let (name, host, program) = (name.into(), "127.0.0.1".into(), binary("server"));
-        let (network, config, home, launcher, args) =
-            (None, String::new(), home.into(), Vec::new(), Vec::new());
         Node {
-            name,
-            host,
+            name: name.into(),
+            host: "127.0.0.1".into(),
             port,
             http: None,
             ftp: None,
-            program,
-            launcher,
-            network,
-            config,
-            args,
+            program: binary("server"),
+            launcher: Vec::new(),
+            network: None,
+            config: String::new(),
+            args: Vec::new(),
             env,
             tls: None,
-            home,
-            data,
-            log,
+            home: home.into(),
+            data: home.join(name),
+            log: home.join(format!("{name}.log")),
             process: None,
         }
     }
@@ -99,7 +95,8 @@ impl Node {
         fs::create_dir(&dir).expect("the scratch directory is writable");
         service.set_data_dir(self.data_dir());
         service.args = [self.args.clone(), vec!["--hold-address".into(), dir]].concat();
-        (service.network, service.config) = (self.network.clone(), self.config.clone());
+        service.network = self.network.clone();
+        service.config = self.config.clone();
         service.env = self.env.clone();
         // In a PID namespace, keepalived ends with the service, however that ends.
         service.launcher = ["unshare", "--pid", "--mount-proc", "--kill-child"].map(String::from).into();
@@ -148,11 +145,11 @@ impl Node {
             .env("PATH", std::env::var_os("PATH").unwrap_or_default());
         command.envs(self.env.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("a second handle")).stderr(log);
-        let spawned = match &self.network {
+        let child = match &self.network {
             Some(network) => network.run(|| command.spawn()),
             None => command.spawn(),
         };
-        self.process = Some(spawned.expect("the binary starts"));
+        self.process = Some(child.expect("the binary starts"));
     }
 
     /// Sends SIGKILL and waits. Everything that exists only in the memory of the process is lost.
@@ -201,13 +198,13 @@ impl Node {
 
     /// Waits until the node ends by itself.
     pub fn wait_for_end(&mut self, seconds: u64) -> ExitStatus {
-        let end = Instant::now() + Duration::from_secs(seconds);
+        let deadline = Instant::now() + Duration::from_secs(seconds);
         loop {
             if let Some(status) = self.ended() {
                 return status;
             }
             assert!(
-                Instant::now() < end,
+                Instant::now() < deadline,
                 "{} still runs after {seconds} s; see {}",
                 self.name,
                 self.log.display()
@@ -335,8 +332,8 @@ impl Node {
 
     pub fn assert_no_panic(&self) {
         let log = self.log_text();
-        let panicked = log.lines().find(|line| line.contains("panicked"));
-        assert!(panicked.is_none(), "{}: {}", self.log.display(), panicked.unwrap_or_default());
+        let panic_line = log.lines().find(|line| line.contains("panicked"));
+        assert!(panic_line.is_none(), "{}: {}", self.log.display(), panic_line.unwrap_or_default());
     }
 }
 

@@ -15,12 +15,15 @@ const BLOCK_BYTES: usize = 64 * 1024;
 #[derive(Clone, Debug)]
 pub struct Noise {
     stream: blake3::OutputReader,
-    left: u64,
+    remaining_bytes: u64,
 }
 
 impl Noise {
     pub fn new(seed: u64, bytes: u64) -> Noise {
-        Noise { stream: blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof(), left: bytes }
+        Noise {
+            stream: blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof(),
+            remaining_bytes: bytes,
+        }
     }
 
     /// The BLAKE3 hash of all remaining bytes.
@@ -34,7 +37,7 @@ impl Noise {
 
     /// All remaining bytes, for a value that fits into memory.
     pub fn into_bytes(mut self) -> Bytes {
-        let mut bytes = vec![0; self.left as usize];
+        let mut bytes = vec![0; self.remaining_bytes as usize];
         self.stream.fill(&mut bytes);
         bytes.into()
     }
@@ -48,13 +51,13 @@ impl Noise {
 
     /// The next bytes: at most `bytes_max` and at most 64 KiB; `None` at the end.
     pub fn chunk(&mut self, bytes_max: usize) -> Option<Bytes> {
-        if self.left == 0 {
+        if self.remaining_bytes == 0 {
             return None;
         }
-        let count = self.left.min(bytes_max.min(BLOCK_BYTES) as u64);
+        let count = self.remaining_bytes.min(bytes_max.min(BLOCK_BYTES) as u64);
         let mut chunk = vec![0; count as usize];
         self.stream.fill(&mut chunk);
-        self.left -= count;
+        self.remaining_bytes -= count;
         Some(chunk.into())
     }
 }

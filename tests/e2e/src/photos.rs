@@ -30,8 +30,8 @@ pub fn numbered(jpeg: &[u8], number: usize) -> Vec<u8> {
 pub async fn thumbnail_request(endpoint: &Endpoint, key: &str, side: u32) -> Request {
     let call = |path| endpoint.request("GET", path).query("key", key).with_password(&endpoint.key);
     let response = call("-/file").send().await.expect("the node responds").expect("200");
-    let found: Value = serde_json::from_slice(&response.body).expect("the page gets JSON");
+    let details: Value = serde_json::from_slice(&response.body).expect("the page gets JSON");
     call("-/thumbnail")
-        .query("revision", &found["file"]["revision"].to_string())
+        .query("revision", &details["file"]["revision"].to_string())
         .query("size", &side.to_string())
 }

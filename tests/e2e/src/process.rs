@@ -15,7 +15,7 @@ pub struct Usage {
 impl Usage {
     pub fn now(pids: &[u32]) -> Usage {
         let ticks: u64 = pids.iter().map(|pid| ticks(&pid.to_string())).sum();
-        Usage { servers: time(ticks), clients: time(ticks_of_self()) }
+        Usage { servers: ticks_to_duration(ticks), clients: ticks_to_duration(ticks_of_self()) }
     }
 
     pub fn since(self, earlier: Usage) -> Usage {
@@ -28,7 +28,7 @@ impl Usage {
 
 /// The processor time of one process, including the threads that have exited, to the last tick.
 pub fn coarse_time(pid: u32) -> Duration {
-    time(ticks(&pid.to_string()))
+    ticks_to_duration(ticks(&pid.to_string()))
 }
 
 fn ticks_of_self() -> u64 {
@@ -37,29 +37,29 @@ fn ticks_of_self() -> u64 {
 
 /// The processor time of the children that a process has waited for.
 pub fn children_time(pid: u32) -> Duration {
-    time(stat(&pid.to_string(), &[13, 14]))
+    ticks_to_duration(sum_stat_fields(&pid.to_string(), &[13, 14]))
 }
 
 /// It grows whenever a process has waited for a child, however short its run.
 pub fn children_page_faults(pid: u32) -> u64 {
-    stat(&pid.to_string(), &[8])
+    sum_stat_fields(&pid.to_string(), &[8])
 }
 
 fn ticks(process: &str) -> u64 {
-    stat(process, &[11, 12])
+    sum_stat_fields(process, &[11, 12])
 }
 
 /// The sum of these fields, counted from the state on.
-fn stat(process: &str, numbers: &[usize]) -> u64 {
+fn sum_stat_fields(process: &str, indexes: &[usize]) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("the process runs");
     // The name, in parentheses, may contain anything. The state and the numbers follow it.
     let fields = stat.rsplit_once(')').expect("the name is in parentheses").1;
-    let field = |number: &usize| {
-        fields.split_whitespace().nth(*number).and_then(|ticks| ticks.parse::<u64>().ok()).expect("a number")
+    let field = |index: &usize| {
+        fields.split_whitespace().nth(*index).and_then(|ticks| ticks.parse::<u64>().ok()).expect("a number")
     };
-    numbers.iter().map(field).sum()
+    indexes.iter().map(field).sum()
 }
 
-fn time(ticks: u64) -> Duration {
+fn ticks_to_duration(ticks: u64) -> Duration {
     Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND)
 }

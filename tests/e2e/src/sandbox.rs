@@ -20,7 +20,7 @@ const MOUNTS: &str = "
 /// Needs root.
 pub fn in_sandbox(test: impl AsyncFnOnce() + Send) {
     Namespace::create().run(|| {
-        leave_mounts();
+        unshare_mounts();
         run_tool(Command::new("sh").args(["-ec", MOUNTS])).expect("root may mount file systems");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         runtime.expect("threads start").block_on(test());
@@ -29,7 +29,7 @@ pub fn in_sandbox(test: impl AsyncFnOnce() + Send) {
 
 /// Affects only this thread, and the threads and processes that it starts.
 #[allow(unsafe_code)]
-fn leave_mounts() {
+fn unshare_mounts() {
     // SAFETY: only a new table of file descriptors could be dangerous to other threads, and none is requested.
     let result = unsafe { rustix::thread::unshare_unsafe(UnshareFlags::NEWNS) };
     result.expect("a mount namespace needs root");

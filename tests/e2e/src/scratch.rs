@@ -11,7 +11,7 @@ pub struct Scratch(TempDir);
 impl Scratch {
     pub fn new(test: &str) -> Scratch {
         Scratch(
-            TempDir::with_prefix_in(format!("rusty-kv-{test}-"), on_disk())
+            TempDir::with_prefix_in(format!("rusty-kv-{test}-"), temp_dir_on_disk())
                 .expect("the temporary directory is writable"),
         )
     }
@@ -22,10 +22,10 @@ impl Scratch {
 }
 
 /// Where `/tmp` is a tmpfs, as on Debian 13, every node in it would have an alert, and no sync would be real.
-fn on_disk() -> PathBuf {
-    let usual = std::env::temp_dir();
-    let is_tmpfs = rustix::fs::statfs(&usual).is_ok_and(|system| system.f_type == libc::TMPFS_MAGIC);
-    if is_tmpfs { "/var/tmp".into() } else { usual }
+fn temp_dir_on_disk() -> PathBuf {
+    let temp_dir = std::env::temp_dir();
+    let is_tmpfs = rustix::fs::statfs(&temp_dir).is_ok_and(|system| system.f_type == libc::TMPFS_MAGIC);
+    if is_tmpfs { "/var/tmp".into() } else { temp_dir }
 }
 
 impl Drop for Scratch {

@@ -51,24 +51,19 @@ impl ServiceManager {
     }
 
     /// Waits for a message that begins with this text.
-    pub async fn wait_for(&self, since: Instant, beginning: &str, seconds: u64) {
-        let matches = |messages: &Vec<String>| messages.iter().any(|line| line.starts_with(beginning));
-        eventually(
-            seconds,
-            &format!("{} sends {beginning}", self.name),
-            async || self.messages(since),
-            matches,
-        )
-        .await;
+    pub async fn wait_for(&self, since: Instant, prefix: &str, seconds: u64) {
+        let matches = |messages: &Vec<String>| messages.iter().any(|line| line.starts_with(prefix));
+        eventually(seconds, &format!("{} sends {prefix}", self.name), async || self.messages(since), matches)
+            .await;
     }
 
     /// The longest period without a watchdog message until now. systemd kills a service if a period exceeds
     /// `WatchdogSec`.
     pub fn longest_watchdog_gap(&self, since: Instant) -> Duration {
         let messages = self.messages.lock().unwrap();
-        let fed =
+        let pings =
             messages.iter().filter(|(at, line)| *at >= since && line == "WATCHDOG=1").map(|(at, _)| *at);
-        let times: Vec<Instant> = [since].into_iter().chain(fed).chain([Instant::now()]).collect();
+        let times: Vec<Instant> = [since].into_iter().chain(pings).chain([Instant::now()]).collect();
         times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("there are two at least")
     }
 }

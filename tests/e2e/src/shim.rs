@@ -9,28 +9,28 @@ use crate::output::run_tool;
 #[derive(Debug)]
 pub struct SlowSync {
     library: PathBuf,
-    when: PathBuf,
+    flag: PathBuf,
     delay_ms: u64,
 }
 
 impl SlowSync {
     /// Compiles the library into `dir`.
     pub fn new(dir: &Path, delay_ms: u64) -> SlowSync {
-        SlowSync { library: compile("slow_sync", dir), when: dir.join("syncs_are_slow"), delay_ms }
+        SlowSync { library: compile("slow_sync", dir), flag: dir.join("syncs_are_slow"), delay_ms }
     }
 
     /// The environment variables that a node needs for this.
     pub fn env(&self) -> Vec<(String, String)> {
         vec![
-            ("LD_PRELOAD".into(), text(&self.library)),
-            ("SLOW_SYNC_WHEN".into(), text(&self.when)),
+            ("LD_PRELOAD".into(), path_text(&self.library)),
+            ("SLOW_SYNC_WHEN".into(), path_text(&self.flag)),
             ("SLOW_SYNC_MS".into(), self.delay_ms.to_string()),
         ]
     }
 
     /// Makes syncs slow from now on.
     pub fn begin(&self) {
-        std::fs::write(&self.when, "").expect("the scratch directory is writable");
+        std::fs::write(&self.flag, "").expect("the scratch directory is writable");
     }
 }
 
@@ -51,8 +51,8 @@ impl HungSync {
     /// The environment variables that a node needs for this.
     pub fn env(&self) -> [(String, String); 3] {
         [
-            ("LD_PRELOAD".into(), text(&self.library)),
-            ("HUNG_SYNC_WHILE".into(), text(&self.flag)),
+            ("LD_PRELOAD".into(), path_text(&self.library)),
+            ("HUNG_SYNC_WHILE".into(), path_text(&self.flag)),
             ("HUNG_SYNC_PATH".into(), format!("/{}", self.folder)),
         ]
     }
@@ -85,7 +85,7 @@ impl FakeClock {
 
     /// The environment variables of a process that uses this clock.
     pub fn env(&self) -> [(String, String); 2] {
-        [("LD_PRELOAD".into(), text(&self.library)), ("CLOCK_AHEAD".into(), text(&self.offset))]
+        [("LD_PRELOAD".into(), path_text(&self.library)), ("CLOCK_AHEAD".into(), path_text(&self.offset))]
     }
 
     pub fn advance(&self, seconds: u64) {
@@ -97,7 +97,10 @@ impl FakeClock {
 
 /// The environment of a node that cannot read the tables below `state`. Compiles the library into `dir`.
 pub fn failing_reads(state: &Path, dir: &Path) -> [(String, String); 2] {
-    [("LD_PRELOAD".into(), text(&compile("failing_reads", dir))), ("FAILING_READS".into(), text(state))]
+    [
+        ("LD_PRELOAD".into(), path_text(&compile("failing_reads", dir))),
+        ("FAILING_READS".into(), path_text(state)),
+    ]
 }
 
 /// The environment variable of a node that never waits for its disk. Compiles the library into `dir`.
@@ -105,7 +108,7 @@ pub fn no_sync(dir: &Path) -> (String, String) {
     // Benchmarks are not run by cargo, so they do not know where the sources are.
     let source = dir.join("no_sync.c");
     std::fs::write(&source, include_str!("../shim/no_sync.c")).expect("the scratch directory is writable");
-    ("LD_PRELOAD".into(), text(&compile_file(&source, dir.join("no_sync.so"))))
+    ("LD_PRELOAD".into(), path_text(&compile_file(&source, dir.join("no_sync.so"))))
 }
 
 fn compile(name: &str, dir: &Path) -> PathBuf {
@@ -121,6 +124,6 @@ fn compile_file(source: &Path, library: PathBuf) -> PathBuf {
     library
 }
 
-fn text(path: &Path) -> String {
+fn path_text(path: &Path) -> String {
     path.to_string_lossy().into_owned()
 }

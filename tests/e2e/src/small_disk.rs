@@ -61,11 +61,11 @@ impl SmallDisk {
             .open(self.mount.join(FILLER))
             .expect("a file can be made");
         let len = filler.metadata().expect("just opened").len();
-        let more = self.free_bytes().saturating_sub(bytes);
-        if more == 0 {
+        let excess_bytes = self.free_bytes().saturating_sub(bytes);
+        if excess_bytes == 0 {
             return;
         }
-        rustix::fs::fallocate(&filler, rustix::fs::FallocateFlags::empty(), len, more)
+        rustix::fs::fallocate(&filler, rustix::fs::FallocateFlags::empty(), len, excess_bytes)
             .expect("there is enough free space");
         filler.sync_all().expect("it can be synced");
     }

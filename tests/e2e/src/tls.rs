@@ -30,9 +30,9 @@ impl TlsClient {
     /// The credentials of any caller, genuine or forged. Certificates of nodes are accepted even if they have
     /// expired.
     pub fn with_credentials(credentials: &Credentials) -> Result<TlsClient, Error> {
-        let beginning: Clock = Arc::new(|| UnixSecs(0));
+        let epoch_clock: Clock = Arc::new(|| UnixSecs(0));
         let name = trust::server_name(&credentials.subject()?.cluster_id);
-        Ok(TlsClient { config: trust::client_config(credentials, beginning)?, name })
+        Ok(TlsClient { config: trust::client_config(credentials, epoch_clock)?, name })
     }
 
     /// A caller that has only a token and shows no certificate.

@@ -15,7 +15,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Sends so many transactions of 1 MB at once, spread over so many connections. Returns all errors, including
 /// the refusals as overloaded, after which a transaction is sent again.
 pub async fn large_transactions(address: &str, count: usize, connections: usize) -> Vec<Status> {
-    await_transactions(address).await;
+    wait_until_enabled(address).await;
     let value = Noise::new(1, VALUE_BYTES).into_bytes();
     let mut channels = Vec::new();
     for _ in 0..connections {
@@ -25,8 +25,11 @@ pub async fn large_transactions(address: &str, count: usize, connections: usize)
     }
     let mut calls = JoinSet::new();
     for (number, channel) in channels.into_iter().cycle().take(count).enumerate() {
-        let write =
-            |at| Write { key: format!("large/{number}/{at}").into(), value: Some(value.clone()), ttl_s: 0 };
+        let write = |index| Write {
+            key: format!("large/{number}/{index}").into(),
+            value: Some(value.clone()),
+            ttl_s: 0,
+        };
         let request = TransactRequest { writes: (0..WRITES).map(write).collect(), ..Default::default() };
         calls.spawn(send(KeysClient::new(channel), request));
     }
@@ -51,7 +54,7 @@ async fn send(mut keys: KeysClient<Channel>, request: TransactRequest) -> Vec<St
 }
 
 /// A new cluster takes a moment to enable transactions.
-async fn await_transactions(address: &str) {
+async fn wait_until_enabled(address: &str) {
     let kv = Kv::new(address);
     let delete = Write { key: "large".into(), value: None, ttl_s: 0 };
     let request = TransactRequest { writes: vec![delete], ..Default::default() };

@@ -37,22 +37,22 @@ impl Avahi {
         let write = |file: &str, text: String| {
             fs::write(dir.join(file), text).expect("the scratch directory is writable")
         };
-        let with =
+        let with_line =
             |file: &str, line: &str| format!("{}{line}\n", fs::read_to_string(file).unwrap_or_default());
-        write("passwd", with("/etc/passwd", "avahi:x:65533:65533::/:/bin/false"));
-        write("group", with("/etc/group", "avahi:x:65533:"));
+        write("passwd", with_line("/etc/passwd", "avahi:x:65533:65533::/:/bin/false"));
+        write("group", with_line("/etc/group", "avahi:x:65533:"));
         write("avahi.conf", format!("[server]\nhost-name={name}\nenable-dbus=no\n"));
         let log = dir.join("log");
-        let file =
+        let log_file =
             File::options().create(true).append(true).open(&log).expect("the scratch directory is writable");
         let mut command = Command::new("unshare");
         command
             .args(["--mount", "sh", "-c", SCRIPT, "sh"])
             .arg(&dir)
-            .arg(libraries())
+            .arg(library_path())
             .arg(program())
             .stdin(Stdio::null());
-        command.stdout(file.try_clone().expect("a second handle")).stderr(file);
+        command.stdout(log_file.try_clone().expect("a second handle")).stderr(log_file);
         let process = board.network.run(|| command.spawn()).expect("it starts");
         Avahi { process, log }
     }
@@ -64,8 +64,8 @@ impl Avahi {
 
     /// The address that the daemon finds for a host, as a program on the same board would receive it.
     pub fn resolve(&self, host: &str) -> Result<Ipv4Addr, String> {
-        let its_files = PathBuf::from(format!("/proc/{}/root", self.process.id()));
-        let socket = its_files.join("run/avahi-daemon/socket");
+        let daemon_root = PathBuf::from(format!("/proc/{}/root", self.process.id()));
+        let socket = daemon_root.join("run/avahi-daemon/socket");
         let ask = || -> std::io::Result<String> {
             let mut stream = UnixStream::connect(&socket)?;
             stream.set_read_timeout(Some(Duration::from_secs(ANSWER_TIMEOUT_S)))?;
@@ -96,7 +96,7 @@ fn program() -> PathBuf {
 }
 
 /// All subdirectories, one of which is that of the architecture.
-fn libraries() -> String {
+fn library_path() -> String {
     let roots = ["usr/lib", "lib"].map(|root| fetched("avahi/unpacked", "lan").join(root));
     let dirs = roots
         .iter()

@@ -32,11 +32,11 @@ impl Board {
             bridge: open_tap(bridge, &port)?,
             conditions: Arc::default(),
         };
-        let mac_text = text_of(mac);
+        let mac_text = format_mac(mac);
         network.ip(&format!("link set {INTERFACE} address {mac_text}\nlink set {INTERFACE} up\n"))?;
         bridge.ip(&format!("link set {port} master {} up\n", super::BRIDGE))?;
         let board = Board { network, address, mac, conditions: cable.conditions.clone() };
-        board.take_address()?;
+        board.assign_address()?;
         Ok((board, cable))
     }
 
@@ -45,7 +45,7 @@ impl Board {
         self.address = address;
         self.network
             .ip(&format!("addr flush dev {INTERFACE}\n"))
-            .and_then(|()| self.take_address())
+            .and_then(|()| self.assign_address())
             .expect("an interface takes an address");
     }
 
@@ -64,7 +64,7 @@ impl Board {
     }
 
     pub fn mac_address(&self) -> String {
-        text_of(self.mac)
+        format_mac(self.mac)
     }
 
     /// The network conditions at this board's cable.
@@ -72,11 +72,11 @@ impl Board {
         self.conditions.lock().expect("no cable has panicked")
     }
 
-    fn take_address(&self) -> io::Result<()> {
+    fn assign_address(&self) -> io::Result<()> {
         self.network.ip(&format!("addr add {}/{} brd + dev {INTERFACE}\n", self.address, super::PREFIX_BITS))
     }
 }
 
-fn text_of(mac: Mac) -> String {
+fn format_mac(mac: Mac) -> String {
     mac.map(|byte| format!("{byte:02x}")).join(":")
 }

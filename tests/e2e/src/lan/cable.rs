@@ -19,7 +19,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::{Instant, sleep_until};
 
-use super::frame::{Mac, names, source};
+use super::frame::{Mac, mentions, source};
 
 /// The largest payload of a frame.
 pub const MTU_MAX_BYTES: usize = 32_000;
@@ -60,7 +60,7 @@ pub struct Cable {
 impl Cable {
     /// Carries frames until dropped.
     pub async fn carry(self) -> io::Result<()> {
-        let (board, bridge) = (watch(self.board)?, watch(self.bridge)?);
+        let (board, bridge) = (register(self.board)?, register(self.bridge)?);
         let mut busy_until = Instant::now();
         let to_board = |frame: &[u8]| {
             let mut conditions = self.conditions.lock().unwrap();
@@ -81,7 +81,7 @@ impl Cable {
         };
         let from_board = |frame: &[u8]| {
             let mut conditions = self.conditions.lock().unwrap();
-            if conditions.watched.iter().any(|address| names(frame, *address)) {
+            if conditions.watched.iter().any(|address| mentions(frame, *address)) {
                 conditions.mentions += 1;
             }
             (!conditions.unplugged).then_some(Duration::ZERO)
@@ -92,7 +92,7 @@ impl Cable {
 }
 
 #[allow(unsafe_code)]
-fn watch(end: File) -> io::Result<AsyncFd<File>> {
+fn register(end: File) -> io::Result<AsyncFd<File>> {
     // SAFETY: a file keeps the same descriptor until it is dropped.
     Ok(unsafe { AsyncFd::register(end) }?)
 }

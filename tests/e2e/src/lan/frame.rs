@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 /// A hardware address.
 pub type Mac = [u8; 6];
 
-const HEAD_BYTES: usize = 14;
+const ETHERNET_HEADER_BYTES: usize = 14;
 const TYPE_IPV4: [u8; 2] = [0x08, 0x00];
 const TYPE_ARP: [u8; 2] = [0x08, 0x06];
 const PROTOCOL_UDP: u8 = 17;
@@ -18,23 +18,29 @@ pub fn source(frame: &[u8]) -> Mac {
 
 /// Whether the frame is an ARP message about `address`, is sent to or from it, or announces it by mDNS over
 /// IPv4.
-pub fn names(frame: &[u8], address: Ipv4Addr) -> bool {
-    let (Some(kind), Some(packet)) = (frame.get(12..HEAD_BYTES), frame.get(HEAD_BYTES..)) else {
+pub fn mentions(frame: &[u8], address: Ipv4Addr) -> bool {
+    let (Some(ether_type), Some(packet)) =
+        (frame.get(12..ETHERNET_HEADER_BYTES), frame.get(ETHERNET_HEADER_BYTES..))
+    else {
         return false;
     };
     let address = &address.octets()[..];
-    if kind == TYPE_ARP {
+    if ether_type == TYPE_ARP {
         return packet.get(14..18) == Some(address) || packet.get(24..28) == Some(address);
     }
-    if kind != TYPE_IPV4 || packet.len() < 20 {
+    if ether_type != TYPE_IPV4 || packet.len() < 20 {
         return false;
     }
-    let head_bytes = usize::from(packet[0] & 0x0f) * 4;
-    let is_mdns =
-        || packet[9] == PROTOCOL_UDP && packet.get(head_bytes + 2..head_bytes + 4) == Some(&MDNS_PORT);
-    let announced =
-        || packet.get(head_bytes..).is_some_and(|datagram| datagram.windows(4).any(|bytes| bytes == address));
-    &packet[12..16] == address || &packet[16..20] == address || (is_mdns() && announced())
+    let ip_header_bytes = usize::from(packet[0] & 0x0f) * 4;
+    let is_mdns = || {
+        packet[9] == PROTOCOL_UDP && packet.get(ip_header_bytes + 2..ip_header_bytes + 4) == Some(&MDNS_PORT)
+    };
+    let is_in_payload = || {
+        packet
+            .get(ip_header_bytes..)
+            .is_some_and(|datagram| datagram.windows(4).any(|bytes| bytes == address))
+    };
+    &packet[12..16] == address || &packet[16..20] == address || (is_mdns() && is_in_payload())
 }
 
 #[cfg(test)]
@@ -44,8 +50,8 @@ mod tests {
     const ADDRESS: Ipv4Addr = Ipv4Addr::new(172, 17, 0, 1);
     const OTHER: [u8; 4] = [10, 0, 0, 1];
 
-    fn frame(kind: [u8; 2], packet: &[u8]) -> Vec<u8> {
-        [&[0xff; 6][..], &[2, 0, 0, 0, 0, 7], &kind, packet].concat()
+    fn frame(ether_type: [u8; 2], packet: &[u8]) -> Vec<u8> {
+        [&[0xff; 6][..], &[2, 0, 0, 0, 0, 7], &ether_type, packet].concat()
     }
 
     fn ipv4(from: [u8; 4], to: [u8; 4], port: u16, text: &[u8]) -> Vec<u8> {
@@ -69,7 +75,7 @@ mod tests {
             ipv4(OTHER, OTHER, 5353, &[b"A ", &octets[..]].concat()),
             frame(TYPE_ARP, &question),
         ] {
-            assert!(names(&named, ADDRESS), "{named:?}");
+            assert!(mentions(&named, ADDRESS), "{named:?}");
         }
         for silent in [
             ipv4(OTHER, OTHER, 80, &octets),
@@ -78,7 +84,7 @@ mod tests {
             frame([0x86, 0xdd], &question),
             vec![0; 5],
         ] {
-            assert!(!names(&silent, ADDRESS), "{silent:?}");
+            assert!(!mentions(&silent, ADDRESS), "{silent:?}");
         }
     }
 }

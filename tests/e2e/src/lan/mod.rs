@@ -44,7 +44,7 @@ pub struct Lan {
     /// The computer on which the test code, the load and the command line run.
     pub client: Board,
     bridge: Namespace,
-    _wires: Wires,
+    _cable_thread: CableThread,
 }
 
 /// Runs a test on a new LAN. Needs root. The test code runs on the client's computer.
@@ -69,13 +69,13 @@ impl Lan {
         bridge.ip(&format!("link add {BRIDGE} type bridge\nlink set {BRIDGE} up\n"))?;
         let mut cables = Vec::new();
         let mut plug_in = |number| -> io::Result<Board> {
-            let (board, cable) = Board::plug_in(number, first_address(number), &bridge)?;
+            let (board, cable) = Board::plug_in(number, initial_address(number), &bridge)?;
             cables.push(cable);
             Ok(board)
         };
         let client = plug_in(CLIENT_NUMBER)?;
         let boards = (1..=boards).map(plug_in).collect::<io::Result<_>>()?;
-        Ok(Lan { boards, client, _wires: Wires::lay(cables), bridge })
+        Ok(Lan { boards, client, _cable_thread: CableThread::spawn(cables), bridge })
     }
 
     /// Saves most of the processor time that the cables take. Call it before the first connection.
@@ -98,47 +98,47 @@ impl Lan {
     }
 
     /// Delays every frame to a board by a random time between 0 and `most`.
-    pub fn jitter(&self, most: Duration) {
+    pub fn jitter(&self, max_delay: Duration) {
         for board in &self.boards {
-            board.conditions().jitter = most;
+            board.conditions().jitter = max_delay;
         }
     }
 }
 
-fn first_address(number: u8) -> Ipv4Addr {
+fn initial_address(number: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 77, 0, number)
 }
 
 /// The thread that carries all frames.
-struct Wires {
-    end: Option<oneshot::Sender<()>>,
+struct CableThread {
+    stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Wires {
-    fn lay(cables: Vec<Cable>) -> Wires {
-        let (end, ended) = oneshot::channel();
+impl CableThread {
+    fn spawn(cables: Vec<Cable>) -> CableThread {
+        let (stop, stop_requested) = oneshot::channel();
         let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
         let carry = move || {
             // A real network does not get slower when the processors are busy. A container may forbid this.
             let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), CABLES_NICENESS);
             runtime.block_on(async {
-                let mut carried: JoinSet<io::Result<()>> = cables.into_iter().map(Cable::carry).collect();
+                let mut tasks: JoinSet<io::Result<()>> = cables.into_iter().map(Cable::carry).collect();
                 tokio::select! {
-                    _ = ended => {}
-                    broken = carried.join_next() => panic!("a cable broke: {broken:?}"),
+                    _ = stop_requested => {}
+                    broken = tasks.join_next() => panic!("a cable broke: {broken:?}"),
                 }
             });
         };
         let thread = std::thread::Builder::new().name("cables".into()).spawn(carry).expect("a thread starts");
-        Wires { end: Some(end), thread: Some(thread) }
+        CableThread { stop: Some(stop), thread: Some(thread) }
     }
 }
 
-impl Drop for Wires {
+impl Drop for CableThread {
     fn drop(&mut self) {
-        drop(self.end.take());
-        let carried = self.thread.take().map(JoinHandle::join);
-        assert!(std::thread::panicking() || !matches!(carried, Some(Err(_))), "a cable broke");
+        drop(self.stop.take());
+        let outcome = self.thread.take().map(JoinHandle::join);
+        assert!(std::thread::panicking() || !matches!(outcome, Some(Err(_))), "a cable broke");
     }
 }

@@ -29,11 +29,11 @@ impl Namespace {
 
     /// Like [`create`](Namespace::create), for callers that can do without it.
     pub fn new() -> io::Result<Namespace> {
-        let file = thread::spawn(|| -> io::Result<File> {
-            leave_network()?;
+        let creator = thread::spawn(|| -> io::Result<File> {
+            unshare_network()?;
             File::open("/proc/thread-self/ns/net")
         });
-        let namespace = Namespace { file: Arc::new(file.join().expect("it does not panic")?) };
+        let namespace = Namespace { file: Arc::new(creator.join().expect("it does not panic")?) };
         namespace.ip("link set lo up")?;
         Ok(namespace)
     }
@@ -56,8 +56,8 @@ impl Namespace {
             self.run(|| std::fs::read_to_string("/proc/thread-self/net/snmp")).expect("the kernel counts");
         let mut tcp = counters.lines().filter_map(|line| line.strip_prefix("Tcp: "));
         let (names, values) = tcp.next().zip(tcp.next()).expect("names, then values");
-        let counted = names.split(' ').zip(values.split(' ')).find(|(name, _)| *name == "ActiveOpens");
-        counted.and_then(|(_, value)| value.parse().ok()).expect("it is among them")
+        let active_opens = names.split(' ').zip(values.split(' ')).find(|(name, _)| *name == "ActiveOpens");
+        active_opens.and_then(|(_, value)| value.parse().ok()).expect("it is among them")
     }
 
     /// Runs `ip` with one command per line. All of them must succeed.
@@ -72,19 +72,19 @@ impl Namespace {
                 .spawn()?;
             ip.stdin.take().expect("piped").write_all(commands.as_bytes())?;
             let output = ip.wait_with_output()?;
-            let complaint = || {
+            let failure = || {
                 io::Error::other(format!(
                     "ip: {commands}: {}",
                     String::from_utf8_lossy(&output.stderr).trim()
                 ))
             };
-            if output.status.success() { Ok(()) } else { Err(complaint()) }
+            if output.status.success() { Ok(()) } else { Err(failure()) }
         })
     }
 }
 
 #[allow(unsafe_code)]
-fn leave_network() -> io::Result<()> {
+fn unshare_network() -> io::Result<()> {
     // SAFETY: only a new table of file descriptors could be dangerous to other threads, and none is
     // requested.
     unsafe { rustix::thread::unshare_unsafe(UnshareFlags::NEWNET) }.map_err(io::Error::from)

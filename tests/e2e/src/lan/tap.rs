@@ -34,13 +34,13 @@ pub fn open_tap(namespace: &Namespace, name: &str) -> io::Result<File> {
     namespace.run(|| {
         let file =
             rustix::fs::open(DEVICE, OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?;
-        become_interface(&file, &mut request)?;
+        attach_interface(&file, &mut request)?;
         Ok(file.into())
     })
 }
 
 #[allow(unsafe_code)]
-fn become_interface(file: &impl std::os::fd::AsFd, request: &mut InterfaceRequest) -> io::Result<()> {
+fn attach_interface(file: &impl std::os::fd::AsFd, request: &mut InterfaceRequest) -> io::Result<()> {
     // SAFETY: TUNSETIFF reads and writes one `struct ifreq`, and the buffer is large enough for it.
     unsafe { ioctl(file, Updater::<TUNSETIFF, InterfaceRequest>::new(request)) }.map_err(io::Error::from)
 }

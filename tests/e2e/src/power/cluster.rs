@@ -42,9 +42,16 @@ pub struct PowerCluster {
     identities: BTreeMap<usize, (u64, Vec<u8>)>,
     /// Nodes that are not known to belong to the cluster. They open no log before they are added.
     outside: BTreeSet<usize>,
-    /// For each node: how many times it had opened its log before its last start, and the term that it had on
-    /// its disk at that time.
-    before: Vec<(u64, u64)>,
+    before_start: Vec<BeforeStart>,
+}
+
+/// What a node had reported before its latest start.
+#[derive(Clone, Copy, Debug, Default)]
+struct BeforeStart {
+    /// How many times the node had opened its Raft log.
+    openings: u64,
+    /// The term on the node's disk.
+    term: u64,
 }
 
 impl PowerCluster {
@@ -58,7 +65,7 @@ impl PowerCluster {
 
     /// Prepares three nodes on blank cards without starting them.
     pub fn blank(test: &str, program: Option<PathBuf>, env: &[(String, String)]) -> PowerCluster {
-        PowerCluster::plug_in(Cluster::new(test, VOTERS, Discovery::Peers), program, env)
+        PowerCluster::on_cards(Cluster::new(test, VOTERS, Discovery::Peers), program, env)
     }
 
     /// Starts a cluster of three nodes, and a fourth node that runs outside it. Logs are truncated so soon
@@ -68,7 +75,7 @@ impl PowerCluster {
         let mut spare = Node::new(cluster.path(), "spare", free_ports::<1>()[0]);
         spare.args = vec!["--cluster".into(), cluster.name().into(), "--peers".into(), cluster.addresses()];
         cluster.nodes.push(spare);
-        let mut power = PowerCluster::plug_in(
+        let mut power = PowerCluster::on_cards(
             cluster,
             None,
             &SHORT_LOG.map(|(name, value)| (name.to_owned(), value.to_owned())),
@@ -80,7 +87,7 @@ impl PowerCluster {
         power
     }
 
-    fn plug_in(mut cluster: Cluster, program: Option<PathBuf>, env: &[(String, String)]) -> PowerCluster {
+    fn on_cards(mut cluster: Cluster, program: Option<PathBuf>, env: &[(String, String)]) -> PowerCluster {
         let mut cards = Vec::new();
         let dir = cluster.path().to_path_buf();
         for node in &mut cluster.nodes {
@@ -93,14 +100,14 @@ impl PowerCluster {
             cards.push(card);
         }
         let log_checker = LogChecker::new(&cluster.nodes);
-        let before = vec![(0, 0); cluster.nodes.len()];
+        let before_start = vec![BeforeStart::default(); cluster.nodes.len()];
         PowerCluster {
             cards,
             cluster,
             log_checker,
             identities: BTreeMap::new(),
             outside: BTreeSet::new(),
-            before,
+            before_start,
         }
     }
 
@@ -187,8 +194,8 @@ impl PowerCluster {
         }
         let affected = self.cards.iter_mut().enumerate().filter(|(index, _)| victims.contains(index));
         std::thread::scope(|scope| {
-            let restored: Vec<_> = affected.map(|(_, card)| scope.spawn(|| restore(card))).collect();
-            restored.into_iter().map(|thread| thread.join().expect("the card comes back")).sum()
+            let threads: Vec<_> = affected.map(|(_, card)| scope.spawn(|| restore(card))).collect();
+            threads.into_iter().map(|thread| thread.join().expect("the card comes back")).sum()
         })
     }
 
@@ -203,7 +210,10 @@ impl PowerCluster {
     pub fn start(&mut self, victims: &[usize]) -> Result<(), Loss> {
         self.log_checker.read_logs()?;
         for victim in victims {
-            self.before[*victim] = (self.log_checker.openings_of(*victim), self.log_checker.term_of(*victim));
+            self.before_start[*victim] = BeforeStart {
+                openings: self.log_checker.openings_of(*victim),
+                term: self.log_checker.term_of(*victim),
+            };
             self.cluster.nodes[*victim].start();
         }
         Ok(())
@@ -216,12 +226,12 @@ impl PowerCluster {
             self.log_checker.read_logs()?;
             let is_awake = |victim: &usize| {
                 self.outside.contains(victim)
-                    || self.log_checker.openings_of(*victim) > self.before[*victim].0
+                    || self.log_checker.openings_of(*victim) > self.before_start[*victim].openings
             };
             if victims.iter().all(is_awake) {
                 return Ok(());
             }
-            self.still_run(victims, end)?;
+            self.check_alive_and_in_time(victims, end)?;
             tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
         }
     }
@@ -233,11 +243,11 @@ impl PowerCluster {
         for victim in victims {
             let kv = self.cluster.kv(*victim);
             // A node with a term on its disk has joined by now, perhaps just before its power was cut.
-            let is_outside = self.outside.contains(victim) && self.before[*victim].1 == 0;
+            let is_outside = self.outside.contains(victim) && self.before_start[*victim].term == 0;
             let status = loop {
                 match kv.status().await {
                     Ok(status) if !status.cluster_id.is_empty() || is_outside => break status,
-                    _ => self.still_run(victims, end)?,
+                    _ => self.check_alive_and_in_time(victims, end)?,
                 }
                 tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
             };
@@ -245,10 +255,10 @@ impl PowerCluster {
             if self.identities.get(victim).is_some_and(|before| *before != identity(&status)) {
                 return Err(format!("{name} has come back as another node: {status:?}"));
             }
-            let before = self.before[*victim].1;
-            if status.term < before {
+            let term_before = self.before_start[*victim].term;
+            if status.term < term_before {
                 return Err(format!(
-                    "{name} has come back in term {}, and had term {before} on its disk",
+                    "{name} has come back in term {}, and had term {term_before} on its disk",
                     status.term
                 ));
             }
@@ -272,7 +282,7 @@ impl PowerCluster {
                 self.note_newcomers(&statuses);
                 return Ok(leader);
             }
-            self.still_run(&running, end)?;
+            self.check_alive_and_in_time(&running, end)?;
             tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
         }
     }
@@ -282,14 +292,17 @@ impl PowerCluster {
     pub fn holds(&self, upload: &Upload, verify_hash: bool) -> Result<(), Loss> {
         let is_intact = |card: &&Card| {
             let path = blob_file(&card.seen_from_outside().join(DATA).join("blobs"), &upload.hash);
-            match verify_hash {
-                true => fs::read(&path).is_ok_and(|bytes| *blake3::hash(&bytes).as_bytes() == upload.hash),
-                false => fs::metadata(&path).is_ok_and(|meta| meta.len() == upload.size),
+            if verify_hash {
+                fs::read(&path).is_ok_and(|bytes| *blake3::hash(&bytes).as_bytes() == upload.hash)
+            } else {
+                fs::metadata(&path).is_ok_and(|meta| meta.len() == upload.size)
             }
         };
-        match self.cards.iter().filter(is_intact).count() {
-            copies if copies > VOTERS / 2 => Ok(()),
-            copies => Err(format!("{} was acknowledged, and {copies} cards hold it", upload.key)),
+        let copies = self.cards.iter().filter(is_intact).count();
+        if copies > VOTERS / 2 {
+            Ok(())
+        } else {
+            Err(format!("{} was acknowledged, and {copies} cards hold it", upload.key))
         }
     }
 
@@ -333,16 +346,16 @@ impl PowerCluster {
         }
     }
 
-    fn still_run(&mut self, victims: &[usize], end: Instant) -> Result<(), Loss> {
+    fn check_alive_and_in_time(&mut self, victims: &[usize], end: Instant) -> Result<(), Loss> {
         for victim in victims {
             let node = &mut self.cluster.nodes[*victim];
-            let ended = node.ended().map(|status| format!("has ended by itself, {status}"));
-            let late = (Instant::now() >= end).then(|| format!("does not serve within {UP_LIMIT_S} s"));
-            if let Some(what) = ended.or(late) {
+            let exit = node.ended().map(|status| format!("has ended by itself, {status}"));
+            let timeout = (Instant::now() >= end).then(|| format!("does not serve within {UP_LIMIT_S} s"));
+            if let Some(problem) = exit.or(timeout) {
                 let log = node.log_text();
                 let lines: Vec<&str> = log.lines().filter(|line| !line.contains(" DEBUG ")).collect();
                 return Err(format!(
-                    "{} {what}:\n{}",
+                    "{} {problem}:\n{}",
                     node.name,
                     lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n")
                 ));

@@ -34,9 +34,9 @@ struct NodeLog {
     name: String,
     log: PathBuf,
     offset: u64,
-    hard: Option<HardState>,
+    hard_state: Option<HardState>,
     /// The index of the last log entry that the node has synced.
-    last: u64,
+    last_index: u64,
     /// The node id, which other nodes can learn as soon as the node is listening.
     id: Option<String>,
     /// How many times the node has opened its log and reported what it found.
@@ -62,8 +62,8 @@ impl LogChecker {
             name: node.name.clone(),
             log: node.log_path().into(),
             offset: 0,
-            hard: None,
-            last: 0,
+            hard_state: None,
+            last_index: 0,
             id: None,
             openings: 0,
         };
@@ -73,7 +73,7 @@ impl LogChecker {
     /// Reads the lines that the nodes have logged since the last call.
     pub fn read_logs(&mut self) -> Result<(), String> {
         for node in &mut self.nodes {
-            for line in node.new_lines() {
+            for line in node.read_new_lines() {
                 match node.observe(&line)? {
                     Event::Sync { bytes } => {
                         self.large_syncs += u64::from(bytes >= LARGE_SYNC_BYTES);
@@ -93,23 +93,26 @@ impl LogChecker {
             return Ok(());
         }
         let first = *self.leaders.entry(status.term).or_insert(status.node_id);
-        match first == status.node_id {
-            true => Ok(()),
-            false => {
-                Err(format!("term {} has two leaders: {first:016x} and {:016x}", status.term, status.node_id))
-            }
+        if first != status.node_id {
+            return Err(format!(
+                "term {} has two leaders: {first:016x} and {:016x}",
+                status.term, status.node_id
+            ));
         }
+        Ok(())
     }
 
     /// The term that this node had on its disk according to its latest report.
     pub fn term_of(&self, index: usize) -> u64 {
-        self.nodes[index].hard.as_ref().map_or(0, |hard| hard.term)
+        self.nodes[index].hard_state.as_ref().map_or(0, |hard_state| hard_state.term)
     }
 
     /// The node's board was wiped. From now on, its reports are those of a new node.
     pub fn forget(&mut self, index: usize) {
         let log = &mut self.nodes[index];
-        (log.hard, log.last, log.id) = (None, 0, None);
+        log.hard_state = None;
+        log.last_index = 0;
+        log.id = None;
     }
 
     pub fn openings_of(&self, index: usize) -> u64 {
@@ -122,70 +125,72 @@ impl LogChecker {
 }
 
 impl NodeLog {
-    fn new_lines(&mut self) -> Vec<String> {
+    fn read_new_lines(&mut self) -> Vec<String> {
         let mut bytes = Vec::new();
         let read = File::open(&self.log).and_then(|mut log| {
             log.seek(SeekFrom::Start(self.offset))?;
             log.read_to_end(&mut bytes)
         });
         // An incomplete last line is left for the next call.
-        let complete = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+        let complete_bytes = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         if read.is_ok() {
-            self.offset += complete as u64;
+            self.offset += complete_bytes as u64;
         }
-        String::from_utf8_lossy(&bytes[..complete]).lines().map(String::from).collect()
+        String::from_utf8_lossy(&bytes[..complete_bytes]).lines().map(String::from).collect()
     }
 
     fn observe(&mut self, line: &str) -> Result<Event, String> {
         if line.contains("persist: synced ") {
-            self.last = number(line, "last=")?;
-            return Ok(Event::Sync { bytes: number(line, "bytes=")? });
+            self.last_index = numeric_field(line, "last=")?;
+            return Ok(Event::Sync { bytes: numeric_field(line, "bytes=")? });
         }
         if line.contains("term and vote are on the disk") {
-            self.must_not_go_back(line)?;
+            self.observe_hard_state(line)?;
             return Ok(Event::HardState);
         }
         if line.contains("the leader has replaced entries") {
-            self.last = self.last.min(number(line, "from=")?.saturating_sub(1));
+            self.last_index = self.last_index.min(numeric_field(line, "from=")?.saturating_sub(1));
         } else if line.contains("found on the disk") {
-            self.must_not_go_back(line)?;
-            self.must_not_be_shorter(line)?;
+            self.observe_hard_state(line)?;
+            self.observe_log_end(line)?;
             self.openings += 1;
         } else if line.contains("run: listening ") {
-            self.must_stay(line)?;
+            self.observe_node_id(line)?;
         }
         Ok(Event::Other)
     }
 
     /// The entries found at a start count as synced from then on, because the node may acknowledge them. The
     /// next start must find them again.
-    fn must_not_be_shorter(&mut self, line: &str) -> Result<(), String> {
-        let before = std::mem::replace(&mut self.last, number(line, "last=")?);
-        match self.last >= before {
-            true => Ok(()),
-            false => Err(format!(
+    fn observe_log_end(&mut self, line: &str) -> Result<(), String> {
+        let before = std::mem::replace(&mut self.last_index, numeric_field(line, "last=")?);
+        if self.last_index < before {
+            return Err(format!(
                 "{} had synced its log up to {before}, and finds it ending at {}",
-                self.name, self.last
-            )),
+                self.name, self.last_index
+            ));
         }
+        Ok(())
     }
 
-    fn must_stay(&mut self, line: &str) -> Result<(), String> {
-        let now = word(line, "node=").ok_or_else(|| format!("no node id in: {line}"))?;
+    fn observe_node_id(&mut self, line: &str) -> Result<(), String> {
+        let now = field(line, "node=").ok_or_else(|| format!("no node id in: {line}"))?;
         match self.id.replace(now.to_owned()) {
             Some(before) if before != now => Err(format!("{} was node {before}, then {now}", self.name)),
             _ => Ok(()),
         }
     }
 
-    fn must_not_go_back(&mut self, line: &str) -> Result<(), String> {
-        let vote = word(line, "vote=").ok_or_else(|| format!("no vote in: {line}"))?;
-        let now =
-            HardState { term: number(line, "term=")?, vote: (vote != "nobody").then(|| vote.to_owned()) };
-        if let Some(before) = self.hard.replace(now.clone()) {
-            let kept = now.term > before.term
+    fn observe_hard_state(&mut self, line: &str) -> Result<(), String> {
+        let vote = field(line, "vote=").ok_or_else(|| format!("no vote in: {line}"))?;
+        let now = HardState {
+            term: numeric_field(line, "term=")?,
+            vote: (vote != "nobody").then(|| vote.to_owned()),
+        };
+        if let Some(before) = self.hard_state.replace(now.clone()) {
+            let is_allowed = now.term > before.term
                 || now.term == before.term && (before.vote.is_none() || before.vote == now.vote);
-            if !kept {
+            if !is_allowed {
                 return Err(format!("{} had {before:?} on its disk, then {now:?}", self.name));
             }
         }
@@ -193,11 +198,11 @@ impl NodeLog {
     }
 }
 
-fn number(line: &str, name: &str) -> Result<u64, String> {
-    word(line, name).and_then(|word| word.parse().ok()).ok_or_else(|| format!("no {name} in: {line}"))
+fn numeric_field(line: &str, name: &str) -> Result<u64, String> {
+    field(line, name).and_then(|word| word.parse().ok()).ok_or_else(|| format!("no {name} in: {line}"))
 }
 
-fn word<'a>(line: &'a str, name: &str) -> Option<&'a str> {
+fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split(' ').find_map(|word| word.strip_prefix(name))
 }
 
@@ -210,8 +215,8 @@ mod tests {
             name: "node1".into(),
             log: PathBuf::new(),
             offset: 0,
-            hard: None,
-            last: 0,
+            hard_state: None,
+            last_index: 0,
             id: None,
             openings: 0,
         };

@@ -30,7 +30,7 @@ pub struct Uploads {
 #[derive(Default)]
 struct Shared {
     stop: AtomicBool,
-    next: AtomicU64,
+    next_number: AtomicU64,
     in_flight: AtomicU64,
     read_back: AtomicU64,
     acknowledged: Mutex<Vec<Upload>>,
@@ -41,7 +41,7 @@ struct Shared {
 const UPLOADERS: u64 = 2;
 const PAUSE_MS: u64 = 60;
 const TIMEOUT_S: u64 = 20;
-const LAST_READ_LIMIT_S: u64 = 60;
+const FINAL_READ_LIMIT_S: u64 = 60;
 /// Larger than a value that is stored in the log, and up to a few chunks long.
 const SMALL_KIB: std::ops::Range<u64> = 65..400;
 /// One blob in this many is so large that it is synced in several steps.
@@ -56,7 +56,7 @@ impl Uploads {
             tasks.spawn(upload_loop(shared.clone(), cluster.client(Duration::from_secs(TIMEOUT_S)).await));
         }
         for node in &cluster.nodes {
-            tasks.spawn(read_back(shared.clone(), node.kv(), node.name.clone()));
+            tasks.spawn(read_back_loop(shared.clone(), node.kv(), node.name.clone()));
         }
         Uploads { shared, tasks }
     }
@@ -79,15 +79,15 @@ impl Uploads {
     /// the others incompletely.
     pub async fn finish(mut self, cluster: &Cluster) -> Result<(), String> {
         self.shared.stop.store(true, Ordering::Relaxed);
-        while let Some(ended) = self.tasks.join_next().await {
-            ended.map_err(|error| format!("a client gave up: {error}"))??;
+        while let Some(outcome) = self.tasks.join_next().await {
+            outcome.map_err(|error| format!("a client gave up: {error}"))??;
         }
         let unknown = self.shared.unknown.lock().unwrap().clone();
         for node in &cluster.nodes {
             let kv = node.kv();
             for upload in &self.acknowledged() {
-                match digest(&kv, upload).await? {
-                    Some(seen) if seen == (upload.size, upload.hash) => {}
+                match digest_with_retries(&kv, upload).await? {
+                    Some(digest) if digest == (upload.size, upload.hash) => {}
                     other => {
                         return Err(format!(
                             "{}: {} was acknowledged and is {other:?}",
@@ -97,11 +97,10 @@ impl Uploads {
                 }
             }
             for upload in &unknown {
-                match digest(&kv, upload).await? {
-                    Some(seen) if seen != (upload.size, upload.hash) => {
-                        return Err(format!("{}: {} is {seen:?}", node.name, upload.key));
-                    }
-                    _ => {}
+                if let Some(digest) = digest_with_retries(&kv, upload).await?
+                    && digest != (upload.size, upload.hash)
+                {
+                    return Err(format!("{}: {} is {digest:?}", node.name, upload.key));
                 }
             }
         }
@@ -111,7 +110,7 @@ impl Uploads {
 
 async fn upload_loop(shared: Arc<Shared>, client: Client) -> Result<(), String> {
     while !shared.stop.load(Ordering::Relaxed) {
-        let number = shared.next.fetch_add(1, Ordering::Relaxed);
+        let number = shared.next_number.fetch_add(1, Ordering::Relaxed);
         let (upload, content) = generate(number);
         shared.in_flight.fetch_add(1, Ordering::Relaxed);
         let answer = client.put(upload.key.as_bytes(), Source::Bytes(content), None, &mut |_, _| {}).await;
@@ -138,7 +137,7 @@ fn generate(number: u64) -> (Upload, Bytes) {
     (Upload { key: format!("image/{number}"), hash: *blake3::hash(&content).as_bytes(), size }, content)
 }
 
-async fn read_back(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(), String> {
+async fn read_back_loop(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(), String> {
     let mut turn = 0_u64;
     while !shared.stop.load(Ordering::Relaxed) {
         turn += 1;
@@ -150,10 +149,12 @@ async fn read_back(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(), Stri
         };
         if let Some(upload) = upload {
             match kv.digest(upload.key.as_bytes()).await {
-                Ok(Some(seen)) if seen == (upload.size, upload.hash) => {
+                Ok(Some(digest)) if digest == (upload.size, upload.hash) => {
                     shared.read_back.fetch_add(1, Ordering::Relaxed);
                 }
-                Ok(seen) => return Err(format!("{name}: {} was acknowledged and is {seen:?}", upload.key)),
+                Ok(digest) => {
+                    return Err(format!("{name}: {} was acknowledged and is {digest:?}", upload.key));
+                }
                 // The node is down or has no quorum. The read has seen nothing.
                 Err(_) => {}
             }
@@ -163,12 +164,12 @@ async fn read_back(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(), Stri
     Ok(())
 }
 
-async fn digest(kv: &Kv, upload: &Upload) -> Result<Option<(u64, [u8; 32])>, String> {
-    let end = Instant::now() + Duration::from_secs(LAST_READ_LIMIT_S);
+async fn digest_with_retries(kv: &Kv, upload: &Upload) -> Result<Option<(u64, [u8; 32])>, String> {
+    let deadline = Instant::now() + Duration::from_secs(FINAL_READ_LIMIT_S);
     loop {
         match kv.digest(upload.key.as_bytes()).await {
-            Ok(seen) => return Ok(seen),
-            Err(failure) if Instant::now() >= end => {
+            Ok(digest) => return Ok(digest),
+            Err(failure) if Instant::now() >= deadline => {
                 return Err(format!("{} cannot be read: {failure:?}", upload.key));
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await,

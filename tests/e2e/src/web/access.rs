@@ -14,7 +14,7 @@ use crate::node::Node;
 
 /// Access keys and buckets are available only after a new cluster has raised its feature level.
 const READY_LIMIT_S: u64 = 20;
-const AGAIN_AFTER: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug)]
 pub struct AccessKey {
@@ -32,24 +32,24 @@ pub struct Endpoint {
 
 impl Cluster {
     /// Makes an access key. `more`: further arguments, such as the role.
-    pub async fn access_key(&self, name: &str, more: &[&str]) -> AccessKey {
-        let args = [&["key", "new", name, "-o", "json"], more].concat();
-        let made = self.done(&args).await;
-        let made: Value = serde_json::from_slice(&made.stdout)
-            .unwrap_or_else(|error| panic!("{args:?} gives no JSON: {error}: {made:?}"));
+    pub async fn access_key(&self, name: &str, extra_args: &[&str]) -> AccessKey {
+        let args = [&["key", "new", name, "-o", "json"], extra_args].concat();
+        let output = self.run_until_success(&args).await;
+        let json: Value = serde_json::from_slice(&output.stdout)
+            .unwrap_or_else(|error| panic!("{args:?} gives no JSON: {error}: {output:?}"));
         // With an empty key, some S3 clients would look for credentials on the network.
         let text = |field: &str| {
-            let text = made[field].as_str().filter(|text| !text.is_empty());
+            let text = json[field].as_str().filter(|text| !text.is_empty());
             text.unwrap_or_else(|| panic!("{args:?} does not print the {field}")).to_owned()
         };
         AccessKey { id: text("id"), secret: text("secret") }
     }
 
     pub async fn bucket(&self, name: &str) {
-        self.done(&["bucket", "create", name]).await;
+        self.run_until_success(&["bucket", "create", name]).await;
     }
 
-    async fn done(&self, args: &[&str]) -> Output {
+    async fn run_until_success(&self, args: &[&str]) -> Output {
         eventually(
             READY_LIMIT_S,
             &format!("{args:?}"),
@@ -75,13 +75,13 @@ impl Endpoint {
     /// Signs the request and sends it. Like other clients, sends it again when the node says 503, which means
     /// that nothing was done.
     pub async fn send(&self, request: Request) -> io::Result<Response> {
-        let end = Instant::now() + request.timeout;
+        let deadline = Instant::now() + request.timeout;
         loop {
             let response = request.clone().signed(&self.key).send().await?;
-            if response.status != 503 || Instant::now() >= end {
+            if response.status != 503 || Instant::now() >= deadline {
                 return Ok(response);
             }
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 

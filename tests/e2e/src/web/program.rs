@@ -31,8 +31,8 @@ pub struct Running {
     line: String,
     child: Child,
     /// Files for standard output and standard error.
-    files: [PathBuf; 2],
-    start: Instant,
+    output_files: [PathBuf; 2],
+    started_at: Instant,
 }
 
 /// How a program ended, and what it printed.
@@ -90,15 +90,21 @@ impl Program {
         let name = self.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         // Files, because a program that fills a pipe would wait.
-        let files = ["out", "err"].map(|kind| self.home.join(format!("{name}.{number}.{kind}")));
-        let [out, err] = files.each_ref().map(|path| File::create(path).expect("its home is writable"));
+        let output_files = ["out", "err"].map(|kind| self.home.join(format!("{name}.{number}.{kind}")));
+        let [out, err] =
+            output_files.each_ref().map(|path| File::create(path).expect("its home is writable"));
         let mut command = Command::new(&self.path);
         command.args(args).current_dir(&self.home).env_clear().env("HOME", &self.home);
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("LC_ALL", "C.UTF-8");
         command.envs(self.env.iter().map(|(name, value)| (name, value)));
         let spawned = command.stdin(Stdio::null()).stdout(out).stderr(err).spawn();
         let child = spawned.unwrap_or_else(|error| panic!("{}: {error}", self.path.display()));
-        Running { line: format!("{name} {}", args.join(" ")), child, files, start: Instant::now() }
+        Running {
+            line: format!("{name} {}", args.join(" ")),
+            child,
+            output_files,
+            started_at: Instant::now(),
+        }
     }
 
     pub fn run(&self, args: &[&str]) -> Finished {
@@ -114,9 +120,9 @@ impl Program {
 
 fn kill_tree(root: Pid) {
     let _may_have_ended = kill_process(root, Signal::STOP);
-    let parent = format!("\nPPid:\t{}\n", root.as_raw_nonzero());
+    let parent_line = format!("\nPPid:\t{}\n", root.as_raw_nonzero());
     for process in fs::read_dir("/proc").unwrap().flatten() {
-        if fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent))
+        if fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent_line))
             && let Some(child) = process.file_name().to_str().and_then(|pid| Pid::from_raw(pid.parse().ok()?))
         {
             kill_tree(child);
@@ -149,7 +155,7 @@ impl Running {
             if let Some(status) = self.child.try_wait().expect("it can be waited for") {
                 break status;
             }
-            if self.start.elapsed() > RUN_LIMIT {
+            if self.started_at.elapsed() > RUN_LIMIT {
                 panic!("{} still runs after {RUN_LIMIT:?}: {}", self.line, self.printed().concat());
             }
             std::thread::sleep(POLL);
@@ -161,7 +167,7 @@ impl Running {
     /// The standard output and standard error so far.
     pub fn printed(&self) -> [String; 2] {
         let text = |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
-        self.files.each_ref().map(text)
+        self.output_files.each_ref().map(text)
     }
 }
 

@@ -101,8 +101,8 @@ impl Request {
     /// that the node did nothing.
     pub async fn send(&self) -> io::Result<Response> {
         timeout(self.timeout, self.exchange()).await.unwrap_or_else(|_| {
-            let what = format!("no answer to {} {} within {:?}", self.method, self.path, self.timeout);
-            Err(io::Error::new(io::ErrorKind::TimedOut, what))
+            let message = format!("no answer to {} {} within {:?}", self.method, self.path, self.timeout);
+            Err(io::Error::new(io::ErrorKind::TimedOut, message))
         })
     }
 

@@ -19,40 +19,41 @@ pub struct Response {
 
 impl Response {
     /// Reads to the end of the body. A truncated response is an error.
-    pub(super) async fn read(mut from: impl AsyncBufRead + Unpin, method: &str) -> io::Result<Response> {
+    pub(super) async fn read(mut reader: impl AsyncBufRead + Unpin, method: &str) -> io::Result<Response> {
         loop {
-            let mut response = head(&mut from).await?;
+            let mut response = read_head(&mut reader).await?;
             // Skip `100 Continue`.
             if response.status >= 200 {
                 if method != "HEAD" && !matches!(response.status, 204 | 304) {
-                    response.body = response.read_body(&mut from).await?.into();
+                    response.body = response.read_body(&mut reader).await?.into();
                 }
                 return Ok(response);
             }
         }
     }
 
-    async fn read_body(&self, from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
+    async fn read_body(&self, reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
         let mut body = Vec::new();
         if self.header("transfer-encoding").is_some_and(|encoding| encoding == "chunked") {
             loop {
-                let bytes =
-                    usize::from_str_radix(line(from).await?.split(';').next().unwrap_or("").trim(), 16)
-                        .map_err(|_| malformed("a chunk without its length"))?;
+                let size_line = read_line(reader).await?;
+                let size_hex = size_line.split(';').next().unwrap_or("").trim();
+                let bytes = usize::from_str_radix(size_hex, 16)
+                    .map_err(|_| malformed("a chunk without its length"))?;
                 if bytes == 0 {
-                    while !line(from).await?.is_empty() {}
+                    while !read_line(reader).await?.is_empty() {}
                     return Ok(body);
                 }
-                append(&mut body, bytes as u64, from).await?;
-                line(from).await?;
+                append(&mut body, bytes as u64, reader).await?;
+                read_line(reader).await?;
             }
         }
         match self.header("content-length") {
             Some(length) => {
                 let bytes = length.parse().map_err(|_| malformed("a length that is no number"))?;
-                append(&mut body, bytes, from).await?;
+                append(&mut body, bytes, reader).await?;
             }
-            None => drop(from.read_to_end(&mut body).await?),
+            None => drop(reader.read_to_end(&mut body).await?),
         }
         Ok(body)
     }
@@ -89,8 +90,8 @@ impl Response {
     #[track_caller]
     pub fn expect_one_of(self, verdicts: &[&str]) -> Response {
         let actual = self.verdict();
-        let is_right = |verdict: &&str| actual == *verdict || actual.split(' ').next() == Some(*verdict);
-        assert!(verdicts.iter().any(is_right), "instead of {verdicts:?} came {self}");
+        let is_match = |verdict: &&str| actual == *verdict || actual.split(' ').next() == Some(*verdict);
+        assert!(verdicts.iter().any(is_match), "instead of {verdicts:?} came {self}");
         self
     }
 }
@@ -106,13 +107,13 @@ impl fmt::Display for Response {
     }
 }
 
-async fn head(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Response> {
-    let first = line(from).await?;
-    let status = first.split(' ').nth(1).and_then(|status| status.parse().ok());
-    let status = status.ok_or_else(|| malformed(&format!("no answer of HTTP: {first}")))?;
+async fn read_head(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Response> {
+    let status_line = read_line(reader).await?;
+    let status = status_line.split(' ').nth(1).and_then(|status| status.parse().ok());
+    let status = status.ok_or_else(|| malformed(&format!("no answer of HTTP: {status_line}")))?;
     let mut headers = Vec::new();
     loop {
-        let line = line(from).await?;
+        let line = read_line(reader).await?;
         if line.is_empty() {
             return Ok(Response { status, headers, body: Bytes::new() });
         }
@@ -121,18 +122,18 @@ async fn head(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Response> {
     }
 }
 
-async fn line(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
+async fn read_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
     let mut line = String::new();
-    from.read_line(&mut line).await?;
+    reader.read_line(&mut line).await?;
     let complete = line.strip_suffix("\r\n").map(str::to_owned);
     complete.ok_or_else(cut_off)
 }
 
 /// Appends exactly `bytes` bytes to `body`. Avoids `resize`, because zeroing memory is very slow in
 /// unoptimized code.
-async fn append(body: &mut Vec<u8>, bytes: u64, from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<()> {
+async fn append(body: &mut Vec<u8>, bytes: u64, reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<()> {
     body.reserve(usize::try_from(bytes).map_err(|_| malformed("a length that fits into no memory"))?);
-    match from.take(bytes).read_to_end(body).await? as u64 {
+    match reader.take(bytes).read_to_end(body).await? as u64 {
         read if read == bytes => Ok(()),
         _ => Err(cut_off()),
     }

@@ -16,13 +16,13 @@ const SIGNED_BODY_MAX_BYTES: usize = 1 << 20;
 pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
     let time = utc(at).replace(['-', ':'], "") + "Z";
     let day = &time[..8];
-    let payload = match request.body.iter().map(|chunk| chunk.len()).sum::<usize>() {
-        0..=SIGNED_BODY_MAX_BYTES if request.signs_body => {
-            hex::encode(digest(&SHA256, &request.body.concat()))
-        }
-        _ => "UNSIGNED-PAYLOAD".into(),
+    let body_bytes: usize = request.body.iter().map(|chunk| chunk.len()).sum();
+    let payload_hash = if request.signs_body && body_bytes <= SIGNED_BODY_MAX_BYTES {
+        hex::encode(digest(&SHA256, &request.body.concat()))
+    } else {
+        "UNSIGNED-PAYLOAD".into()
     };
-    request.headers.push(("x-amz-content-sha256".into(), payload.clone()));
+    request.headers.push(("x-amz-content-sha256".into(), payload_hash.clone()));
     request.headers.push(("x-amz-date".into(), time.clone()));
 
     let mut headers = request.headers.clone();
@@ -33,21 +33,27 @@ pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
     let mut query: Vec<String> =
         request.query.iter().map(|(name, value)| format!("{name}={value}")).collect();
     query.sort();
-    let canonical =
-        format!("{}\n{}\n{}\n{lines}\n{names}\n{payload}", request.method, request.path, query.join("&"));
+    let canonical_request = format!(
+        "{}\n{}\n{}\n{lines}\n{names}\n{payload_hash}",
+        request.method,
+        request.path,
+        query.join("&")
+    );
 
     let scope = format!("{day}/{REGION}/s3/aws4_request");
-    let statement =
-        format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex::encode(digest(&SHA256, canonical.as_bytes())));
+    let string_to_sign = format!(
+        "AWS4-HMAC-SHA256\n{time}\n{scope}\n{}",
+        hex::encode(digest(&SHA256, canonical_request.as_bytes()))
+    );
     let secret = format!("AWS4{}", key.secret).into_bytes();
-    let for_today =
+    let signing_key =
         [day, REGION, "s3", "aws4_request"].iter().fold(secret, |secret, part| hmac_sha256(&secret, part));
-    let signature = hex::encode(hmac_sha256(&for_today, &statement));
-    let proof = format!(
+    let signature = hex::encode(hmac_sha256(&signing_key, &string_to_sign));
+    let authorization = format!(
         "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={signature}",
         key.id
     );
-    request.headers.push(("authorization".into(), proof));
+    request.headers.push(("authorization".into(), authorization));
 }
 
 fn hmac_sha256(key: &[u8], message: &str) -> Vec<u8> {
