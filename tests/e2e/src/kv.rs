@@ -20,6 +20,7 @@ const DIAL_TIMEOUT_MS: u64 = 1_000;
 const CALL_TIMEOUT_MS: u64 = 20_000;
 const STATUS_TIMEOUT_MS: u64 = 2_000;
 
+/// A gRPC client of one node. Clones share the connection.
 #[derive(Clone)]
 pub struct Kv {
     channel: Channel,
@@ -33,7 +34,7 @@ pub struct Failure {
     pub message: String,
 }
 
-/// The details of an error from a node; `None` if the error came from elsewhere.
+/// Returns the details that a node attached to an error; `None` if the error came from elsewhere.
 pub fn detail(status: &Status) -> Option<ErrorDetail> {
     (!status.details().is_empty())
         .then(|| details::read(status.details()).expect("a node's details can be read"))
@@ -54,7 +55,8 @@ impl From<Status> for Failure {
 }
 
 impl Kv {
-    /// Connects at the first call, and reconnects when the connection is lost.
+    /// Creates a client without TLS. It connects at the first call, and reconnects when the connection is
+    /// lost.
     pub fn new(address: &str) -> Kv {
         Kv { channel: endpoint(address).connect_lazy() }
     }
@@ -74,6 +76,7 @@ impl Kv {
         self.channel.clone()
     }
 
+    /// Returns the generated client of the `Kv` service.
     pub fn service(&self) -> KvClient<Channel> {
         KvClient::new(self.channel())
     }
@@ -103,22 +106,25 @@ impl Kv {
         Ok(self.service().delete(request_with_timeout(request, CALL_TIMEOUT_MS)).await?.into_inner().result())
     }
 
-    /// The value of a small key; `None` if the key does not exist.
+    /// Reads a small value; `None` if the key does not exist. For a blob, use `digest`.
     pub async fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Failure> {
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
         let response = self.service().get(request_with_timeout(request, CALL_TIMEOUT_MS)).await?.into_inner();
         Ok(response.meta.map(|_| response.value))
     }
 
-    /// Size and BLAKE3 hash of a value of any size, as it is received; `None` if the key does not exist.
+    /// Downloads a value of any size, and returns the size and BLAKE3 hash of the received bytes; `None` if
+    /// the key does not exist.
     pub async fn digest(&self, key: &[u8]) -> Result<Option<(u64, [u8; 32])>, Failure> {
         use v1::download_response::Part;
+
         let request = v1::DownloadRequest { key: Bytes::copy_from_slice(key), ..Default::default() };
         let mut stream = self.service().download(request).await?.into_inner();
         let Some(Part::Head(head)) = stream.message().await?.and_then(|message| message.part) else {
             panic!("a download begins with its head")
         };
         let Some(meta) = head.meta else { return Ok(None) };
+
         let mut hasher = blake3::Hasher::new();
         let mut size = 0;
         while let Some(message) = stream.message().await? {
@@ -126,6 +132,7 @@ impl Kv {
             size += chunk.len() as u64;
             hasher.update(&chunk);
         }
+
         assert_eq!(size, meta.size, "the stream ended early and said nothing");
         Ok(Some((size, *hasher.finalize().as_bytes())))
     }

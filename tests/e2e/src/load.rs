@@ -18,22 +18,24 @@ use crate::deadline::eventually;
 use crate::kv::{Failure, Kv};
 use crate::noise::Noise;
 
-/// A writer pauses after a write that was not executed, so that it does not flood the cluster during an
-/// election.
+/// The pause after a failed read, or a write that was not executed. It keeps clients from flooding the
+/// cluster during an election.
 const PAUSE_MS: u64 = 10;
-/// Connections that the writes of a volley share.
+/// The number of clients that the writes of a volley share.
 const VOLLEY_CLIENTS: usize = 4;
-/// Long enough for several elections.
+/// The time limit of `wait_for_progress`, long enough for several elections.
 const PROGRESS_LIMIT_S: u64 = 60;
-/// The number of operations whose latency is kept until it is asked for.
+/// The maximum number of latencies that are kept between two calls of `p99`.
 const LATENCIES_MAX: usize = 1 << 20;
-/// The time limit for each of the last reads, because an election may be in progress.
+/// The time limit for each read after the load has stopped. An election may be in progress then.
 const FINAL_READ_LIMIT_S: u64 = 60;
 
+/// The size and pace of a load.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     pub writers: u64,
     pub readers_per_node: u64,
+    /// The number of keys that are in use at a time.
     pub keys: u64,
     /// The pause between two operations of one client.
     pub pause: Duration,
@@ -41,7 +43,7 @@ pub struct Plan {
     pub timeout: Duration,
 }
 
-/// The number of the first client that reads at the end.
+/// The lowest client number of the readers that check all keys after the load has stopped.
 const FIRST_FINAL_READER: u64 = 1_000;
 
 /// Runs load on a cluster.
@@ -51,9 +53,11 @@ pub struct Load {
     volley_clients: Vec<Client>,
 }
 
+/// The state that a `Load` shares with its clients.
 struct Shared {
     start: Instant,
     stop: AtomicBool,
+    /// The number that identifies the next write.
     next_value: AtomicU64,
     /// Keys are divided into ranges of `plan.keys`. This is the number of the range in use.
     range: AtomicU64,
@@ -64,12 +68,12 @@ struct Shared {
     gap: Mutex<Gap>,
     /// The number of answered reads for each node.
     reads: Vec<AtomicU64>,
-    /// The latencies of the latest operations. A failed operation counts as [`FAILURE_LATENCY`].
+    /// The latencies since the last call of `p99`. A failed operation counts as [`FAILURE_LATENCY`].
     latencies: Mutex<Vec<Duration>>,
     plan: Plan,
 }
 
-/// Longer than any operation takes.
+/// The latency that is recorded for a failed operation. It is longer than any operation takes.
 const FAILURE_LATENCY: Duration = Duration::from_secs(3_600);
 
 /// Measures periods without an acknowledged write.
@@ -80,6 +84,7 @@ struct Gap {
 }
 
 impl Gap {
+    /// Ends the current gap, and begins the next.
     fn close(&mut self) {
         self.longest = self.longest.max(self.since.elapsed());
         self.since = Instant::now();
@@ -87,8 +92,8 @@ impl Gap {
 }
 
 impl Load {
-    /// Writers use the client library, which follows the leader. Each reader asks a single node, alternately
-    /// over a stream and with single calls.
+    /// Starts the clients. Writers use the client library, which follows the leader. Each reader asks a
+    /// single node, alternately over a stream and with single calls.
     pub async fn start(cluster: &Cluster, plan: Plan) -> Load {
         let shared = Arc::new(Shared {
             start: Instant::now(),
@@ -103,6 +108,7 @@ impl Load {
             latencies: Mutex::default(),
             plan,
         });
+
         let mut clients = JoinSet::new();
         for number in 0..plan.writers {
             clients.spawn(write_loop(shared.clone(), cluster.client(plan.timeout).await, number));
@@ -113,14 +119,16 @@ impl Load {
                 clients.spawn(read_loop(shared.clone(), node.kv(), number, index));
             }
         }
+
         let mut volley_clients = Vec::new();
         for _ in 0..VOLLEY_CLIENTS {
             volley_clients.push(cluster.client(plan.timeout).await);
         }
+
         Load { shared, clients, volley_clients }
     }
 
-    /// Starts this many writes of 64 KiB at once, in addition to all other load.
+    /// Starts `writes` writes of 64 KiB at once, in addition to all other load.
     pub fn volley(&mut self, writes: u64) {
         for number in 0..writes {
             let client = self.volley_clients[number as usize % self.volley_clients.len()].clone();
@@ -152,10 +160,12 @@ impl Load {
         self.shared.in_flight.load(Ordering::Relaxed)
     }
 
+    /// The number of acknowledged writes.
     pub fn acknowledged(&self) -> u64 {
         self.shared.acknowledged.load(Ordering::Relaxed)
     }
 
+    /// The number of reads that all nodes together answered.
     pub fn reads(&self) -> u64 {
         (0..self.shared.reads.len()).map(|node| self.reads_at(node)).sum()
     }
@@ -165,6 +175,7 @@ impl Load {
         self.shared.reads[node].load(Ordering::Relaxed)
     }
 
+    /// The number of writes whose outcome is unknown.
     pub fn unknown(&self) -> u64 {
         self.shared.unknown.load(Ordering::Relaxed)
     }
@@ -185,7 +196,7 @@ impl Load {
         (latencies.get(index).copied().unwrap_or(FAILURE_LATENCY), latencies.len())
     }
 
-    /// Waits until this many more writes are acknowledged.
+    /// Waits until `writes` more writes are acknowledged.
     pub async fn wait_for_progress(&self, writes: u64) {
         let before = self.acknowledged();
         eventually(
@@ -207,16 +218,18 @@ impl Load {
             self.unknown(),
             self.reads()
         );
+
         match check(&self.finish(cluster).await, STEPS_MAX) {
             Verdict::Ok => {}
             other => panic!("{other:?}"),
         }
+
         cluster.converged().await;
         cluster.assert_no_panics();
     }
 
-    /// Stops after the operations in progress. Then every key is read once more from every node, to detect
-    /// lost writes.
+    /// Stops the load after the operations in progress, and returns the history. It ends with one more read
+    /// of every key from every node, to detect lost writes.
     pub async fn finish(self, cluster: &Cluster) -> History {
         self.try_finish(cluster).await.unwrap_or_else(|reason| panic!("{reason}"))
     }
@@ -229,6 +242,7 @@ impl Load {
         while let Some(outcome) = self.clients.join_next().await {
             history.merge(outcome.map_err(|error| format!("a client gave up: {error}"))?);
         }
+
         let mut readers = JoinSet::new();
         for (index, node) in cluster.nodes.iter().enumerate() {
             readers.spawn(read_all(
@@ -241,6 +255,7 @@ impl Load {
         while let Some(outcome) = readers.join_next().await {
             history.merge(outcome.map_err(|error| format!("a last read ended: {error}"))??);
         }
+
         Ok(history)
     }
 }
@@ -263,19 +278,24 @@ impl Shared {
         }
     }
 
+    /// Returns the key for a client's `turn`. Successive turns cycle through the current range.
     fn key(&self, turn: u64) -> u64 {
         self.range.load(Ordering::Relaxed) * self.plan.keys + turn % self.plan.keys
     }
 
+    /// Writes a new value, padded to `bytes`, as client `number`. Adds the write to `history`, unless it was
+    /// certainly not executed.
     async fn write_once(&self, client: &Client, number: u64, turn: u64, bytes: usize, history: &mut History) {
         let value = self.next_value.fetch_add(1, Ordering::Relaxed);
         let action = Action::Write { value };
         let encoded = encode(value, bytes);
         let call = Call::new(number, self.key(turn), action, self.now());
+
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         let sent_at = Instant::now();
         let answer = client.set(&key_bytes(call.key()), encoded, None).await;
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
+
         match answer {
             Ok(_) => {
                 history.done(call, action, self.now());
@@ -298,6 +318,7 @@ impl Shared {
     }
 }
 
+/// Writes small values as client `number` until the load is stopped.
 async fn write_loop(shared: Arc<Shared>, client: Client, number: u64) -> History {
     let mut history = History::new();
     let mut turn = number;
@@ -309,19 +330,24 @@ async fn write_loop(shared: Arc<Shared>, client: Client, number: u64) -> History
     history
 }
 
+/// Reads from one node as client `number` until the load is stopped.
 async fn read_loop(shared: Arc<Shared>, kv: Kv, number: u64, node: usize) -> History {
     let mut history = History::new();
     let mut turn = number;
     let mut stream = None;
+
     while !shared.stopped() {
         let key = shared.key(turn);
         turn += 1;
+
         let call = Call::new(number, key, Action::Read { found: None }, shared.now());
         let sent_at = Instant::now();
+        // Switch between single calls and the stream after each pass over the keys.
         let answer = match turn / shared.plan.keys % 2 {
             0 => kv.get(&key_bytes(key)).await,
             _ => get_over_stream(&mut stream, &kv, &key_bytes(key)).await,
         };
+
         match answer {
             Ok(found) => {
                 history.done(call, Action::Read { found: found.map(|value| parse(&value)) }, shared.now());
@@ -334,15 +360,18 @@ async fn read_loop(shared: Arc<Shared>, kv: Kv, number: u64, node: usize) -> His
                 tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
             }
         }
+
         tokio::time::sleep(shared.plan.pause).await;
     }
+
     history
 }
 
-/// Reads each key of all ranges once.
+/// Reads each key of all ranges once from the node `name`, retrying reads that fail.
 async fn read_all(shared: Arc<Shared>, kv: Kv, name: String, number: u64) -> Result<History, String> {
     let mut history = History::new();
     let ranges = shared.range.load(Ordering::Relaxed) + 1;
+
     for key in 0..ranges * shared.plan.keys {
         let deadline = Instant::now() + Duration::from_secs(FINAL_READ_LIMIT_S);
         loop {
@@ -363,10 +392,12 @@ async fn read_all(shared: Arc<Shared>, kv: Kv, name: String, number: u64) -> Res
             }
         }
     }
+
     Ok(history)
 }
 
-/// A stream that has failed is replaced by a new one.
+/// Reads a key over `stream`, which is opened if it is `None`. A stream that fails is dropped, so that the
+/// next call opens a new one.
 async fn get_over_stream(stream: &mut Option<Calls>, kv: &Kv, key: &[u8]) -> Result<Option<Bytes>, Failure> {
     let mut calls = match stream.take() {
         Some(calls) => calls,
@@ -393,6 +424,8 @@ fn encode(value: u64, bytes: usize) -> Bytes {
     encoded.into()
 }
 
+/// Returns the number of the write that stored these bytes. Panics unless they are exactly what `encode`
+/// returns for that number and length.
 fn parse(encoded: &[u8]) -> u64 {
     let number = encoded.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let value = std::str::from_utf8(number).ok().and_then(|text| text.parse().ok());

@@ -1,4 +1,7 @@
 //! The commands that run for months, as one table for their test and for `bench idle`.
+//!
+//! To check that a command still works, a test gives it a *task*, such as a new key or file, and waits for
+//! the result to appear.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,31 +10,33 @@ use crate::eventually;
 use crate::web::{Program, Running};
 
 const LIMIT_S: u64 = 60;
-/// What `lock` and `elect` run.
+/// The script that `lock` and `elect` run. Every second, it copies the files of one folder to another.
 const JOB: &str = "while sleep 1; do cp \"$1\"/* \"$2\"; done 2>/dev/null";
 
 /// One long-running command.
 #[derive(Debug)]
 pub struct Spec {
     pub name: &'static str,
+    /// The arguments, separated by spaces. `DIR` stands for the directory that `start_all` is given.
     line: &'static str,
     input: Input,
     output: Output,
-    /// The code with which it may exit when all boards restart; `None` if it must go on.
+    /// The code with which the command may exit when all boards restart; `None` if it must keep running.
     pub exit_at_restart: Option<i32>,
-    /// The code with which it must exit after `cluster recover`; `None` if it must go on.
+    /// The code with which the command must exit after `cluster recover`; `None` if it must keep running.
     pub exit_at_recovery: Option<i32>,
 }
 
-/// How a command is given work.
+/// How a command is given a task.
 #[derive(Debug)]
 enum Input {
     KeyIn(&'static str),
     FileIn(&'static str),
+    /// The command needs no input, because it works at intervals.
     Schedule,
 }
 
-/// Where the work shows.
+/// Where the result of a task appears.
 #[derive(Debug)]
 enum Output {
     Stdout,
@@ -67,7 +72,8 @@ const MIRROR: Spec = Spec {
     exit_at_recovery: Some(5),
 };
 
-/// The work of a command that waits for a lock is done by the holder.
+/// All commands, in the order in which they start. A "waiting" command is a second instance that waits for
+/// the lock of the first, so the holder does its tasks.
 static COMMANDS: [Spec; 9] = [
     Spec {
         name: "watch",
@@ -107,7 +113,9 @@ pub struct Started {
     pub spec: &'static Spec,
     pub process: Running,
     dir: PathBuf,
+    /// The command line that sets and gets the keys of tasks.
     admin: Program,
+    /// The number of tasks given so far.
     tasks: u32,
 }
 
@@ -115,10 +123,12 @@ pub struct Started {
 pub async fn start_all(dir: &Path, admin: &Program, mut user: impl FnMut() -> Program) -> Vec<Started> {
     let create = async || admin.run(&["bucket", "create", "cams"]);
     eventually(LIMIT_S, "the bucket is created", create, |run| run.status.success()).await;
+
     fs::write(dir.join("job.sh"), JOB).expect("the scratch directory is writable");
     for folder in ["lock-in", "lock-out", "elect-in", "elect-out", "remote", "folder"] {
         fs::create_dir(dir.join(folder)).expect("the scratch directory is writable");
     }
+
     let mut commands = Vec::new();
     for spec in &COMMANDS {
         let mut program = user();
@@ -127,11 +137,13 @@ pub async fn start_all(dir: &Path, admin: &Program, mut user: impl FnMut() -> Pr
         }
         let words: Vec<String> =
             spec.line.split(' ').map(|word| word.replace("DIR", &dir.to_string_lossy())).collect();
+
         let process = program.start(&words.iter().map(String::as_str).collect::<Vec<_>>());
         let mut command = Started { spec, process, dir: dir.into(), admin: admin.clone(), tasks: 0 };
         command.assert_works().await;
         commands.push(command);
     }
+
     commands
 }
 
@@ -140,10 +152,12 @@ impl Started {
         assert!(self.works().await, "{} has exited: {}", self.spec.name, self.process.printed().concat());
     }
 
-    /// Gives the command a task. Returns true when that is done, or false when the command has exited. Panics if it hangs.
+    /// Gives the command a task. Returns true when the task is done, or false when the command has exited.
+    /// Panics if the command hangs.
     pub async fn works(&mut self) -> bool {
         let pictures_before = self.stored_pictures();
         let task = self.give_task().await;
+
         let what = format!("{} works or exits", self.spec.name);
         let probe = || {
             let is_decided = self.process.is_over() || self.has_done(&task, pictures_before);
@@ -153,7 +167,8 @@ impl Started {
         !self.process.is_over()
     }
 
-    /// Gives the command a task, and checks how it exits.
+    /// Gives the command a task, and checks that it exits with `code`. `None` means that no exit is allowed,
+    /// so the check fails.
     pub async fn assert_exits(mut self, code: Option<i32>) {
         self.give_task().await;
         let probe = || std::future::ready((self.process.is_over(), self.process.printed()));
@@ -162,9 +177,11 @@ impl Started {
         assert!(code.is_some() && finished.status.code() == code, "{}: {finished:?}", self.spec.name);
     }
 
+    /// Creates the key or file of a new task, if the command needs one. Returns the task's unique name.
     async fn give_task(&mut self) -> String {
         self.tasks += 1;
         let task = format!("{}-{}.txt", self.process.pid(), self.tasks);
+
         match self.spec.input {
             Input::KeyIn(folder) => {
                 let set = async || self.admin.run(&["set", &format!("{folder}/{task}"), "task"]);
@@ -175,6 +192,7 @@ impl Started {
             }
             Input::Schedule => {}
         }
+
         task
     }
 
@@ -187,11 +205,12 @@ impl Started {
         }
     }
 
+    /// The number of pictures that the command has reported as stored.
     fn stored_pictures(&self) -> usize {
         self.process.printed().concat().matches("stored cams/captured/").count()
     }
 
-    /// How often the threads that still exist have gone to sleep.
+    /// Returns how often the command's current threads have gone to sleep.
     pub fn wakeups(&self) -> u64 {
         wakeups(self.process.pid())
     }
@@ -202,12 +221,13 @@ impl Started {
     }
 }
 
-/// How often the threads of a process that still exist have gone to sleep.
+/// Returns how often the threads of a process have gone to sleep. Threads that have exited do not count.
 pub fn wakeups(pid: u32) -> u64 {
     let counts = thread_status_values(pid, "voluntary_ctxt_switches:");
     counts.iter().map(|count| count.parse::<u64>().expect("a number")).sum()
 }
 
+/// Returns the value of `field` in the status file of each thread of a process.
 fn thread_status_values(pid: u32, field: &str) -> Vec<String> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).expect("the process runs");
     threads

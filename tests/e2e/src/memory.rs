@@ -2,7 +2,7 @@
 
 use std::fs;
 
-/// In bytes.
+/// A process's memory usage in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
     pub resident: u64,
@@ -17,6 +17,7 @@ impl Memory {
         Memory::if_running(pid).expect("the process runs")
     }
 
+    /// Reads the usage of a process; `None` if the process has ended.
     pub fn if_running(pid: u32) -> Option<Memory> {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
         let field = |name: &str| {

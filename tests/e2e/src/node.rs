@@ -17,13 +17,16 @@ use crate::lan::Namespace;
 use crate::memory::Memory;
 use crate::tls::TlsClient;
 
-/// The documented limit is five seconds. The additional time distinguishes a slow stop from a hang.
+/// How long `stop` waits. The documented limit is five seconds; the additional time distinguishes a slow stop
+/// from a hang.
 const STOP_LIMIT_S: u64 = 30;
 const POLL_MS: u64 = 10;
 const PEAK_MEMORY_MAX_BYTES: u64 = 150 << 20;
-/// Small, so that the tests do not depend on the free space on this machine's disk.
+/// The free space below which a node refuses new data. It is small, so that the tests do not depend on the
+/// free space on this machine's disk.
 const LOW_MARK_MIB: &str = "64";
 
+/// A node that a test can configure, start and stop repeatedly. Its process is killed on drop.
 #[derive(Debug)]
 pub struct Node {
     pub name: String,
@@ -64,8 +67,8 @@ pub struct Stop {
 }
 
 impl Node {
-    /// Does not start the node. Everything that the node writes is below `home`, unless `args` says
-    /// otherwise.
+    /// Prepares a node without starting it. Everything that the node writes is below `home`, unless `args`
+    /// says otherwise.
     pub fn new(home: &Path, name: &str, port: u16) -> Node {
         let env = vec![("RUSTY_KV_STORAGE_LOW_MARK_MIB".into(), LOW_MARK_MIB.into())];
         Node {
@@ -88,11 +91,12 @@ impl Node {
         }
     }
 
-    /// The process that `rusty-kv-address.service` runs beside this node. Does not start it.
+    /// Prepares the process that `rusty-kv-address.service` runs beside this node, without starting it.
     pub fn address_service(&self) -> Node {
         let mut service = Node::new(&self.home, &format!("{}-address", self.name), self.port);
         let dir = service.data_dir().to_string_lossy().into_owned();
         fs::create_dir(&dir).expect("the scratch directory is writable");
+
         service.set_data_dir(self.data_dir());
         service.args = [self.args.clone(), vec!["--hold-address".into(), dir]].concat();
         service.network = self.network.clone();
@@ -103,11 +107,12 @@ impl Node {
         service
     }
 
+    /// The `host:port` at which the node serves gRPC.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// Where the node serves HTTP.
+    /// The `host:port` at which the node serves HTTP. Panics if `http` is `None`.
     pub fn http_address(&self) -> String {
         let port = self.http.unwrap_or_else(|| panic!("{} does not serve HTTP", self.name));
         format!("127.0.0.1:{port}")
@@ -117,12 +122,14 @@ impl Node {
     pub fn start(&mut self) {
         let config = self.home.join(format!("{}.toml", self.name));
         fs::write(&config, &self.config).expect("the scratch directory is writable");
+
         let mut args: Vec<String> =
             ["--data-dir", &self.data.to_string_lossy(), "--name", &self.name].map(String::from).into();
         args.extend(["--config".into(), config.to_string_lossy().into_owned()]);
         args.extend(self.http.iter().flat_map(|port| ["--http".into(), format!("127.0.0.1:{port}")]));
         args.extend(self.ftp.iter().flat_map(|port| ["--ftp".into(), format!("127.0.0.1:{port}")]));
         args.extend(self.args.clone());
+
         self.start_with(&args);
     }
 
@@ -130,11 +137,13 @@ impl Node {
     /// appended to the existing log.
     pub fn start_with(&mut self, args: &[String]) {
         assert!(self.process.is_none(), "{} runs already", self.name);
+
         let log = File::options()
             .create(true)
             .append(true)
             .open(&self.log)
             .expect("the scratch directory is writable");
+
         let mut words = self.launcher.iter().map(OsStr::new).chain([self.program.as_os_str()]);
         let mut command = Command::new(words.next().expect("a program at least"));
         command.args(words);
@@ -145,6 +154,7 @@ impl Node {
             .env("PATH", std::env::var_os("PATH").unwrap_or_default());
         command.envs(self.env.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("a second handle")).stderr(log);
+
         let child = match &self.network {
             Some(network) => network.run(|| command.spawn()),
             None => command.spawn(),
@@ -213,13 +223,16 @@ impl Node {
         }
     }
 
-    /// The exit status if the node has ended. It is returned only once.
+    /// Returns the exit status if the process has ended, but only once. `None` if the node still runs, or has
+    /// no process.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         let status = self.process.as_mut()?.try_wait().expect("it can be waited for")?;
         self.process = None;
         Some(status)
     }
 
+    /// Returns whether the node was started, and its end has not been observed. To notice a crash, call
+    /// `ended`.
     pub fn is_running(&self) -> bool {
         self.process.is_some()
     }
@@ -241,7 +254,7 @@ impl Node {
         assert!(peak < PEAK_MEMORY_MAX_BYTES, "{}: {memory:?}", self.name);
     }
 
-    /// Talks to this node alone. A request that another node would have to answer fails.
+    /// Returns a client that talks only to this node, and follows no redirect to the leader.
     pub fn kv(&self) -> Kv {
         match &self.tls {
             Some(tls) => Kv::with_tls(&self.address(), tls),
@@ -282,6 +295,7 @@ impl Node {
     pub fn local_cli(&self, args: &[&str]) -> Output {
         let home = self.home.join("root");
         fs::create_dir_all(&home).expect("the scratch directory is writable");
+
         let mut command = Command::new(binary("client"));
         command
             .args(args)
@@ -292,6 +306,7 @@ impl Node {
         // On an installed board, a file contains this setting.
         command.env("RUSTY_KV_NODE_DATA_DIR", &self.data);
         command.stdin(Stdio::null());
+
         let output = match &self.network {
             Some(network) => network.run(|| command.output()),
             None => command.output(),
@@ -305,7 +320,7 @@ impl Node {
         runtime_dir.map_or(self.data.as_path(), |(_, dir)| Path::new(dir)).join("control.sock")
     }
 
-    /// The log is outside the data directory.
+    /// The file that receives the node's output. It is outside the data directory.
     pub fn log_path(&self) -> &Path {
         &self.log
     }
@@ -337,7 +352,7 @@ impl Node {
     }
 }
 
-/// The file of a blob in a folder of blobs, in which the first two digits of their names make subfolders.
+/// Returns the path of a blob below `blobs`. The first two hex digits of its hash name the subfolder.
 pub fn blob_file(blobs: &Path, hash: &[u8; 32]) -> PathBuf {
     let name = blake3::Hash::from(*hash).to_hex();
     blobs.join(&name[..2]).join(name.as_str())

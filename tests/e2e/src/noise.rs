@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 
 const BLOCK_BYTES: usize = 64 * 1024;
 
-/// `left` bytes that depend only on `seed`.
+/// A finite stream of bytes that depend only on a seed.
 #[derive(Clone, Debug)]
 pub struct Noise {
     stream: blake3::OutputReader,

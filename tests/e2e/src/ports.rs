@@ -6,20 +6,23 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::lan::Namespace;
 
-/// The ports are below 32768, where Linux begins to assign ports to outgoing connections. Such a connection
-/// could otherwise use a node's port just when the node restarts.
+/// The lowest port that is handed out. All ports are below 32768, where Linux begins to assign ports to
+/// outgoing connections. Such a connection could otherwise use a node's port just when the node restarts.
 const FIRST: u16 = 21_000;
 const COUNT: u16 = 11_000;
-/// The distance between the first ports of processes with consecutive ids. It has no common divisor with [`COUNT`].
+/// The distance between the first ports of processes with consecutive ids. It has no common divisor with
+/// [`COUNT`].
 const STRIDE: u64 = 4_201;
 
-/// Ports that differ from all others that this process was given.
+/// Returns free ports that differ from all others that this process was given.
 pub fn free_ports<const N: usize>() -> [u16; N] {
     std::array::from_fn(|_| free_port())
 }
 
+/// Returns the next port that can be bound at the moment. The port is not reserved.
 pub fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
+
     // Test binaries that start together have nearly the same ids, and must not choose the same ports.
     let start = (u64::from(std::process::id()) * STRIDE % u64::from(COUNT)) as u16;
     for _ in 0..COUNT {
@@ -49,6 +52,7 @@ pub fn network_reserving(ports: RangeInclusive<u16>) -> Namespace {
     reserve(Namespace::create(), ports)
 }
 
+/// Keeps the kernel from assigning these ports to outgoing connections in `network`.
 fn reserve(network: Namespace, ports: RangeInclusive<u16>) -> Namespace {
     let reserved = format!("{}-{}", ports.start(), ports.end());
     network

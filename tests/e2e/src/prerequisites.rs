@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use crate::binaries::target_dir;
 
-/// A program on the path, for callers that can do without it.
+/// Finds a program on the `PATH`; `None` if it is missing.
 pub fn installed(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).map(|dir| dir.join(name)).find(|program| program.is_file())
 }
 
-/// A program on the path.
+/// Finds a program on the `PATH`. If it is missing, panics with the command that installs it.
 #[track_caller]
 pub fn required(name: &str) -> PathBuf {
     let Some(program) = installed(name) else {
@@ -19,6 +19,7 @@ pub fn required(name: &str) -> PathBuf {
     program
 }
 
+/// Returns the Debian packages to install for a program, separated by spaces.
 fn debian_packages(program: &str) -> &str {
     match program {
         "WebKitWebDriver" => "webkit2gtk-driver gstreamer1.0-libav",
@@ -37,7 +38,8 @@ fn debian_packages(program: &str) -> &str {
     }
 }
 
-/// A file or directory that `stage` puts into the target directory.
+/// Returns the full path of a file or directory that `cargo xtask test` puts into the target directory in
+/// `stage`. Panics if it is missing.
 #[track_caller]
 pub fn fetched(path: &str, stage: &str) -> PathBuf {
     let path = target_dir().join(path);
@@ -55,7 +57,8 @@ pub fn promtool() -> PathBuf {
     installed("promtool").unwrap_or_else(|| fetched("prometheus/unpacked/usr/bin/promtool", "cluster"))
 }
 
-/// `curl`, `nginx`, `restic`, `rclone`, `aws`, `s3cmd`, or the `python` that has boto3 and gRPC.
+/// Returns the path of a program for the HTTP tests: `curl`, `nginx`, `restic`, `rclone`, `aws`, `s3cmd`, or
+/// the `python` that has boto3 and gRPC.
 #[track_caller]
 pub fn http_client(name: &str) -> PathBuf {
     match name {

@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 /// The unit of processor time in `/proc`: fixed for user space since Linux 2.6.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// Processor time of some processes, and of this one, which holds the clients.
+/// The processor time of the servers, and of this process, which runs the clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Usage {
     pub servers: Duration,
@@ -13,6 +13,7 @@ pub struct Usage {
 }
 
 impl Usage {
+    /// Reads the times so far. `pids` are the servers' processes.
     pub fn now(pids: &[u32]) -> Usage {
         let ticks: u64 = pids.iter().map(|pid| ticks(&pid.to_string())).sum();
         Usage { servers: ticks_to_duration(ticks), clients: ticks_to_duration(ticks_of_self()) }
@@ -37,19 +38,22 @@ fn ticks_of_self() -> u64 {
 
 /// The processor time of the children that a process has waited for.
 pub fn children_time(pid: u32) -> Duration {
+    // The fields `cutime` and `cstime`.
     ticks_to_duration(sum_stat_fields(&pid.to_string(), &[13, 14]))
 }
 
-/// It grows whenever a process has waited for a child, however short its run.
+/// The minor page faults of the children that a process has waited for. Unlike their processor time, the
+/// count grows with every child, however short its run.
 pub fn children_page_faults(pid: u32) -> u64 {
     sum_stat_fields(&pid.to_string(), &[8])
 }
 
+/// Returns the user and system time (`utime` and `stime`) of `process`, which is a process id or `self`.
 fn ticks(process: &str) -> u64 {
     sum_stat_fields(process, &[11, 12])
 }
 
-/// The sum of these fields, counted from the state on.
+/// Adds up fields of `/proc/PID/stat`. Index 0 is the state, the first field after the name.
 fn sum_stat_fields(process: &str, indexes: &[usize]) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("the process runs");
     // The name, in parentheses, may contain anything. The state and the numbers follow it.

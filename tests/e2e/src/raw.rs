@@ -6,6 +6,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
+/// A codec that passes the bytes of a message through unchanged.
 #[derive(Clone, Copy, Default)]
 pub struct Raw;
 

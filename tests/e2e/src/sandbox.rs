@@ -8,7 +8,8 @@ use rustix::thread::UnshareFlags;
 use crate::lan::Namespace;
 use crate::output::run_tool;
 
-/// The last line hides the settings of an installed rusty-kv.
+/// The script that mounts the private `/run` and `/etc`. Its last line hides the settings of an installed
+/// rusty-kv.
 const MOUNTS: &str = "
     mount --make-rprivate /
     mount -t tmpfs -o mode=755 run /run
@@ -17,7 +18,7 @@ const MOUNTS: &str = "
     mkdir -p /etc/rusty-kv
     mount -t tmpfs -o mode=755 settings /etc/rusty-kv";
 
-/// Needs root.
+/// Runs `test` in a new sandbox, on its own runtime. Needs root.
 pub fn in_sandbox(test: impl AsyncFnOnce() + Send) {
     Namespace::create().run(|| {
         unshare_mounts();
@@ -27,7 +28,7 @@ pub fn in_sandbox(test: impl AsyncFnOnce() + Send) {
     });
 }
 
-/// Affects only this thread, and the threads and processes that it starts.
+/// Moves this thread into a new mount namespace, which the threads and processes that it starts inherit.
 #[allow(unsafe_code)]
 fn unshare_mounts() {
     // SAFETY: only a new table of file descriptors could be dangerous to other threads, and none is requested.

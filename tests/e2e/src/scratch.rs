@@ -21,7 +21,8 @@ impl Scratch {
     }
 }
 
-/// Where `/tmp` is a tmpfs, as on Debian 13, every node in it would have an alert, and no sync would be real.
+/// Returns the temporary directory, or `/var/tmp` if the former is a tmpfs, as on Debian 13. On a tmpfs,
+/// every node would have an alert, and no sync would be real.
 fn temp_dir_on_disk() -> PathBuf {
     let temp_dir = std::env::temp_dir();
     let is_tmpfs = rustix::fs::statfs(&temp_dir).is_ok_and(|system| system.f_type == libc::TMPFS_MAGIC);

@@ -9,17 +9,18 @@ use crate::output::run_tool;
 #[derive(Debug)]
 pub struct SlowSync {
     library: PathBuf,
+    /// Syncs are slow once this file exists.
     flag: PathBuf,
     delay_ms: u64,
 }
 
 impl SlowSync {
-    /// Compiles the library into `dir`.
+    /// Compiles the library into `dir`. After `begin`, each sync takes `delay_ms` longer.
     pub fn new(dir: &Path, delay_ms: u64) -> SlowSync {
         SlowSync { library: compile("slow_sync", dir), flag: dir.join("syncs_are_slow"), delay_ms }
     }
 
-    /// The environment variables that a node needs for this.
+    /// The environment variables of a node that uses this disk.
     pub fn env(&self) -> Vec<(String, String)> {
         vec![
             ("LD_PRELOAD".into(), path_text(&self.library)),
@@ -38,17 +39,18 @@ impl SlowSync {
 #[derive(Debug)]
 pub struct HungSync {
     library: PathBuf,
+    /// Syncs hang while this file exists.
     flag: PathBuf,
     folder: String,
 }
 
 impl HungSync {
-    /// Compiles the library into `dir`. `folder`: how its name begins.
+    /// Compiles the library into `dir`. `folder` is the beginning of the affected folder's name.
     pub fn new(dir: &Path, folder: &str) -> HungSync {
         HungSync { library: compile("hung_sync", dir), flag: dir.join("syncs_hang"), folder: folder.into() }
     }
 
-    /// The environment variables that a node needs for this.
+    /// The environment variables of a node that uses this disk.
     pub fn env(&self) -> [(String, String); 3] {
         [
             ("LD_PRELOAD".into(), path_text(&self.library)),
@@ -57,20 +59,22 @@ impl HungSync {
         ]
     }
 
+    /// Makes the folder's syncs hang from now on.
     pub fn begin(&self) {
         std::fs::write(&self.flag, "").expect("the scratch directory is writable");
     }
 
-    /// Also completes the syncs that hang.
+    /// Lets syncs work again, including those that hang at the moment.
     pub fn end(&self) {
         std::fs::remove_file(&self.flag).expect("syncs hang");
     }
 }
 
-/// The monotonic clock of some processes. The machine's clocks stay as they are.
+/// A monotonic clock that a test can advance for some processes. The machine's clocks stay as they are.
 #[derive(Debug)]
 pub struct FakeClock {
     library: PathBuf,
+    /// A file whose length is the number of seconds by which the clock is ahead.
     offset: PathBuf,
 }
 
@@ -111,6 +115,7 @@ pub fn no_sync(dir: &Path) -> (String, String) {
     ("LD_PRELOAD".into(), path_text(&compile_file(&source, dir.join("no_sync.so"))))
 }
 
+/// Compiles `shim/NAME.c` into `dir`, and returns the path of the library.
 fn compile(name: &str, dir: &Path) -> PathBuf {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
     let source = Path::new(&package).join(format!("shim/{name}.c"));

@@ -12,6 +12,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use trust::{Clock, Credentials, Error, Token, UnixSecs};
 
+/// A client's TLS configuration, and the server name that it asks for.
 #[derive(Clone)]
 pub struct TlsClient {
     config: Arc<ClientConfig>,
@@ -19,7 +20,7 @@ pub struct TlsClient {
 }
 
 impl TlsClient {
-    /// The credentials of a user who has logged in.
+    /// Creates a client for a user who has logged in.
     pub fn of(login: &Login) -> TlsClient {
         TlsClient {
             config: login.tls().expect("a login can be used"),
@@ -27,15 +28,15 @@ impl TlsClient {
         }
     }
 
-    /// The credentials of any caller, genuine or forged. Certificates of nodes are accepted even if they have
-    /// expired.
+    /// Creates a client with any credentials, genuine or forged. It accepts the certificates of nodes even if
+    /// they have expired.
     pub fn with_credentials(credentials: &Credentials) -> Result<TlsClient, Error> {
         let epoch_clock: Clock = Arc::new(|| UnixSecs(0));
         let name = trust::server_name(&credentials.subject()?.cluster_id);
         Ok(TlsClient { config: trust::client_config(credentials, epoch_clock)?, name })
     }
 
-    /// A caller that has only a token and shows no certificate.
+    /// Creates a client that has only a token and shows no certificate.
     pub fn anonymous(token: &Token) -> TlsClient {
         TlsClient { config: trust::pinned_config(token.ca_hash), name: trust::joining_name() }
     }

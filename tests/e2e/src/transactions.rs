@@ -12,10 +12,11 @@ const WRITES: usize = 16;
 const VALUE_BYTES: u64 = 62_500;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Sends so many transactions of 1 MB at once, spread over so many connections. Returns all errors, including
-/// the refusals as overloaded, after which a transaction is sent again.
+/// Sends `count` transactions of 1 MB at once, spread over `connections` connections. Returns all errors,
+/// including the refusals as overloaded, after which a transaction is sent again.
 pub async fn large_transactions(address: &str, count: usize, connections: usize) -> Vec<Status> {
     wait_until_enabled(address).await;
+
     let value = Noise::new(1, VALUE_BYTES).into_bytes();
     let mut channels = Vec::new();
     for _ in 0..connections {
@@ -23,6 +24,7 @@ pub async fn large_transactions(address: &str, count: usize, connections: usize)
         kv.status().await.expect("the node accepts the connection");
         channels.push(kv.channel());
     }
+
     let mut calls = JoinSet::new();
     for (number, channel) in channels.into_iter().cycle().take(count).enumerate() {
         let write = |index| Write {
@@ -33,6 +35,7 @@ pub async fn large_transactions(address: &str, count: usize, connections: usize)
         let request = TransactRequest { writes: (0..WRITES).map(write).collect(), ..Default::default() };
         calls.spawn(send(KeysClient::new(channel), request));
     }
+
     calls.join_all().await.into_iter().flatten().collect()
 }
 
@@ -40,6 +43,8 @@ pub fn is_overloaded(error: &Status) -> bool {
     detail(error).is_some_and(|detail| detail.reason() == Reason::Overloaded)
 }
 
+/// Sends a transaction, and retries it for as long as the node is overloaded. Returns the errors of all
+/// attempts.
 async fn send(mut keys: KeysClient<Channel>, request: TransactRequest) -> Vec<Status> {
     let mut errors = Vec::new();
     while let Err(error) = keys.transact(request.clone()).await {
@@ -53,7 +58,7 @@ async fn send(mut keys: KeysClient<Channel>, request: TransactRequest) -> Vec<St
     errors
 }
 
-/// A new cluster takes a moment to enable transactions.
+/// Waits until the node accepts transactions. A new cluster takes a moment to enable them.
 async fn wait_until_enabled(address: &str) {
     let kv = Kv::new(address);
     let delete = Write { key: "large".into(), value: None, ttl_s: 0 };

@@ -14,15 +14,18 @@ use std::time::Duration;
 use super::Board;
 use crate::prerequisites::fetched;
 
-/// `$1`: the directory with its configuration files; `$2`: its libraries; `$3`: the program.
+/// Starts the daemon with a private /run and our own user and group files. `$1` is the directory with the
+/// configuration files, `$2` the library path, and `$3` the program.
 const SCRIPT: &str = r#"
 mount -t tmpfs tmpfs /run && mount --bind "$1/passwd" /etc/passwd && mount --bind "$1/group" /etc/group || exit 1
 export LD_LIBRARY_PATH="$2"
 exec "$3" --no-drop-root --no-chroot --no-rlimits --file "$1/avahi.conf"
 "#;
-/// Long, because the daemon itself reports after 5 s that nobody has answered a question.
+/// The time limit for resolving a host. It is long, because the daemon itself reports after 5 s that nobody
+/// has answered.
 const ANSWER_TIMEOUT_S: u64 = 15;
 
+/// A running avahi-daemon, which is killed on drop.
 #[derive(Debug)]
 pub struct Avahi {
     process: Child,
@@ -42,6 +45,7 @@ impl Avahi {
         write("passwd", with_line("/etc/passwd", "avahi:x:65533:65533::/:/bin/false"));
         write("group", with_line("/etc/group", "avahi:x:65533:"));
         write("avahi.conf", format!("[server]\nhost-name={name}\nenable-dbus=no\n"));
+
         let log = dir.join("log");
         let log_file =
             File::options().create(true).append(true).open(&log).expect("the scratch directory is writable");
@@ -54,15 +58,17 @@ impl Avahi {
             .stdin(Stdio::null());
         command.stdout(log_file.try_clone().expect("a second handle")).stderr(log_file);
         let process = board.network.run(|| command.spawn()).expect("it starts");
+
         Avahi { process, log }
     }
 
-    /// Whether its startup is complete.
+    /// Returns whether the daemon has completed its startup.
     pub fn is_up(&self) -> bool {
         self.log_text().contains("Server startup complete")
     }
 
-    /// The address that the daemon finds for a host, as a program on the same board would receive it.
+    /// Asks the daemon for a host's address, as a program on the same board would. The error is the daemon's
+    /// answer, or the reason why there was none.
     pub fn resolve(&self, host: &str) -> Result<Ipv4Addr, String> {
         let daemon_root = PathBuf::from(format!("/proc/{}/root", self.process.id()));
         let socket = daemon_root.join("run/avahi-daemon/socket");
@@ -74,7 +80,9 @@ impl Avahi {
             BufReader::new(stream).read_line(&mut line)?;
             Ok(line)
         };
+
         let answer = ask().map_err(|error| error.to_string())?;
+        // A successful answer begins with `+` and ends with the address.
         let address = answer.strip_prefix('+').and_then(|answer| answer.split_whitespace().last());
         address.and_then(|address| address.parse().ok()).ok_or(answer)
     }
@@ -95,7 +103,8 @@ fn program() -> PathBuf {
     fetched("avahi/unpacked/usr/sbin/avahi-daemon", "lan")
 }
 
-/// All subdirectories, one of which is that of the architecture.
+/// Returns the daemon's `LD_LIBRARY_PATH`. It lists all subdirectories of the package's library directories,
+/// one of which is named after the architecture.
 fn library_path() -> String {
     let roots = ["usr/lib", "lib"].map(|root| fetched("avahi/unpacked", "lan").join(root));
     let dirs = roots

@@ -9,7 +9,7 @@ use super::frame::Mac;
 use super::namespace::Namespace;
 use super::tap::open_tap;
 
-/// The same name as on a Raspberry Pi.
+/// The name of a board's Ethernet interface, as on a Raspberry Pi.
 const INTERFACE: &str = "eth0";
 
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub struct Board {
 }
 
 impl Board {
-    /// Returns the board and its cable. The caller must carry frames through the cable.
+    /// Creates a board and its cable to the bridge. No frame passes until the caller runs `Cable::carry`.
     pub(super) fn plug_in(number: u8, address: Ipv4Addr, bridge: &Namespace) -> io::Result<(Board, Cable)> {
         let network = Namespace::new()?;
         let port = format!("port{number}");
@@ -32,9 +32,11 @@ impl Board {
             bridge: open_tap(bridge, &port)?,
             conditions: Arc::default(),
         };
+
         let mac_text = format_mac(mac);
         network.ip(&format!("link set {INTERFACE} address {mac_text}\nlink set {INTERFACE} up\n"))?;
         bridge.ip(&format!("link set {port} master {} up\n", super::BRIDGE))?;
+
         let board = Board { network, address, mac, conditions: cable.conditions.clone() };
         board.assign_address()?;
         Ok((board, cable))
@@ -56,7 +58,7 @@ impl Board {
             .run(|| std::fs::write(format!("/proc/sys/net/ipv6/conf/{INTERFACE}/disable_ipv6"), "1"));
     }
 
-    /// At both ends of the cable.
+    /// Sets the MTU at both ends of the board's cable.
     pub(super) fn set_mtu(&self, bridge: &Namespace, bytes: usize) -> io::Result<()> {
         let [.., number] = self.mac;
         bridge.ip(&format!("link set port{number} mtu {bytes}\n"))?;
@@ -67,7 +69,8 @@ impl Board {
         format_mac(self.mac)
     }
 
-    /// The network conditions at this board's cable.
+    /// Locks the network conditions of this board's cable. All cables stall if the guard is held for long,
+    /// because one thread carries them.
     pub fn conditions(&self) -> MutexGuard<'_, Conditions> {
         self.conditions.lock().expect("no cable has panicked")
     }

@@ -23,7 +23,7 @@ use super::frame::{Mac, mentions, source};
 
 /// The largest payload of a frame.
 pub const MTU_MAX_BYTES: usize = 32_000;
-/// With space for the header.
+/// The size of the buffer for one frame: the largest payload, and space for the header.
 const FRAME_BYTES: usize = MTU_MAX_BYTES + 64;
 const FRAMES_WAITING: usize = 4_096;
 /// A slow link drops the frames that would wait longer than this.
@@ -38,7 +38,7 @@ pub struct Conditions {
     pub blocked: BTreeSet<Mac>,
     /// The maximum random delay of each frame to the board.
     pub jitter: Duration,
-    /// Limits the speed of the link to the board.
+    /// The speed of the link to the board; `None` for no limit.
     pub bits_per_second: Option<u32>,
     /// Addresses that no frame from this board should mention.
     pub watched: BTreeSet<Ipv4Addr>,
@@ -46,11 +46,11 @@ pub struct Conditions {
     pub mentions: u64,
     /// The number of frames that arrived at this board.
     pub arrived: u64,
-    /// Their total size.
+    /// The total size of the frames that arrived at this board.
     pub arrived_bytes: u64,
 }
 
-/// The two ends of one cable.
+/// One cable, whose ends are the files of two tap interfaces.
 pub struct Cable {
     pub board: File,
     pub bridge: File,
@@ -58,15 +58,18 @@ pub struct Cable {
 }
 
 impl Cable {
-    /// Carries frames until dropped.
+    /// Carries frames in both directions until the future is dropped.
     pub async fn carry(self) -> io::Result<()> {
         let (board, bridge) = (register(self.board)?, register(self.bridge)?);
+
+        // The time at which a slow link will have transmitted all frames that it has accepted.
         let mut busy_until = Instant::now();
         let to_board = |frame: &[u8]| {
             let mut conditions = self.conditions.lock().unwrap();
             if conditions.unplugged || conditions.blocked.contains(&source(frame)) {
                 return None;
             }
+
             let now = Instant::now();
             if let Some(bits_per_second) = conditions.bits_per_second {
                 if busy_until > now + QUEUE_MAX {
@@ -75,10 +78,12 @@ impl Cable {
                 busy_until =
                     busy_until.max(now) + Duration::from_secs(8 * frame.len() as u64) / bits_per_second;
             }
+
             conditions.arrived += 1;
             conditions.arrived_bytes += frame.len() as u64;
             Some(busy_until.saturating_duration_since(now) + conditions.jitter.mul_f64(fastrand::f64()))
         };
+
         let from_board = |frame: &[u8]| {
             let mut conditions = self.conditions.lock().unwrap();
             if conditions.watched.iter().any(|address| mentions(frame, *address)) {
@@ -86,18 +91,20 @@ impl Cable {
             }
             (!conditions.unplugged).then_some(Duration::ZERO)
         };
+
         tokio::try_join!(pump(&bridge, &board, to_board), pump(&board, &bridge, from_board))?;
         Ok(())
     }
 }
 
+/// Registers one end of a cable with the runtime, for asynchronous reads.
 #[allow(unsafe_code)]
 fn register(end: File) -> io::Result<AsyncFd<File>> {
     // SAFETY: a file keeps the same descriptor until it is dropped.
     Ok(unsafe { AsyncFd::register(end) }?)
 }
 
-/// `delay` returns the delay of a frame, or `None` to drop it.
+/// Copies frames in one direction, in order. `delay` returns the delay of a frame, or `None` to drop it.
 async fn pump(
     from: &AsyncFd<File>,
     to: &AsyncFd<File>,
@@ -105,6 +112,7 @@ async fn pump(
 ) -> io::Result<()> {
     let mut waiting: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
     let mut frame = [0; FRAME_BYTES];
+
     loop {
         let due = waiting.front().map_or_else(Instant::now, |(due, _)| *due);
         tokio::select! {
@@ -118,6 +126,7 @@ async fn pump(
             }
             () = sleep_until(due), if !waiting.is_empty() => {}
         }
+
         while waiting.front().is_some_and(|(due, _)| *due <= Instant::now()) {
             let (_, frame) = waiting.pop_front().expect("just seen");
             // An interface that is down accepts no frame. The frame is lost, as on any network.

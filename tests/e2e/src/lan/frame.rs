@@ -11,7 +11,7 @@ const TYPE_ARP: [u8; 2] = [0x08, 0x06];
 const PROTOCOL_UDP: u8 = 17;
 const MDNS_PORT: [u8; 2] = 5353u16.to_be_bytes();
 
-/// The sender; all zero if the frame is too short.
+/// Returns the sender's hardware address, or all zeros if the frame is too short.
 pub fn source(frame: &[u8]) -> Mac {
     frame.get(6..12).and_then(|mac| mac.try_into().ok()).unwrap_or_default()
 }
@@ -25,12 +25,15 @@ pub fn mentions(frame: &[u8], address: Ipv4Addr) -> bool {
         return false;
     };
     let address = &address.octets()[..];
+
     if ether_type == TYPE_ARP {
+        // The IP addresses of the sender and of the target.
         return packet.get(14..18) == Some(address) || packet.get(24..28) == Some(address);
     }
     if ether_type != TYPE_IPV4 || packet.len() < 20 {
         return false;
     }
+
     let ip_header_bytes = usize::from(packet[0] & 0x0f) * 4;
     let is_mdns = || {
         packet[9] == PROTOCOL_UDP && packet.get(ip_header_bytes + 2..ip_header_bytes + 4) == Some(&MDNS_PORT)
@@ -54,6 +57,7 @@ mod tests {
         [&[0xff; 6][..], &[2, 0, 0, 0, 0, 7], &ether_type, packet].concat()
     }
 
+    /// Builds a frame that carries `text` in a UDP datagram to `port`.
     fn ipv4(from: [u8; 4], to: [u8; 4], port: u16, text: &[u8]) -> Vec<u8> {
         let head = [&[0x45, 0, 0, 0, 0, 0, 0, 0, 64, PROTOCOL_UDP, 0, 0][..], &from, &to].concat();
         frame(TYPE_IPV4, &[&head[..], &[0, 0], &port.to_be_bytes(), &[0; 4], text].concat())
@@ -77,6 +81,7 @@ mod tests {
         ] {
             assert!(mentions(&named, ADDRESS), "{named:?}");
         }
+
         for silent in [
             ipv4(OTHER, OTHER, 80, &octets),
             ipv4(OTHER, OTHER, 5353, b"nothing of that kind"),

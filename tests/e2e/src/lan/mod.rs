@@ -51,6 +51,7 @@ pub struct Lan {
 pub fn on_lan(boards: u8, test: impl AsyncFnOnce(Lan) + Send) {
     require_root();
     assert!(Path::new("/dev/net/tun").exists(), "/dev/net/tun is missing; run `sudo modprobe tun`");
+
     let lan = Lan::new(boards).expect("a LAN can be made here");
     let client = lan.client.network.clone();
     client.run(|| {
@@ -67,6 +68,7 @@ impl Lan {
     fn new(boards: u8) -> io::Result<Lan> {
         let bridge = Namespace::create();
         bridge.ip(&format!("link add {BRIDGE} type bridge\nlink set {BRIDGE} up\n"))?;
+
         let mut cables = Vec::new();
         let mut plug_in = |number| -> io::Result<Board> {
             let (board, cable) = Board::plug_in(number, initial_address(number), &bridge)?;
@@ -75,17 +77,19 @@ impl Lan {
         };
         let client = plug_in(CLIENT_NUMBER)?;
         let boards = (1..=boards).map(plug_in).collect::<io::Result<_>>()?;
+
         Ok(Lan { boards, client, _cable_thread: CableThread::spawn(cables), bridge })
     }
 
-    /// Saves most of the processor time that the cables take. Call it before the first connection.
+    /// Raises the MTU of all cables, which saves most of the processor time that they take. Call it before
+    /// the first connection.
     pub fn use_large_frames(&self) {
         for board in self.boards.iter().chain([&self.client]) {
             board.set_mtu(&self.bridge, MTU_MAX_BYTES).expect("a tap allows it");
         }
     }
 
-    /// From now on, no frame from board `from` arrives at board `to`.
+    /// Drops all frames from board `from` to board `to` from now on. Both are indexes into `boards`.
     pub fn cut(&self, from: usize, to: usize) {
         self.boards[to].conditions().blocked.insert(self.boards[from].mac);
     }
@@ -97,7 +101,7 @@ impl Lan {
         }
     }
 
-    /// Delays every frame to a board by a random time between 0 and `most`.
+    /// Delays every frame to a board by a random time between 0 and `max_delay`.
     pub fn jitter(&self, max_delay: Duration) {
         for board in &self.boards {
             board.conditions().jitter = max_delay;
@@ -111,6 +115,7 @@ fn initial_address(number: u8) -> Ipv4Addr {
 
 /// The thread that carries all frames.
 struct CableThread {
+    /// Dropping this sender stops the thread.
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -130,6 +135,7 @@ impl CableThread {
                 }
             });
         };
+
         let thread = std::thread::Builder::new().name("cables".into()).spawn(carry).expect("a thread starts");
         CableThread { stop: Some(stop), thread: Some(thread) }
     }

@@ -27,8 +27,9 @@ impl Namespace {
         Namespace::new().expect("a network namespace needs root")
     }
 
-    /// Like [`create`](Namespace::create), for callers that can do without it.
+    /// Like [`create`](Namespace::create), but returns an error, for callers that can do without a namespace.
     pub fn new() -> io::Result<Namespace> {
+        // A separate thread enters the new namespace, so that the caller stays in its own.
         let creator = thread::spawn(|| -> io::Result<File> {
             unshare_network()?;
             File::open("/proc/thread-self/ns/net")
@@ -72,6 +73,7 @@ impl Namespace {
                 .spawn()?;
             ip.stdin.take().expect("piped").write_all(commands.as_bytes())?;
             let output = ip.wait_with_output()?;
+
             let failure = || {
                 io::Error::other(format!(
                     "ip: {commands}: {}",
@@ -83,6 +85,7 @@ impl Namespace {
     }
 }
 
+/// Moves the calling thread into a new network namespace.
 #[allow(unsafe_code)]
 fn unshare_network() -> io::Result<()> {
     // SAFETY: only a new table of file descriptors could be dangerous to other threads, and none is

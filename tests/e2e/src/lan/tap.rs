@@ -10,10 +10,10 @@ use rustix::ioctl::{Opcode, Updater, ioctl, opcode};
 use super::namespace::Namespace;
 
 const DEVICE: &str = "/dev/net/tun";
-/// From linux/if_tun.h.
+/// The ioctl that attaches a file to an interface, from linux/if_tun.h.
 const TUNSETIFF: Opcode = opcode::write::<i32>(b'T', 202);
 const IFF_TAP: u16 = 0x0002;
-/// Frames without an additional header.
+/// Asks for plain frames, without the additional "packet information" header.
 const IFF_NO_PI: u16 = 0x1000;
 const NAME_BYTES: usize = 16;
 
@@ -31,6 +31,7 @@ pub fn open_tap(namespace: &Namespace, name: &str) -> io::Result<File> {
     assert!(name.len() < NAME_BYTES, "{name} is too long for an interface");
     let mut request = InterfaceRequest { name: [0; NAME_BYTES], flags: IFF_TAP | IFF_NO_PI, rest: [0; 22] };
     request.name[..name.len()].copy_from_slice(name.as_bytes());
+
     namespace.run(|| {
         let file =
             rustix::fs::open(DEVICE, OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?;

@@ -1,5 +1,7 @@
 //! Nodes that each have their own card, and the switch that cuts their power: three that form a cluster, and
 //! optionally a spare one.
+//!
+//! Nodes are identified by their index in the cluster. The *victims* are the nodes that a fault affects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -16,11 +18,12 @@ use crate::node::{Node, blob_file};
 use crate::ports::free_ports;
 
 const VOTERS: usize = 3;
-/// A subdirectory of the card, so that the node has to create its data directory.
+/// The data directory. It is a subdirectory of the card, so that the node has to create it.
 const DATA: &str = "data";
+/// Settings that make a node truncate its Raft log early.
 const SHORT_LOG: [(&str, &str); 2] =
     [("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "100"), ("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1")];
-/// The image file is sparse. A run writes only a fraction of it.
+/// The size of a card. Its image file is sparse, and a run writes only a fraction of it.
 const CARD_BYTES: u64 = 4 << 30;
 /// The time limit for a start and for an election, on a machine that does other work as well.
 const UP_LIMIT_S: u64 = 60;
@@ -32,9 +35,11 @@ const IDLE_MS: u64 = 1_200;
 /// A description of data that was lost although a power cut must not lose it.
 pub type Loss = String;
 
-/// Removes the cards after its nodes have ended and before their directory is removed.
+/// A cluster in which each node's power can be cut.
 #[derive(Debug)]
 pub struct PowerCluster {
+    /// The card of each node. Declared before `cluster`, so that the cards are removed after `drop` has ended
+    /// the nodes, and before the cluster's directory is removed.
     cards: Vec<Card>,
     pub cluster: Cluster,
     log_checker: LogChecker,
@@ -63,7 +68,8 @@ impl PowerCluster {
         power
     }
 
-    /// Prepares three nodes on blank cards without starting them.
+    /// Prepares three nodes on blank cards without starting them. `program`, if given, replaces the usual
+    /// server binary, and `env` is added to each node's environment.
     pub fn blank(test: &str, program: Option<PathBuf>, env: &[(String, String)]) -> PowerCluster {
         PowerCluster::on_cards(Cluster::new(test, VOTERS, Discovery::Peers), program, env)
     }
@@ -75,18 +81,21 @@ impl PowerCluster {
         let mut spare = Node::new(cluster.path(), "spare", free_ports::<1>()[0]);
         spare.args = vec!["--cluster".into(), cluster.name().into(), "--peers".into(), cluster.addresses()];
         cluster.nodes.push(spare);
+
         let mut power = PowerCluster::on_cards(
             cluster,
             None,
             &SHORT_LOG.map(|(name, value)| (name.to_owned(), value.to_owned())),
         );
         power.outside.insert(VOTERS);
+
         power.cluster.nodes[..VOTERS].iter_mut().for_each(Node::start);
         power.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
         power.cluster.nodes[VOTERS].start();
         power
     }
 
+    /// Gives each node a new card for its data, and makes it log the events that the `LogChecker` needs.
     fn on_cards(mut cluster: Cluster, program: Option<PathBuf>, env: &[(String, String)]) -> PowerCluster {
         let mut cards = Vec::new();
         let dir = cluster.path().to_path_buf();
@@ -99,6 +108,7 @@ impl PowerCluster {
             node.program = program.clone().unwrap_or(node.program.clone());
             cards.push(card);
         }
+
         let log_checker = LogChecker::new(&cluster.nodes);
         let before_start = vec![BeforeStart::default(); cluster.nodes.len()];
         PowerCluster {
@@ -130,18 +140,22 @@ impl PowerCluster {
         for index in &removed {
             self.cluster.nodes[*index].end();
             self.log_checker.read_logs()?;
+
             fs::remove_dir_all(self.cards[*index].seen_from_outside().join(DATA))
                 .map_err(|error| error.to_string())?;
             self.cards[*index].sync();
+
             self.log_checker.forget(*index);
             self.identities.remove(index);
             self.outside.insert(*index);
             self.start(&[*index])?;
         }
+
         Ok(removed.len())
     }
 
-    /// A disk that keeps all synced data must never make a node suspect.
+    /// Checks that no node has become suspect or set its files aside. Neither may happen on a disk that keeps
+    /// all synced data.
     pub fn check_no_suspects(&self) -> Result<(), Loss> {
         for (node, card) in self.cluster.nodes.iter().zip(&self.cards) {
             let aside = card.files().into_keys().find(|path| {
@@ -151,6 +165,7 @@ impl PowerCluster {
             let line = log.lines().find(|line| {
                 ["has forgotten", "has lost data", "suspect"].iter().any(|text| line.contains(*text))
             });
+
             if aside.is_some() || line.is_some() {
                 return Err(format!(
                     "{} lost nothing that was synced, and is suspect: {line:?} {aside:?}",
@@ -158,6 +173,7 @@ impl PowerCluster {
                 ));
             }
         }
+
         Ok(())
     }
 
@@ -168,6 +184,7 @@ impl PowerCluster {
         self.cards[index].thaw();
     }
 
+    /// The indexes of all nodes, including the spare one.
     pub fn all(&self) -> Vec<usize> {
         (0..self.cluster.nodes.len()).collect()
     }
@@ -189,9 +206,11 @@ impl PowerCluster {
                 });
             }
         });
+
         for victim in victims {
             self.cluster.nodes[*victim].end();
         }
+
         let affected = self.cards.iter_mut().enumerate().filter(|(index, _)| victims.contains(index));
         std::thread::scope(|scope| {
             let threads: Vec<_> = affected.map(|(_, card)| scope.spawn(|| restore(card))).collect();
@@ -207,6 +226,8 @@ impl PowerCluster {
         self.start(victims)
     }
 
+    /// Starts these nodes without waiting for them. First records their earlier reports, with which `awake`
+    /// and `up` compare.
     pub fn start(&mut self, victims: &[usize]) -> Result<(), Loss> {
         self.log_checker.read_logs()?;
         for victim in victims {
@@ -219,7 +240,8 @@ impl PowerCluster {
         Ok(())
     }
 
-    /// Waits until these nodes have opened their logs. From then on they vote and acknowledge entries.
+    /// Waits until these nodes have opened their Raft logs. From then on they vote and acknowledge entries.
+    /// Nodes outside the cluster are skipped.
     pub async fn awake(&mut self, victims: &[usize]) -> Result<(), Loss> {
         let end = deadline();
         loop {
@@ -231,14 +253,17 @@ impl PowerCluster {
             if victims.iter().all(is_awake) {
                 return Ok(());
             }
+
             self.check_alive_and_in_time(victims, end)?;
             tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
         }
     }
 
-    /// Waits until these nodes answer, and checks that they have the same identity as before.
+    /// Waits until these nodes answer, and checks that each has kept its identity and has not gone back to an
+    /// earlier term.
     pub async fn up(&mut self, victims: &[usize]) -> Result<(), Loss> {
         self.awake(victims).await?;
+
         let end = deadline();
         for victim in victims {
             let kv = self.cluster.kv(*victim);
@@ -251,10 +276,12 @@ impl PowerCluster {
                 }
                 tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
             };
+
             let name = &self.cluster.nodes[*victim].name;
             if self.identities.get(victim).is_some_and(|before| *before != identity(&status)) {
                 return Err(format!("{name} has come back as another node: {status:?}"));
             }
+
             let term_before = self.before_start[*victim].term;
             if status.term < term_before {
                 return Err(format!(
@@ -263,6 +290,7 @@ impl PowerCluster {
                 ));
             }
         }
+
         Ok(())
     }
 
@@ -271,6 +299,7 @@ impl PowerCluster {
         let running: Vec<usize> =
             self.all().into_iter().filter(|index| self.cluster.nodes[*index].is_running()).collect();
         self.up(&running).await?;
+
         let end = deadline();
         loop {
             self.log_checker.read_logs()?;
@@ -278,10 +307,12 @@ impl PowerCluster {
             for status in statuses.iter().flatten() {
                 self.log_checker.observe(status)?;
             }
+
             if let Some(leader) = self.cluster.leader_of_members(&statuses) {
                 self.note_newcomers(&statuses);
                 return Ok(leader);
             }
+
             self.check_alive_and_in_time(&running, end)?;
             tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
         }
@@ -298,6 +329,7 @@ impl PowerCluster {
                 fs::metadata(&path).is_ok_and(|meta| meta.len() == upload.size)
             }
         };
+
         let copies = self.cards.iter().filter(is_intact).count();
         if copies > VOTERS / 2 {
             Ok(())
@@ -325,6 +357,7 @@ impl PowerCluster {
             if now == before {
                 return;
             }
+
             assert!(Instant::now() < end, "the card of an idle node is used over and over: {now}");
             before = now;
             tokio::time::sleep(Duration::from_millis(IDLE_MS)).await;
@@ -335,6 +368,7 @@ impl PowerCluster {
         &self.log_checker
     }
 
+    /// Records the identities of the outside nodes that have joined the cluster by now.
     fn note_newcomers(&mut self, statuses: &[Option<StatusResponse>]) {
         for (index, status) in statuses.iter().enumerate() {
             let Some(status) = status.as_ref().filter(|status| !status.cluster_id.is_empty()) else {
@@ -346,6 +380,8 @@ impl PowerCluster {
         }
     }
 
+    /// Fails if one of these nodes has exited, or if the deadline `end` has passed. The error includes the
+    /// last lines of the node's log.
     fn check_alive_and_in_time(&mut self, victims: &[usize], end: Instant) -> Result<(), Loss> {
         for victim in victims {
             let node = &mut self.cluster.nodes[*victim];
@@ -361,6 +397,7 @@ impl PowerCluster {
                 ));
             }
         }
+
         Ok(())
     }
 }
@@ -373,6 +410,7 @@ impl Drop for PowerCluster {
     }
 }
 
+/// Returns the node id and the cluster id.
 fn identity(status: &StatusResponse) -> (u64, Vec<u8>) {
     (status.node_id, status.cluster_id.to_vec())
 }

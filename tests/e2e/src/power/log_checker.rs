@@ -18,32 +18,37 @@ pub const LOG_FILTER: (&str, &str) = ("RUST_LOG", "info,node::engine::persist=de
 /// A sync of at least this much counts as large.
 const LARGE_SYNC_BYTES: u64 = 1 << 20;
 
+/// Checks that no node loses its id, or a term, vote or entry that it has synced, and that no term has two
+/// leaders.
 #[derive(Debug, Default)]
 pub struct LogChecker {
     nodes: Vec<NodeLog>,
-    /// The leader of each term.
+    /// The node id of each term's leader.
     leaders: BTreeMap<u64, u64>,
     /// The number of terms and votes that nodes reported after a sync.
     pub hard_states: u64,
+    /// The number of syncs of at least `LARGE_SYNC_BYTES`.
     pub large_syncs: u64,
     pub largest_sync_bytes: u64,
 }
 
+/// One node's log file, and the state that the node has reported in it so far.
 #[derive(Debug)]
 struct NodeLog {
     name: String,
     log: PathBuf,
+    /// The position of the first unread byte in the file.
     offset: u64,
     hard_state: Option<HardState>,
     /// The index of the last log entry that the node has synced.
     last_index: u64,
     /// The node id, which other nodes can learn as soon as the node is listening.
     id: Option<String>,
-    /// How many times the node has opened its log and reported what it found.
+    /// How many times the node has opened its Raft log and reported what it found.
     openings: u64,
 }
 
-/// The content of one log line.
+/// The kind of a log line, for the checker's counters.
 enum Event {
     Sync { bytes: u64 },
     HardState,
@@ -70,7 +75,8 @@ impl LogChecker {
         LogChecker { nodes: nodes.iter().map(log).collect(), ..LogChecker::default() }
     }
 
-    /// Reads the lines that the nodes have logged since the last call.
+    /// Reads the lines that the nodes have logged since the last call. Fails if a report contradicts an
+    /// earlier one, or lacks a field.
     pub fn read_logs(&mut self) -> Result<(), String> {
         for node in &mut self.nodes {
             for line in node.read_new_lines() {
@@ -87,11 +93,13 @@ impl LogChecker {
         Ok(())
     }
 
-    /// Two leaders in one term are an error, because a leader needs the votes of a quorum.
+    /// Records the node as the leader of its term, if the status says that it leads. Two leaders in one term
+    /// are an error, because a leader needs the votes of a quorum.
     pub fn observe(&mut self, status: &StatusResponse) -> Result<(), String> {
         if status.role() != Role::Leader {
             return Ok(());
         }
+
         let first = *self.leaders.entry(status.term).or_insert(status.node_id);
         if first != status.node_id {
             return Err(format!(
@@ -102,12 +110,12 @@ impl LogChecker {
         Ok(())
     }
 
-    /// The term that this node had on its disk according to its latest report.
+    /// The term on this node's disk according to its latest report; 0 if there is no report.
     pub fn term_of(&self, index: usize) -> u64 {
         self.nodes[index].hard_state.as_ref().map_or(0, |hard_state| hard_state.term)
     }
 
-    /// The node's board was wiped. From now on, its reports are those of a new node.
+    /// Forgets the state of a node whose board was wiped. From now on, its reports are those of a new node.
     pub fn forget(&mut self, index: usize) {
         let log = &mut self.nodes[index];
         log.hard_state = None;
@@ -115,6 +123,7 @@ impl LogChecker {
         log.id = None;
     }
 
+    /// How many times this node has opened its Raft log.
     pub fn openings_of(&self, index: usize) -> u64 {
         self.nodes[index].openings
     }
@@ -131,6 +140,7 @@ impl NodeLog {
             log.seek(SeekFrom::Start(self.offset))?;
             log.read_to_end(&mut bytes)
         });
+
         // An incomplete last line is left for the next call.
         let complete_bytes = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         if read.is_ok() {
@@ -139,6 +149,7 @@ impl NodeLog {
         String::from_utf8_lossy(&bytes[..complete_bytes]).lines().map(String::from).collect()
     }
 
+    /// Checks one line against the node's earlier reports, and records what it reports.
     fn observe(&mut self, line: &str) -> Result<Event, String> {
         if line.contains("persist: synced ") {
             self.last_index = numeric_field(line, "last=")?;
@@ -148,6 +159,7 @@ impl NodeLog {
             self.observe_hard_state(line)?;
             return Ok(Event::HardState);
         }
+
         if line.contains("the leader has replaced entries") {
             self.last_index = self.last_index.min(numeric_field(line, "from=")?.saturating_sub(1));
         } else if line.contains("found on the disk") {
@@ -160,6 +172,8 @@ impl NodeLog {
         Ok(Event::Other)
     }
 
+    /// Records where the Raft log ends at a start, and fails if synced entries are missing.
+    ///
     /// The entries found at a start count as synced from then on, because the node may acknowledge them. The
     /// next start must find them again.
     fn observe_log_end(&mut self, line: &str) -> Result<(), String> {
@@ -173,6 +187,7 @@ impl NodeLog {
         Ok(())
     }
 
+    /// Records the node id, and fails if it has changed.
     fn observe_node_id(&mut self, line: &str) -> Result<(), String> {
         let now = field(line, "node=").ok_or_else(|| format!("no node id in: {line}"))?;
         match self.id.replace(now.to_owned()) {
@@ -181,12 +196,15 @@ impl NodeLog {
         }
     }
 
+    /// Records the term and vote. Fails if the term has decreased, or a vote was changed or lost within its
+    /// term.
     fn observe_hard_state(&mut self, line: &str) -> Result<(), String> {
         let vote = field(line, "vote=").ok_or_else(|| format!("no vote in: {line}"))?;
         let now = HardState {
             term: numeric_field(line, "term=")?,
             vote: (vote != "nobody").then(|| vote.to_owned()),
         };
+
         if let Some(before) = self.hard_state.replace(now.clone()) {
             let is_allowed = now.term > before.term
                 || now.term == before.term && (before.vote.is_none() || before.vote == now.vote);
@@ -202,6 +220,7 @@ fn numeric_field(line: &str, name: &str) -> Result<u64, String> {
     field(line, name).and_then(|word| word.parse().ok()).ok_or_else(|| format!("no {name} in: {line}"))
 }
 
+/// Returns the value of a field in a log line. `name` includes the `=`.
 fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     line.split(' ').find_map(|word| word.strip_prefix(name))
 }
@@ -210,6 +229,7 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 mod tests {
     use super::*;
 
+    /// Feeds these lines to a new `NodeLog`, and returns it or the first violation.
     fn observe(lines: &[&str]) -> Result<NodeLog, String> {
         let mut log = NodeLog {
             name: "node1".into(),
@@ -220,6 +240,7 @@ mod tests {
             id: None,
             openings: 0,
         };
+
         for line in lines {
             log.observe(&format!("2026-11-23T15:10:25.397Z INFO  server::{line}"))?;
         }
@@ -252,6 +273,7 @@ mod tests {
         ] {
             assert!(observe(&[on_disk, after]).is_err(), "{after}");
         }
+
         let listening = |id: &str| format!("run: listening listen=127.0.0.1:1 node={id} name=x");
         assert!(observe(&[&listening("0a"), &listening("0b")]).is_err());
     }
@@ -263,6 +285,7 @@ mod tests {
         assert!(observe(&[synced, &found(9), &found(10), &found(10)]).is_ok());
         assert!(observe(&[synced, &found(8)]).is_err());
         assert!(observe(&[&found(10), &found(9)]).is_err(), "it may have acknowledged what it found");
+
         let cut = "engine::persist: the leader has replaced entries that were not committed from=7";
         assert!(observe(&[synced, cut, &found(6)]).is_ok());
         assert!(observe(&[synced, cut, &found(5)]).is_err());
@@ -285,6 +308,7 @@ mod tests {
             role: Role::Leader.into(),
             ..StatusResponse::default()
         };
+
         let mut log_checker = LogChecker::default();
         log_checker.observe(&led_by(1, 5)).unwrap();
         log_checker.observe(&led_by(2, 6)).unwrap();

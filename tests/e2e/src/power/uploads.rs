@@ -27,6 +27,7 @@ pub struct Uploads {
     tasks: JoinSet<Result<(), String>>,
 }
 
+/// The state that `Uploads` shares with its clients.
 #[derive(Default)]
 struct Shared {
     stop: AtomicBool,
@@ -42,13 +43,14 @@ const UPLOADERS: u64 = 2;
 const PAUSE_MS: u64 = 60;
 const TIMEOUT_S: u64 = 20;
 const FINAL_READ_LIMIT_S: u64 = 60;
-/// Larger than a value that is stored in the log, and up to a few chunks long.
+/// The sizes of most blobs: larger than a value that is stored in the log, and up to a few chunks long.
 const SMALL_KIB: std::ops::Range<u64> = 65..400;
 /// One blob in this many is so large that it is synced in several steps.
 const LARGE_EVERY: u64 = 20;
 const LARGE_BYTES: u64 = 5 << 20;
 
 impl Uploads {
+    /// Starts the uploaders, and one reader for each node.
     pub async fn start(cluster: &Cluster) -> Uploads {
         let shared = Arc::new(Shared::default());
         let mut tasks = JoinSet::new();
@@ -75,13 +77,14 @@ impl Uploads {
         self.shared.read_back.load(Ordering::Relaxed)
     }
 
-    /// Stops after the uploads in progress. Then every node must return every acknowledged blob, and none of
-    /// the others incompletely.
+    /// Stops after the uploads in progress. Then checks that every node returns every acknowledged blob, and
+    /// that each blob of unknown outcome is either complete or absent.
     pub async fn finish(mut self, cluster: &Cluster) -> Result<(), String> {
         self.shared.stop.store(true, Ordering::Relaxed);
         while let Some(outcome) = self.tasks.join_next().await {
             outcome.map_err(|error| format!("a client gave up: {error}"))??;
         }
+
         let unknown = self.shared.unknown.lock().unwrap().clone();
         for node in &cluster.nodes {
             let kv = node.kv();
@@ -96,6 +99,7 @@ impl Uploads {
                     }
                 }
             }
+
             for upload in &unknown {
                 if let Some(digest) = digest_with_retries(&kv, upload).await?
                     && digest != (upload.size, upload.hash)
@@ -104,17 +108,21 @@ impl Uploads {
                 }
             }
         }
+
         Ok(())
     }
 }
 
+/// Uploads new blobs and records their outcomes, until the uploads are stopped.
 async fn upload_loop(shared: Arc<Shared>, client: Client) -> Result<(), String> {
     while !shared.stop.load(Ordering::Relaxed) {
         let number = shared.next_number.fetch_add(1, Ordering::Relaxed);
         let (upload, content) = generate(number);
+
         shared.in_flight.fetch_add(1, Ordering::Relaxed);
         let answer = client.put(upload.key.as_bytes(), Source::Bytes(content), None, &mut |_, _| {}).await;
         shared.in_flight.fetch_sub(1, Ordering::Relaxed);
+
         match answer {
             Ok(_) => shared.acknowledged.lock().unwrap().push(upload),
             Err(error) => match error.kind {
@@ -123,11 +131,13 @@ async fn upload_loop(shared: Arc<Shared>, client: Client) -> Result<(), String> 
                 other => return Err(format!("a plain upload was refused ({other:?}): {error}")),
             },
         }
+
         tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
     }
     Ok(())
 }
 
+/// Returns the description and content of a blob, which depend only on `number`.
 fn generate(number: u64) -> (Upload, Bytes) {
     let size = match number % LARGE_EVERY {
         0 => LARGE_BYTES,
@@ -137,6 +147,8 @@ fn generate(number: u64) -> (Upload, Bytes) {
     (Upload { key: format!("image/{number}"), hash: *blake3::hash(&content).as_bytes(), size }, content)
 }
 
+/// Reads acknowledged blobs from the node `name` until the uploads are stopped. Fails if a blob is missing or
+/// differs.
 async fn read_back_loop(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(), String> {
     let mut turn = 0_u64;
     while !shared.stop.load(Ordering::Relaxed) {
@@ -147,6 +159,7 @@ async fn read_back_loop(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(),
             let index = turn.wrapping_mul(7_919) % (uploads.len() as u64).max(1);
             uploads.get(index as usize).cloned()
         };
+
         if let Some(upload) = upload {
             match kv.digest(upload.key.as_bytes()).await {
                 Ok(Some(digest)) if digest == (upload.size, upload.hash) => {
@@ -159,11 +172,13 @@ async fn read_back_loop(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(),
                 Err(_) => {}
             }
         }
+
         tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
     }
     Ok(())
 }
 
+/// Like `Kv::digest`, but retries a failed download for `FINAL_READ_LIMIT_S`.
 async fn digest_with_retries(kv: &Kv, upload: &Upload) -> Result<Option<(u64, [u8; 32])>, String> {
     let deadline = Instant::now() + Duration::from_secs(FINAL_READ_LIMIT_S);
     loop {

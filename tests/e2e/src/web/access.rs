@@ -12,7 +12,8 @@ use crate::cluster::Cluster;
 use crate::deadline::eventually;
 use crate::node::Node;
 
-/// Access keys and buckets are available only after a new cluster has raised its feature level.
+/// How long a command is retried. Access keys and buckets are available only after a new cluster has raised
+/// its feature level.
 const READY_LIMIT_S: u64 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -31,12 +32,13 @@ pub struct Endpoint {
 }
 
 impl Cluster {
-    /// Makes an access key. `more`: further arguments, such as the role.
+    /// Creates an access key. `extra_args` are further arguments of `key new`, such as the role.
     pub async fn access_key(&self, name: &str, extra_args: &[&str]) -> AccessKey {
         let args = [&["key", "new", name, "-o", "json"], extra_args].concat();
         let output = self.run_until_success(&args).await;
         let json: Value = serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|error| panic!("{args:?} gives no JSON: {error}: {output:?}"));
+
         // With an empty key, some S3 clients would look for credentials on the network.
         let text = |field: &str| {
             let text = json[field].as_str().filter(|text| !text.is_empty());
@@ -45,6 +47,7 @@ impl Cluster {
         AccessKey { id: text("id"), secret: text("secret") }
     }
 
+    /// Creates a bucket.
     pub async fn bucket(&self, name: &str) {
         self.run_until_success(&["bucket", "create", name]).await;
     }
@@ -67,7 +70,7 @@ impl Cluster {
 }
 
 impl Endpoint {
-    /// `path`: a bucket, or `BUCKET/KEY`, not encoded. The request is not signed yet.
+    /// Creates an unsigned request. `path` is a bucket or `BUCKET/KEY`, not percent-encoded.
     pub fn request(&self, method: &'static str, path: &str) -> Request {
         Request::new(&self.address, method, path)
     }

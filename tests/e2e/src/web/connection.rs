@@ -8,7 +8,8 @@ use tokio::time::timeout;
 
 use super::{Request, Response};
 
-/// Connects at the first request, and again after an error or when the node has closed the connection.
+/// A keep-alive connection. It connects at the first request, and again after an error or when the node has
+/// closed the connection.
 #[derive(Debug, Default)]
 pub struct Connection(Option<BufReader<TcpStream>>);
 
@@ -18,6 +19,7 @@ impl Connection {
     }
 
     async fn exchange(&mut self, request: &Request) -> io::Result<Response> {
+        // The socket is put back only after a complete response, so an error or a timeout closes it.
         let mut socket = match self.0.take() {
             Some(socket) => socket,
             None => {
@@ -26,11 +28,13 @@ impl Connection {
                 BufReader::new(socket)
             }
         };
+
         let mut bytes = request.head().replace("connection: close\r\n", "").into_bytes();
         for chunk in &request.body {
             bytes.extend_from_slice(chunk);
         }
         socket.write_all(&bytes).await?;
+
         let response = Response::read(&mut socket, request.method).await?;
         if response.header("connection") != Some("close") {
             self.0 = Some(socket);

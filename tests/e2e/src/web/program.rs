@@ -14,10 +14,11 @@ use crate::binaries::binary;
 use crate::cluster::Cluster;
 use crate::prerequisites::{fetched, http_client, required};
 
-/// Longer than any call in the tests takes, so that only a hang exceeds it.
+/// The time limit for one run. It is longer than any call in the tests takes, so that only a hang exceeds it.
 const RUN_LIMIT: Duration = Duration::from_secs(900);
 const POLL: Duration = Duration::from_millis(20);
 
+/// An external program with its home directory and environment. It can be started many times.
 #[derive(Clone, Debug)]
 pub struct Program {
     path: PathBuf,
@@ -25,9 +26,10 @@ pub struct Program {
     env: Vec<(String, String)>,
 }
 
-/// A program that ends with the test.
+/// A started program, which is killed on drop.
 #[derive(Debug)]
 pub struct Running {
+    /// The command line, for failure messages.
     line: String,
     child: Child,
     /// Files for standard output and standard error.
@@ -38,6 +40,7 @@ pub struct Running {
 /// How a program ended, and what it printed.
 #[derive(Debug)]
 pub struct Finished {
+    /// The command line, for failure messages.
     line: String,
     pub status: ExitStatus,
     pub out: String,
@@ -45,19 +48,21 @@ pub struct Finished {
 }
 
 impl Program {
-    /// One of the programs that [`http_client`] knows.
+    /// Finds one of the programs that [`http_client`] knows.
     #[track_caller]
     pub fn find(name: &str, home: &Path) -> Program {
         Program::at(http_client(name), home)
     }
 
-    /// Node.js, whose `require` finds the npm packages that `stage` has fetched under this name.
+    /// Returns Node.js, whose `require` finds the npm packages that `stage` has fetched under the name
+    /// `packages`.
     pub fn node(packages: &str, stage: &str, home: &Path) -> Program {
         let node = Program::at(required("node"), home);
         let marker = fetched(&format!("npm/{packages}/fetched"), stage);
         node.with("NODE_PATH", &marker.with_file_name("node_modules").to_string_lossy())
     }
 
+    /// Returns the program at `path`. It will run in `home`, where its output is stored, too.
     pub fn at(path: impl Into<PathBuf>, home: &Path) -> Program {
         let home = home.to_path_buf();
         Program { path: path.into(), home, env: Vec::new() }.with("AWS_EC2_METADATA_DISABLED", "true")
@@ -73,12 +78,13 @@ impl Program {
         self.path.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned()
     }
 
+    /// Adds an environment variable.
     pub fn with(mut self, variable: &str, value: &str) -> Program {
         self.env.push((variable.into(), value.into()));
         self
     }
 
-    /// With the variables in which most programs look for an access key.
+    /// Adds the environment variables in which most programs look for an access key.
     pub fn with_key(self, key: &AccessKey) -> Program {
         self.with("AWS_ACCESS_KEY_ID", &key.id)
             .with("AWS_SECRET_ACCESS_KEY", &key.secret)
@@ -87,16 +93,19 @@ impl Program {
 
     pub fn start(&self, args: &[&str]) -> Running {
         static COUNT: AtomicU32 = AtomicU32::new(0);
+
         let name = self.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
         // Files, because a program that fills a pipe would wait.
         let output_files = ["out", "err"].map(|kind| self.home.join(format!("{name}.{number}.{kind}")));
         let [out, err] =
             output_files.each_ref().map(|path| File::create(path).expect("its home is writable"));
+
         let mut command = Command::new(&self.path);
         command.args(args).current_dir(&self.home).env_clear().env("HOME", &self.home);
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("LC_ALL", "C.UTF-8");
         command.envs(self.env.iter().map(|(name, value)| (name, value)));
+
         let spawned = command.stdin(Stdio::null()).stdout(out).stderr(err).spawn();
         let child = spawned.unwrap_or_else(|error| panic!("{}: {error}", self.path.display()));
         Running {
@@ -107,19 +116,23 @@ impl Program {
         }
     }
 
+    /// Runs the program, and waits until it has ended.
     pub fn run(&self, args: &[&str]) -> Finished {
         self.start(args).end()
     }
 
-    /// Returns what it printed on standard output; panics unless it succeeds.
+    /// Runs the program and returns its standard output. Panics unless it succeeds.
     #[track_caller]
     pub fn run_ok(&self, args: &[&str]) -> String {
         self.run(args).assert_success().out
     }
 }
 
+/// Kills a process and all its descendants.
 fn kill_tree(root: Pid) {
+    // Stop the process first, so that it starts no children during the search.
     let _may_have_ended = kill_process(root, Signal::STOP);
+
     let parent_line = format!("\nPPid:\t{}\n", root.as_raw_nonzero());
     for process in fs::read_dir("/proc").unwrap().flatten() {
         if fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent_line))
@@ -128,11 +141,12 @@ fn kill_tree(root: Pid) {
             kill_tree(child);
         }
     }
+
     let _may_have_ended = kill_process(root, Signal::KILL);
 }
 
 impl Running {
-    /// As a power cut would.
+    /// Kills the program and all its descendants, as a power cut would.
     pub fn kill_with_children(self) {
         kill_tree(Pid::from_child(&self.child));
     }
@@ -141,6 +155,7 @@ impl Running {
         self.child.id()
     }
 
+    /// Returns whether the program has exited.
     pub fn is_over(&mut self) -> bool {
         self.child.try_wait().expect("it can be waited for").is_some()
     }
@@ -149,7 +164,7 @@ impl Running {
         kill_process(Pid::from_child(&self.child), signal).expect("a signal can be sent");
     }
 
-    /// Waits until the program has ended.
+    /// Waits until the program has ended. Panics if it still runs `RUN_LIMIT` after its start.
     pub fn end(mut self) -> Finished {
         let status = loop {
             if let Some(status) = self.child.try_wait().expect("it can be waited for") {
@@ -160,6 +175,7 @@ impl Running {
             }
             std::thread::sleep(POLL);
         };
+
         let [out, err] = self.printed();
         Finished { line: self.line.clone(), status, out, err }
     }
@@ -185,7 +201,7 @@ impl Finished {
         self
     }
 
-    /// The program must have failed, and its message must contain this.
+    /// Checks that the program has failed, and that its standard error contains `reason`.
     #[track_caller]
     pub fn assert_failure(self, reason: &str) -> Finished {
         let is_expected = !self.status.success() && self.err.contains(reason);

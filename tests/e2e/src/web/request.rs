@@ -15,9 +15,10 @@ use tokio::time::timeout;
 use super::signature::sign;
 use super::{AccessKey, Response};
 
-/// A node repeats a write for half a minute before it says that the outcome is unknown.
+/// The default timeout. It is long, because a node repeats a write for half a minute before it says that the
+/// outcome is unknown.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The size of a node's writes.
+/// The size of the read buffer, which matches that of a node's writes.
 const BUFFER_BYTES: usize = 64 * 1024;
 /// The characters that S3 signatures require to be percent-encoded.
 const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -30,9 +31,9 @@ pub struct Request {
     pub method: &'static str,
     /// The percent-encoded path: `/`, bucket and key.
     pub path: String,
-    /// Encoded, too.
+    /// The query parameters, with percent-encoded names and values.
     pub query: Vec<(String, String)>,
-    /// With their names in lower case.
+    /// The headers, with their names in lower case.
     pub headers: Vec<(String, String)>,
     /// The chunks of the body. Repeating a chunk takes no additional memory.
     pub body: Vec<Bytes>,
@@ -45,7 +46,8 @@ pub struct Request {
 }
 
 impl Request {
-    /// `path`: a bucket, or `BUCKET/KEY`, not encoded; empty for the node itself.
+    /// Creates an unsigned request. `path` is a bucket or `BUCKET/KEY`, not percent-encoded, or empty for the
+    /// node itself.
     pub fn new(address: &str, method: &'static str, path: &str) -> Request {
         Request {
             address: address.into(),
@@ -71,6 +73,7 @@ impl Request {
         self
     }
 
+    /// Appends a chunk to the body.
     pub fn body(mut self, body: impl Into<Bytes>) -> Request {
         self.body.push(body.into());
         self
@@ -91,12 +94,14 @@ impl Request {
         self
     }
 
-    /// With id and secret as user name and password, as cameras and browsers send them.
+    /// Adds Basic authentication with the key's id and secret, as cameras and browsers send them.
     pub fn with_password(self, key: &AccessKey) -> Request {
         let login = STANDARD.encode(format!("{}:{}", key.id, key.secret));
         self.header("authorization", &format!("Basic {login}"))
     }
 
+    /// Sends the request once, over a new connection.
+    ///
     /// An error means that there was no complete answer. Only if the connection was refused is it certain
     /// that the node did nothing.
     pub async fn send(&self) -> io::Result<Response> {
@@ -110,6 +115,7 @@ impl Request {
         let mut socket = TcpStream::connect(&self.address).await?;
         socket.set_nodelay(true)?;
         let (incoming, mut outgoing) = socket.split();
+
         let sending = async {
             outgoing.write_all(self.head().as_bytes()).await?;
             for chunk in &self.body {
@@ -121,6 +127,7 @@ impl Request {
             }
         };
         let receiving = Response::read(BufReader::with_capacity(BUFFER_BYTES, incoming), self.method);
+
         tokio::pin!(sending, receiving);
         tokio::select! {
             // A refusal may come before everything is sent.
@@ -130,17 +137,19 @@ impl Request {
         }
     }
 
-    /// The request up to its body.
+    /// Returns the request line and the headers, including the empty line that ends them.
     pub fn head(&self) -> String {
         let query: Vec<String> = self.query.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let query = if query.is_empty() { String::new() } else { format!("?{}", query.join("&")) };
         let headers: String =
             self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+
         let bytes = self.claimed.unwrap_or_else(|| self.body.iter().map(|chunk| chunk.len() as u64).sum());
         let length = match self.method {
             "PUT" | "POST" => format!("content-length: {bytes}\r\n"),
             _ => String::new(),
         };
+
         format!("{} {}{query} HTTP/1.1\r\n{headers}{length}connection: close\r\n\r\n", self.method, self.path)
     }
 }

@@ -12,13 +12,14 @@ const SHOWN_MAX_BYTES: usize = 2_000;
 #[derive(Clone, Debug)]
 pub struct Response {
     pub status: u16,
-    /// With their names in lower case.
+    /// The headers, with their names in lower case.
     pub headers: Vec<(String, String)>,
     pub body: Bytes,
 }
 
 impl Response {
-    /// Reads to the end of the body. A truncated response is an error.
+    /// Reads one response to the end of its body. `method` is that of the request. A truncated response is an
+    /// error.
     pub(super) async fn read(mut reader: impl AsyncBufRead + Unpin, method: &str) -> io::Result<Response> {
         loop {
             let mut response = read_head(&mut reader).await?;
@@ -32,6 +33,7 @@ impl Response {
         }
     }
 
+    /// Reads the body as the headers announce it: in chunks, by its length, or until the connection closes.
     async fn read_body(&self, reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
         let mut body = Vec::new();
         if self.header("transfer-encoding").is_some_and(|encoding| encoding == "chunked") {
@@ -41,6 +43,7 @@ impl Response {
                 let bytes = usize::from_str_radix(size_hex, 16)
                     .map_err(|_| malformed("a chunk without its length"))?;
                 if bytes == 0 {
+                    // Skip the trailers.
                     while !read_line(reader).await?.is_empty() {}
                     return Ok(body);
                 }
@@ -48,6 +51,7 @@ impl Response {
                 read_line(reader).await?;
             }
         }
+
         match self.header("content-length") {
             Some(length) => {
                 let bytes = length.parse().map_err(|_| malformed("a length that is no number"))?;
@@ -58,6 +62,7 @@ impl Response {
         Ok(body)
     }
 
+    /// Returns the value of the first header with this lower-case name.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
@@ -80,6 +85,7 @@ impl Response {
         [self.status.to_string()].into_iter().chain(code).collect::<Vec<_>>().join(" ")
     }
 
+    /// Checks that the response has this verdict, such as `200` or `404 NoSuchKey`.
     #[track_caller]
     pub fn expect(self, verdict: &str) -> Response {
         assert_eq!(self.verdict(), verdict, "{self}");
@@ -107,10 +113,12 @@ impl fmt::Display for Response {
     }
 }
 
+/// Reads the status line and the headers. The returned response has an empty body.
 async fn read_head(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Response> {
     let status_line = read_line(reader).await?;
     let status = status_line.split(' ').nth(1).and_then(|status| status.parse().ok());
     let status = status.ok_or_else(|| malformed(&format!("no answer of HTTP: {status_line}")))?;
+
     let mut headers = Vec::new();
     loop {
         let line = read_line(reader).await?;
@@ -122,6 +130,7 @@ async fn read_head(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Respo
     }
 }
 
+/// Reads a line, and returns it without its CRLF. A line that lacks the CRLF is an error.
 async fn read_line(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
     let mut line = String::new();
     reader.read_line(&mut line).await?;

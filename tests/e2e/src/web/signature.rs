@@ -8,11 +8,11 @@ use ring::hmac;
 use super::{AccessKey, Request, utc};
 
 const REGION: &str = "us-east-1";
-/// A longer body is sent unsigned, as most programs do.
+/// The size of the longest body that is signed. A longer one is sent unsigned, as most programs do.
 const SIGNED_BODY_MAX_BYTES: usize = 1 << 20;
 
-/// Adds the headers that prove the access key. They cover method, path, query, headers and, if it is short,
-/// the body.
+/// Adds the headers that sign the request with `key`. The signature covers the method, path, query and
+/// headers, and also a short body if `signs_body` is set.
 pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
     let time = utc(at).replace(['-', ':'], "") + "Z";
     let day = &time[..8];
@@ -49,6 +49,7 @@ pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
     let signing_key =
         [day, REGION, "s3", "aws4_request"].iter().fold(secret, |secret, part| hmac_sha256(&secret, part));
     let signature = hex::encode(hmac_sha256(&signing_key, &string_to_sign));
+
     let authorization = format!(
         "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={signature}",
         key.id
@@ -76,6 +77,7 @@ mod tests {
             .header("content-type", "image/jpeg")
             .body("picture")
             .signed_at(&key, UNIX_EPOCH + Duration::from_secs(1_797_759_492));
+
         let proof = &request.headers.last().unwrap().1;
         assert_eq!(
             proof.rsplit_once("Signature=").unwrap().1,

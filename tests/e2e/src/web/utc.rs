@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
-/// `2026-12-20T09:38:12`, which sorts like the time.
+/// Formats a time like `2026-12-20T09:38:12`. Such strings sort chronologically.
 pub fn utc(at: SystemTime) -> String {
     let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
     OffsetDateTime::from(at).format(format).expect("it has a date and a time")
