@@ -24,13 +24,13 @@ pub fn board_binary(name: &str) -> PathBuf {
 /// `server`, `client` or `xtask`, from `RUSTY_KV_TEST_SERVER` and so on, which may name the programs of a
 /// release. By default, the one that was built with this test.
 pub fn binary(name: &str) -> PathBuf {
-    if let Some(other) = path_from(&format!("RUSTY_KV_TEST_{}", name.to_uppercase())) {
+    if let Some(path) = path_from(&format!("RUSTY_KV_TEST_{}", name.to_uppercase())) {
         assert!(
-            other.is_absolute() && other.is_file(),
+            path.is_absolute() && path.is_file(),
             "{} is not the absolute path of a file",
-            other.display()
+            path.display()
         );
-        return other;
+        return path;
     }
     let Some(dir) = nearest_ancestor(|dir| dir.join(name).is_file()) else {
         let profile = if is_optimized() { " --release" } else { "" };
@@ -46,10 +46,11 @@ pub fn is_optimized() -> bool {
 
 /// The Debian packages for this machine's architecture.
 pub fn packages() -> Vec<PathBuf> {
-    let kind = if cfg!(target_arch = "aarch64") { "_arm64.deb" } else { "_amd64.deb" };
-    let made = std::fs::read_dir(dist_dir()).expect("the stage has made the packages");
-    made.map(|entry| entry.expect("it can be read").path())
-        .filter(|path| path.to_string_lossy().ends_with(kind))
+    let suffix = if cfg!(target_arch = "aarch64") { "_arm64.deb" } else { "_amd64.deb" };
+    let entries = std::fs::read_dir(dist_dir()).expect("the stage has made the packages");
+    entries
+        .map(|entry| entry.expect("it can be read").path())
+        .filter(|path| path.to_string_lossy().ends_with(suffix))
         .collect()
 }
 

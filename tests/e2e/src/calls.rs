@@ -25,11 +25,11 @@ impl Calls {
     pub async fn open(kv: &Kv) -> Result<Calls, Status> {
         let (requests, queue) = mpsc::channel(1);
         let mut service = kv.service();
-        let opened =
+        let response =
             timeout(Duration::from_millis(ANSWER_TIMEOUT_MS), service.calls(ReceiverStream::new(queue)))
                 .await;
-        let opened = opened.unwrap_or_else(|_| Err(Status::deadline_exceeded("no stream")))?;
-        Ok(Calls { requests, answers: opened.into_inner() })
+        let response = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("no stream")))?;
+        Ok(Calls { requests, answers: response.into_inner() })
     }
 
     pub async fn send(&self, tag: u64, call: Option<Call>) -> Result<(), Status> {

@@ -34,7 +34,7 @@ const STEADY_PICTURES: usize = 3;
 const LIMIT_S: u64 = 40;
 /// curl's exit code for a certificate that it does not accept.
 const BAD_CERTIFICATE: i32 = 60;
-const CURL: [&str; 5] = ["--silent", "--show-error", "--fail", "--cacert", "ca.pem"];
+const CURL_OPTIONS: [&str; 5] = ["--silent", "--show-error", "--fail", "--cacert", "ca.pem"];
 
 pub struct Cameras {
     address: Ipv4Addr,
@@ -58,8 +58,8 @@ struct Camera {
 
 #[derive(Clone, Debug)]
 struct Attempt {
-    began: Instant,
-    ended: Instant,
+    began_at: Instant,
+    ended_at: Instant,
     /// curl's exit code and message, unless the picture was acknowledged.
     error: Option<(Option<i32>, String)>,
 }
@@ -106,14 +106,15 @@ impl Cameras {
         };
         thread::spawn(move || {
             for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
-                let began = Instant::now();
+                let began_at = Instant::now();
                 fs::write(&file, picture(number, bytes)).expect("it is ours");
-                let (file, url) = (file.to_string_lossy(), format!("{folder}/{number}.jpg"));
+                let file = file.to_string_lossy();
+                let url = format!("{folder}/{number}.jpg");
                 let upload = ["--max-time", TIMEOUT_S, "--user", &login, "--upload-file", &file, &url];
-                let done = curl.run(&[&CURL[..], &upload].concat());
-                let error = (!done.status.success()).then(|| (done.status.code(), done.err));
-                attempts.lock().unwrap().push(Attempt { began, ended: Instant::now(), error });
-                thread::sleep(PERIOD.saturating_sub(began.elapsed()));
+                let output = curl.run(&[&CURL_OPTIONS[..], &upload].concat());
+                let error = (!output.status.success()).then(|| (output.status.code(), output.err));
+                attempts.lock().unwrap().push(Attempt { began_at, ended_at: Instant::now(), error });
+                thread::sleep(PERIOD.saturating_sub(began_at.elapsed()));
             }
         })
     }
@@ -123,7 +124,7 @@ impl Cameras {
         for camera in &self.cameras {
             let latest = async || -> Vec<Attempt> {
                 let attempts = camera.attempts.lock().unwrap();
-                let recent = attempts.iter().rev().take_while(|attempt| attempt.began > since);
+                let recent = attempts.iter().rev().take_while(|attempt| attempt.began_at > since);
                 recent.take(STEADY_PICTURES).cloned().collect()
             };
             eventually(LIMIT_S, &format!("uploads by {} work", camera.protocol), latest, |latest| {
@@ -140,7 +141,7 @@ impl Cameras {
         let gaps = self.cameras.iter().map(|camera| {
             let attempts = camera.attempts.lock().unwrap();
             let stored = attempts.iter().filter(|attempt| attempt.error.is_none());
-            let times: Vec<Instant> = stored.map(|attempt| attempt.ended).collect();
+            let times: Vec<Instant> = stored.map(|attempt| attempt.ended_at).collect();
             let gap = times.windows(2).filter(|pair| pair[1] > since).map(|pair| pair[1] - pair[0]).max();
             format!("{} {:.1} s", camera.protocol, gap.expect("it uploads").as_secs_f64())
         });
@@ -151,7 +152,7 @@ impl Cameras {
     /// The number of acknowledged uploads that began after `since`.
     pub fn stored_since(&self, since: Instant) -> usize {
         let all = self.cameras.iter().flat_map(|camera| camera.attempts.lock().unwrap().clone());
-        all.filter(|attempt| attempt.began > since && attempt.error.is_none()).count()
+        all.filter(|attempt| attempt.began_at > since && attempt.error.is_none()).count()
     }
 
     /// Verifies the pictures again from the first one.
@@ -198,13 +199,14 @@ impl Cameras {
 
     fn browse(&self, args: &[&str], path: &str) {
         let url = format!("https://{}:{HTTP_PORT}/{path}", self.address);
-        self.curl.run_ok(&[&CURL[..], args, &["--max-time", "60", &url]].concat());
+        self.curl.run_ok(&[&CURL_OPTIONS[..], args, &["--max-time", "60", &url]].concat());
     }
 
     /// Begins another upload by HTTP, which stays in flight until the test finishes it.
     pub fn begin_upload(&self, name: &str) -> SlowUpload<'_> {
         let camera = &self.cameras[0];
-        let (path, content) = (format!("cams/{}/{name}.jpg", camera.protocol), picture(0, KINDS[1].1));
+        let path = format!("cams/{}/{name}.jpg", camera.protocol);
+        let content = picture(0, KINDS[1].1);
         let mut stream = TcpStream::connect((self.address, HTTP_PORT)).expect("the holder listens");
         stream.set_read_timeout(Some(Duration::from_secs(LIMIT_S))).expect("it is not zero");
         let head = format!(
@@ -213,9 +215,9 @@ impl Cameras {
             BASE64_STANDARD.encode(&camera.login),
             content.len()
         );
-        let sent = content.len() / 2;
-        stream.write_all(&[head.as_bytes(), &content[..sent]].concat()).expect("the holder reads");
-        SlowUpload { cameras: self, stream, path, content, sent }
+        let sent_bytes = content.len() / 2;
+        stream.write_all(&[head.as_bytes(), &content[..sent_bytes]].concat()).expect("the holder reads");
+        SlowUpload { cameras: self, stream, path, content, sent_bytes }
     }
 }
 
@@ -233,13 +235,13 @@ pub struct SlowUpload<'a> {
     stream: TcpStream,
     path: String,
     content: Vec<u8>,
-    sent: usize,
+    sent_bytes: usize,
 }
 
 impl SlowUpload<'_> {
     /// Sends the rest. The picture must be acknowledged, and be readable once uploads work again.
     pub async fn finish(mut self) {
-        self.stream.write_all(&self.content[self.sent..]).expect("the upload may go on");
+        self.stream.write_all(&self.content[self.sent_bytes..]).expect("the upload may go on");
         let mut status = [0; 12];
         self.stream.read_exact(&mut status).expect("the upload gets a response");
         let status = String::from_utf8_lossy(&status);

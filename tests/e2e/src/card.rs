@@ -39,7 +39,7 @@ pub struct Card {
     holder: Child,
 }
 
-const OPTIONS: &str = "loop,commit=300,noauto_da_alloc";
+const MOUNT_OPTIONS: &str = "loop,commit=300,noauto_da_alloc";
 const INODES: &str = "32768";
 const JOURNAL_MIB: &str = "size=32";
 /// Long, because the kernel may still be busy with resources of a killed process.
@@ -54,9 +54,10 @@ impl Card {
     pub fn insert(dir: &Path, name: &str, bytes: u64) -> Card {
         require_root();
         let (image, mount) = (dir.join(format!("{name}.img")), dir.join(name));
-        let made =
-            File::create(&image).and_then(|file| file.set_len(bytes)).and_then(|()| fs::create_dir(&mount));
-        made.expect("the scratch directory is writable");
+        File::create(&image)
+            .and_then(|file| file.set_len(bytes))
+            .and_then(|()| fs::create_dir(&mount))
+            .expect("the scratch directory is writable");
         // Initializes everything now, so that no background work runs later.
         let eager_init = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
         run_tool(
@@ -112,28 +113,29 @@ impl Card {
 
     /// From now on every write waits, until [`thaw`](Card::thaw) or a cut.
     pub fn freeze(&mut self) {
-        self.assert_is_in();
-        run_tool(self.inside("fsfreeze").arg("--freeze").arg(&self.mount)).expect("it can be frozen");
+        self.assert_mounted();
+        run_tool(self.command_inside("fsfreeze").arg("--freeze").arg(&self.mount)).expect("it can be frozen");
         self.is_frozen = true;
     }
 
     pub fn thaw(&mut self) {
         if std::mem::take(&mut self.is_frozen) {
-            run_tool(self.inside("fsfreeze").arg("--unfreeze").arg(&self.mount)).expect("it was frozen");
+            run_tool(self.command_inside("fsfreeze").arg("--unfreeze").arg(&self.mount))
+                .expect("it was frozen");
         }
     }
 
     /// Reports an error to the file system, which then refuses every write until the power is cut and restored.
     pub fn turn_read_only(&self) {
-        self.assert_is_in();
-        run_tool(self.inside("mount").args(["-o", "remount,errors=remount-ro"]).arg(&self.mount))
+        self.assert_mounted();
+        run_tool(self.command_inside("mount").args(["-o", "remount,errors=remount-ro"]).arg(&self.mount))
             .expect("it is mounted");
         fs::write(format!("/sys/fs/ext4/{}/trigger_fs_error", self.device()), "a test")
             .expect("root may report an error");
     }
 
     /// Otherwise the mount point would stand for the machine's own disk.
-    fn assert_is_in(&self) {
+    fn assert_mounted(&self) {
         assert!(self.top.is_some() && self.device().starts_with("loop"), "{self:?}");
     }
 
@@ -143,7 +145,12 @@ impl Card {
     }
 
     fn mount(&mut self) -> Result<(), String> {
-        run_tool(self.inside("mount").args(["-t", "ext4", "-o", OPTIONS]).arg(&self.image).arg(&self.mount))?;
+        run_tool(
+            self.command_inside("mount")
+                .args(["-t", "ext4", "-o", MOUNT_OPTIONS])
+                .arg(&self.image)
+                .arg(&self.mount),
+        )?;
         let top = File::open(self.seen_from_outside()).map_err(|error| error.to_string())?;
         rustix::fs::syncfs(&top)
             .map_err(|error| format!("{} cannot be synced after mounting: {error}", self.mount.display()))?;
@@ -155,14 +162,14 @@ impl Card {
         self.top = None;
         let end = Instant::now() + Duration::from_millis(UMOUNT_LIMIT_MS);
         loop {
-            match run_tool(self.inside("umount").arg(&self.mount)) {
+            match run_tool(self.command_inside("umount").arg(&self.mount)) {
                 Err(_) if Instant::now() < end => std::thread::sleep(Duration::from_millis(POLL_MS)),
-                ended => return ended,
+                result => return result,
             }
         }
     }
 
-    fn inside(&self, program: &str) -> Command {
+    fn command_inside(&self, program: &str) -> Command {
         let enter = self.enter();
         let mut command = Command::new(&enter[0]);
         command.args(&enter[1..]).arg(program);

@@ -26,11 +26,11 @@ pub struct Accepted {
 
 pub struct MemberChurn {
     client: Client,
-    asked: JoinSet<Accepted>,
+    requests: JoinSet<Accepted>,
     accepted: Accepted,
     turns: usize,
     /// The reason for the latest refusal.
-    refused: Arc<Mutex<String>>,
+    last_refusal: Arc<Mutex<String>>,
 }
 
 impl MemberChurn {
@@ -38,10 +38,10 @@ impl MemberChurn {
         let client = cluster.client(Duration::from_secs(TIMEOUT_S)).await;
         MemberChurn {
             client,
-            asked: JoinSet::new(),
+            requests: JoinSet::new(),
             accepted: Accepted::default(),
             turns: 0,
-            refused: Arc::default(),
+            last_refusal: Arc::default(),
         }
     }
 
@@ -54,12 +54,12 @@ impl MemberChurn {
         leader: &StatusResponse,
     ) {
         self.turns += 1;
-        while let Some(accepted) = self.asked.try_join_next() {
-            self.accepted.count(accepted.expect("asking does not panic"));
+        while let Some(accepted) = self.requests.try_join_next() {
+            self.accepted.merge(accepted.expect("asking does not panic"));
         }
         if self.turns.is_multiple_of(2) {
             let client = self.client.clone();
-            self.asked.spawn(async move {
+            self.requests.spawn(async move {
                 let transferred = usize::from(client.transfer_leader(None).await.is_ok());
                 Accepted { transferred, ..Accepted::default() }
             });
@@ -74,7 +74,7 @@ impl MemberChurn {
             // The leader may be replaced like any other voter.
             Some(learner) => {
                 let old_id = voters[self.turns % voters.len()];
-                self.ask(Change::Replace { old_id, new_id: learner.node_id, address: None });
+                self.request_change(Change::Replace { old_id, new_id: learner.node_id, address: None });
             }
             None => self.add_learner(cluster, statuses),
         }
@@ -82,23 +82,23 @@ impl MemberChurn {
 
     /// Requests that a node outside the cluster becomes a learner.
     pub fn add_learner(&mut self, cluster: &Cluster, statuses: &[Option<StatusResponse>]) {
-        let outside = statuses.iter().zip(&cluster.nodes).find_map(|(status, node)| {
+        let pending_node = statuses.iter().zip(&cluster.nodes).find_map(|(status, node)| {
             let status = status.as_ref().filter(|status| status.cluster_id.is_empty())?;
             Some((status.node_id, node.address()))
         });
-        if let Some((node_id, address)) = outside {
-            self.ask(Change::Add { node_id, as_voter: false, address: Some(address) });
+        if let Some((node_id, address)) = pending_node {
+            self.request_change(Change::Add { node_id, as_voter: false, address: Some(address) });
         }
     }
 
-    fn ask(&mut self, change: Change) {
-        let (client, refused) = (self.client.clone(), self.refused.clone());
-        self.asked.spawn(async move {
+    fn request_change(&mut self, change: Change) {
+        let (client, last_refusal) = (self.client.clone(), self.last_refusal.clone());
+        self.requests.spawn(async move {
             // There may be no quorum, or another change may have come first. The next call reads the
             // membership again and repeats the request if necessary.
             let answer = client.change_member(&change).await;
             if let Err(error) = &answer {
-                *refused.lock().expect("no change panics") = format!("{change:?}: {error}");
+                *last_refusal.lock().expect("no change panics") = format!("{change:?}: {error}");
             }
             let accepted = usize::from(answer.is_ok());
             match change {
@@ -109,20 +109,20 @@ impl MemberChurn {
     }
 
     pub fn last_refusal(&self) -> String {
-        self.refused.lock().expect("no change panics").clone()
+        self.last_refusal.lock().expect("no change panics").clone()
     }
 
     /// Waits for the answers to all requests.
     pub async fn settle(&mut self) -> Accepted {
-        while let Some(accepted) = self.asked.join_next().await {
-            self.accepted.count(accepted.expect("asking does not panic"));
+        while let Some(accepted) = self.requests.join_next().await {
+            self.accepted.merge(accepted.expect("asking does not panic"));
         }
         self.accepted
     }
 }
 
 impl Accepted {
-    fn count(&mut self, more: Accepted) {
+    fn merge(&mut self, more: Accepted) {
         self.added += more.added;
         self.replaced += more.replaced;
         self.transferred += more.transferred;

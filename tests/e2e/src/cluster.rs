@@ -36,8 +36,8 @@ pub enum Discovery {
 const PACKAGED_CONFIG: &str = include_str!("../../../packaging/rusty-kv.toml");
 /// The first passive FTP port, and the number of such ports per node. They are below the range of
 /// [`free_port`].
-const FTP_FILES_PORT: u16 = 20_000;
-const FTP_FILES_PORTS: usize = 40;
+const PASSIVE_FIRST_PORT: u16 = 20_000;
+const PASSIVE_PORTS_PER_NODE: usize = 40;
 /// The port of the node on each board of a LAN.
 const LAN_PORT: u16 = 50_051;
 
@@ -115,9 +115,9 @@ impl Cluster {
 
     /// From their next start, all nodes also serve FTP.
     pub fn serving_ftp(mut self) -> Cluster {
-        for (first, node) in (FTP_FILES_PORT..).step_by(FTP_FILES_PORTS).zip(&mut self.nodes) {
+        for (first, node) in (PASSIVE_FIRST_PORT..).step_by(PASSIVE_PORTS_PER_NODE).zip(&mut self.nodes) {
             node.ftp = Some(free_port());
-            let ports = format!("{first}-{}", first + FTP_FILES_PORTS as u16 - 1);
+            let ports = format!("{first}-{}", first + PASSIVE_PORTS_PER_NODE as u16 - 1);
             node.env.push(("RUSTY_KV_NETWORK_FTP_PASSIVE_PORTS".into(), ports));
         }
         self
@@ -185,9 +185,9 @@ impl Cluster {
     /// index of the leader.
     pub async fn close(&mut self, voters: usize) -> usize {
         self.start();
-        self.up(0).await;
-        let token = token_in(&self.on_board(0, &["cluster", "create", "--voters", &voters.to_string()]));
-        let admin = token_in(&self.on_board(0, &["token", "new", "--client", "--role", "admin"]));
+        self.wait_until_up(0).await;
+        let token = token_in(&self.cli_on_board(0, &["cluster", "create", "--voters", &voters.to_string()]));
+        let admin = token_in(&self.cli_on_board(0, &["token", "new", "--client", "--role", "admin"]));
         self.cli(&["login", &admin], 0);
         let login = Logins::at(self.path().join(".config/rusty-kv/logins"))
             .matching(Some(&self.name))
@@ -199,13 +199,13 @@ impl Cluster {
         for index in 1..self.nodes.len() {
             self.join_node(index).await;
         }
-        let leads =
+        let has_all_voters =
             |leader: &StatusResponse| leader.members.iter().filter(|member| member.voter).count() == voters;
         eventually(
             SETTLE_LIMIT_S,
             "as many voters as wanted",
             || self.leader_status(),
-            |leader| leads(leader) && !is_changing(leader),
+            |leader| has_all_voters(leader) && !is_changing(leader),
         )
         .await;
         self.settled().await
@@ -213,7 +213,7 @@ impl Cluster {
 
     /// Lets a running node that belongs to no cluster join the closed cluster, which it finds by mDNS.
     pub async fn join_node(&mut self, index: usize) {
-        self.up(index).await;
+        self.wait_until_up(index).await;
         let join = || async { self.nodes[index].local_cli(&["cluster", "join", self.token()]) };
         // A join is refused while another membership change is in progress.
         eventually(SETTLE_LIMIT_S, "a board is let in", join, |output| output.status.success()).await;
@@ -225,7 +225,7 @@ impl Cluster {
         &self.inside.as_ref().expect("the cluster is closed").token
     }
 
-    async fn up(&self, index: usize) {
+    async fn wait_until_up(&self, index: usize) {
         let node = &self.nodes[index];
         // The socket file of an earlier run may still exist, but accepts no connection.
         let answers = async || std::os::unix::net::UnixStream::connect(node.socket()).is_ok();
@@ -234,7 +234,7 @@ impl Cluster {
 
     /// Runs the command line as root on a board and returns its output.
     #[track_caller]
-    fn on_board(&self, index: usize, args: &[&str]) -> String {
+    fn cli_on_board(&self, index: usize, args: &[&str]) -> String {
         let output = self.nodes[index].local_cli(args);
         let printed = output_text(&output);
         assert!(output.status.success(), "{args:?}: {printed}");
@@ -292,13 +292,13 @@ impl Cluster {
 
     /// The status of each node; `None` if it does not answer.
     pub async fn statuses(&self) -> Vec<Option<StatusResponse>> {
-        let mut asked = JoinSet::new();
+        let mut requests = JoinSet::new();
         for (index, node) in self.nodes.iter().enumerate().filter(|(_, node)| node.is_running()) {
             let kv = node.kv();
-            asked.spawn(async move { (index, kv.status().await.ok()) });
+            requests.spawn(async move { (index, kv.status().await.ok()) });
         }
         let mut statuses = vec![None; self.nodes.len()];
-        while let Some(answer) = asked.join_next().await {
+        while let Some(answer) = requests.join_next().await {
             let (index, status) = answer.expect("asking does not panic");
             statuses[index] = status;
         }
@@ -329,13 +329,13 @@ impl Cluster {
         let leader = statuses
             .iter()
             .position(|status| status.as_ref().is_some_and(|status| status.role() == Role::Leader))?;
-        let of_leader = statuses[leader].as_ref()?;
+        let leader_status = statuses[leader].as_ref()?;
         let agree = |status: &&StatusResponse| {
-            status.leader_id == of_leader.node_id
-                && status.term == of_leader.term
-                && status.cluster_id == of_leader.cluster_id
+            status.leader_id == leader_status.node_id
+                && status.term == leader_status.term
+                && status.cluster_id == leader_status.cluster_id
         };
-        (!of_leader.cluster_id.is_empty() && running.iter().all(agree)).then_some(leader)
+        (!leader_status.cluster_id.is_empty() && running.iter().all(agree)).then_some(leader)
     }
 
     /// Waits for a leader and returns its status. Nodes outside the cluster are ignored.
@@ -361,11 +361,11 @@ impl Cluster {
         let all: Vec<(usize, &StatusResponse)> =
             running.map(|(index, status)| Some((index, status.as_ref()?))).collect::<Option<_>>()?;
         let leaders = all.iter().filter(|(_, status)| status.role() == Role::Leader);
-        let (leader, of_leader) = leaders.max_by_key(|(_, status)| status.term)?;
+        let (leader, leader_status) = leaders.max_by_key(|(_, status)| status.term)?;
         let agrees = |(_, status): &(usize, &StatusResponse)| {
-            let is_member = of_leader.members.iter().any(|member| member.node_id == status.node_id);
-            let follows = status.leader_id == of_leader.node_id && status.term == of_leader.term;
-            !is_member || follows && status.cluster_id == of_leader.cluster_id
+            let is_member = leader_status.members.iter().any(|member| member.node_id == status.node_id);
+            let follows = status.leader_id == leader_status.node_id && status.term == leader_status.term;
+            !is_member || follows && status.cluster_id == leader_status.cluster_id
         };
         all.iter().all(agrees).then_some(*leader)
     }
@@ -383,7 +383,7 @@ impl Cluster {
 
     /// Waits until the leader lists this node as pending, that is, outside the cluster. Returns its node id.
     pub async fn wait_pending(&self, index: usize) -> u64 {
-        let seen = async || {
+        let pending_id = async || {
             let own = self.kv(index).status().await.ok().filter(|status| status.cluster_id.is_empty())?;
             self.leader_status()
                 .await
@@ -393,7 +393,7 @@ impl Cluster {
                 .then_some(own.node_id)
         };
         let what = format!("{} is outside and seen", self.nodes[index].name);
-        eventually(SETTLE_LIMIT_S, &what, seen, Option::is_some).await.expect("just seen")
+        eventually(SETTLE_LIMIT_S, &what, pending_id, Option::is_some).await.expect("just seen")
     }
 
     /// Waits until all nodes are running, have applied the same entries, and lack no blob. Then checks that

@@ -15,23 +15,23 @@ pub fn eventually<T: Debug, F: Future<Output = T>>(
     seconds: u64,
     what: &str,
     ask: impl FnMut() -> F,
-    good: impl Fn(&T) -> bool,
+    is_good: impl Fn(&T) -> bool,
 ) -> impl Future<Output = T> {
     let caller = std::panic::Location::caller();
-    wait(seconds, format!("{caller}: {what}"), ask, good)
+    wait(seconds, format!("{caller}: {what}"), ask, is_good)
 }
 
 async fn wait<T: Debug, F: Future<Output = T>>(
     seconds: u64,
     what: String,
     mut ask: impl FnMut() -> F,
-    good: impl Fn(&T) -> bool,
+    is_good: impl Fn(&T) -> bool,
 ) -> T {
     let seconds = BUSY_FACTOR * seconds;
     let end = Instant::now() + Duration::from_secs(seconds);
     loop {
         let answer = ask().await;
-        if good(&answer) {
+        if is_good(&answer) {
             return answer;
         }
         assert!(Instant::now() < end, "{what}: not within {seconds} s; at last: {answer:?}");

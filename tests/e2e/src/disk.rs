@@ -13,7 +13,7 @@ const REST_TRIES: usize = 20;
 
 /// The total since these processes started.
 pub fn written_bytes(pids: &[u32]) -> u64 {
-    pids.iter().map(|pid| of(*pid)).sum()
+    pids.iter().map(|pid| process_written_bytes(*pid)).sum()
 }
 
 /// The same, once flushes and compactions that follow a load are done.
@@ -41,10 +41,10 @@ pub async fn disk_written_bytes(pids: &[u32]) -> u64 {
 /// The same without waiting for the processes: only the page cache is flushed.
 pub fn flushed_bytes(pids: &[u32]) -> u64 {
     sync();
-    of_disk().unwrap_or_else(|| written_bytes(pids))
+    device_written_bytes().unwrap_or_else(|| written_bytes(pids))
 }
 
-fn of_disk() -> Option<u64> {
+fn device_written_bytes() -> Option<u64> {
     const SECTOR_BYTES: u64 = 512;
     const SECTORS_WRITTEN: usize = 6;
     let device = fs::metadata(env::temp_dir()).ok()?.dev();
@@ -53,7 +53,7 @@ fn of_disk() -> Option<u64> {
     Some(sectors * SECTOR_BYTES)
 }
 
-fn of(pid: u32) -> u64 {
+fn process_written_bytes(pid: u32) -> u64 {
     let io = fs::read_to_string(format!("/proc/{pid}/io")).expect("the process runs");
     let line = io.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("the field exists");
     line.parse().expect("a number")

@@ -62,7 +62,8 @@ impl Emulator {
     }
 
     fn new(program: &str, args: &[&str]) -> Emulator {
-        let (program, libraries) = (fetched(program, "arm64"), libraries());
+        let program = fetched(program, "arm64");
+        let libraries = libraries();
         let words = [&program.to_string_lossy(), "-L", &libraries.to_string_lossy()].map(String::from);
         Emulator { launcher: words.into_iter().chain(args.iter().map(|arg| (*arg).to_owned())).collect() }
     }

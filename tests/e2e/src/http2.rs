@@ -93,7 +93,7 @@ impl Http2Connection {
 
     /// The next frame of one of these kinds; `None` if the connection closes first. Panics after ten seconds.
     pub async fn next_of(&mut self, kinds: &[u8]) -> Option<Frame> {
-        let found = async {
+        let next_match = async {
             loop {
                 let frame = self.next().await?;
                 if kinds.contains(&frame.kind) {
@@ -101,7 +101,7 @@ impl Http2Connection {
                 }
             }
         };
-        timeout(Duration::from_secs(10), found)
+        timeout(Duration::from_secs(10), next_match)
             .await
             .unwrap_or_else(|_| panic!("neither a frame of {kinds:?} nor an end"))
     }

@@ -42,11 +42,11 @@ impl<'a> Controller<'a> {
     /// Starts without any board.
     pub fn new(testbed: &'a Testbed) -> Controller<'a> {
         let home = Scratch::new("controller");
-        let made = Command::new("ssh-keygen")
+        let keygen_status = Command::new("ssh-keygen")
             .args(["-q", "-t", "ed25519", "-N", "", "-f"])
             .arg(home.path().join("key"))
             .status();
-        assert!(made.expect("ssh-keygen starts").success());
+        assert!(keygen_status.expect("ssh-keygen starts").success());
         Controller {
             boards: Vec::new(),
             laptop: None,
@@ -88,11 +88,12 @@ impl<'a> Controller<'a> {
                 .collect::<Map<_, _>>()
                 .into()
         };
+        let capture_host = if self.laptop_captures { self.laptop.as_ref() } else { None };
         let mut inventory = json!({
             "all": {"vars": {"ansible_user": "pi", "ansible_python_interpreter": "auto_silent", "ansible_pipelining": true, "ansible_ssh_timeout": 60}},
             "rusty_kv": {"hosts": hosts(&mut self.boards.iter())},
             "rusty_kv_clients": {"hosts": hosts(&mut self.laptop.iter())},
-            "rusty_kv_capture": {"hosts": hosts(&mut self.laptop.iter().filter(|_| self.laptop_captures))},
+            "rusty_kv_capture": {"hosts": hosts(&mut capture_host.into_iter())},
         });
         match self.repository {
             Some(name) => inventory["rusty_kv_repository"] = json!({"hosts": {name: {}}}),
@@ -109,23 +110,23 @@ impl<'a> Controller<'a> {
     }
 
     /// Runs a playbook of the collection until it ends.
-    pub fn play(&self, name: &str, more: &[&str]) -> PlaybookRun {
-        PlaybookRun::of(self.playbook(name, more))
+    pub fn play(&self, name: &str, extra_args: &[&str]) -> PlaybookRun {
+        PlaybookRun::of(self.playbook(name, extra_args))
     }
 
     /// Runs a playbook until it is about to begin this step for the `nth` time, then kills it, as if the
     /// controller had gone to sleep.
-    pub fn interrupt(&self, name: &str, more: &[&str], step: &str, nth: usize) {
+    pub fn interrupt(&self, name: &str, extra_args: &[&str], step: &str, nth: usize) {
         let mut playbook = self
-            .playbook(name, more)
+            .playbook(name, extra_args)
             .process_group(0)
             .stdout(Stdio::piped())
             .spawn()
             .expect("Ansible starts");
-        let text = BufReader::new(playbook.stdout.take().expect("piped")).lines().map_while(Result::ok);
-        let begins = |line: &String| line.starts_with("TASK [") && line.contains(step);
+        let lines = BufReader::new(playbook.stdout.take().expect("piped")).lines().map_while(Result::ok);
+        let begins_step = |line: &String| line.starts_with("TASK [") && line.contains(step);
         assert!(
-            text.filter(begins).nth(nth - 1).is_some(),
+            lines.filter(begins_step).nth(nth - 1).is_some(),
             "{name} has ended before it could be interrupted"
         );
         let group = Pid::from_child(&playbook);
@@ -138,10 +139,10 @@ impl<'a> Controller<'a> {
         let mut hosts = String::new();
         for board in &self.boards {
             // Not the shared address, which has no subnet. A connection to that hangs when it moves.
-            let listed = board.exec(&["ip", "-4", "-brief", "address", "show", "eth0"], 0);
-            let mut addresses = listed.split_whitespace().filter_map(|word| word.split_once('/'));
-            let (own, _) = addresses.find(|(_, bits)| *bits != "32").expect("a board has an address");
-            hosts += &format!("Host {}.local\n  HostName {own}\n", board.name);
+            let listing = board.exec(&["ip", "-4", "-brief", "address", "show", "eth0"], 0);
+            let mut addresses = listing.split_whitespace().filter_map(|word| word.split_once('/'));
+            let (own_address, _) = addresses.find(|(_, bits)| *bits != "32").expect("a board has an address");
+            hosts += &format!("Host {}.local\n  HostName {own_address}\n", board.name);
         }
         let ssh_config = self.home().join("ssh_config");
         fs::write(&ssh_config, hosts).expect("the scratch directory is writable");
@@ -152,14 +153,14 @@ impl<'a> Controller<'a> {
     }
 
     /// Returns the command without running it.
-    fn playbook(&self, name: &str, more: &[&str]) -> Command {
+    fn playbook(&self, name: &str, extra_args: &[&str]) -> Command {
         let ansible = target_dir().join("ansible");
         let mut command = self.command(&ansible.join("venv/bin/ansible-playbook"), Path::new("none"));
         command
             .arg(format!("rusty_kv.cluster.{name}"))
             .arg("--inventory")
             .arg(self.home().join("inventory.json"))
-            .args(more);
+            .args(extra_args);
         command.env("ANSIBLE_COLLECTIONS_PATH", ansible.join("collections"));
         command
     }

@@ -18,13 +18,13 @@ const TIMEOUT_S: u64 = 30;
 pub struct Recorder {
     client: Client,
     stop: Arc<AtomicBool>,
-    writing: JoinHandle<Journal>,
+    task: JoinHandle<Journal>,
 }
 
 struct Journal {
     /// A name for the activity under test. All keys begin with it, so that each recorder starts with absent
     /// keys.
-    during: &'static str,
+    activity: &'static str,
     start: Instant,
     history: History,
     acknowledged: u64,
@@ -34,7 +34,7 @@ struct Journal {
 
 impl Recorder {
     /// Logs in with its own token.
-    pub async fn start(controller: &Controller<'_>, during: &'static str) -> Recorder {
+    pub async fn start(controller: &Controller<'_>, activity: &'static str) -> Recorder {
         let token =
             token_in(&controller.boards[0].exec(&["rusty-kv", "token", "new", "--client", "--uses", "1"], 0));
         let addresses = controller.boards.iter().map(|board| board.address()).collect::<Vec<_>>().join(",");
@@ -44,21 +44,21 @@ impl Recorder {
         let targets = Targets::Given(parse_peers(&addresses).expect("addresses"));
         let client = Client::connect(targets, options).await.expect("nothing is sent yet");
         let stop = Arc::new(AtomicBool::new(false));
-        Recorder { writing: tokio::spawn(write(during, client.clone(), stop.clone())), client, stop }
+        Recorder { task: tokio::spawn(write_and_read(activity, client.clone(), stop.clone())), client, stop }
     }
 
     /// Stops, reads every key once more to detect lost writes, and checks that all answers are linearizable.
     /// Returns the errors of the writes that were not acknowledged.
     pub async fn verify(self) -> Vec<String> {
         self.stop.store(true, Ordering::Relaxed);
-        let mut journal = self.writing.await.expect("nothing was refused");
+        let mut journal = self.task.await.expect("nothing was refused");
         for key in 0..KEYS {
             journal.read(&self.client, key).await;
         }
         assert!(journal.acknowledged > 0);
         println!(
             "{}: {} writes acknowledged, {:.1?} at most without one",
-            journal.during, journal.acknowledged, journal.longest_gap
+            journal.activity, journal.acknowledged, journal.longest_gap
         );
         let verdict = check(&journal.history, STEPS_MAX);
         assert!(matches!(verdict, Verdict::Ok), "{verdict:?}");
@@ -66,28 +66,29 @@ impl Recorder {
     }
 }
 
-async fn write(during: &'static str, client: Client, stop: Arc<AtomicBool>) -> Journal {
+async fn write_and_read(activity: &'static str, client: Client, stop: Arc<AtomicBool>) -> Journal {
     let mut journal = Journal {
-        during,
+        activity,
         start: Instant::now(),
         history: History::new(),
         acknowledged: 0,
         failures: Vec::new(),
         longest_gap: Duration::ZERO,
     };
-    let mut last = Instant::now();
+    let mut last_ack_at = Instant::now();
     for value in 1.. {
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        let (key, action) = (value % KEYS, Action::Write { value });
+        let key = value % KEYS;
+        let action = Action::Write { value };
         let call = Call::new(0, key, action, journal.now());
         match client.set(&journal.key(key), value.to_string(), None).await {
             Ok(_) => {
                 journal.history.done(call, action, journal.now());
                 journal.acknowledged += 1;
-                journal.longest_gap = journal.longest_gap.max(last.elapsed());
-                last = Instant::now();
+                journal.longest_gap = journal.longest_gap.max(last_ack_at.elapsed());
+                last_ack_at = Instant::now();
             }
             Err(error) if error.kind == Kind::NotExecuted => journal.failures.push(error.to_string()),
             Err(error) if error.kind == Kind::Unknown => {
@@ -108,7 +109,7 @@ impl Journal {
     }
 
     fn key(&self, number: u64) -> Vec<u8> {
-        format!("{}/{number}", self.during).into_bytes()
+        format!("{}/{number}", self.activity).into_bytes()
     }
 
     async fn read(&mut self, client: &Client, key: u64) {

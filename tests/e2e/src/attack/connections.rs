@@ -49,24 +49,25 @@ impl ConnectionFlood {
         let hello: Arc<[u8]> = hello(&token).into();
         let gate = Arc::new(tokio::sync::Semaphore::new(OPENING));
         let end = Instant::now() + self.time;
-        let last_call = end + OVERTIME;
-        let mut held = JoinSet::new();
+        let overtime_end = end + OVERTIME;
+        let mut connections = JoinSet::new();
         let mut established = 0;
-        let mut opened = 0;
-        let mut count = |ended: Option<Result<bool, tokio::task::JoinError>>| {
-            established += usize::from(matches!(ended, Some(Ok(true))))
+        let mut attempts = 0;
+        let mut count_outcome = |outcome: Option<Result<bool, tokio::task::JoinError>>| {
+            established += usize::from(matches!(outcome, Some(Ok(true))))
         };
-        while Instant::now() < end || opened < self.total && Instant::now() < last_call {
-            if held.len() >= self.at_a_time {
-                count(held.join_next().await);
+        while Instant::now() < end || attempts < self.total && Instant::now() < overtime_end {
+            if connections.len() >= self.at_a_time {
+                count_outcome(connections.join_next().await);
                 continue;
             }
-            let (address, node) = (from[opened % from.len()], nodes[opened / from.len() % nodes.len()]);
-            opened += 1;
+            let address = from[attempts % from.len()];
+            let node = nodes[attempts / from.len() % nodes.len()];
+            attempts += 1;
             let (gate, hello, behavior) = (gate.clone(), hello.clone(), self.behavior);
             let permit = gate.acquire_owned().await.expect("it is never closed");
             let token = token.clone();
-            held.spawn(async move {
+            connections.spawn(async move {
                 let Ok(socket) = connect(address, node).await else { return false };
                 drop(permit);
                 let _ended_by_the_node = timeout(
@@ -76,17 +77,17 @@ impl ConnectionFlood {
                 .await;
                 true
             });
-            while let Some(ended) = held.try_join_next() {
-                count(Some(ended));
+            while let Some(outcome) = connections.try_join_next() {
+                count_outcome(Some(outcome));
             }
             // The required number is reached. A connection that the node closes at once is still replaced,
             // but not as fast as the processor allows.
-            if opened > self.total {
+            if attempts > self.total {
                 sleep(Duration::from_millis(2)).await;
             }
         }
-        while let Some(ended) = held.join_next().await {
-            count(Some(ended));
+        while let Some(outcome) = connections.join_next().await {
+            count_outcome(Some(outcome));
         }
         established
     }
@@ -122,13 +123,13 @@ async fn behave(
         }
         Behavior::Handshaken => {
             let mut session = crate::tls::TlsClient::anonymous(token).handshake(socket).await?;
-            return until_ended(&mut session).await;
+            return read_until_closed(&mut session).await;
         }
     }
-    until_ended(&mut socket).await
+    read_until_closed(&mut socket).await
 }
 
-async fn until_ended(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> std::io::Result<()> {
+async fn read_until_closed(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> std::io::Result<()> {
     let mut buffer = [0; 256];
     while stream.read(&mut buffer).await? > 0 {}
     Ok(())

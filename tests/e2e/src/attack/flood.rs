@@ -13,7 +13,7 @@ const BATCH: u32 = 64;
 /// The largest frame that every HTTP/2 receiver accepts.
 const FRAME_BYTES: usize = 16 << 10;
 /// Pause after a connection was refused.
-const PAUSE: Duration = Duration::from_millis(20);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flood {
@@ -57,7 +57,7 @@ impl Flood {
             stats.connections += 1;
             if self.send_frames(&tls, &node, end, &mut stats).await.is_err() {
                 stats.ended += 1;
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RECONNECT_PAUSE).await;
             }
         }
         stats

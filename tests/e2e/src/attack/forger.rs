@@ -21,7 +21,7 @@ const FORMAT: u32 = 1;
 pub struct Forger {
     authority: Authority,
     /// Certificates of further authorities that holders of these credentials trust.
-    others: Vec<Vec<u8>>,
+    other_authorities: Vec<Vec<u8>>,
 }
 
 impl Forger {
@@ -36,10 +36,10 @@ impl Forger {
         };
         node.start();
         // A node that belongs to no cluster answers only on its own board.
-        let here = format!("127.0.0.1:{}", node.port);
+        let local_address = format!("127.0.0.1:{}", node.port);
         let ask = || {
-            let here = here.clone();
-            attack_host.run(move || async move { Kv::new(&here).status().await })
+            let local_address = local_address.clone();
+            attack_host.run(move || async move { Kv::new(&local_address).status().await })
         };
         let node_id = eventually(UP_LIMIT_S, "the first board is up", ask, Result::is_ok)
             .await
@@ -52,7 +52,7 @@ impl Forger {
             .try_into()
             .expect("16 of 32");
         let authority = Authority::make(cluster_id, cluster.name(), now()).expect("there is randomness");
-        let forger = Forger { authority, others: Vec::new() };
+        let forger = Forger { authority, other_authorities: Vec::new() };
         let credentials = forger.issue(Principal::Node(node_id), now(), LIFE_S);
         let text = |bytes: &[u8]| BASE64.encode(bytes);
         let body = format!(
@@ -75,7 +75,7 @@ impl Forger {
     pub fn without_the_key(&self) -> Forger {
         let authority =
             Authority::make(self.authority.cluster_id(), "lan", now()).expect("there is randomness");
-        Forger { authority, others: vec![self.authority.cert_der().to_vec()] }
+        Forger { authority, other_authorities: vec![self.authority.cert_der().to_vec()] }
     }
 
     pub fn cluster_id(&self) -> [u8; 16] {
@@ -97,7 +97,7 @@ impl Forger {
         let subject = Subject { cluster_id: self.authority.cluster_id(), who };
         let csr = key.csr().expect("there is randomness");
         let leaf = self.authority.sign(&csr, &subject, now, life_s).expect("it is for its own cluster");
-        let authorities = [&[self.authority.cert_der().to_vec()][..], &self.others].concat();
+        let authorities = [&[self.authority.cert_der().to_vec()][..], &self.other_authorities].concat();
         Credentials { leaf, key: key.key_der().to_vec(), authorities }
     }
 

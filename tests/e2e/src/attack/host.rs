@@ -29,13 +29,13 @@ impl AttackHost {
     ) -> T {
         let network = self.network.clone();
         let inside = move || {
-            let _refused_to_nobody = rustix::process::nice(NICENESS);
+            let _ = rustix::process::nice(NICENESS);
             let runtime =
                 runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
             runtime.block_on(work())
         };
-        let done = spawn_blocking(move || network.run(inside)).await;
-        done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+        let result = spawn_blocking(move || network.run(inside)).await;
+        result.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
     }
 
     /// Adds further addresses to the same machine. `first` is the last byte of the first one.

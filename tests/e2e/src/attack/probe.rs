@@ -102,13 +102,13 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
 pub async fn probe_as_user(kv: &Kv) -> Vec<Probe> {
     let csr = KeyPair::make().and_then(|key| key.csr()).expect("there is randomness");
     let mut admin = v1::admin_client::AdminClient::new(kv.channel());
-    let failure = |answer: Result<(), Failure>, name| Probe { name, answer };
+    let kv_probe = |answer: Result<(), Failure>, name| Probe { name, answer };
     vec![
         probe("Health.Check", call_raw(kv.channel(), "/grpc.health.v1.Health/Check", Bytes::new()).await),
         probe("Admin.Status", kv.status().await),
-        failure(kv.get(b"load/0").await.map(drop), "Kv.Get"),
-        failure(kv.set(b"mine", "now").await, "Kv.Set"),
-        failure(kv.delete(b"load/0").await.map(drop), "Kv.Delete"),
+        kv_probe(kv.get(b"load/0").await.map(drop), "Kv.Get"),
+        kv_probe(kv.set(b"mine", "now").await, "Kv.Set"),
+        kv_probe(kv.delete(b"load/0").await.map(drop), "Kv.Delete"),
         probe("Kv.List", kv.service().list(v1::ListRequest::default()).await),
         probe("Admin.ChangeMember", admin.change_member(v1::ChangeMemberRequest::default()).await),
         probe("Admin.TransferLeader", admin.transfer_leader(v1::TransferLeaderRequest::default()).await),

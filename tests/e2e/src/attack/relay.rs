@@ -20,7 +20,7 @@ pub struct Relay {
     pub address: SocketAddr,
     met: Arc<AtomicU64>,
     believed: Arc<AtomicU64>,
-    _end: oneshot::Sender<()>,
+    _stop: oneshot::Sender<()>,
 }
 
 impl Relay {
@@ -32,15 +32,15 @@ impl Relay {
         node: String,
     ) -> Relay {
         let config = trust::server_config(shown, Arc::new(|| UnixSecs(0))).expect("they are a node's");
-        let (bound, listening) = oneshot::channel();
-        let (end, ended) = oneshot::channel::<()>();
+        let (address_sender, address_receiver) = oneshot::channel();
+        let (stop_sender, stop_receiver) = oneshot::channel::<()>();
         let (met, believed) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
         let counts = (met.clone(), believed.clone());
         let (attack_host, address) = (attack_host.clone(), attack_host.address);
         tokio::spawn(async move {
             let serve = move || async move {
                 let listener = TcpListener::bind((address, 0)).await.expect("a port is free");
-                let _ = bound.send(listener.local_addr().expect("it is bound"));
+                let _ = address_sender.send(listener.local_addr().expect("it is bound"));
                 let mut calls = JoinSet::new();
                 let accept = async {
                     while let Ok((socket, _)) = listener.accept().await {
@@ -48,21 +48,21 @@ impl Relay {
                         let (met, believed) = counts.clone();
                         met.fetch_add(1, Ordering::Relaxed);
                         calls.spawn(async move {
-                            let mut here = TlsAcceptor::from(config).accept(socket).await?;
+                            let mut caller_stream = TlsAcceptor::from(config).accept(socket).await?;
                             believed.fetch_add(1, Ordering::Relaxed);
-                            let mut there = tls.handshake(TcpStream::connect(node).await?).await?;
-                            copy_bidirectional(&mut here, &mut there).await
+                            let mut node_stream = tls.handshake(TcpStream::connect(node).await?).await?;
+                            copy_bidirectional(&mut caller_stream, &mut node_stream).await
                         });
                     }
                 };
                 tokio::select! {
                     () = accept => {}
-                    _ = ended => {}
+                    _ = stop_receiver => {}
                 }
             };
             attack_host.run(serve).await;
         });
-        Relay { address: listening.await.expect("it listens"), met, believed, _end: end }
+        Relay { address: address_receiver.await.expect("it listens"), met, believed, _stop: stop_sender }
     }
 
     /// The number of connections that were made to the relay.

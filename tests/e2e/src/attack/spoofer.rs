@@ -13,13 +13,13 @@ const SERVICE_TYPE: &str = "_rusty-kv._tcp.local.";
 const PAUSE: Duration = Duration::from_millis(5);
 
 pub struct Spoofer {
-    engine: ServiceDaemon,
+    daemon: ServiceDaemon,
 }
 
 impl Spoofer {
     pub async fn on(attack_host: &AttackHost) -> Spoofer {
         Spoofer {
-            engine: attack_host.run(|| async { ServiceDaemon::new().expect("an engine starts") }).await,
+            daemon: attack_host.run(|| async { ServiceDaemon::new().expect("an engine starts") }).await,
         }
     }
 
@@ -37,7 +37,7 @@ impl Spoofer {
         let mut info = info.expect("it can be said");
         info.set_requires_probe(false);
         // The engine's queue is short, and sending takes time.
-        while let Err(busy) = self.engine.register(info.clone()) {
+        while let Err(busy) = self.daemon.register(info.clone()) {
             assert!(matches!(busy, mdns_sd::Error::Again), "{busy}");
             std::thread::sleep(PAUSE);
         }
@@ -45,13 +45,13 @@ impl Spoofer {
 
     /// Announces that node `id` has gone.
     pub fn say_goodbye(&self, id: u64) {
-        let done = self.engine.unregister(&format!("{id:016x}.{SERVICE_TYPE}")).expect("the engine runs");
-        let _whatever_came_of_it = done.recv_timeout(Duration::from_secs(2));
+        let reply = self.daemon.unregister(&format!("{id:016x}.{SERVICE_TYPE}")).expect("the engine runs");
+        let _status = reply.recv_timeout(Duration::from_secs(2));
     }
 }
 
 impl Drop for Spoofer {
     fn drop(&mut self) {
-        let _ended = self.engine.shutdown();
+        let _reply = self.daemon.shutdown();
     }
 }

@@ -23,20 +23,20 @@ const PLAN: Plan = Plan {
 };
 /// Long enough for several hundred operations.
 const BASELINE_TIME: Duration = Duration::from_millis(800);
-const ATTACK_TIME_LEAST: Duration = Duration::from_millis(800);
+const ATTACK_TIME_MIN: Duration = Duration::from_millis(800);
 /// The factor by which an honest client may become slower.
-const FACTOR: u32 = 3;
+const SLOWDOWN_MAX: u32 = 3;
 /// A latency up to this value is accepted, whatever the baseline. Three nodes, the network, the client and
 /// the attacker share this machine's processors, so a few milliseconds can become some tens of milliseconds
 /// only because no processor is free. On a board the node has its own processors. Also, two slow syncs are
 /// enough to affect a hundredth of the operations.
-const FLOOR: Duration = Duration::from_millis(400);
+const LATENCY_FLOOR: Duration = Duration::from_millis(400);
 
 pub struct Target {
     pub cluster: Cluster,
     pub leader: usize,
     load: Load,
-    before: Vec<StatusResponse>,
+    initial_statuses: Vec<StatusResponse>,
 }
 
 impl Target {
@@ -45,29 +45,30 @@ impl Target {
         let leader = cluster.settled().await;
         let load = Load::start(&cluster, PLAN).await;
         load.wait_for_progress(200).await;
-        let before = cluster.statuses().await.into_iter().map(|status| status.expect("it answers")).collect();
-        Target { cluster, leader, load, before }
+        let initial_statuses =
+            cluster.statuses().await.into_iter().map(|status| status.expect("it answers")).collect();
+        Target { cluster, leader, load, initial_statuses }
     }
 
     /// The status that a node reported before all attacks.
     pub fn status(&self, node: usize) -> &StatusResponse {
-        &self.before[node]
+        &self.initial_statuses[node]
     }
 
     /// Measures the honest client without the attack and during it.
     #[track_caller]
     pub fn withstands<T>(&self, attack: &str, work: impl Future<Output = T>) -> impl Future<Output = T> {
         let caller = std::panic::Location::caller();
-        self.measured(format!("{caller}: {attack}"), work)
+        self.measure(format!("{caller}: {attack}"), work)
     }
 
-    async fn measured<T>(&self, attack: String, work: impl Future<Output = T>) -> T {
+    async fn measure<T>(&self, attack: String, work: impl Future<Output = T>) -> T {
         self.load.p99();
         sleep(BASELINE_TIME).await;
         let (quiet, _) = self.load.p99();
         let start = Instant::now();
         let result = work.await;
-        tokio::time::sleep_until(start + ATTACK_TIME_LEAST).await;
+        tokio::time::sleep_until(start + ATTACK_TIME_MIN).await;
         let (busy, operations) = self.load.p99();
         let name = attack.rsplit("rs:").next().unwrap_or(&attack);
         println!(
@@ -75,15 +76,15 @@ impl Target {
             start.elapsed()
         );
         assert!(
-            busy <= FLOOR.max(FACTOR * quiet),
+            busy <= LATENCY_FLOOR.max(SLOWDOWN_MAX * quiet),
             "{attack}: an honest client waits {busy:?} where it waited {quiet:?} before"
         );
-        self.stands(&attack).await;
+        self.assert_same_leader(&attack).await;
         result
     }
 
-    async fn stands(&self, attack: &str) {
-        let leader = &self.before[self.leader];
+    async fn assert_same_leader(&self, attack: &str) {
+        let leader = &self.initial_statuses[self.leader];
         for (node, status) in self.cluster.nodes.iter().zip(self.cluster.statuses().await) {
             let status =
                 status.unwrap_or_else(|| panic!("{attack}: {} does not answer an administrator", node.name));
@@ -108,9 +109,9 @@ impl Target {
             let refused: Vec<&str> = log.lines().filter(|line| line.contains("refused a caller")).collect();
             for address in addresses {
                 // The field as it appears in the structured part of a log line.
-                let word = format!("address={address} ");
-                let about = refused.iter().filter(|line| line.contains(&word)).count();
-                assert!(about <= 1, "{} has logged refusals of {address} {about} times", node.name);
+                let field = format!("address={address} ");
+                let count = refused.iter().filter(|line| line.contains(&field)).count();
+                assert!(count <= 1, "{} has logged refusals of {address} {count} times", node.name);
             }
         }
     }

@@ -22,7 +22,7 @@ const POLL: Duration = Duration::from_millis(20);
 const PHONE_DENSITY: f64 = 2.0;
 
 /// These keep the browser from making network requests of its own.
-const QUIET: [&str; 8] = [
+const QUIET_FLAGS: [&str; 8] = [
     "--headless",
     "--disable-gpu",
     "--disable-quic",
@@ -47,7 +47,7 @@ impl Driver {
         let (browser, driver) = (required("chromium"), required("chromedriver"));
         let mut driver = Driver::launch(&driver, home, &[]).await;
 
-        let mut args: Vec<String> = QUIET.map(String::from).into();
+        let mut args: Vec<String> = QUIET_FLAGS.map(String::from).into();
         args.push(format!("--user-data-dir={}", home.join(format!("profile-{}", screen.name)).display()));
         args.push(format!("--window-size={},{}", screen.width, screen.height));
         // The browser ends when this pipe does, and so with its driver.
@@ -67,15 +67,15 @@ impl Driver {
                 "width": width, "height": height, "pixelRatio": PHONE_DENSITY, "touch": true, "mobile": true,
             }});
         }
-        let wanted = json!({ "capabilities": { "alwaysMatch": {
+        let capabilities = json!({ "capabilities": { "alwaysMatch": {
             "browserName": "chrome",
             // The nodes' authority is one that only their owner trusts.
             "acceptInsecureCerts": true,
             "goog:loggingPrefs": { "browser": "ALL", "performance": "ALL" },
             "goog:chromeOptions": options,
         }}});
-        let begun = driver.begin_session(wanted).await;
-        let pid = begun["capabilities"]["goog:processID"].as_i64().and_then(|pid| i32::try_from(pid).ok());
+        let session = driver.begin_session(capabilities).await;
+        let pid = session["capabilities"]["goog:processID"].as_i64().and_then(|pid| i32::try_from(pid).ok());
         driver.browser = pid.and_then(Pid::from_raw);
         driver
     }
@@ -99,27 +99,27 @@ impl Driver {
     }
 
     /// Starts the browser, and returns the driver's description of it.
-    pub async fn begin_session(&mut self, wanted: Value) -> Value {
-        let begun = self.call("POST", "session", wanted).await;
-        self.session = begun["sessionId"].as_str().expect("a session has an id").into();
-        begun
+    pub async fn begin_session(&mut self, capabilities: Value) -> Value {
+        let session = self.call("POST", "session", capabilities).await;
+        self.session = session["sessionId"].as_str().expect("a session has an id").into();
+        session
     }
 
     /// Makes a call of the session, which must succeed.
-    pub async fn ask(&self, method: &'static str, call: &str, given: Value) -> Value {
-        self.call(method, &format!("session/{}/{call}", self.session), given).await
+    pub async fn ask(&self, method: &'static str, call: &str, params: Value) -> Value {
+        self.call(method, &format!("session/{}/{call}", self.session), params).await
     }
 
-    async fn call(&self, method: &'static str, path: &str, given: Value) -> Value {
+    async fn call(&self, method: &'static str, path: &str, params: Value) -> Value {
         let mut request = Request::new(&self.address, method, path);
         if method == "POST" {
-            request = request.header("content-type", "application/json").body(given.to_string());
+            request = request.header("content-type", "application/json").body(params.to_string());
         }
         let response = request.send().await.unwrap_or_else(|error| panic!("the browser's driver: {error}"));
         let mut reply: Value = serde_json::from_slice(&response.body)
             .unwrap_or_else(|error| panic!("the browser's driver: {error}: {response}"));
         let value = reply["value"].take();
-        assert_eq!(response.status, 200, "{path} with {given}: {}: {}", value["error"], value["message"]);
+        assert_eq!(response.status, 200, "{path} with {params}: {}: {}", value["error"], value["message"]);
         value
     }
 }
@@ -130,9 +130,9 @@ impl Drop for Driver {
         let _ = self.process.wait();
         let Some(browser) = self.browser else { return };
         // Its files are removed next, and it must not write any more.
-        let is_there = || Path::new(&format!("/proc/{}", browser.as_raw_nonzero())).exists();
+        let is_running = || Path::new(&format!("/proc/{}", browser.as_raw_nonzero())).exists();
         let end = Instant::now() + END_LIMIT;
-        while is_there() {
+        while is_running() {
             if Instant::now() >= end {
                 let _ = kill_process(browser, Signal::KILL);
                 break;

@@ -27,8 +27,8 @@ pub use webkit::WebKit;
 /// Long enough for a page whose node has to find a new leader first.
 const SHOW_LIMIT_S: u64 = 20;
 /// How many times a screenshot checks whether the images have loaded.
-const LOOKS_MAX: u32 = 30;
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(100);
+const IMAGE_POLLS_MAX: u32 = 30;
+const IMAGE_POLL_PERIOD: Duration = Duration::from_millis(100);
 /// The name of an element's id in the protocol.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
@@ -83,8 +83,8 @@ impl Browser {
     }
 
     /// Runs the body of a function in the page, with `given` as its `arguments`, and returns the result.
-    pub async fn run(&self, body: &str, given: &[Value]) -> Value {
-        self.driver.ask("POST", "execute/sync", json!({ "script": body, "args": given })).await
+    pub async fn run(&self, body: &str, args: &[Value]) -> Value {
+        self.driver.ask("POST", "execute/sync", json!({ "script": body, "args": args })).await
     }
 
     /// All text that the page shows.
@@ -104,29 +104,29 @@ impl Browser {
 
     /// Waits until the function returns true in the page.
     #[track_caller]
-    pub fn wait_until(&self, what: &str, body: &str, given: &[Value]) -> impl Future<Output = ()> {
+    pub fn wait_until(&self, what: &str, body: &str, args: &[Value]) -> impl Future<Output = ()> {
         let caller = Location::caller();
         async move {
             let what = format!("{caller}: {what}");
-            eventually(SHOW_LIMIT_S, &what, || self.run(body, given), |response| *response == json!(true))
+            eventually(SHOW_LIMIT_S, &what, || self.run(body, args), |response| *response == json!(true))
                 .await;
         }
     }
 
     /// Waits for a visible element of this kind (a CSS selector) whose text or label contains `name`.
     #[track_caller]
-    pub fn has(&self, kind: &str, name: &str) -> impl Future<Output = ()> {
+    pub fn has(&self, selector: &str, name: &str) -> impl Future<Output = ()> {
         let caller = Location::caller();
-        async move { drop(self.find(caller, kind, name).await) }
+        async move { drop(self.find(caller, selector, name).await) }
     }
 
     /// Clicks on the first visible element of this kind (a CSS selector) whose text or label contains `name`,
     /// once there is one.
     #[track_caller]
-    pub fn click(&self, kind: &str, name: &str) -> impl Future<Output = ()> {
+    pub fn click(&self, selector: &str, name: &str) -> impl Future<Output = ()> {
         let caller = Location::caller();
         async move {
-            let element = self.find(caller, kind, name).await;
+            let element = self.find(caller, selector, name).await;
             self.driver.ask("POST", &format!("element/{element}/click"), json!({})).await;
         }
     }
@@ -144,8 +144,8 @@ impl Browser {
 
     /// Picks these files in a file field, which may be hidden.
     pub async fn choose(&self, field: &str, files: &[PathBuf]) {
-        let found = self.run("return document.querySelector(arguments[0])", &[json!(field)]).await;
-        let element = text(found[ELEMENT].clone());
+        let reference = self.run("return document.querySelector(arguments[0])", &[json!(field)]).await;
+        let element = text(reference[ELEMENT].clone());
         let paths: Vec<_> = files.iter().map(|path| path.to_string_lossy()).collect();
         let typed = json!({ "text": paths.join("\n") });
         self.driver.ask("POST", &format!("element/{element}/value"), typed).await;
@@ -159,11 +159,11 @@ impl Browser {
         self.driver.ask("POST", "actions", actions).await;
     }
 
-    async fn find(&self, caller: &Location<'_>, kind: &str, name: &str) -> String {
-        let (what, given) =
-            (format!("{caller}: the page has {kind} with {name:?}"), [json!(kind), json!(name)]);
-        let found = eventually(SHOW_LIMIT_S, &what, || self.run(FIND, &given), Value::is_object).await;
-        text(found[ELEMENT].clone())
+    async fn find(&self, caller: &Location<'_>, selector: &str, name: &str) -> String {
+        let what = format!("{caller}: the page has {selector} with {name:?}");
+        let args = [json!(selector), json!(name)];
+        let reference = eventually(SHOW_LIMIT_S, &what, || self.run(FIND, &args), Value::is_object).await;
+        text(reference[ELEMENT].clone())
     }
 
     /// Selects the dark or the light colour scheme.
@@ -176,11 +176,11 @@ impl Browser {
 
     /// Saves a PNG screenshot, after waiting briefly for visible images to load.
     pub async fn screenshot(&self, path: &Path) {
-        for _ in 0..LOOKS_MAX {
-            if self.run(IMAGES_ARE_THERE, &[]).await == json!(true) {
+        for _ in 0..IMAGE_POLLS_MAX {
+            if self.run(IMAGES_ARE_LOADED, &[]).await == json!(true) {
                 break;
             }
-            tokio::time::sleep(LOOK_AGAIN_AFTER).await;
+            tokio::time::sleep(IMAGE_POLL_PERIOD).await;
         }
         let picture = text(self.driver.ask("GET", "screenshot", Value::Null).await);
         let picture = STANDARD.decode(picture).expect("the browser encodes its pictures");
@@ -204,11 +204,11 @@ impl Browser {
     /// may kill the node that serves the page.
     pub async fn errors(&self) -> Vec<String> {
         let log = self.driver.ask("POST", "se/log", json!({ "type": "browser" })).await;
-        let of_page = |entry: &&Value| entry["level"] == "SEVERE" && entry["source"] != "network";
+        let is_page_error = |entry: &&Value| entry["level"] == "SEVERE" && entry["source"] != "network";
         log.as_array()
             .into_iter()
             .flatten()
-            .filter(of_page)
+            .filter(is_page_error)
             .map(|entry| text(entry["message"].clone()))
             .collect()
     }
@@ -227,7 +227,7 @@ impl Browser {
     }
 }
 
-const IMAGES_ARE_THERE: &str = "
+const IMAGES_ARE_LOADED: &str = "
     const isInSight = ({ top, bottom }) => bottom > 0 && top < innerHeight;
     const images = [...document.images].filter((image) => isInSight(image.getBoundingClientRect()));
     return images.every((image) => image.complete);

@@ -15,16 +15,16 @@ const POINT: &str = "
 
 impl Browser {
     /// Like [`Browser::click`], with touch events and without scrolling.
-    pub async fn tap(&self, kind: &str, name: &str) {
-        let point = self.point(kind, name, 0.5).await;
+    pub async fn tap(&self, selector: &str, name: &str) {
+        let point = self.point(selector, name, 0.5).await;
         self.touch("touchStart", &[point]).await;
         self.lift().await;
     }
 
     /// Moves a finger through these fractions of an element's width, and leaves it down.
-    pub async fn drag(&self, kind: &str, fractions: &[f64]) {
+    pub async fn drag(&self, selector: &str, fractions: &[f64]) {
         for (index, fraction) in fractions.iter().enumerate() {
-            let point = self.point(kind, "", *fraction).await;
+            let point = self.point(selector, "", *fraction).await;
             self.touch(if index == 0 { "touchStart" } else { "touchMove" }, &[point]).await;
         }
     }
@@ -39,8 +39,8 @@ impl Browser {
         self.driver.ask("POST", "goog/cdp/execute", call).await;
     }
 
-    async fn point(&self, kind: &str, name: &str, fraction: f64) -> Value {
-        let element = self.find(Location::caller(), kind, name).await;
+    async fn point(&self, selector: &str, name: &str, fraction: f64) -> Value {
+        let element = self.find(Location::caller(), selector, name).await;
         self.run(POINT, &[json!({ ELEMENT: element }), json!(fraction)]).await
     }
 

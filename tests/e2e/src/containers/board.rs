@@ -14,7 +14,7 @@ const BOOT_LIMIT_S: u64 = 60;
 /// The same name as on a Raspberry Pi.
 const INTERFACE: &str = "eth0";
 /// The permissions that systemd needs in a container, and the signal that stops it.
-const LIKE_A_MACHINE: &[&str] = &[
+const SYSTEMD_OPTIONS: &[&str] = &[
     "--cap-add=SYS_ADMIN",
     "--cap-add=NET_ADMIN",
     "--cap-add=SYS_PTRACE",
@@ -37,12 +37,14 @@ impl<'a> Board<'a> {
     pub(super) fn switch_on(testbed: &'a Testbed, name: &str) -> Board<'a> {
         let container = format!("{}-{name}", testbed.name);
         let given = format!("--volume={}:{GIVEN}:ro", testbed.given().display());
-        let (label, network) = (format!("--label={}", testbed.name), format!("--network={}", testbed.name));
-        let named = ["run", "--detach", "--name", &container, "--hostname", name, &label, &network, &given];
+        let label = format!("--label={}", testbed.name);
+        let network = format!("--network={}", testbed.name);
+        let run_args =
+            ["run", "--detach", "--name", &container, "--hostname", name, &label, &network, &given];
         let disk = testbed.disks.get(name).map(|device| format!("--device={device}:/dev/sda1"));
         testbed
             .engine
-            .ask(&[&named, LIKE_A_MACHINE, disk.as_deref().as_slice(), &[&testbed.image]].concat())
+            .ask(&[&run_args, SYSTEMD_OPTIONS, disk.as_deref().as_slice(), &[&testbed.image]].concat())
             .expect("a container can be started");
         Board { name: name.into(), testbed, container }
     }

@@ -25,9 +25,9 @@ pub struct Cleanup {
 impl Cleanup {
     /// `first`: a shell command to run at the start. Programs that it starts are children of the shell, so
     /// that the shell can wait for them.
-    pub fn start(first: &str) -> io::Result<Cleanup> {
+    pub fn start(setup: &str) -> io::Result<Cleanup> {
         let mut command = Command::new("sh");
-        command.args(["-c", SCRIPT, "cleanup", first]).process_group(0);
+        command.args(["-c", SCRIPT, "cleanup", setup]).process_group(0);
         // A program that reads the test's output must not have to wait for this shell.
         let mut shell = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let pipe = shell.stdin.take();

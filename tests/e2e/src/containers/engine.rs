@@ -18,7 +18,7 @@ use crate::prerequisites::required;
 const START_LIMIT_S: u64 = 60;
 const POLL_MS: u64 = 100;
 /// Text in the log line of an engine that cannot run.
-const GIVES_UP: &str = "failed to start daemon";
+const START_FAILURE: &str = "failed to start daemon";
 
 #[derive(Debug)]
 pub struct Engine {
@@ -29,9 +29,9 @@ pub struct Engine {
 
 impl Engine {
     pub fn find_or_start() -> Engine {
-        let found = Engine { host: None, cleanup: Cleanup::start("").expect("a shell starts") };
-        if found.is_up() {
-            return found;
+        let default_engine = Engine { host: None, cleanup: Cleanup::start("").expect("a shell starts") };
+        if default_engine.is_up() {
+            return default_engine;
         }
         required("docker");
         required("dockerd");
@@ -54,15 +54,15 @@ impl Engine {
         let serve = format!(
             "exec dockerd --host {host} --data-root '{data}/data' --exec-root {run} --pidfile {run}/pid"
         );
-        let first = format!(
+        let setup = format!(
             "export DOCKER_HOST={host}; (flock 9 && {serve}) 9>'{data}/lock' >'{data}/log' 2>&1 & engine=$!"
         );
-        let mut cleanup = Cleanup::start(&first).expect("a shell starts");
+        let mut cleanup = Cleanup::start(&setup).expect("a shell starts");
         cleanup.defer(&format!("kill $engine; wait $engine; rm -rf {run}"));
         let engine = Engine { host: Some(host), cleanup };
         let end = Instant::now() + Duration::from_secs(START_LIMIT_S);
         while !engine.is_up() {
-            if let Some(complaint) = last_line(&log).filter(|line| line.contains(GIVES_UP)) {
+            if let Some(complaint) = last_line(&log).filter(|line| line.contains(START_FAILURE)) {
                 panic!("the container engine does not run here: {complaint}");
             }
             assert!(

@@ -113,7 +113,7 @@ chmod +x sbin/init
 const START: &str = r#"CMD ["sh", "-c", "umount -R /sys/fs/cgroup; mount -t cgroup2 cgroup2 /sys/fs/cgroup; exec /sbin/init"]"#;
 
 /// Returns the name of the image and makes the image if it does not exist.
-pub fn flashed(engine: &Engine, debian: Debian) -> String {
+pub fn find_or_build(engine: &Engine, debian: Debian) -> String {
     let (packages, script) = debian.recipe();
     let recipe = blake3::hash([packages.as_str(), &script, START].concat().as_bytes()).to_hex();
     let name = format!("rusty-kv-board-{}:{}", debian.codename(), &recipe[..12]);
@@ -123,26 +123,34 @@ pub fn flashed(engine: &Engine, debian: Debian) -> String {
     let sources = sources(debian);
     let scratch = Scratch::new("board-image");
     let file = |name: &str| scratch.path().join(name).to_string_lossy().into_owned();
-    let (customize, listed, tar) = (file("customize"), file("sources"), file("card.tar"));
+    let (customize, sources_file, tar) = (file("customize"), file("sources"), file("card.tar"));
     fs::write(&customize, script)
-        .and_then(|()| fs::write(&listed, sources))
+        .and_then(|()| fs::write(&sources_file, sources))
         .expect("the scratch directory is writable");
     let mut make = Command::new(required("mmdebstrap"));
     make.args(["--quiet", "--variant=apt", "--dpkgopt=force-unsafe-io"]).arg(format!("--include={packages}"));
     make.args(apt_options()).arg(format!("--customize-hook=sh {customize} \"$1\"")).args([
         debian.codename(),
         &tar,
-        &listed,
+        &sources_file,
     ]);
-    succeeded(&make.output().unwrap_or_else(|error| panic!("mmdebstrap does not start: {error}")));
-    succeeded(&engine.run(&["import", "--change", "ENV container=docker", "--change", START, &tar, &name]));
+    assert_success(&make.output().unwrap_or_else(|error| panic!("mmdebstrap does not start: {error}")));
+    assert_success(&engine.run(&[
+        "import",
+        "--change",
+        "ENV container=docker",
+        "--change",
+        START,
+        &tar,
+        &name,
+    ]));
     name
 }
 
 /// Panics on failure, because a machine that gets this far has everything that is needed. A failure is then a
 /// fault in the recipe or the network.
 #[track_caller]
-fn succeeded(output: &Output) {
+fn assert_success(output: &Output) {
     assert!(
         output.status.success(),
         "the card's image cannot be made: {}",
@@ -153,31 +161,32 @@ fn succeeded(output: &Output) {
 /// The machine's own apt sources, with its release name replaced by the wanted one.
 fn sources(debian: Debian) -> String {
     let format = "deb $(REPO_URI) $(CODENAME) $(COMPONENT)";
-    let list =
-        || answer("apt-get", &["indextargets", "--format", format, "Created-By: Packages", "Origin: Debian"]);
-    let mut listed = list();
-    if listed.is_empty() {
+    let list = || {
+        stdout_of("apt-get", &["indextargets", "--format", format, "Created-By: Packages", "Origin: Debian"])
+    };
+    let mut entries = list();
+    if entries.is_empty() {
         // apt knows the origin of a source only after it has downloaded the package lists.
-        answer("apt-get", &["update"]);
-        listed = list();
+        stdout_of("apt-get", &["update"]);
+        entries = list();
     }
     assert!(
-        !listed.is_empty(),
+        !entries.is_empty(),
         "boards are made of Debian's packages, and this machine's apt sources offer none"
     );
-    let own = answer("sh", &["-c", ". /etc/os-release && echo $VERSION_CODENAME"]);
-    listed.replace(own.trim(), debian.codename())
+    let own_codename = stdout_of("sh", &["-c", ". /etc/os-release && echo $VERSION_CODENAME"]);
+    entries.replace(own_codename.trim(), debian.codename())
 }
 
 /// The machine's proxy settings for apt, and whether it checks the age of package lists.
 fn apt_options() -> Vec<String> {
     let wanted = ["Acquire::http", "Acquire::https", "Acquire::Check-Valid-Until", "Acquire::Check-Date"];
-    let set =
-        answer("apt-config", &[&["dump", "--no-empty", "--format", "%F \"%v\"%n"], &wanted[..]].concat());
-    set.lines().map(|option| format!("--aptopt={option}")).collect()
+    let settings =
+        stdout_of("apt-config", &[&["dump", "--no-empty", "--format", "%F \"%v\"%n"], &wanted[..]].concat());
+    settings.lines().map(|option| format!("--aptopt={option}")).collect()
 }
 
-fn answer(program: &str, args: &[&str]) -> String {
+fn stdout_of(program: &str, args: &[&str]) -> String {
     let output = Command::new(program)
         .args(args)
         .output()

@@ -61,11 +61,11 @@ impl Testbed {
     pub fn set_up(test: &str, debian: Debian) -> Testbed {
         require_root();
         let mut engine = Engine::find_or_start();
-        let image = image::flashed(&engine, debian);
+        let image = image::find_or_build(&engine, debian);
         let scratch = Scratch::new(test);
         let name = scratch.path().file_name().expect("it has a name").to_string_lossy().into_owned();
         fs::create_dir(scratch.path().join("given")).expect("the scratch directory is writable");
-        lay_network(&mut engine, &name);
+        create_network(&mut engine, &name);
         // Removes the containers that are still running if the test is killed.
         engine.defer(&format!(
             "docker ps --all --quiet --filter label={name} | xargs --no-run-if-empty \
@@ -111,10 +111,10 @@ impl Testbed {
         File::create(&image).and_then(|file| file.set_len(bytes)).expect("the scratch directory is writable");
         run_tool(Command::new(required("mkfs.ext4")).arg("-q").arg(&image))
             .expect("the image can be formatted");
-        let attached = Command::new("losetup").args(["--find", "--show"]).arg(&image).output();
-        let attached = attached.expect("losetup starts");
-        assert!(attached.status.success(), "{}", output_text(&attached));
-        let device = String::from_utf8_lossy(&attached.stdout).trim().to_owned();
+        let losetup = Command::new("losetup").args(["--find", "--show"]).arg(&image).output();
+        let losetup = losetup.expect("losetup starts");
+        assert!(losetup.status.success(), "{}", output_text(&losetup));
+        let device = String::from_utf8_lossy(&losetup.stdout).trim().to_owned();
         self.engine.defer(&format!("losetup --detach {device}"));
         self.disks.insert(board.into(), device);
     }
@@ -126,7 +126,7 @@ impl Testbed {
 }
 
 /// The network is internal: nothing is forwarded to other networks.
-fn lay_network(engine: &mut Engine, name: &str) {
+fn create_network(engine: &mut Engine, name: &str) {
     engine.defer(&format!("docker network rm {name}"));
     let id = engine.ask(&["network", "create", "--internal", name]).expect("a network can be made");
     let bridge = format!("br-{}", &id[..SHORT_ID_CHARS]);

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::engine::Engine;
-use super::{Debian, lay_network};
+use super::{Debian, create_network};
 use crate::binaries::{dist_dir, target_dir};
 use crate::output::expect_exit;
 use crate::prerequisites::{installed, require_root};
@@ -36,11 +36,13 @@ impl ProductContainers {
         let name = scratch.path().file_name().expect("it has a name").to_string_lossy().to_lowercase();
 
         let image = image();
-        let earlier = engine.ask(&["image", "inspect", "--format={{.Id}}", &image]);
-        if let Ok(id) = earlier {
-            let saved = format!("rusty-kv:{name}");
-            engine.defer(&format!("docker rmi {image}; docker tag {saved} {image} && docker rmi {saved}"));
-            engine.ask(&["tag", &id, &saved]).expect("an image can be named");
+        let earlier_id = engine.ask(&["image", "inspect", "--format={{.Id}}", &image]);
+        if let Ok(id) = earlier_id {
+            let backup_tag = format!("rusty-kv:{name}");
+            engine.defer(&format!(
+                "docker rmi {image}; docker tag {backup_tag} {image} && docker rmi {backup_tag}"
+            ));
+            engine.ask(&["tag", &id, &backup_tag]).expect("an image can be named");
         } else {
             engine.defer(&format!("docker rmi {image}"));
         }
@@ -49,7 +51,7 @@ impl ProductContainers {
         let loaded = engine.ask(&["load", "--input", &archive.to_string_lossy()]).expect("the image loads");
         assert!(loaded.contains(&format!("Loaded image: {image}")), "{loaded}");
 
-        lay_network(&mut engine, &name);
+        create_network(&mut engine, &name);
         let all = format!("--quiet --filter name={name} | xargs --no-run-if-empty docker");
         engine.defer(&format!(
             "docker ps --all {all} rm --force --volumes; docker volume ls {all} volume rm; \
@@ -66,14 +68,15 @@ impl ProductContainers {
     /// Starts a host of this name that runs avahi and `script`. Returns the option with which a container has avahi's
     /// socket.
     pub fn start_avahi_host(&self, host: &str, script: &str) -> String {
-        let (image, container) = (super::image::flashed(&self.engine, Debian::Trixie), self.container(host));
+        let image = super::image::find_or_build(&self.engine, Debian::Trixie);
+        let container = self.container(host);
         let volume = format!("--volume={container}:/run/avahi-daemon");
         let script = format!(
             "sed -i 's/^#*enable-dbus=.*/enable-dbus=no/' /etc/avahi/avahi-daemon.conf; \
              avahi-daemon --daemonize --no-rlimits; {script}"
         );
-        let named = ["run", "--detach", "--name", &container, "--hostname", host, "--network", &self.name];
-        let args = [&named[..], &[&volume, &image, "sh", "-ec", &script]].concat();
+        let run_args = ["run", "--detach", "--name", &container, "--hostname", host, "--network", &self.name];
+        let args = [&run_args[..], &[&volume, &image, "sh", "-ec", &script]].concat();
         self.engine.ask(&args).expect("a container can be started");
         format!("{volume}:ro")
     }
@@ -82,12 +85,12 @@ impl ProductContainers {
     pub fn start_with(&self, node: &str, options: &[&str]) {
         let container = self.container(node);
         let volume = format!("--volume={container}:/var/lib/rusty-kv");
-        let named = ["run", "--detach", "--name", &container, "--hostname", node, "--network", &self.name];
+        let run_args = ["run", "--detach", "--name", &container, "--hostname", node, "--network", &self.name];
         // The containers share this machine's disk, which must not count as nearly full.
         let for_tests =
             ["--health-interval=1s", "--health-timeout=3s", "--env=RUSTY_KV_STORAGE_LOW_MARK_MIB=64"];
         let image = image();
-        let args = [&named[..], OPTIONS, &for_tests, options, &[volume.as_str(), image.as_str()]].concat();
+        let args = [&run_args[..], OPTIONS, &for_tests, options, &[volume.as_str(), image.as_str()]].concat();
         self.engine.ask(&args).expect("a container can be started");
     }
 
