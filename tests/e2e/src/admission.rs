@@ -23,7 +23,8 @@ pub async fn connect_with(token: &Token, node: &str) -> (TrustClient<Channel>, [
     (TrustClient::new(channel), proof.exporter)
 }
 
-/// A request with the proof that the caller knows the token's secret, bound to the connection.
+/// Builds an `Admit` request for a new key. The request proves that the caller knows the token's secret, and
+/// is valid only on the connection that `exporter` came from.
 pub fn admit_request(token: &Token, exporter: &[u8; 32], who: Who) -> AdmitRequest {
     let csr = KeyPair::make().and_then(|key| key.csr()).expect("there is randomness");
     let proof = trust::prove(&token.secret_hash(), exporter, &csr).to_vec();
@@ -38,7 +39,7 @@ pub fn fake_identity(node_id: u64, cluster_name: &str) -> Identity {
         cluster_name: cluster_name.into(),
         name: "board".into(),
         port: 1,
-        // Otherwise it would be refused as too old as soon as the cluster has raised its level.
+        // Otherwise the board would be refused as too old as soon as the cluster has raised its level.
         feature_level: u32::MAX,
         ..Default::default()
     }

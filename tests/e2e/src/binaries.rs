@@ -14,15 +14,15 @@ pub fn control_server() -> PathBuf {
     path
 }
 
-/// `rusty-kvd` or `rusty-kv` from the arm64 packages, with symbols.
+/// Returns the path of `rusty-kvd` or `rusty-kv` from the arm64 packages, with symbols.
 pub fn board_binary(name: &str) -> PathBuf {
     let path = target_dir().join("arm64").join(name);
     assert!(path.is_file(), "{} is missing; `cargo xtask test arm64` unpacks it", path.display());
     path
 }
 
-/// `server`, `client` or `xtask`, from `RUSTY_KV_TEST_SERVER` and so on, which may name the programs of a
-/// release. By default, the one that was built with this test.
+/// Returns the path of `server`, `client` or `xtask`, as built with this test. `RUSTY_KV_TEST_SERVER` and so
+/// on override the path, for example with the programs of a release.
 pub fn binary(name: &str) -> PathBuf {
     if let Some(path) = path_from(&format!("RUSTY_KV_TEST_{}", name.to_uppercase())) {
         assert!(
@@ -32,6 +32,7 @@ pub fn binary(name: &str) -> PathBuf {
         );
         return path;
     }
+
     let Some(dir) = nearest_ancestor(|dir| dir.join(name).is_file()) else {
         let profile = if is_optimized() { " --release" } else { "" };
         panic!("{name} is missing; run `cargo build --workspace --bins{profile}`");
@@ -62,7 +63,7 @@ pub fn dist_dir() -> PathBuf {
         .expect("the packages are missing; run `cargo xtask test package`")
 }
 
-/// The directory that was given to `cargo xtask test --from`.
+/// The directory that was given to `cargo xtask test --from`; `None` without that option.
 pub fn release_dir() -> Option<PathBuf> {
     path_from("RUSTY_KV_TEST_RELEASE")
 }
@@ -78,6 +79,7 @@ fn path_from(variable: &str) -> Option<PathBuf> {
     std::env::var_os(variable).map(PathBuf::from)
 }
 
+/// Returns the nearest directory above the running executable that satisfies `is_wanted`.
 fn nearest_ancestor(is_wanted: impl Fn(&Path) -> bool) -> Option<PathBuf> {
     let executable = std::env::current_exe().expect("a test knows its own path");
     executable.ancestors().skip(1).find(|dir| is_wanted(dir)).map(Path::to_path_buf)

@@ -15,7 +15,7 @@ use crate::kv::{Failure, Kv};
 
 const ANSWER_TIMEOUT_MS: u64 = 20_000;
 
-/// Requests wait in the channel `requests` until the node accepts them.
+/// An open `Kv.Calls` stream. Requests wait in the channel `requests` until the node accepts them.
 pub struct Calls {
     pub requests: mpsc::Sender<CallRequest>,
     pub answers: Streaming<CallResponse>,
@@ -32,6 +32,7 @@ impl Calls {
         Ok(Calls { requests, answers: response.into_inner() })
     }
 
+    /// Queues a request, whose answer will carry the same `tag`. `None` sends a request without a call.
     pub async fn send(&self, tag: u64, call: Option<Call>) -> Result<(), Status> {
         self.requests
             .send(CallRequest { tag, call })
@@ -39,12 +40,14 @@ impl Calls {
             .map_err(|_| Status::unavailable("the node ended the stream"))
     }
 
-    /// The next answer, whichever call it belongs to, or an error if the stream has ended.
+    /// Returns the next answer with its tag, whichever call it belongs to. The outer error means that the
+    /// stream has ended or timed out, and the inner error that the call has failed.
     pub async fn next(&mut self) -> Result<(u64, Result<Answer, Failure>), Status> {
         let answer = timeout(Duration::from_millis(ANSWER_TIMEOUT_MS), self.answers.message()).await;
         let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")))?;
         let CallResponse { tag, answer } =
             answer.ok_or_else(|| Status::unavailable("the node ended the stream"))?;
+
         let answer = match answer.expect("an answer has a kind") {
             Answer::Error(detail) => Err(detail.into()),
             other => Ok(other),
@@ -52,7 +55,7 @@ impl Calls {
         Ok((tag, answer))
     }
 
-    /// Reads a small key. No other call may be in progress.
+    /// Reads a small value; `None` if the key is absent. No other call may be in progress.
     pub async fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>, Failure> {
         self.send(0, Some(get(key))).await?;
         match self.next().await? {

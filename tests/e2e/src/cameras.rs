@@ -21,7 +21,7 @@ use crate::deadline::eventually;
 use crate::noise::Noise;
 use crate::web::Program;
 
-/// As in the packaged configuration.
+/// The port for HTTP and HTTPS. Like `FTP_PORT`, it is that of the packaged configuration.
 pub const HTTP_PORT: u16 = 50_080;
 pub const FTP_PORT: u16 = 50_021;
 /// The protocol and the picture size of each camera: a value that is stored in the log, a blob, and a blob
@@ -36,6 +36,7 @@ const LIMIT_S: u64 = 40;
 const BAD_CERTIFICATE: i32 = 60;
 const CURL_OPTIONS: [&str; 5] = ["--silent", "--show-error", "--fail", "--cacert", "ca.pem"];
 
+/// The cameras and the browser. Each camera uploads from its own thread until this is dropped.
 pub struct Cameras {
     address: Ipv4Addr,
     home: PathBuf,
@@ -49,18 +50,19 @@ struct Camera {
     picture_bytes: u64,
     /// `USER:PASSWORD`.
     login: String,
-    /// By the number of the picture.
+    /// All finished uploads, indexed by the number of the picture.
     attempts: Arc<Mutex<Vec<Attempt>>>,
     /// The number of attempts that [`Cameras::verify`] has checked.
     verified: usize,
     thread: Option<JoinHandle<()>>,
 }
 
+/// One upload of a picture.
 #[derive(Clone, Debug)]
 struct Attempt {
     began_at: Instant,
     ended_at: Instant,
-    /// curl's exit code and message, unless the picture was acknowledged.
+    /// curl's exit code and message; `None` if the picture was acknowledged.
     error: Option<(Option<i32>, String)>,
 }
 
@@ -73,6 +75,7 @@ impl Cameras {
         let curl = Program::find("curl", &home);
         let stop = Arc::default();
         let mut all = Cameras { address, home, curl, cameras: Vec::new(), stop };
+
         let new_login = async |args: &[&str]| {
             let args = [args, &["-o", "json"]].concat();
             let ask = async || {
@@ -84,6 +87,7 @@ impl Cameras {
         };
         let viewer = new_login(&["key", "new", "browser", "--role", "read"]).await;
         fs::write(all.home.join("ca.pem"), admin(&["ca", "export"])).expect("it is ours");
+
         for (protocol, picture_bytes) in KINDS {
             let login = new_login(&["camera", "add", protocol]).await;
             let attempts = Arc::default();
@@ -91,11 +95,13 @@ impl Cameras {
             camera.thread = Some(all.switch_on(&camera));
             all.cameras.push(camera);
         }
+
         all.steady(Instant::now()).await;
         all.browse(&["--user", &viewer, "--cookie-jar", "cookies", "--request", "POST"], "-/login");
         all
     }
 
+    /// Spawns the thread that uploads the camera's pictures and records each attempt.
     fn switch_on(&self, camera: &Camera) -> JoinHandle<()> {
         let (curl, stop, attempts) = (self.curl.clone(), self.stop.clone(), camera.attempts.clone());
         let (login, bytes) = (camera.login.clone(), camera.picture_bytes);
@@ -104,6 +110,7 @@ impl Cameras {
             "ftp" => format!("ftp://{}:{FTP_PORT}", self.address),
             protocol => format!("{protocol}://{}:{HTTP_PORT}/cams/{protocol}", self.address),
         };
+
         thread::spawn(move || {
             for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
                 let began_at = Instant::now();
@@ -112,6 +119,7 @@ impl Cameras {
                 let url = format!("{folder}/{number}.jpg");
                 let upload = ["--max-time", TIMEOUT_S, "--user", &login, "--upload-file", &file, &url];
                 let output = curl.run(&[&CURL_OPTIONS[..], &upload].concat());
+
                 let error = (!output.status.success()).then(|| (output.status.code(), output.err));
                 attempts.lock().unwrap().push(Attempt { began_at, ended_at: Instant::now(), error });
                 thread::sleep(PERIOD.saturating_sub(began_at.elapsed()));
@@ -138,6 +146,7 @@ impl Cameras {
     /// verifies the pictures.
     pub async fn recover(&mut self, event: &str, since: Instant) {
         self.steady(Instant::now()).await;
+
         let gaps = self.cameras.iter().map(|camera| {
             let attempts = camera.attempts.lock().unwrap();
             let stored = attempts.iter().filter(|attempt| attempt.error.is_none());
@@ -146,6 +155,7 @@ impl Cameras {
             format!("{} {:.1} s", camera.protocol, gap.expect("it uploads").as_secs_f64())
         });
         println!("gaps when {event}: {}", gaps.collect::<Vec<_>>().join(", "));
+
         self.verify();
     }
 
@@ -161,8 +171,8 @@ impl Cameras {
         self.verify();
     }
 
-    /// Since the last call, no board has shown a wrong certificate, and the browser gets every acknowledged
-    /// picture with the cookie of its first login.
+    /// Checks the uploads since the last call: no board has shown a wrong certificate, and the browser gets
+    /// every acknowledged picture intact, with the cookie of its first login.
     fn verify(&mut self) {
         for index in 0..self.cameras.len() {
             let camera = &self.cameras[index];
@@ -174,12 +184,15 @@ impl Cameras {
                     None => stored.push(number.to_string()),
                 }
             }
-            // With one process for each, the downloads would not keep up with the cameras on a busy machine.
+
+            // One curl fetches all pictures. With a process for each, the downloads would not keep up with
+            // the cameras on a busy machine.
             let paths = format!("cams/{}/{{{}}}.jpg", camera.protocol, stored.join(","));
             self.browse(
                 &["--cookie", "cookies", "--parallel", "--parallel-max", "4", "--output", "#1.got"],
                 &paths,
             );
+
             for number in stored {
                 let file = self.home.join(format!("{number}.got"));
                 let expected = picture(number.parse().expect("it is a number"), camera.picture_bytes);
@@ -191,12 +204,14 @@ impl Cameras {
         }
     }
 
-    /// What the logged-in browser gets at this path.
+    /// Fetches `path` as the logged-in browser, and returns the body.
     pub fn get(&self, path: &str) -> Vec<u8> {
         self.browse(&["--cookie", "cookies", "--output", "response"], path);
         fs::read(self.home.join("response")).expect("curl has written it")
     }
 
+    /// Requests `path` from the shared address by HTTPS, with these extra arguments of curl. Panics on
+    /// failure.
     fn browse(&self, args: &[&str], path: &str) {
         let url = format!("https://{}:{HTTP_PORT}/{path}", self.address);
         self.curl.run_ok(&[&CURL_OPTIONS[..], args, &["--max-time", "60", &url]].concat());
@@ -209,6 +224,7 @@ impl Cameras {
         let content = picture(0, KINDS[1].1);
         let mut stream = TcpStream::connect((self.address, HTTP_PORT)).expect("the holder listens");
         stream.set_read_timeout(Some(Duration::from_secs(LIMIT_S))).expect("it is not zero");
+
         let head = format!(
             "PUT /{path} HTTP/1.1\r\nHost: {}\r\nAuthorization: Basic {}\r\nContent-Length: {}\r\n\r\n",
             self.address,
@@ -230,6 +246,7 @@ impl Drop for Cameras {
     }
 }
 
+/// An HTTP upload of which only the first half has been sent.
 pub struct SlowUpload<'a> {
     cameras: &'a Cameras,
     stream: TcpStream,
@@ -246,12 +263,14 @@ impl SlowUpload<'_> {
         self.stream.read_exact(&mut status).expect("the upload gets a response");
         let status = String::from_utf8_lossy(&status);
         assert!(status.starts_with("HTTP/1.1 20"), "{status}");
+
         self.cameras.steady(Instant::now()).await;
         assert!(self.cameras.get(&self.path) == self.content, "{} has other bytes", self.path);
     }
 }
 
-/// Different for each number. It has no JPEG marker at its start, so it cannot count as a truncated picture.
+/// Generates a picture's content, which differs for each `number`. The content does not start with a JPEG
+/// marker, so it cannot count as a truncated picture.
 fn picture(number: u64, bytes: u64) -> Vec<u8> {
     [b"noise", &Noise::new(number, bytes).into_bytes()[..]].concat()
 }

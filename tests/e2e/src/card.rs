@@ -27,30 +27,31 @@ use crate::files::files_below;
 use crate::output::run_tool;
 use crate::prerequisites::{require_root, required};
 
+/// A simulated memory card: an ext4 image on a loop device.
 #[derive(Debug)]
 pub struct Card {
     image: PathBuf,
-    /// The path in the holder's namespace.
+    /// The mount point in the holder's namespace.
     mount: PathBuf,
     /// The top directory, held open so that a cut takes one call. `None` while the card has no power.
     top: Option<File>,
     is_frozen: bool,
-    /// The process that holds the namespace.
+    /// The process that keeps the card's mount namespace alive.
     holder: Child,
 }
 
 const MOUNT_OPTIONS: &str = "loop,commit=300,noauto_da_alloc";
 const INODES: &str = "32768";
 const JOURNAL_MIB: &str = "size=32";
-/// Long, because the kernel may still be busy with resources of a killed process.
+/// How long unmounting is retried. The kernel may still be busy with the resources of a killed process.
 const UMOUNT_LIMIT_MS: u64 = 20_000;
 const POLL_MS: u64 = 5;
-/// A process that keeps the namespace alive and ends with the test, however the test ends. It runs in its own
+/// The script of the holder, which ends with the test, however the test ends. The holder runs in its own
 /// process group, so that it survives even a SIGKILL of the test and can clean up.
 const HOLDER: &str = r#"echo ready; cat >/dev/null; fsfreeze --unfreeze "$1"; umount -l "$1""#;
 
 impl Card {
-    /// Creates a blank card of at most `bytes`.
+    /// Creates and mounts a blank card of at most `bytes`.
     pub fn insert(dir: &Path, name: &str, bytes: u64) -> Card {
         require_root();
         let (image, mount) = (dir.join(format!("{name}.img")), dir.join(name));
@@ -58,6 +59,7 @@ impl Card {
             .and_then(|file| file.set_len(bytes))
             .and_then(|()| fs::create_dir(&mount))
             .expect("the scratch directory is writable");
+
         // Initializes everything now, so that no background work runs later.
         let eager_init = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
         run_tool(
@@ -66,6 +68,7 @@ impl Card {
                 .arg(&image),
         )
         .expect("the image can be formatted");
+
         let holder = spawn_holder(&mount);
         let mut card = Card { image, mount, top: None, is_frozen: false, holder };
         card.mount().expect("the image can be mounted");
@@ -111,13 +114,14 @@ impl Card {
         self.thaw();
     }
 
-    /// From now on every write waits, until [`thaw`](Card::thaw) or a cut.
+    /// Blocks every write, until [`thaw`](Card::thaw) or a cut.
     pub fn freeze(&mut self) {
         self.assert_mounted();
         run_tool(self.command_inside("fsfreeze").arg("--freeze").arg(&self.mount)).expect("it can be frozen");
         self.is_frozen = true;
     }
 
+    /// Lets writes continue. Does nothing unless the card is frozen.
     pub fn thaw(&mut self) {
         if std::mem::take(&mut self.is_frozen) {
             run_tool(self.command_inside("fsfreeze").arg("--unfreeze").arg(&self.mount))
@@ -125,7 +129,8 @@ impl Card {
         }
     }
 
-    /// Reports an error to the file system, which then refuses every write until the power is cut and restored.
+    /// Reports an error to the file system, which then refuses every write until the power is cut and
+    /// restored.
     pub fn turn_read_only(&self) {
         self.assert_mounted();
         run_tool(self.command_inside("mount").args(["-o", "remount,errors=remount-ro"]).arg(&self.mount))
@@ -134,7 +139,8 @@ impl Card {
             .expect("root may report an error");
     }
 
-    /// Otherwise the mount point would stand for the machine's own disk.
+    /// Asserts that the card is mounted and has power. Without a mounted card, a command on the mount point
+    /// would affect the machine's own disk.
     fn assert_mounted(&self) {
         assert!(self.top.is_some() && self.device().starts_with("loop"), "{self:?}");
     }
@@ -151,6 +157,7 @@ impl Card {
                 .arg(&self.image)
                 .arg(&self.mount),
         )?;
+
         let top = File::open(self.seen_from_outside()).map_err(|error| error.to_string())?;
         rustix::fs::syncfs(&top)
             .map_err(|error| format!("{} cannot be synced after mounting: {error}", self.mount.display()))?;
@@ -169,6 +176,7 @@ impl Card {
         }
     }
 
+    /// Builds a command that runs `program` in the card's mount namespace.
     fn command_inside(&self, program: &str) -> Command {
         let enter = self.enter();
         let mut command = Command::new(&enter[0]);
@@ -196,17 +204,20 @@ pub fn about_device(number: u64) -> PathBuf {
 impl Drop for Card {
     fn drop(&mut self) {
         self.top = None;
+        // The holder unmounts the card and exits when its input closes.
         drop(self.holder.stdin.take());
         let _ = self.holder.wait();
     }
 }
 
+/// Starts the holder in a new mount namespace, and waits until the namespace exists.
 fn spawn_holder(mount: &Path) -> Child {
     let mut command = Command::new("unshare");
     command.args(["--mount", "--propagation", "private", "sh", "-c", HOLDER, "holder"]).arg(mount);
     let spawned =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).process_group(0).spawn();
     let mut holder = spawned.unwrap_or_else(|error| panic!("unshare does not start: {error}"));
+
     let mut ready = String::new();
     let read = BufReader::new(holder.stdout.take().expect("piped")).read_line(&mut ready);
     if !read.is_ok_and(|bytes| bytes > 0) {
@@ -215,7 +226,8 @@ fn spawn_holder(mount: &Path) -> Child {
     holder
 }
 
-/// Calls EXT4_IOC_SHUTDOWN (linux/fs/ext4/ext4.h) without flushing the journal.
+/// Shuts down the file system of `top` without flushing its journal, by `EXT4_IOC_SHUTDOWN`
+/// (linux/fs/ext4/ext4.h).
 #[allow(unsafe_code)]
 pub fn shut_down(top: impl AsFd) -> io::Result<()> {
     const SHUTDOWN: rustix::ioctl::Opcode = 0x8004_587d;

@@ -24,12 +24,15 @@ pub struct Accepted {
     pub transferred: usize,
 }
 
+/// Sends the requests in the background, and counts those that the cluster accepts.
 pub struct MemberChurn {
     client: Client,
+    /// The requests whose outcomes are not yet counted in `accepted`.
     requests: JoinSet<Accepted>,
     accepted: Accepted,
+    /// The number of calls of `propose` so far.
     turns: usize,
-    /// The reason for the latest refusal.
+    /// The latest failed membership change with its error; empty if none has failed.
     last_refusal: Arc<Mutex<String>>,
 }
 
@@ -57,6 +60,7 @@ impl MemberChurn {
         while let Some(accepted) = self.requests.try_join_next() {
             self.accepted.merge(accepted.expect("asking does not panic"));
         }
+
         if self.turns.is_multiple_of(2) {
             let client = self.client.clone();
             self.requests.spawn(async move {
@@ -64,6 +68,7 @@ impl MemberChurn {
                 Accepted { transferred, ..Accepted::default() }
             });
         }
+
         if is_changing(leader) {
             return;
         }
@@ -80,7 +85,8 @@ impl MemberChurn {
         }
     }
 
-    /// Requests that a node outside the cluster becomes a learner.
+    /// Requests that a node outside the cluster becomes a learner. Does nothing if `statuses` shows no such
+    /// node.
     pub fn add_learner(&mut self, cluster: &Cluster, statuses: &[Option<StatusResponse>]) {
         let pending_node = statuses.iter().zip(&cluster.nodes).find_map(|(status, node)| {
             let status = status.as_ref().filter(|status| status.cluster_id.is_empty())?;
@@ -94,12 +100,13 @@ impl MemberChurn {
     fn request_change(&mut self, change: Change) {
         let (client, last_refusal) = (self.client.clone(), self.last_refusal.clone());
         self.requests.spawn(async move {
-            // There may be no quorum, or another change may have come first. The next call reads the
+            // There may be no quorum, or another change may have come first. The next `propose` looks at the
             // membership again and repeats the request if necessary.
             let answer = client.change_member(&change).await;
             if let Err(error) = &answer {
                 *last_refusal.lock().expect("no change panics") = format!("{change:?}: {error}");
             }
+
             let accepted = usize::from(answer.is_ok());
             match change {
                 Change::Replace { .. } => Accepted { replaced: accepted, ..Accepted::default() },
@@ -112,7 +119,7 @@ impl MemberChurn {
         self.last_refusal.lock().expect("no change panics").clone()
     }
 
-    /// Waits for the answers to all requests.
+    /// Waits for the answers to all requests, and returns the totals since the start.
     pub async fn settle(&mut self) -> Accepted {
         while let Some(accepted) = self.requests.join_next().await {
             self.accepted.merge(accepted.expect("asking does not panic"));

@@ -1,4 +1,8 @@
-//! A cluster of several nodes.
+//! A cluster of real node processes: configures and starts them, waits for them to agree, and connects
+//! clients.
+//!
+//! Nodes are named by their index in `Cluster::nodes`. An *open* cluster has no authentication on its gRPC
+//! port. A *closed* one uses mutual TLS, and admits boards and users by tokens. A wait that times out panics.
 
 use std::path::Path;
 use std::process::Output;
@@ -19,13 +23,15 @@ use crate::ports::free_port;
 use crate::scratch::Scratch;
 use crate::tls::TlsClient;
 
-/// Long enough for several elections and the recovery of a database.
+/// The limit for waits on the cluster: enough for several elections and the recovery of a database.
 const SETTLE_LIMIT_S: u64 = 60;
 
 /// How the nodes find each other.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Discovery {
+    /// Each node is given the addresses of the others.
     Peers,
+    /// By mDNS on loopback. All nodes form the cluster together.
     Mdns,
     /// Also by mDNS, but only the first node forms a cluster, with itself as the only member. The others wait
     /// to be added.
@@ -41,13 +47,14 @@ const PASSIVE_PORTS_PER_NODE: usize = 40;
 /// The port of the node on each board of a LAN.
 const LAN_PORT: u16 = 50_051;
 
-/// The nodes are dropped before their directory.
+/// The nodes of a test, and the scratch directory that holds their files.
 #[derive(Debug)]
 pub struct Cluster {
+    // Declared first, so that the nodes are dropped before their directory is removed.
     pub nodes: Vec<Node>,
     scratch: Scratch,
     name: String,
-    /// Only for a closed cluster.
+    /// `None` unless the cluster is closed.
     inside: Option<Inside>,
 }
 
@@ -73,6 +80,7 @@ impl Cluster {
             .replace('_', "-");
         // A cluster name has at most 32 characters. The end of the name distinguishes tests and runs.
         let name = name[name.len().saturating_sub(32)..].trim_start_matches('-').to_owned();
+
         let mut nodes: Vec<Node> = (1..=count)
             .map(|number| Node::new(scratch.path(), &format!("node{number}"), free_port()))
             .collect();
@@ -94,6 +102,7 @@ impl Cluster {
                 Discovery::Alone => node.args.extend(["--interface", "lo"].map(String::from)),
             }
         }
+
         Cluster { nodes, scratch, name, inside: None }
     }
 
@@ -105,7 +114,7 @@ impl Cluster {
         self
     }
 
-    /// From their next start, all nodes also serve HTTP.
+    /// Makes all nodes also serve HTTP, from their next start.
     pub fn serving_http(mut self) -> Cluster {
         for node in &mut self.nodes {
             node.http = Some(free_port());
@@ -113,7 +122,7 @@ impl Cluster {
         self
     }
 
-    /// From their next start, all nodes also serve FTP.
+    /// Makes all nodes also serve FTP, from their next start.
     pub fn serving_ftp(mut self) -> Cluster {
         for (first, node) in (PASSIVE_FIRST_PORT..).step_by(PASSIVE_PORTS_PER_NODE).zip(&mut self.nodes) {
             node.ftp = Some(free_port());
@@ -148,7 +157,7 @@ impl Cluster {
         Cluster::new(test, 3, Discovery::Mdns).closed().await
     }
 
-    /// Starts the nodes and makes a closed cluster of all.
+    /// Starts the nodes, and forms a closed cluster in which all of them are voters.
     pub async fn closed(mut self) -> Cluster {
         for node in &mut self.nodes {
             node.args = ["--cluster", &self.name, "--interface", "lo"].map(String::from).into();
@@ -157,8 +166,8 @@ impl Cluster {
         self
     }
 
-    /// One node on each board, with the packaged configuration. The nodes are not started, and belong to no
-    /// cluster until [`close`](Cluster::close).
+    /// Configures one node on each board, with the packaged configuration. The nodes are not started, and
+    /// belong to no cluster until [`close`](Cluster::close).
     pub fn on_lan(test: &str, boards: &[Board]) -> Cluster {
         let mut cluster = Cluster::new(test, boards.len(), Discovery::Mdns);
         for (node, board) in cluster.nodes.iter_mut().zip(boards) {
@@ -187,6 +196,7 @@ impl Cluster {
         self.start();
         self.wait_until_up(0).await;
         let token = token_in(&self.cli_on_board(0, &["cluster", "create", "--voters", &voters.to_string()]));
+
         let admin = token_in(&self.cli_on_board(0, &["token", "new", "--client", "--role", "admin"]));
         self.cli(&["login", &admin], 0);
         let login = Logins::at(self.path().join(".config/rusty-kv/logins"))
@@ -196,9 +206,11 @@ impl Cluster {
             .expect("it has just logged in");
         self.inside = Some(Inside { token, login });
         self.nodes[0].tls = self.tls();
+
         for index in 1..self.nodes.len() {
             self.join_node(index).await;
         }
+
         let has_all_voters =
             |leader: &StatusResponse| leader.members.iter().filter(|member| member.voter).count() == voters;
         eventually(
@@ -225,6 +237,7 @@ impl Cluster {
         &self.inside.as_ref().expect("the cluster is closed").token
     }
 
+    /// Waits until the node accepts connections on its Unix socket.
     async fn wait_until_up(&self, index: usize) {
         let node = &self.nodes[index];
         // The socket file of an earlier run may still exist, but accepts no connection.
@@ -232,7 +245,7 @@ impl Cluster {
         eventually(SETTLE_LIMIT_S, &format!("{} is up", node.name), answers, |up| *up).await;
     }
 
-    /// Runs the command line as root on a board and returns its output.
+    /// Runs the command line as root on a board, and returns its output. Panics if the command fails.
     #[track_caller]
     fn cli_on_board(&self, index: usize, args: &[&str]) -> String {
         let output = self.nodes[index].local_cli(args);
@@ -241,7 +254,7 @@ impl Cluster {
         printed
     }
 
-    /// The administrator's login of a closed cluster.
+    /// The administrator's login; `None` unless the cluster is closed.
     pub fn login(&self) -> Option<Login> {
         self.inside.as_ref().map(|inside| inside.login.clone())
     }
@@ -258,7 +271,7 @@ impl Cluster {
         }
     }
 
-    /// From their next start, all nodes run the control build with this fault.
+    /// Makes all nodes run the control build with this planted fault, from their next start.
     pub fn plant(&mut self, fault: &str) {
         for node in &mut self.nodes {
             node.program = control_server();
@@ -270,18 +283,20 @@ impl Cluster {
         &self.name
     }
 
+    /// Starts all nodes, without waiting for them to form a cluster.
     pub fn start(&mut self) {
         for node in &mut self.nodes {
             node.start();
         }
     }
 
+    /// The scratch directory, which is also the home directory of the command line.
     pub fn path(&self) -> &Path {
         self.scratch.path()
     }
 
-    /// Another node with the same cluster name, found by mDNS, that does not belong to the cluster. It is not
-    /// started.
+    /// Configures another node with the same cluster name, which uses mDNS. The node is neither started nor
+    /// added to `nodes`.
     pub fn outsider(&self, name: &str) -> Node {
         let mut node = Node::new(self.path(), name, free_port());
         node.args = ["--cluster", &self.name, "--expect", &self.nodes.len().to_string(), "--interface", "lo"]
@@ -297,6 +312,7 @@ impl Cluster {
             let kv = node.kv();
             requests.spawn(async move { (index, kv.status().await.ok()) });
         }
+
         let mut statuses = vec![None; self.nodes.len()];
         while let Some(answer) = requests.join_next().await {
             let (index, status) = answer.expect("asking does not panic");
@@ -326,10 +342,12 @@ impl Cluster {
             .filter(|(_, node)| node.is_running())
             .map(|(status, _)| status.as_ref())
             .collect::<Option<_>>()?;
+
         let leader = statuses
             .iter()
             .position(|status| status.as_ref().is_some_and(|status| status.role() == Role::Leader))?;
         let leader_status = statuses[leader].as_ref()?;
+
         let agree = |status: &&StatusResponse| {
             status.leader_id == leader_status.node_id
                 && status.term == leader_status.term
@@ -338,7 +356,8 @@ impl Cluster {
         (!leader_status.cluster_id.is_empty() && running.iter().all(agree)).then_some(leader)
     }
 
-    /// Waits for a leader and returns its status. Nodes outside the cluster are ignored.
+    /// Waits until a node reports that it leads, and returns its status. If several do, the highest term
+    /// wins. The other nodes need not agree.
     pub async fn leader_status(&self) -> StatusResponse {
         let leader = |statuses: Vec<Option<StatusResponse>>| {
             let leaders = statuses.into_iter().flatten().filter(|status| status.role() == Role::Leader);
@@ -354,14 +373,16 @@ impl Cluster {
         .expect("just seen")
     }
 
-    /// The index of the leader, if all members report the same one. The reports of nodes that are not members
-    /// are ignored.
+    /// The index of the leader, if all running members report the same one. Running nodes that are not
+    /// members must have answered too, but need not agree.
     pub fn leader_of_members(&self, statuses: &[Option<StatusResponse>]) -> Option<usize> {
         let running = statuses.iter().enumerate().filter(|(index, _)| self.nodes[*index].is_running());
         let all: Vec<(usize, &StatusResponse)> =
             running.map(|(index, status)| Some((index, status.as_ref()?))).collect::<Option<_>>()?;
+
         let leaders = all.iter().filter(|(_, status)| status.role() == Role::Leader);
         let (leader, leader_status) = leaders.max_by_key(|(_, status)| status.term)?;
+
         let agrees = |(_, status): &(usize, &StatusResponse)| {
             let is_member = leader_status.members.iter().any(|member| member.node_id == status.node_id);
             let follows = status.leader_id == leader_status.node_id && status.term == leader_status.term;
@@ -370,7 +391,8 @@ impl Cluster {
         all.iter().all(agrees).then_some(*leader)
     }
 
-    /// The nodes that were members once and are not any more.
+    /// The indexes of the nodes that still report a cluster id, but that the leader no longer lists as
+    /// members.
     pub async fn removed(&self) -> Vec<usize> {
         let before = self.statuses().await;
         // Read after the statuses, so that a node that was added in the meantime is included.
@@ -392,6 +414,7 @@ impl Cluster {
                 .any(|pending| pending.node_id == own.node_id)
                 .then_some(own.node_id)
         };
+
         let what = format!("{} is outside and seen", self.nodes[index].name);
         eventually(SETTLE_LIMIT_S, &what, pending_id, Option::is_some).await.expect("just seen")
     }
@@ -412,6 +435,7 @@ impl Cluster {
         let statuses =
             eventually(SETTLE_LIMIT_S, "all nodes have applied the same", || self.statuses(), converged)
                 .await;
+
         let hashes: Vec<_> = statuses.iter().flatten().map(|status| &status.state_hash).collect();
         assert!(
             hashes.windows(2).all(|pair| pair[0] == pair[1] && !pair[0].is_empty()),
@@ -446,11 +470,12 @@ impl Cluster {
         printed
     }
 
+    /// The indexes of all nodes except `leader`.
     pub fn followers(&self, leader: usize) -> Vec<usize> {
         (0..self.nodes.len()).filter(|index| *index != leader).collect()
     }
 
-    /// The client library, which follows the leader and retries.
+    /// Returns a client of the library, which follows the leader and retries.
     pub async fn client(&self, timeout: Duration) -> Client {
         self.client_at(&self.addresses(), timeout).await
     }
@@ -466,10 +491,12 @@ impl Cluster {
         Client::connect(Targets::Given(peers), options).await.expect("nothing is sent yet")
     }
 
+    /// Returns a plain gRPC client of one node.
     pub fn kv(&self, index: usize) -> Kv {
         self.nodes[index].kv()
     }
 
+    /// Asserts that no node has logged a panic.
     pub fn assert_no_panics(&self) {
         for node in &self.nodes {
             node.assert_no_panic();

@@ -1,4 +1,4 @@
-//! Runs the installed commands as a user does.
+//! Runs the command-line client as a user does.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -17,7 +17,7 @@ pub fn client_command(home: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// Returns the output; panics unless the client succeeds.
+/// Runs the client, and returns its standard output. Panics unless the client succeeds.
 #[track_caller]
 pub fn client_ok(home: &Path, args: &[&str]) -> Vec<u8> {
     let output = client(home, args);
@@ -30,7 +30,7 @@ pub fn client_ok(home: &Path, args: &[&str]) -> Vec<u8> {
     output.stdout
 }
 
-/// The first join token in the output of a command.
+/// Returns the first token, for a board or a user, in the output of a command. Panics if there is none.
 #[track_caller]
 pub fn token_in(text: &str) -> String {
     text.split_whitespace()

@@ -8,8 +8,8 @@ const POLL_MS: u64 = 50;
 /// The limits are meant for an otherwise idle machine. This factor allows for other load, also on its disk.
 const BUSY_FACTOR: u64 = 3;
 
-/// Asks repeatedly until the answer is good. Panics with the last answer after `seconds` times
-/// `BUSY_FACTOR`.
+/// Calls `ask` until `is_good` accepts the answer, and returns that answer. After `seconds` times
+/// `BUSY_FACTOR`, panics with `what` and the last answer. A call of `ask` that hangs is not interrupted.
 #[track_caller]
 pub fn eventually<T: Debug, F: Future<Output = T>>(
     seconds: u64,
@@ -29,6 +29,7 @@ async fn wait<T: Debug, F: Future<Output = T>>(
 ) -> T {
     let seconds = BUSY_FACTOR * seconds;
     let end = Instant::now() + Duration::from_secs(seconds);
+
     loop {
         let answer = ask().await;
         if is_good(&answer) {
@@ -39,7 +40,7 @@ async fn wait<T: Debug, F: Future<Output = T>>(
     }
 }
 
-/// The result of `work`; panics after the same time limit.
+/// Awaits `work`, and returns its result. Panics with `what` after `seconds` times `BUSY_FACTOR`.
 #[track_caller]
 pub fn within<T>(seconds: u64, what: &str, work: impl Future<Output = T>) -> impl Future<Output = T> {
     let caller = std::panic::Location::caller();

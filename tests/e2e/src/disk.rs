@@ -1,4 +1,4 @@
-//! Bytes that processes had written to the disk, as the kernel counts them.
+//! Measures how many bytes processes have written to the disk, by the kernel's counters.
 
 use std::{env, fs, os::unix::fs::MetadataExt as _, time::Duration};
 
@@ -11,12 +11,12 @@ const REST: Duration = Duration::from_secs(3);
 /// A store that never becomes idle is measured after this many tries.
 const REST_TRIES: usize = 20;
 
-/// The total since these processes started.
+/// Returns the bytes that these processes have written since they started.
 pub fn written_bytes(pids: &[u32]) -> u64 {
     pids.iter().map(|pid| process_written_bytes(*pid)).sum()
 }
 
-/// The same, once flushes and compactions that follow a load are done.
+/// Like `written_bytes`, but first waits for the flushes and compactions that follow a load.
 pub async fn written_bytes_at_rest(pids: &[u32]) -> u64 {
     let mut before = written_bytes(pids);
     for _ in 0..REST_TRIES {
@@ -30,23 +30,28 @@ pub async fn written_bytes_at_rest(pids: &[u32]) -> u64 {
     before
 }
 
-/// Bytes written to the disk that holds the scratch directories, by any process. This is more exact than the
-/// per-process counters, because newer kernels charge a whole folio for each small change. Falls back to
-/// those counters if there is no such disk.
+/// Waits until the processes are idle, and returns the bytes that any process has written to the disk that
+/// holds the scratch directories.
+///
+/// This is more exact than the per-process counters, because newer kernels charge a whole folio for each
+/// small change. Falls back to those counters if there is no such disk.
 pub async fn disk_written_bytes(pids: &[u32]) -> u64 {
     written_bytes_at_rest(pids).await;
     flushed_bytes(pids)
 }
 
-/// The same without waiting for the processes: only the page cache is flushed.
+/// Like `disk_written_bytes`, but only flushes the page cache, without waiting for the processes.
 pub fn flushed_bytes(pids: &[u32]) -> u64 {
     sync();
     device_written_bytes().unwrap_or_else(|| written_bytes(pids))
 }
 
+/// Returns the bytes written to the block device of the temporary directory; `None` if there is no such
+/// device, as on a tmpfs.
 fn device_written_bytes() -> Option<u64> {
     const SECTOR_BYTES: u64 = 512;
     const SECTORS_WRITTEN: usize = 6;
+
     let device = fs::metadata(env::temp_dir()).ok()?.dev();
     let counts = fs::read_to_string(about_device(device).join("stat")).ok()?;
     let sectors: u64 = counts.split_whitespace().nth(SECTORS_WRITTEN)?.parse().ok()?;

@@ -7,7 +7,8 @@ use std::process::Command;
 use crate::prerequisites::fetched;
 
 const QEMU_7: &str = "qemu-7/unpacked/usr/bin/qemu-aarch64-static";
-/// `getauxval`: for AT_HWCAP (16) the features fp, asimd, evtstrm and crc32; for anything else 0, "unknown".
+/// A replacement for `getauxval`, in assembly. For AT_HWCAP (16) it returns the features fp, asimd, evtstrm
+/// and crc32, and for anything else 0, "unknown".
 const GETAUXVAL: &str = "
     .global getauxval
     .type getauxval, %function
@@ -40,8 +41,8 @@ impl Emulator {
         Emulator::new(QEMU_7, &["-cpu", "cortex-a72"])
     }
 
-    /// Reports to programs that the processor has only the features of a Raspberry Pi 4, by a library in `dir`. It
-    /// still executes all instructions.
+    /// Returns an emulator that reports only the processor features of a Raspberry Pi 4, but still executes
+    /// all instructions. It preloads a library, which is built in `dir`.
     pub fn reporting_pi_4(&self, dir: &Path) -> Emulator {
         std::fs::write(dir.join("hwcap.s"), GETAUXVAL).expect("the scratch directory is writable");
         for line in ["as -o hwcap.o hwcap.s", "ld -shared -o hwcap.so hwcap.o"] {
@@ -50,6 +51,7 @@ impl Emulator {
             let status = command.args(args.split(' ')).current_dir(dir).status();
             assert!(status.as_ref().is_ok_and(|status| status.success()), "{line}: {status:?}");
         }
+
         let preload = ["-E".to_owned(), format!("LD_PRELOAD={}", dir.join("hwcap.so").display())];
         Emulator { launcher: [&self.launcher[..], &preload].concat() }
     }

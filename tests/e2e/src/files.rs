@@ -1,4 +1,4 @@
-//! Directory trees.
+//! Lists and copies directory trees.
 
 use std::fs::{self, Metadata};
 use std::path::{Path, PathBuf};

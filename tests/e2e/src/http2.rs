@@ -8,6 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+// Frame types (RFC 9113, section 6).
 pub const DATA: u8 = 0;
 pub const HEADERS: u8 = 1;
 pub const RST_STREAM: u8 = 3;
@@ -21,14 +22,17 @@ pub const CONTINUATION: u8 = 9;
 pub const ACK: u8 = 1;
 /// A flag of DATA and HEADERS.
 pub const END_STREAM: u8 = 1;
+/// A flag of HEADERS and CONTINUATION.
 pub const END_HEADERS: u8 = 4;
 
+// Error codes of RST_STREAM and GOAWAY (RFC 9113, section 7).
 pub const PROTOCOL_ERROR: u32 = 1;
 pub const FLOW_CONTROL_ERROR: u32 = 3;
 pub const REFUSED_STREAM: u32 = 7;
 pub const FRAME_SIZE_ERROR: u32 = 6;
 pub const ENHANCE_YOUR_CALM: u32 = 11;
 
+/// The size of a frame's header: length (3 bytes), type, flags, and stream id (4 bytes).
 const HEAD_BYTES: usize = 9;
 pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
@@ -40,7 +44,7 @@ pub struct Frame {
     pub payload: Vec<u8>,
 }
 
-/// One connection.
+/// The client's end of a connection without TLS.
 #[derive(Debug)]
 pub struct Http2Connection {
     socket: TcpStream,
@@ -55,11 +59,12 @@ impl Frame {
 
     /// Whether these headers begin a response with HTTP status 200, whatever gRPC status it contains.
     pub fn is_ok(&self) -> bool {
+        // 0x88 is `:status: 200`, entry 8 of HPACK's static table.
         self.kind == HEADERS && self.payload.first() == Some(&0x88)
     }
 }
 
-/// Settings of a client that accepts no data in any response.
+/// Returns the SETTINGS frame of a client that accepts no data in any response.
 pub fn deaf() -> Frame {
     // SETTINGS_INITIAL_WINDOW_SIZE: 0.
     frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0])
@@ -101,6 +106,7 @@ impl Http2Connection {
                 }
             }
         };
+
         timeout(Duration::from_secs(10), next_match)
             .await
             .unwrap_or_else(|_| panic!("neither a frame of {kinds:?} nor an end"))
@@ -115,10 +121,13 @@ pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Frame {
 /// HTTP/2 counts it (RFC 9113, section 6.5.2).
 pub fn headers(path: &str, list_bytes: Option<usize>) -> Vec<u8> {
     let mut block = Vec::new();
+    // HTTP/2 counts each field as its name, its value and 32 bytes of overhead.
     let mut size = 0;
+
     // Indexed fields: method POST, scheme http.
     block.extend([0x83, 0x86]);
     size += ":method".len() + "POST".len() + 32 + ":scheme".len() + "http".len() + 32;
+
     // Literals with an indexed name (path, authority), then literals with their own names.
     for (index, name, value) in [(4, ":path", path), (1, ":authority", "a")] {
         block.push(index);
@@ -133,7 +142,9 @@ pub fn headers(path: &str, list_bytes: Option<usize>) -> Vec<u8> {
     };
     add("content-type", b"application/grpc");
     add("te", b"trailers");
+
     if let Some(list_bytes) = list_bytes {
+        // Add the field with an empty value to count its overhead, and then replace that value.
         add("x", &[]);
         let rest = list_bytes - size;
         block.truncate(block.len() - 1);
@@ -142,9 +153,9 @@ pub fn headers(path: &str, list_bytes: Option<usize>) -> Vec<u8> {
     block
 }
 
-/// A string as a header block encodes it: the length, then the bytes.
+/// Appends a string to a header block, as HPACK encodes it: the length, then the bytes.
 pub fn string(block: &mut Vec<u8>, bytes: &[u8]) {
-    // An integer with a prefix of seven bits (RFC 7541, section 5.1).
+    // The length is an integer with a prefix of seven bits (RFC 7541, section 5.1).
     let mut rest = bytes.len();
     if rest < 127 {
         block.push(rest as u8);
@@ -157,9 +168,11 @@ pub fn string(block: &mut Vec<u8>, bytes: &[u8]) {
         }
         block.push(rest as u8);
     }
+
     block.extend_from_slice(bytes);
 }
 
+/// Returns the bytes of a frame: its header, then the payload.
 pub(crate) fn encode(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len()).expect("frames are small").to_be_bytes();
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()

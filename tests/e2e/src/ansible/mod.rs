@@ -23,8 +23,10 @@ use crate::scratch::Scratch;
 pub use recorder::Recorder;
 pub use run::PlaybookRun;
 
-/// The boards are in the group `rusty_kv`, the laptop is in `rusty_kv_clients`. After changing either, call
-/// [`write_inventory`](Controller::write_inventory).
+/// The computer that runs Ansible, with the hosts that it manages.
+///
+/// The boards are in the group `rusty_kv`, and the laptop is in `rusty_kv_clients`. After changing either,
+/// call [`write_inventory`](Controller::write_inventory).
 pub struct Controller<'a> {
     // Declared first, so that the boards are dropped before their testbed.
     pub boards: Vec<Board<'a>>,
@@ -39,7 +41,7 @@ pub struct Controller<'a> {
 }
 
 impl<'a> Controller<'a> {
-    /// Starts without any board.
+    /// Creates a controller with a new SSH key and no boards.
     pub fn new(testbed: &'a Testbed) -> Controller<'a> {
         let home = Scratch::new("controller");
         let keygen_status = Command::new("ssh-keygen")
@@ -47,6 +49,7 @@ impl<'a> Controller<'a> {
             .arg(home.path().join("key"))
             .status();
         assert!(keygen_status.expect("ssh-keygen starts").success());
+
         Controller {
             boards: Vec::new(),
             laptop: None,
@@ -57,7 +60,7 @@ impl<'a> Controller<'a> {
         }
     }
 
-    /// Starts with the blank boards `pi1` to `pi3` and a laptop, all in the inventory.
+    /// Creates a controller with the blank boards `pi1` to `pi3` and a laptop, all in the inventory.
     pub async fn with_three_boards_and_laptop(testbed: &'a Testbed) -> Controller<'a> {
         let mut controller = Controller::new(testbed);
         controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
@@ -95,6 +98,7 @@ impl<'a> Controller<'a> {
             "rusty_kv_clients": {"hosts": hosts(&mut self.laptop.iter())},
             "rusty_kv_capture": {"hosts": hosts(&mut capture_host.into_iter())},
         });
+
         match self.repository {
             Some(name) => inventory["rusty_kv_repository"] = json!({"hosts": {name: {}}}),
             None => {
@@ -105,6 +109,7 @@ impl<'a> Controller<'a> {
                 inventory["all"]["vars"]["repo_key"] = key.into();
             }
         }
+
         fs::write(self.home.path().join("inventory.json"), inventory.to_string())
             .expect("the scratch directory is writable");
     }
@@ -114,8 +119,8 @@ impl<'a> Controller<'a> {
         PlaybookRun::of(self.playbook(name, extra_args))
     }
 
-    /// Runs a playbook until it is about to begin this step for the `nth` time, then kills it, as if the
-    /// controller had gone to sleep.
+    /// Runs a playbook until it begins the `nth` task (counted from 1) whose name contains `step`. Then kills
+    /// the playbook, as if the controller had gone to sleep.
     pub fn interrupt(&self, name: &str, extra_args: &[&str], step: &str, nth: usize) {
         let mut playbook = self
             .playbook(name, extra_args)
@@ -123,22 +128,25 @@ impl<'a> Controller<'a> {
             .stdout(Stdio::piped())
             .spawn()
             .expect("Ansible starts");
+
         let lines = BufReader::new(playbook.stdout.take().expect("piped")).lines().map_while(Result::ok);
         let begins_step = |line: &String| line.starts_with("TASK [") && line.contains(step);
         assert!(
             lines.filter(begins_step).nth(nth - 1).is_some(),
             "{name} has ended before it could be interrupted"
         );
+
         let group = Pid::from_child(&playbook);
         kill_process_group(group, Signal::KILL).expect("it is ours");
         playbook.wait().expect("it was killed");
     }
 
-    /// Runs a command line in `dir`, with Ansible but without the collection. SSH knows the boards as `NAME.local`.
+    /// Runs a shell command in `dir`, with Ansible but without the collection. SSH knows the boards as
+    /// `NAME.local`.
     pub fn shell(&self, dir: &Path, line: &str) -> PlaybookRun {
         let mut hosts = String::new();
         for board in &self.boards {
-            // Not the shared address, which has no subnet. A connection to that hangs when it moves.
+            // Skip the shared address, which is a /32: a connection to it hangs when the address moves.
             let listing = board.exec(&["ip", "-4", "-brief", "address", "show", "eth0"], 0);
             let mut addresses = listing.split_whitespace().filter_map(|word| word.split_once('/'));
             let (own_address, _) = addresses.find(|(_, bits)| *bits != "32").expect("a board has an address");
@@ -146,13 +154,14 @@ impl<'a> Controller<'a> {
         }
         let ssh_config = self.home().join("ssh_config");
         fs::write(&ssh_config, hosts).expect("the scratch directory is writable");
+
         let mut command = self.command(Path::new("sh"), &ssh_config);
         command.arg("-c").arg(format!("PATH=$0:$PATH; {line}")).arg(target_dir().join("ansible/venv/bin"));
         command.current_dir(dir).env("ANSIBLE_COLLECTIONS_PATH", self.home().join("no-collections"));
         PlaybookRun::of(command)
     }
 
-    /// Returns the command without running it.
+    /// Builds the command that runs a playbook of the collection against the inventory.
     fn playbook(&self, name: &str, extra_args: &[&str]) -> Command {
         let ansible = target_dir().join("ansible");
         let mut command = self.command(&ansible.join("venv/bin/ansible-playbook"), Path::new("none"));
@@ -165,7 +174,7 @@ impl<'a> Controller<'a> {
         command
     }
 
-    /// A program in the environment of the controller's user.
+    /// Builds a command that runs `program` in the environment of the controller's user.
     fn command(&self, program: &Path, ssh_config: &Path) -> Command {
         let home = self.home();
         let ssh = format!(
@@ -174,6 +183,7 @@ impl<'a> Controller<'a> {
             ssh_config.display(),
             home.join("known_hosts").display()
         );
+
         let mut command = Command::new(program);
         command
             .env_clear()

@@ -15,12 +15,14 @@ const KEYS: u64 = 64;
 const PAUSE_MS: u64 = 10;
 const TIMEOUT_S: u64 = 30;
 
+/// A client that writes and reads in the background until `verify` is called.
 pub struct Recorder {
     client: Client,
     stop: Arc<AtomicBool>,
     task: JoinHandle<Journal>,
 }
 
+/// The calls that a recorder has made, and their outcomes.
 struct Journal {
     /// A name for the activity under test. All keys begin with it, so that each recorder starts with absent
     /// keys.
@@ -28,21 +30,25 @@ struct Journal {
     start: Instant,
     history: History,
     acknowledged: u64,
+    /// The errors of the writes that were not acknowledged.
     failures: Vec<String>,
+    /// The longest wait for the next acknowledged write.
     longest_gap: Duration,
 }
 
 impl Recorder {
-    /// Logs in with its own token.
+    /// Logs in with a new token, and starts recording. `activity` becomes the prefix of the keys.
     pub async fn start(controller: &Controller<'_>, activity: &'static str) -> Recorder {
         let token =
             token_in(&controller.boards[0].exec(&["rusty-kv", "token", "new", "--client", "--uses", "1"], 0));
         let addresses = controller.boards.iter().map(|board| board.address()).collect::<Vec<_>>().join(",");
         client_ok(controller.home(), &["--addr", &addresses, "login", &token]);
         let login = Logins::at(controller.home().join(".config/rusty-kv/logins")).load().pop();
+
         let options = Options { timeout: Duration::from_secs(TIMEOUT_S), login, ..Options::default() };
         let targets = Targets::Given(parse_peers(&addresses).expect("addresses"));
         let client = Client::connect(targets, options).await.expect("nothing is sent yet");
+
         let stop = Arc::new(AtomicBool::new(false));
         Recorder { task: tokio::spawn(write_and_read(activity, client.clone(), stop.clone())), client, stop }
     }
@@ -55,6 +61,7 @@ impl Recorder {
         for key in 0..KEYS {
             journal.read(&self.client, key).await;
         }
+
         assert!(journal.acknowledged > 0);
         println!(
             "{}: {} writes acknowledged, {:.1?} at most without one",
@@ -66,6 +73,7 @@ impl Recorder {
     }
 }
 
+/// Writes increasing numbers to the keys in turn, and reads each key back, until `stop` is set.
 async fn write_and_read(activity: &'static str, client: Client, stop: Arc<AtomicBool>) -> Journal {
     let mut journal = Journal {
         activity,
@@ -75,11 +83,13 @@ async fn write_and_read(activity: &'static str, client: Client, stop: Arc<Atomic
         failures: Vec::new(),
         longest_gap: Duration::ZERO,
     };
+
     let mut last_ack_at = Instant::now();
     for value in 1.. {
         if stop.load(Ordering::Relaxed) {
             break;
         }
+
         let key = value % KEYS;
         let action = Action::Write { value };
         let call = Call::new(0, key, action, journal.now());
@@ -97,6 +107,7 @@ async fn write_and_read(activity: &'static str, client: Client, stop: Arc<Atomic
             }
             Err(error) => panic!("{error}"),
         }
+
         journal.read(&client, key).await;
         tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
     }
@@ -104,6 +115,7 @@ async fn write_and_read(activity: &'static str, client: Client, stop: Arc<Atomic
 }
 
 impl Journal {
+    /// Nanoseconds since the recording began.
     fn now(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_nanos()).expect("tests are shorter than centuries")
     }
@@ -112,6 +124,7 @@ impl Journal {
         format!("{}/{number}", self.activity).into_bytes()
     }
 
+    /// Reads a key, and adds the answer to the history.
     async fn read(&mut self, client: &Client, key: u64) {
         let call = Call::new(1, key, Action::Read { found: None }, self.now());
         let found = match client.get(&self.key(key)).await {
@@ -126,6 +139,7 @@ impl Journal {
             // A failed read has seen nothing.
             Err(_) => return,
         };
+
         self.history.done(call, Action::Read { found }, self.now());
     }
 }

@@ -4,12 +4,15 @@ use std::process::Command;
 
 use crate::output::output_text;
 
+/// The output and the outcome of a playbook that has ended.
 pub struct PlaybookRun {
+    /// Standard output, followed by standard error.
     pub text: String,
     succeeded: bool,
 }
 
 impl PlaybookRun {
+    /// Runs the command until it ends.
     pub(super) fn of(mut playbook: Command) -> PlaybookRun {
         let output = playbook.output().expect("Ansible starts");
         let text = output_text(&output);
@@ -37,7 +40,7 @@ impl PlaybookRun {
         self.text.rsplit("TASK [").next().unwrap_or_default()
     }
 
-    /// The playbook must have failed before any change, and must end with these words.
+    /// Asserts that the playbook failed before any change, and that its last task printed all of `words`.
     #[track_caller]
     pub fn assert_refusal(self, words: &[&str]) {
         assert!(words.iter().all(|word| self.last_task().contains(word)), "{words:?}: {}", self.text);
@@ -50,7 +53,8 @@ impl PlaybookRun {
         self
     }
 
-    /// The playbook must have failed, and its message must contain the reason and the remedy.
+    /// Asserts that the playbook failed, and that its output contains all of `words`, which should name the
+    /// reason and the remedy.
     #[track_caller]
     pub fn assert_failure(self, words: &[&str]) -> PlaybookRun {
         assert!(

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use trust::Token;
 
+/// How each connection of a flood behaves once TCP is established.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Behavior {
     /// Connects and says nothing.
@@ -43,24 +44,28 @@ const OVERTIME: Duration = Duration::from_secs(20);
 const BYTE_PERIOD: Duration = Duration::from_secs(1);
 
 impl ConnectionFlood {
-    /// Returns the number of established connections. Must run in the network that has these addresses.
+    /// Floods `nodes` from the source addresses `from`, and returns the number of established connections.
+    /// Must run in the network namespace that has those addresses.
     pub async fn run(self, from: Vec<Ipv4Addr>, nodes: Vec<SocketAddr>, token: Token) -> usize {
         raise_file_limit(self.at_a_time);
         let hello: Arc<[u8]> = hello(&token).into();
         let gate = Arc::new(tokio::sync::Semaphore::new(OPENING));
         let end = Instant::now() + self.time;
         let overtime_end = end + OVERTIME;
+
         let mut connections = JoinSet::new();
         let mut established = 0;
         let mut attempts = 0;
         let mut count_outcome = |outcome: Option<Result<bool, tokio::task::JoinError>>| {
             established += usize::from(matches!(outcome, Some(Ok(true))))
         };
+
         while Instant::now() < end || attempts < self.total && Instant::now() < overtime_end {
             if connections.len() >= self.at_a_time {
                 count_outcome(connections.join_next().await);
                 continue;
             }
+
             let address = from[attempts % from.len()];
             let node = nodes[attempts / from.len() % nodes.len()];
             attempts += 1;
@@ -80,12 +85,14 @@ impl ConnectionFlood {
             while let Some(outcome) = connections.try_join_next() {
                 count_outcome(Some(outcome));
             }
+
             // The required number is reached. A connection that the node closes at once is still replaced,
             // but not as fast as the processor allows.
             if attempts > self.total {
                 sleep(Duration::from_millis(2)).await;
             }
         }
+
         while let Some(outcome) = connections.join_next().await {
             count_outcome(Some(outcome));
         }
@@ -102,7 +109,7 @@ async fn connect(from: Ipv4Addr, to: SocketAddr) -> std::io::Result<TcpStream> {
         .unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))
 }
 
-/// Returns when the node closes the connection.
+/// Acts out `behavior` on the connection, and then waits until the node closes it.
 async fn behave(
     behavior: Behavior,
     mut socket: TcpStream,
@@ -126,6 +133,7 @@ async fn behave(
             return read_until_closed(&mut session).await;
         }
     }
+
     read_until_closed(&mut socket).await
 }
 
@@ -149,6 +157,7 @@ fn raise_file_limit(connections: usize) {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
         .expect("the soft limit can be raised to the hard one");
+
     let needed = connections as u64 + 1_000;
     assert!(
         limit.maximum.is_none_or(|most| most >= needed),

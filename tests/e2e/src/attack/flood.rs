@@ -8,13 +8,14 @@ use super::wire::{self, Wire};
 use crate::http2::{CONTINUATION, DATA, END_HEADERS, HEADERS, PING, RST_STREAM, SETTINGS, encode, headers};
 use crate::tls::TlsClient;
 
-/// Frames sent in one write.
+/// The number of frames, or pairs of frames, in one write.
 const BATCH: u32 = 64;
 /// The largest frame that every HTTP/2 receiver accepts.
 const FRAME_BYTES: usize = 16 << 10;
-/// Pause after a connection was refused.
+/// The pause after a connection has failed.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(20);
 
+/// The kind of frames that a flood sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flood {
     /// Headers of 256 KiB.
@@ -33,7 +34,7 @@ pub enum Flood {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FloodStats {
     pub connections: u64,
-    /// Connections that the node refused or closed.
+    /// Connections that the node refused, closed or stopped reading.
     pub ended: u64,
     pub frames: u64,
     pub bytes: u64,
@@ -63,7 +64,7 @@ impl Flood {
         stats
     }
 
-    /// Uses one connection until it is closed or the time is over.
+    /// Sends frames on one connection until `end`. Returns an error if the connection fails before that.
     async fn send_frames(
         self,
         tls: &TlsClient,
@@ -74,12 +75,14 @@ impl Flood {
         let mut wire = Wire::open(tls, node).await?;
         let mut stream = 1;
         let mut is_first = true;
+
         while Instant::now() < end {
             let (bytes, frames) = self.batch(&mut stream, is_first);
             is_first = false;
             wire.send(&bytes).await?;
             stats.frames += u64::from(frames);
             stats.bytes += bytes.len() as u64;
+
             if wire.is_ended().await {
                 return Err(io::ErrorKind::ConnectionReset.into());
             }
@@ -87,9 +90,12 @@ impl Flood {
         Ok(())
     }
 
+    /// Encodes the frames of one write, and returns them with the count to add to `FloodStats::frames`.
+    /// `stream` is the next unused stream id, and `is_first` marks the first write of a connection.
     fn batch(self, stream: &mut u32, is_first: bool) -> (Vec<u8>, u32) {
         let mut bytes = Vec::new();
         let block = headers("/rustykv.v1.Trust/Admit", None);
+
         match self {
             Flood::OversizedHeaders => {
                 bytes.extend(encode(HEADERS, 0, *stream, &block));
@@ -110,7 +116,7 @@ impl Flood {
                     bytes.extend(encode(HEADERS, 0, 1, &block));
                 }
                 for number in 0..BATCH {
-                    // Small ones, because the cost lies in their number.
+                    // The frames are small, because the cost lies in their number.
                     bytes.extend(encode(CONTINUATION, 0, 1, &wire::header(number.into(), 1)));
                 }
                 (bytes, BATCH)
@@ -143,8 +149,8 @@ impl Flood {
             }
             Flood::EndlessBodies => {
                 if is_first {
-                    // The announced length is the longest that a node accepts, so that it waits for the end
-                    // of the message.
+                    // The announced length is the longest that a node accepts for this call, so that the node
+                    // waits for the end of the message.
                     let prefix = [&[0][..], &(16u32 << 10).to_be_bytes()].concat();
                     for _ in 0..BATCH {
                         bytes.extend(encode(HEADERS, END_HEADERS, *stream, &block));
@@ -162,6 +168,7 @@ impl Flood {
 }
 
 impl FloodStats {
+    /// Returns the sum of both floods' totals.
     pub fn and(self, other: FloodStats) -> FloodStats {
         FloodStats {
             connections: self.connections + other.connections,

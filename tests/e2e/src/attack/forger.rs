@@ -18,6 +18,7 @@ const LIFE_S: u64 = 365 * 86_400;
 /// The format version of the credentials file that a node writes.
 const FORMAT: u32 = 1;
 
+/// A certificate authority whose key the test holds, so that it can issue any credentials.
 pub struct Forger {
     authority: Authority,
     /// Certificates of further authorities that holders of these credentials trust.
@@ -34,6 +35,8 @@ impl Forger {
             network: node.network.clone().expect("it is on a LAN"),
             address: [127, 0, 0, 1].into(),
         };
+
+        // Start the node once, to learn its id.
         node.start();
         // A node that belongs to no cluster answers only on its own board.
         let local_address = format!("127.0.0.1:{}", node.port);
@@ -54,6 +57,7 @@ impl Forger {
         let authority = Authority::make(cluster_id, cluster.name(), now()).expect("there is randomness");
         let forger = Forger { authority, other_authorities: Vec::new() };
         let credentials = forger.issue(Principal::Node(node_id), now(), LIFE_S);
+
         let text = |bytes: &[u8]| BASE64.encode(bytes);
         let body = format!(
             "format = {FORMAT}\nformed_id = \"{}\"\ntime_s = {}\nkey = \"{}\"\nleaf = \"{}\"\nauthorities = \
@@ -70,8 +74,8 @@ impl Forger {
         forger
     }
 
-    /// An attacker with an authority of the same name for the same cluster, who knows the real authority's
-    /// certificate, because every node shows it to anybody.
+    /// Returns a forger whose authority claims the same cluster id, but has another key. Its credentials also
+    /// trust the real authority, whose certificate every node shows to anybody.
     pub fn without_the_key(&self) -> Forger {
         let authority =
             Authority::make(self.authority.cluster_id(), "lan", now()).expect("there is randomness");
@@ -92,6 +96,7 @@ impl Forger {
         self.issue(who, UnixSecs(now().0 - 7_200), 3_600)
     }
 
+    /// Issues credentials with a new key, which expire `life_s` seconds after `now`.
     fn issue(&self, who: Principal, now: UnixSecs, life_s: u64) -> Credentials {
         let key = KeyPair::make().expect("there is randomness");
         let subject = Subject { cluster_id: self.authority.cluster_id(), who };
@@ -101,11 +106,12 @@ impl Forger {
         Credentials { leaf, key: key.key_der().to_vec(), authorities }
     }
 
-    /// The credentials on a node's disk, as somebody who has stolen its card can read them.
+    /// Reads the credentials from a node's disk, as somebody who has stolen its card can.
     pub fn stolen(data_dir: &std::path::Path) -> Credentials {
         let text = fs::read_to_string(data_dir.join("papers.toml"))
             .expect("a node of a closed cluster has credentials");
         let credentials: toml::Table = text.parse().expect("the file is TOML");
+
         let bytes = |value: &toml::Value| {
             BASE64.decode(value.as_str().expect("the field is a string")).expect("the field is base64")
         };

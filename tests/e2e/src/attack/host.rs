@@ -34,11 +34,13 @@ impl AttackHost {
                 runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
             runtime.block_on(work())
         };
+
         let result = spawn_blocking(move || network.run(inside)).await;
         result.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
     }
 
-    /// Adds further addresses to the same machine. `first` is the last byte of the first one.
+    /// Gives this host `count` more addresses in its /24 network, and returns them. They are consecutive, and
+    /// `first` is the last byte of the first one.
     pub fn take_addresses(&self, first: u8, count: u8) -> Vec<Ipv4Addr> {
         let [a, b, c, _] = self.address.octets();
         let addresses: Vec<Ipv4Addr> =

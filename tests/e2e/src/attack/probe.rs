@@ -1,4 +1,4 @@
-//! Tries every call that a node offers, one by one.
+//! Tries a selection of a node's gRPC calls, one by one, to see which of them a caller may make.
 
 use bytes::Bytes;
 use proto::v1::{self, Reason};
@@ -23,7 +23,7 @@ impl Probe {
         match &self.answer {
             Ok(()) => false,
             Err(failure) => {
-                // There is no reason if no connection was established.
+                // An error of the transport, such as a refused handshake, has the reason `Unspecified`.
                 matches!(
                     failure.reason,
                     Reason::Unspecified | Reason::Permission | Reason::Removed | Reason::LocalOnly
@@ -33,8 +33,8 @@ impl Probe {
     }
 }
 
-/// Makes all calls that nodes make to each other, as node `me`, to the node with this status. The terms and
-/// log indexes are far ahead of the cluster's, so that an accepted message would be noticed.
+/// Makes calls of the `Raft` service as node `me`, to the node whose status is `to`. The terms and log
+/// indexes are far ahead of the cluster's, so that an accepted message would be noticed.
 pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Probe> {
     let mut raft = kv.raft();
     let cluster_id = to.cluster_id.clone();
@@ -47,10 +47,12 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
         port: 50_051,
         ..Default::default()
     };
+
     let term = to.term + 1_000;
     let frames = {
         use v1::peer_frame::{Hello, Part};
         use v1::peer_message::{Append, Campaign, Kind, PreVote, Vote};
+
         let last = Some(v1::LogId { term, index: to.last_index + 1_000 });
         let noop = v1::LogEntry {
             term,
@@ -67,6 +69,7 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
             Kind::Campaign(Campaign {}),
         ];
         let messages = kinds.map(|kind| v1::PeerMessage { term, kind: Some(kind) }).into();
+
         let hello = Hello {
             protocol_version: u32::from(discovery::PROTOCOL_VERSION),
             cluster_id: cluster_id.clone(),
@@ -80,6 +83,7 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
         [Part::Hello(hello), Part::Messages(v1::PeerMessages { messages })]
             .map(|part| v1::PeerFrame { part: Some(part) })
     };
+
     let header = v1::push_blob_request::Header { cluster_id: cluster_id.clone(), from: me, to: to.node_id };
     let push = v1::PushBlobRequest { part: Some(v1::push_blob_request::Part::Header(header)) };
     let mark = Some(v1::LogId { term: to.term, index: to.snapshot_index });
@@ -87,6 +91,7 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
         v1::PullSnapshotRequest { cluster_id: cluster_id.clone(), from: me, mark, after: Default::default() };
     let relay = v1::RelayRequest { cluster_id: cluster_id.clone(), from: me, ..Default::default() };
     let blob = v1::PullBlobRequest { cluster_id, from: me, hash: vec![7; 32].into(), offset: 0, length: 0 };
+
     vec![
         probe("Raft.Identify", raft.identify(v1::IdentifyRequest { me: Some(identity) }).await),
         // The result is the answer to the hello. The messages after it are sent in any case.
@@ -98,11 +103,12 @@ pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Pro
     ]
 }
 
-/// Makes the calls of users and administrators.
+/// Makes calls that are meant for users and administrators.
 pub async fn probe_as_user(kv: &Kv) -> Vec<Probe> {
     let csr = KeyPair::make().and_then(|key| key.csr()).expect("there is randomness");
     let mut admin = v1::admin_client::AdminClient::new(kv.channel());
     let kv_probe = |answer: Result<(), Failure>, name| Probe { name, answer };
+
     vec![
         probe("Health.Check", call_raw(kv.channel(), "/grpc.health.v1.Health/Check", Bytes::new()).await),
         probe("Admin.Status", kv.status().await),

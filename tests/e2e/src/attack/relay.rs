@@ -15,8 +15,9 @@ use trust::{Credentials, UnixSecs};
 use super::AttackHost;
 use crate::tls::TlsClient;
 
-/// Stops when dropped.
+/// A running relay, which stops when it is dropped.
 pub struct Relay {
+    /// The address on which the relay listens.
     pub address: SocketAddr,
     met: Arc<AtomicU64>,
     believed: Arc<AtomicU64>,
@@ -24,7 +25,8 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// `shown`: the credentials that callers see. `tls`: the credentials with which the relay calls `node`.
+    /// Starts a relay on a free port of `attack_host`. The relay presents `shown` to its callers, and
+    /// connects to `node` with `tls`.
     pub async fn between(
         attack_host: &AttackHost,
         shown: &Credentials,
@@ -35,12 +37,14 @@ impl Relay {
         let (address_sender, address_receiver) = oneshot::channel();
         let (stop_sender, stop_receiver) = oneshot::channel::<()>();
         let (met, believed) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+
         let counts = (met.clone(), believed.clone());
         let (attack_host, address) = (attack_host.clone(), attack_host.address);
         tokio::spawn(async move {
             let serve = move || async move {
                 let listener = TcpListener::bind((address, 0)).await.expect("a port is free");
                 let _ = address_sender.send(listener.local_addr().expect("it is bound"));
+
                 let mut calls = JoinSet::new();
                 let accept = async {
                     while let Ok((socket, _)) = listener.accept().await {
@@ -55,6 +59,7 @@ impl Relay {
                         });
                     }
                 };
+
                 tokio::select! {
                     () = accept => {}
                     _ = stop_receiver => {}
@@ -62,6 +67,7 @@ impl Relay {
             };
             attack_host.run(serve).await;
         });
+
         Relay { address: address_receiver.await.expect("it listens"), met, believed, _stop: stop_sender }
     }
 

@@ -12,6 +12,7 @@ const SERVICE_TYPE: &str = "_rusty-kv._tcp.local.";
 
 const PAUSE: Duration = Duration::from_millis(5);
 
+/// An mDNS daemon on the attacker's host, which stops when it is dropped.
 pub struct Spoofer {
     daemon: ServiceDaemon,
 }
@@ -36,14 +37,15 @@ impl Spoofer {
         );
         let mut info = info.expect("it can be said");
         info.set_requires_probe(false);
-        // The engine's queue is short, and sending takes time.
+
+        // Retry while the daemon's queue is full: the queue is short, and sending takes time.
         while let Err(busy) = self.daemon.register(info.clone()) {
             assert!(matches!(busy, mdns_sd::Error::Again), "{busy}");
             std::thread::sleep(PAUSE);
         }
     }
 
-    /// Announces that node `id` has gone.
+    /// Announces that node `id`, which this spoofer has announced before, has gone.
     pub fn say_goodbye(&self, id: u64) {
         let reply = self.daemon.unregister(&format!("{id:016x}.{SERVICE_TYPE}")).expect("the engine runs");
         let _status = reply.recv_timeout(Duration::from_secs(2));

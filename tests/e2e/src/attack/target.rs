@@ -21,8 +21,9 @@ const PLAN: Plan = Plan {
     pause: Duration::from_millis(4),
     timeout: Duration::from_secs(20),
 };
-/// Long enough for several hundred operations.
+/// How long the latency is measured before an attack: enough for several hundred operations.
 const BASELINE_TIME: Duration = Duration::from_millis(800);
+/// The latency under attack is measured for at least this long, even if the attack ends sooner.
 const ATTACK_TIME_MIN: Duration = Duration::from_millis(800);
 /// The factor by which an honest client may become slower.
 const SLOWDOWN_MAX: u32 = 3;
@@ -32,15 +33,18 @@ const SLOWDOWN_MAX: u32 = 3;
 /// enough to affect a hundredth of the operations.
 const LATENCY_FLOOR: Duration = Duration::from_millis(400);
 
+/// The cluster under attack, and its honest client.
 pub struct Target {
     pub cluster: Cluster,
+    /// The leader's index in `cluster.nodes`.
     pub leader: usize,
     load: Load,
     initial_statuses: Vec<StatusResponse>,
 }
 
 impl Target {
-    /// `cluster` must be closed, and all its nodes must be running.
+    /// Waits for a leader, and starts the honest client. `cluster` must be closed, and all its nodes must be
+    /// running.
     pub async fn begin(cluster: Cluster) -> Target {
         let leader = cluster.settled().await;
         let load = Load::start(&cluster, PLAN).await;
@@ -55,7 +59,8 @@ impl Target {
         &self.initial_statuses[node]
     }
 
-    /// Measures the honest client without the attack and during it.
+    /// Runs the attack `work`, and returns its result. Panics if the honest client's p99 latency grows too
+    /// much, or if the leader or term changes. `attack` names the attack in messages.
     #[track_caller]
     pub fn withstands<T>(&self, attack: &str, work: impl Future<Output = T>) -> impl Future<Output = T> {
         let caller = std::panic::Location::caller();
@@ -63,13 +68,16 @@ impl Target {
     }
 
     async fn measure<T>(&self, attack: String, work: impl Future<Output = T>) -> T {
+        // Each call of `p99` begins a new measurement, so this one discards the earlier latencies.
         self.load.p99();
         sleep(BASELINE_TIME).await;
         let (quiet, _) = self.load.p99();
+
         let start = Instant::now();
         let result = work.await;
         tokio::time::sleep_until(start + ATTACK_TIME_MIN).await;
         let (busy, operations) = self.load.p99();
+
         let name = attack.rsplit("rs:").next().unwrap_or(&attack);
         println!(
             "{name}: {:.1?}, p99 of {operations} operations {busy:.1?} (before {quiet:.1?})",
@@ -83,6 +91,7 @@ impl Target {
         result
     }
 
+    /// Asserts that every node answers, with the same leader and term as before the attacks.
     async fn assert_same_leader(&self, attack: &str) {
         let leader = &self.initial_statuses[self.leader];
         for (node, status) in self.cluster.nodes.iter().zip(self.cluster.statuses().await) {
@@ -102,7 +111,7 @@ impl Target {
         self.cluster.statuses().await.iter().flatten().map(|status| status.refused).sum()
     }
 
-    /// Each node logs refusals from one address at most once, however many there were.
+    /// Asserts that each node has logged at most one refusal per address, however many there were.
     pub fn assert_logged_once(&self, addresses: &[Ipv4Addr]) {
         for node in &self.cluster.nodes {
             let log = node.log_text();

@@ -12,16 +12,17 @@ use crate::http2::{PREFACE, SETTINGS, encode, string};
 use crate::tls::TlsClient;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A send that makes no progress for this long is given up: a receiver that stops reading has limited what an
-/// attacker can cost it.
+/// A send that takes longer is given up: a receiver that stops reading has limited what an attacker can cost
+/// it.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A TLS connection to a node, on which the caller writes raw frames.
 pub struct Wire {
     stream: TlsStream<TcpStream>,
 }
 
 impl Wire {
-    /// Opens the connection and sends the first frame of a client.
+    /// Connects, and sends the HTTP/2 preface and empty settings.
     pub async fn open(tls: &TlsClient, node: &str) -> io::Result<Wire> {
         let session =
             timeout(CONNECT_TIMEOUT, async { tls.handshake(TcpStream::connect(node).await?).await }).await;
@@ -30,7 +31,7 @@ impl Wire {
         Ok(wire)
     }
 
-    /// Returns an error if the node has closed the connection.
+    /// Sends `bytes`. Fails if the node has closed the connection, or after `SEND_TIMEOUT`.
     pub async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
         let sent = timeout(SEND_TIMEOUT, async {
             self.stream.write_all(bytes).await?;
@@ -39,12 +40,12 @@ impl Wire {
         sent.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
-    /// Waits until the node sends something or closes the connection.
+    /// Waits until the node sends something or closes the connection. Consumes one byte, if there is one.
     pub async fn readable(&mut self) {
         let _data_or_end = self.stream.read(&mut [0; 1]).await;
     }
 
-    /// Whether the node has closed the connection. Everything else that it sends is ignored.
+    /// Returns whether the node has closed the connection. Discards everything that the node has sent so far.
     pub async fn is_ended(&mut self) -> bool {
         let mut buffer = [0; 4_096];
         loop {
@@ -57,7 +58,7 @@ impl Wire {
     }
 }
 
-/// A meaningless header with a value of this length.
+/// Encodes a filler header field, which is named after `number` and has a value of `bytes` bytes.
 pub fn header(number: u64, bytes: usize) -> Vec<u8> {
     let name = format!("x-{number:08x}");
     let mut field = vec![0x00, name.len() as u8];

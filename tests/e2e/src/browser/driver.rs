@@ -1,5 +1,5 @@
-//! Starts the browser through its driver, and sends the driver the calls of the W3C WebDriver protocol: small
-//! requests of HTTP with JSON in them.
+//! Starts the browser through its driver, and sends the driver the calls of the W3C WebDriver protocol, which
+//! are HTTP requests with JSON bodies.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -15,13 +15,13 @@ use crate::prerequisites::required;
 use crate::web::Request;
 
 const START_LIMIT_S: u64 = 20;
-/// A browser exits soon after its driver.
+/// How long the browser may outlive its driver before it is killed.
 const END_LIMIT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
 /// The device pixel ratio of a phone.
 const PHONE_DENSITY: f64 = 2.0;
 
-/// These keep the browser from making network requests of its own.
+/// Flags that run Chromium without a window, and keep it from making network requests of its own.
 const QUIET_FLAGS: [&str; 8] = [
     "--headless",
     "--disable-gpu",
@@ -33,16 +33,19 @@ const QUIET_FLAGS: [&str; 8] = [
     "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1 , EXCLUDE 10.77.0.*",
 ];
 
+/// A WebDriver process with one browser session. The process is killed when this is dropped.
 #[derive(Debug)]
 pub struct Driver {
     process: Child,
     address: String,
+    /// The session's id; empty until `begin_session`.
     session: String,
-    /// The browser's own process.
+    /// Chromium's process; `None` for WebKit, or if the driver did not report it.
     browser: Option<Pid>,
 }
 
 impl Driver {
+    /// Starts chromedriver, and through it a Chromium with its profile in `home`.
     pub async fn start(home: &Path, screen: Screen, downloads: &Path) -> Driver {
         let (browser, driver) = (required("chromium"), required("chromedriver"));
         let mut driver = Driver::launch(&driver, home, &[]).await;
@@ -53,9 +56,10 @@ impl Driver {
         // The browser ends when this pipe does, and so with its driver.
         args.push("--remote-debugging-pipe".into());
         if rustix::process::geteuid().is_root() {
-            // It does not start otherwise.
+            // Chromium refuses to run as root with its sandbox.
             args.push("--no-sandbox".into());
         }
+
         let mut options = json!({
             "binary": browser,
             "args": args,
@@ -69,11 +73,12 @@ impl Driver {
         }
         let capabilities = json!({ "capabilities": { "alwaysMatch": {
             "browserName": "chrome",
-            // The nodes' authority is one that only their owner trusts.
+            // The browser does not know the cluster's certificate authority.
             "acceptInsecureCerts": true,
             "goog:loggingPrefs": { "browser": "ALL", "performance": "ALL" },
             "goog:chromeOptions": options,
         }}});
+
         let session = driver.begin_session(capabilities).await;
         let pid = session["capabilities"]["goog:processID"].as_i64().and_then(|pid| i32::try_from(pid).ok());
         driver.browser = pid.and_then(Pid::from_raw);
@@ -90,6 +95,7 @@ impl Driver {
         command.env("TZ", "UTC");
         command.envs(variables.iter().copied());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+
         let process = command.spawn().expect("an installed program starts");
         let driver =
             Driver { process, address: format!("127.0.0.1:{port}"), session: String::new(), browser: None };
@@ -105,7 +111,7 @@ impl Driver {
         session
     }
 
-    /// Makes a call of the session, which must succeed.
+    /// Makes a call within the session, and returns the reply's `value`. Panics if the call fails.
     pub async fn ask(&self, method: &'static str, call: &str, params: Value) -> Value {
         self.call(method, &format!("session/{}/{call}", self.session), params).await
     }
@@ -116,6 +122,7 @@ impl Driver {
             request = request.header("content-type", "application/json").body(params.to_string());
         }
         let response = request.send().await.unwrap_or_else(|error| panic!("the browser's driver: {error}"));
+
         let mut reply: Value = serde_json::from_slice(&response.body)
             .unwrap_or_else(|error| panic!("the browser's driver: {error}: {response}"));
         let value = reply["value"].take();
@@ -128,8 +135,9 @@ impl Drop for Driver {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
+
+        // Wait for the browser to exit, because its files are removed next and it must not write any more.
         let Some(browser) = self.browser else { return };
-        // Its files are removed next, and it must not write any more.
         let is_running = || Path::new(&format!("/proc/{}", browser.as_raw_nonzero())).exists();
         let end = Instant::now() + END_LIMIT;
         while is_running() {

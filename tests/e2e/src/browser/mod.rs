@@ -4,7 +4,7 @@
 //! - It starts with an empty profile, and ends with the test, however the test ends.
 //! - It reaches only loopback and the test's [LAN](crate::Lan). Other requests fail, and
 //!   [`asked`](Browser::asked) lists them.
-//! - Each call ends within a minute. What a test waits for has a limit of its own.
+//! - Each call ends within a minute. Waiting for something on a page has a limit of its own.
 
 mod driver;
 pub mod keys;
@@ -24,12 +24,12 @@ use crate::deadline::eventually;
 use driver::Driver;
 pub use webkit::WebKit;
 
-/// Long enough for a page whose node has to find a new leader first.
+/// The limit for something to appear on a page, whose node may have to find a new leader first.
 const SHOW_LIMIT_S: u64 = 20;
 /// How many times a screenshot checks whether the images have loaded.
 const IMAGE_POLLS_MAX: u32 = 30;
 const IMAGE_POLL_PERIOD: Duration = Duration::from_millis(100);
-/// The name of an element's id in the protocol.
+/// The JSON key under which WebDriver passes an element's id.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
 /// The size of the window, and whether it is a phone's.
@@ -63,6 +63,7 @@ impl Browser {
         self.driver.ask("POST", "url", json!({ "url": address })).await;
     }
 
+    /// The URL of the current page.
     pub async fn address(&self) -> String {
         text(self.driver.ask("GET", "url", Value::Null).await)
     }
@@ -76,13 +77,14 @@ impl Browser {
         self.driver.ask("POST", "goog/cdp/execute", call).await;
     }
 
-    /// The page sees this user agent from its next load on.
+    /// Overrides the user agent, from the next page load on.
     pub async fn set_user_agent(&self, agent: &str) {
         let call = json!({ "cmd": "Network.setUserAgentOverride", "params": { "userAgent": agent } });
         self.driver.ask("POST", "goog/cdp/execute", call).await;
     }
 
-    /// Runs the body of a function in the page, with `given` as its `arguments`, and returns the result.
+    /// Runs the body of a JavaScript function in the page, with `args` as its `arguments`. Returns the
+    /// result.
     pub async fn run(&self, body: &str, args: &[Value]) -> Value {
         self.driver.ask("POST", "execute/sync", json!({ "script": body, "args": args })).await
     }
@@ -102,7 +104,7 @@ impl Browser {
         }
     }
 
-    /// Waits until the function returns true in the page.
+    /// Runs `body` in the page until it returns true. `what` describes the condition if the wait times out.
     #[track_caller]
     pub fn wait_until(&self, what: &str, body: &str, args: &[Value]) -> impl Future<Output = ()> {
         let caller = Location::caller();
@@ -113,15 +115,15 @@ impl Browser {
         }
     }
 
-    /// Waits for a visible element of this kind (a CSS selector) whose text or label contains `name`.
+    /// Waits for a visible, enabled element that matches the CSS selector, and whose text or label contains
+    /// `name`.
     #[track_caller]
     pub fn has(&self, selector: &str, name: &str) -> impl Future<Output = ()> {
         let caller = Location::caller();
         async move { drop(self.find(caller, selector, name).await) }
     }
 
-    /// Clicks on the first visible element of this kind (a CSS selector) whose text or label contains `name`,
-    /// once there is one.
+    /// Waits for an element as `has` does, and clicks on the first match.
     #[track_caller]
     pub fn click(&self, selector: &str, name: &str) -> impl Future<Output = ()> {
         let caller = Location::caller();
@@ -131,7 +133,7 @@ impl Browser {
         }
     }
 
-    /// Replaces what is in a field by this text, typed key by key.
+    /// Clears the field with the CSS selector `field`, and types the text key by key.
     #[track_caller]
     pub fn fill(&self, field: &str, typed: &str) -> impl Future<Output = ()> {
         let caller = Location::caller();
@@ -159,6 +161,7 @@ impl Browser {
         self.driver.ask("POST", "actions", actions).await;
     }
 
+    /// Waits for an element as `has` describes, and returns its WebDriver id.
     async fn find(&self, caller: &Location<'_>, selector: &str, name: &str) -> String {
         let what = format!("{caller}: the page has {selector} with {name:?}");
         let args = [json!(selector), json!(name)];
@@ -182,6 +185,7 @@ impl Browser {
             }
             tokio::time::sleep(IMAGE_POLL_PERIOD).await;
         }
+
         let picture = text(self.driver.ask("GET", "screenshot", Value::Null).await);
         let picture = STANDARD.decode(picture).expect("the browser encodes its pictures");
         fs::create_dir_all(path.parent().expect("it is in a folder"))
@@ -213,7 +217,8 @@ impl Browser {
             .collect()
     }
 
-    /// The URLs that pages have requested since the last call, except for the browser's own.
+    /// The URLs that pages have requested since the last call, except for `chrome:`, `data:` and `blob:`
+    /// URLs.
     pub async fn asked(&self) -> Vec<String> {
         let log = self.driver.ask("POST", "se/log", json!({ "type": "performance" })).await;
         let address = |entry: &Value| {
@@ -227,13 +232,14 @@ impl Browser {
     }
 }
 
+/// A script that returns whether all images in the viewport have finished loading.
 const IMAGES_ARE_LOADED: &str = "
     const isInSight = ({ top, bottom }) => bottom > 0 && top < innerHeight;
     const images = [...document.images].filter((image) => isInSight(image.getBoundingClientRect()));
     return images.every((image) => image.complete);
 ";
 
-/// Finds a visible element by its selector and its text or label.
+/// A script that finds the first visible, enabled element by its selector and its text or label.
 const FIND: &str = r#"
     const [kind, name] = arguments;
     const isShown = (element) => element.checkVisibility({ visibilityProperty: true }) && !element.disabled;

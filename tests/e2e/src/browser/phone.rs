@@ -1,4 +1,4 @@
-//! What a phone adds to a browser: a finger, and a time zone of its own.
+//! Emulates a phone's touch input and time zone.
 
 use std::panic::Location;
 
@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::{Browser, ELEMENT};
 
-/// Nothing is scrolled into view, so a finger reaches only what is on the screen.
+/// A script that returns the point at a fraction of an element's width, and at half its height. Nothing is
+/// scrolled into view, so a finger reaches only the elements on the screen.
 const POINT: &str = "
     const [element, fraction] = arguments;
     const { left, top, width, height } = element.getBoundingClientRect();
@@ -29,16 +30,18 @@ impl Browser {
         }
     }
 
+    /// Lifts the finger off the screen.
     pub async fn lift(&self) {
         self.touch("touchEnd", &[]).await;
     }
 
-    /// `zone`: such as `Europe/Berlin`.
+    /// Overrides the page's time zone with one such as `Europe/Berlin`.
     pub async fn set_time_zone(&self, zone: &str) {
         let call = json!({ "cmd": "Emulation.setTimezoneOverride", "params": { "timezoneId": zone } });
         self.driver.ask("POST", "goog/cdp/execute", call).await;
     }
 
+    /// Waits for an element, and returns the coordinates at `fraction` of its width.
     async fn point(&self, selector: &str, name: &str, fraction: f64) -> Value {
         let element = self.find(Location::caller(), selector, name).await;
         self.run(POINT, &[json!({ ELEMENT: element }), json!(fraction)]).await

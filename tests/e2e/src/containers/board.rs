@@ -9,9 +9,9 @@ use super::{GIVEN, Testbed};
 use crate::deadline::eventually;
 use crate::output::output_text;
 
-/// Usually systemd needs a second or two.
+/// The limit for booting, for which systemd usually needs a second or two.
 const BOOT_LIMIT_S: u64 = 60;
-/// The same name as on a Raspberry Pi.
+/// The board's network interface, which has the same name as on a Raspberry Pi.
 const INTERFACE: &str = "eth0";
 /// The permissions that systemd needs in a container, and the signal that stops it.
 const SYSTEMD_OPTIONS: &[&str] = &[
@@ -25,7 +25,7 @@ const SYSTEMD_OPTIONS: &[&str] = &[
     "--stop-signal=SIGRTMIN+3",
 ];
 
-/// The container and its storage are removed when this is dropped.
+/// A board's container, which is removed with its storage when this is dropped.
 #[derive(Debug)]
 pub struct Board<'a> {
     pub name: String,
@@ -34,6 +34,7 @@ pub struct Board<'a> {
 }
 
 impl<'a> Board<'a> {
+    /// Starts a container with the host name `name`, without waiting for it to boot.
     pub(super) fn switch_on(testbed: &'a Testbed, name: &str) -> Board<'a> {
         let container = format!("{}-{name}", testbed.name);
         let given = format!("--volume={}:{GIVEN}:ro", testbed.given().display());
@@ -42,6 +43,7 @@ impl<'a> Board<'a> {
         let run_args =
             ["run", "--detach", "--name", &container, "--hostname", name, &label, &network, &given];
         let disk = testbed.disks.get(name).map(|device| format!("--device={device}:/dev/sda1"));
+
         testbed
             .engine
             .ask(&[&run_args, SYSTEMD_OPTIONS, disk.as_deref().as_slice(), &[&testbed.image]].concat())
@@ -72,7 +74,8 @@ impl<'a> Board<'a> {
         printed
     }
 
-    /// Runs a script as the user `pi` in a login shell, and returns all its output. Every command must succeed.
+    /// Runs a script as the user `pi` in a login shell, and returns all its output. Every command must
+    /// succeed.
     #[track_caller]
     pub fn shell(&self, script: &str) -> String {
         self.exec(&["runuser", "--login", "pi", "--shell", "/bin/sh", "-c", &format!("set -e\n{script}")], 0)
@@ -98,6 +101,7 @@ impl<'a> Board<'a> {
             "sh",
             path,
         ]);
+
         let mut cat = command.stdin(Stdio::piped()).spawn().expect("it has started before");
         cat.stdin.take().expect("piped").write_all(content).expect("the board reads");
         assert!(cat.wait().expect("it ends").success(), "{}: {path} cannot be written", self.name);
@@ -108,7 +112,7 @@ impl<'a> Board<'a> {
         self.exec(&["systemctl", "show", "--value", "--property", property, unit], 0).trim().to_owned()
     }
 
-    /// The current IP address.
+    /// The current IP address. If the board has several, returns all of them, separated by spaces.
     pub fn address(&self) -> String {
         self.exec(&["hostname", "--all-ip-addresses"], 0).trim().to_owned()
     }
@@ -118,7 +122,7 @@ impl<'a> Board<'a> {
         self.testbed.engine.ask(&["kill", &self.container]).expect("a running container can be killed");
     }
 
-    /// The board may have another address afterwards.
+    /// Starts the board again after `cut_power`. The board may get another address.
     pub fn restore_power(&self) {
         self.testbed.engine.ask(&["start", &self.container]).expect("a killed container can be started");
     }

@@ -16,6 +16,7 @@ $undo"; done
 eval "$undo"
 "#;
 
+/// The shell that undoes the changes. Dropping this runs the deferred commands, and waits for them.
 #[derive(Debug)]
 pub struct Cleanup {
     shell: Child,
@@ -23,8 +24,8 @@ pub struct Cleanup {
 }
 
 impl Cleanup {
-    /// `first`: a shell command to run at the start. Programs that it starts are children of the shell, so
-    /// that the shell can wait for them.
+    /// Starts the shell, which first runs the command `setup`. Programs that `setup` starts are children of
+    /// the shell, so that a deferred command can wait for them.
     pub fn start(setup: &str) -> io::Result<Cleanup> {
         let mut command = Command::new("sh");
         command.args(["-c", SCRIPT, "cleanup", setup]).process_group(0);

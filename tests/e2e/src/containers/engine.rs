@@ -14,12 +14,13 @@ use super::cleanup::Cleanup;
 use crate::binaries::target_dir;
 use crate::prerequisites::required;
 
-/// Long, because an earlier engine may take some time to end.
+/// The limit for starting an engine, which may first have to wait for an earlier one to end.
 const START_LIMIT_S: u64 = 60;
 const POLL_MS: u64 = 100;
 /// Text in the log line of an engine that cannot run.
 const START_FAILURE: &str = "failed to start daemon";
 
+/// A Docker daemon, and the commands that undo the test's changes to it.
 #[derive(Debug)]
 pub struct Engine {
     /// The address of the engine, if it is not the default one.
@@ -28,6 +29,7 @@ pub struct Engine {
 }
 
 impl Engine {
+    /// Returns the machine's engine if it answers, or else starts one that ends with the test.
     pub fn find_or_start() -> Engine {
         let default_engine = Engine { host: None, cleanup: Cleanup::start("").expect("a shell starts") };
         if default_engine.is_up() {
@@ -38,6 +40,7 @@ impl Engine {
         Engine::start()
     }
 
+    /// Starts a `dockerd` for this test, and waits until it answers.
     fn start() -> Engine {
         let data = target_dir().join("engine");
         let log = data.join("log");
@@ -47,7 +50,8 @@ impl Engine {
             // runc rejects a path with a symbolic link.
             .and_then(|()| data.canonicalize())
             .unwrap_or_else(|error| panic!("{}: {error}", data.display()));
-        // In the temporary directory, because the path of a socket must be short.
+
+        // The runtime files are in the temporary directory, because the path of a socket must be short.
         let run = std::env::temp_dir().join(format!("rusty-kv-engine-{}", std::process::id()));
         let (run, data) = (run.display(), data.display());
         let host = format!("unix://{run}/socket");
@@ -57,9 +61,11 @@ impl Engine {
         let setup = format!(
             "export DOCKER_HOST={host}; (flock 9 && {serve}) 9>'{data}/lock' >'{data}/log' 2>&1 & engine=$!"
         );
+
         let mut cleanup = Cleanup::start(&setup).expect("a shell starts");
         cleanup.defer(&format!("kill $engine; wait $engine; rm -rf {run}"));
         let engine = Engine { host: Some(host), cleanup };
+
         let end = Instant::now() + Duration::from_secs(START_LIMIT_S);
         while !engine.is_up() {
             if let Some(complaint) = last_line(&log).filter(|line| line.contains(START_FAILURE)) {
@@ -79,18 +85,19 @@ impl Engine {
         self.command(&["version"]).output().is_ok_and(|output| output.status.success())
     }
 
-    /// Returns the command without running it.
+    /// Builds a `docker` command that uses this engine.
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("docker");
         command.args(args).envs(self.host.iter().map(|host| ("DOCKER_HOST", host))).stdin(Stdio::null());
         command
     }
 
+    /// Runs `docker` with these arguments, without checking its exit code.
     pub fn run(&self, args: &[&str]) -> Output {
         self.command(args).output().expect("it has started before")
     }
 
-    /// Returns the output, or the error message.
+    /// Runs `docker`, and returns its trimmed standard output, or its standard error if it fails.
     pub fn ask(&self, args: &[&str]) -> Result<String, String> {
         let output = self.run(args);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();

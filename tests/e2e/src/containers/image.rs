@@ -11,6 +11,7 @@ use super::engine::Engine;
 use crate::prerequisites::required;
 use crate::scratch::Scratch;
 
+/// The variants of the image.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Debian {
     Bookworm,
@@ -47,7 +48,7 @@ impl Debian {
 const PACKAGES: &str = "systemd,systemd-sysv,dbus,openssh-server,sudo,ca-certificates,iproute2,procps,python3,python3-apt,python3-debian,\
     apt-utils,gpg,gpg-agent,needrestart,libfaketime,avahi-daemon,libnss-mdns,curl,keepalived";
 
-/// Runs on the new file system. A flashed card has neither an identity nor an apt source, and its owner is
+/// Prepares the new file system. A flashed card has neither an identity nor an apt source, and its owner is
 /// the user `pi`. The service's limits are set to values that a container allows. needrestart is not run
 /// automatically, because it inspects every process after each call of apt.
 const CUSTOMIZE: &str = r#"
@@ -65,7 +66,8 @@ printf 'pi ALL=(ALL) NOPASSWD: ALL\n' >etc/sudoers.d/pi
 
 const NETWORK_PACKAGES: &str = "network-manager,dnsmasq-base,ufw";
 
-/// The engine configures the interface, and owns /etc/resolv.conf and the host name.
+/// Disables NetworkManager, and keeps it from interfering once a test starts it: the engine configures the
+/// interface, and owns /etc/resolv.conf and the host name.
 const NETWORK: &str = r#"
 chroot . systemctl disable NetworkManager.service NetworkManager-wait-online.service
 printf '[main]\ndns=none\nhostname-mode=none\nno-auto-default=*\n' >etc/NetworkManager/conf.d/container.conf
@@ -74,8 +76,9 @@ printf '[main]\ndns=none\nhostname-mode=none\nno-auto-default=*\n' >etc/NetworkM
 const CLOUD_INIT_PACKAGES: &str =
     "systemd,systemd-sysv,dbus,openssh-server,sudo,ca-certificates,iproute2,procps,cloud-init";
 
-/// NoCloud is the only data source, so that cloud-init asks no metadata service. Network and disks are the
-/// engine's. The boot partition is a link to the board's own directory among the given files.
+/// Configures cloud-init. NoCloud is the only data source, so that cloud-init asks no metadata service.
+/// Network and disks are left to the engine. The boot partition is a link to the board's own directory in
+/// `GIVEN`.
 const CLOUD_INIT: &str = r#"
 cat >etc/cloud/cloud.cfg.d/99_board.cfg <<END
 datasource_list: [NoCloud]
@@ -99,7 +102,7 @@ END
 chroot . systemctl enable boot-partition.service
 "#;
 
-/// The first process only keeps the container running.
+/// Prepares the minimal image, whose init only keeps the container running.
 const MINIMAL: &str = r#"
 set -eu
 cd "$1"
@@ -108,11 +111,12 @@ printf '#!/bin/sh\nexec sleep infinity\n' >sbin/init
 chmod +x sbin/init
 "#;
 
-/// The engine mounts the control groups read-only, in the layout that this machine uses. They are mounted
-/// again in the layout with which Debian boots.
+/// The image's start command. The engine mounts the control groups read-only, in this machine's layout, so
+/// the command mounts them again in the layout with which Debian boots, before it runs init.
 const START: &str = r#"CMD ["sh", "-c", "umount -R /sys/fs/cgroup; mount -t cgroup2 cgroup2 /sys/fs/cgroup; exec /sbin/init"]"#;
 
-/// Returns the name of the image and makes the image if it does not exist.
+/// Returns the name of the image, and builds the image if the engine lacks it. The name contains a hash of
+/// the recipe, so a changed recipe gets a new image.
 pub fn find_or_build(engine: &Engine, debian: Debian) -> String {
     let (packages, script) = debian.recipe();
     let recipe = blake3::hash([packages.as_str(), &script, START].concat().as_bytes()).to_hex();
@@ -120,6 +124,7 @@ pub fn find_or_build(engine: &Engine, debian: Debian) -> String {
     if engine.ask(&["image", "inspect", &name]).is_ok() {
         return name;
     }
+
     let sources = sources(debian);
     let scratch = Scratch::new("board-image");
     let file = |name: &str| scratch.path().join(name).to_string_lossy().into_owned();
@@ -127,6 +132,7 @@ pub fn find_or_build(engine: &Engine, debian: Debian) -> String {
     fs::write(&customize, script)
         .and_then(|()| fs::write(&sources_file, sources))
         .expect("the scratch directory is writable");
+
     let mut make = Command::new(required("mmdebstrap"));
     make.args(["--quiet", "--variant=apt", "--dpkgopt=force-unsafe-io"]).arg(format!("--include={packages}"));
     make.args(apt_options()).arg(format!("--customize-hook=sh {customize} \"$1\"")).args([
@@ -135,6 +141,7 @@ pub fn find_or_build(engine: &Engine, debian: Debian) -> String {
         &sources_file,
     ]);
     assert_success(&make.output().unwrap_or_else(|error| panic!("mmdebstrap does not start: {error}")));
+
     assert_success(&engine.run(&[
         "import",
         "--change",
@@ -147,8 +154,8 @@ pub fn find_or_build(engine: &Engine, debian: Debian) -> String {
     name
 }
 
-/// Panics on failure, because a machine that gets this far has everything that is needed. A failure is then a
-/// fault in the recipe or the network.
+/// Panics if a step of the build has failed. A machine that gets this far has all prerequisites, so the fault
+/// is in the recipe or the network.
 #[track_caller]
 fn assert_success(output: &Output) {
     assert!(
@@ -174,11 +181,13 @@ fn sources(debian: Debian) -> String {
         !entries.is_empty(),
         "boards are made of Debian's packages, and this machine's apt sources offer none"
     );
+
     let own_codename = stdout_of("sh", &["-c", ". /etc/os-release && echo $VERSION_CODENAME"]);
     entries.replace(own_codename.trim(), debian.codename())
 }
 
-/// The machine's proxy settings for apt, and whether it checks the age of package lists.
+/// Options for `mmdebstrap` that pass on this machine's apt settings: its proxies, and whether it checks the
+/// age of package lists.
 fn apt_options() -> Vec<String> {
     let wanted = ["Acquire::http", "Acquire::https", "Acquire::Check-Valid-Until", "Acquire::Check-Date"];
     let settings =
@@ -186,6 +195,7 @@ fn apt_options() -> Vec<String> {
     settings.lines().map(|option| format!("--aptopt={option}")).collect()
 }
 
+/// Runs a program, and returns its standard output, whatever its exit code.
 fn stdout_of(program: &str, args: &[&str]) -> String {
     let output = Command::new(program)
         .args(args)

@@ -62,9 +62,11 @@ impl Testbed {
         require_root();
         let mut engine = Engine::find_or_start();
         let image = image::find_or_build(&engine, debian);
+
         let scratch = Scratch::new(test);
         let name = scratch.path().file_name().expect("it has a name").to_string_lossy().into_owned();
         fs::create_dir(scratch.path().join("given")).expect("the scratch directory is writable");
+
         create_network(&mut engine, &name);
         // Removes the containers that are still running if the test is killed.
         engine.defer(&format!(
@@ -97,6 +99,7 @@ impl Testbed {
         self.publish_from(&packages);
     }
 
+    /// Makes the boards' apt repository from the packages in this directory.
     fn publish_from(&self, packages: &Path) {
         let (repository, keys) = (self.given().join("apt"), self.scratch.path().join("keys"));
         let mut make = Command::new(binary("xtask"));
@@ -111,6 +114,7 @@ impl Testbed {
         File::create(&image).and_then(|file| file.set_len(bytes)).expect("the scratch directory is writable");
         run_tool(Command::new(required("mkfs.ext4")).arg("-q").arg(&image))
             .expect("the image can be formatted");
+
         let losetup = Command::new("losetup").args(["--find", "--show"]).arg(&image).output();
         let losetup = losetup.expect("losetup starts");
         assert!(losetup.status.success(), "{}", output_text(&losetup));
@@ -125,10 +129,12 @@ impl Testbed {
     }
 }
 
-/// The network is internal: nothing is forwarded to other networks.
+/// Creates a network with multicast, which is removed when the test ends. The network is internal: nothing is
+/// forwarded to other networks.
 fn create_network(engine: &mut Engine, name: &str) {
     engine.defer(&format!("docker network rm {name}"));
     let id = engine.ask(&["network", "create", "--internal", name]).expect("a network can be made");
+
     let bridge = format!("br-{}", &id[..SHORT_ID_CHARS]);
     // The engine's own rules drop every packet that is not addressed to this network, and therefore mDNS.
     let rule = format!("DOCKER-USER --in-interface {bridge} --out-interface {bridge} --jump ACCEPT");

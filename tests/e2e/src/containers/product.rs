@@ -1,7 +1,7 @@
 //! Containers of the product's own image, which `cargo xtask image` or a release has made.
 //!
-//! Containers, volumes and networks end with the test, however it ends. If the engine had another image of the same
-//! name, that one gets its name back.
+//! Containers, volumes and networks end with the test, however it ends. If the engine had another image of
+//! the same name, that one gets its name back.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,10 +15,12 @@ use crate::prerequisites::{installed, require_root};
 use crate::scratch::Scratch;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// The options that the manual recommends.
+/// The options of `docker run` that the manual recommends.
 const OPTIONS: &[&str] =
     &["--stop-timeout=20", "--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"];
 
+/// The containers of one test, and their network. If the test fails, their logs are saved in its scratch
+/// directory.
 #[derive(Debug)]
 pub struct ProductContainers {
     engine: Engine,
@@ -35,6 +37,7 @@ impl ProductContainers {
         let scratch = Scratch::new(test);
         let name = scratch.path().file_name().expect("it has a name").to_string_lossy().to_lowercase();
 
+        // Loading takes the name from any earlier image, so arrange to give the name back.
         let image = image();
         let earlier_id = engine.ask(&["image", "inspect", "--format={{.Id}}", &image]);
         if let Ok(id) = earlier_id {
@@ -46,6 +49,7 @@ impl ProductContainers {
         } else {
             engine.defer(&format!("docker rmi {image}"));
         }
+
         let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
         let archive = dist_dir().join(format!("rusty-kv-{VERSION}-{arch}.oci.tar"));
         let loaded = engine.ask(&["load", "--input", &archive.to_string_lossy()]).expect("the image loads");
@@ -60,13 +64,14 @@ impl ProductContainers {
         ProductContainers { engine, scratch, name }
     }
 
-    /// Starts a node in a new container, with the volume of the earlier ones of that name.
+    /// Starts a node in a new container. The container reuses the volume of any earlier one for the same
+    /// `node`.
     pub fn start(&self, node: &str) {
         self.start_with(node, &[]);
     }
 
-    /// Starts a host of this name that runs avahi and `script`. Returns the option with which a container has avahi's
-    /// socket.
+    /// Starts a Debian container named `host` that runs avahi and `script`. Returns the option of `docker
+    /// run` that mounts avahi's socket into another container.
     pub fn start_avahi_host(&self, host: &str, script: &str) -> String {
         let image = super::image::find_or_build(&self.engine, Debian::Trixie);
         let container = self.container(host);
@@ -75,6 +80,7 @@ impl ProductContainers {
             "sed -i 's/^#*enable-dbus=.*/enable-dbus=no/' /etc/avahi/avahi-daemon.conf; \
              avahi-daemon --daemonize --no-rlimits; {script}"
         );
+
         let run_args = ["run", "--detach", "--name", &container, "--hostname", host, "--network", &self.name];
         let args = [&run_args[..], &[&volume, &image, "sh", "-ec", &script]].concat();
         self.engine.ask(&args).expect("a container can be started");
@@ -101,7 +107,7 @@ impl ProductContainers {
         expect_exit(&self.engine.run(&[command, &[container.as_str()]].concat()), 0).trim().to_owned()
     }
 
-    /// A command that runs in the container, as the image's user.
+    /// Builds a command that runs in the node's container, as the image's user.
     pub fn exec(&self, node: &str, words: &[&str]) -> Command {
         let mut command = self.engine.command(&["exec", "--interactive", &self.container(node)]);
         command.args(words);
@@ -113,11 +119,13 @@ impl ProductContainers {
         fs::write(self.scratch.path().join("compose.yaml"), text).expect("the scratch directory is writable");
     }
 
-    /// A command of Docker Compose: the stage's, the one on the path, or else Docker's plugin.
+    /// Builds a Docker Compose command for the test's project. Prefers the program that the stage has
+    /// fetched, then the one on the path, and then Docker's plugin.
     pub fn compose(&self, args: &[&str]) -> Command {
         let fetched = target_dir().join("docker-compose/bin/docker-compose");
         let program: Option<PathBuf> =
             Some(fetched).filter(|program| program.is_file()).or_else(|| installed("docker-compose"));
+
         let docker = self.engine.command(&["compose"]);
         let mut command = match program {
             Some(program) => {
@@ -127,6 +135,7 @@ impl ProductContainers {
             }
             None => docker,
         };
+
         command.args(["--project-name", &self.name]).args(args);
         command.current_dir(self.dir()).env_remove("RUSTY_KV_IMAGE").env_remove("COMPOSE_FILE");
         command

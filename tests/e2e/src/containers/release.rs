@@ -7,8 +7,8 @@ use std::process::Command;
 
 use crate::binaries::packages;
 
-/// Makes packages of the newest build in a directory that may contain other versions. `change` can modify the
-/// unpacked files of each package.
+/// Repacks the packages under test as `version` into `out_dir`, which may contain other versions. `change`
+/// can modify the unpacked files of each package.
 pub fn repack(out_dir: &Path, version: &str, change: impl Fn(&Path)) {
     fs::create_dir_all(out_dir).expect("the test's own");
     for package in packages() {
@@ -22,6 +22,7 @@ pub fn repack(out_dir: &Path, version: &str, change: impl Fn(&Path)) {
 fn repack_one(package: &Path, out_dir: &Path, version: &str, change: &impl Fn(&Path)) {
     let files = out_dir.join("files");
     dpkg_deb(&["--raw-extract"], &[package, &files]);
+
     let control = files.join("DEBIAN/control");
     let text = fs::read_to_string(&control).expect("a package has it");
     let new_lines = text.lines().map(|line| {
@@ -29,6 +30,7 @@ fn repack_one(package: &Path, out_dir: &Path, version: &str, change: &impl Fn(&P
     });
     fs::write(&control, new_lines.collect::<String>()).expect("it is ours");
     change(&files);
+
     dpkg_deb(&["-Zgzip", "-z1", "--build"], &[&files, out_dir]);
     fs::remove_dir_all(&files).expect("it is ours");
 }
