@@ -38,16 +38,16 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
     if let ProvenIdentity::Node(id) = caller.proven {
         check_not_removed(node, id).await?;
     }
-    let mut status = snapshot(node);
+    let mut status = in_memory_status(node);
     let lost = node.blobs.lost();
     if !status.pending.is_empty() && node.member().is_some() {
         let state = node.state.get();
         let mut pending = status.pending.clone();
-        let marked = spawn_blocking(move || {
+        let mark_task = spawn_blocking(move || {
             mark_removed(&mut pending, |id| state::is_removed(&*state, id).unwrap_or(false));
             pending
         });
-        status.pending = marked.await.unwrap_or(status.pending);
+        status.pending = mark_task.await.unwrap_or(status.pending);
     }
     // A caller that is restricted to a prefix must not learn of any other key.
     status
@@ -95,19 +95,19 @@ pub fn local(node: &Node) -> wire::StatusResponse {
     let lost =
         node.blobs.lost().into_iter().map(|hash| LostBlob { hash, keys: Vec::new(), uploads: Vec::new() });
     let blobs_lost = lost.chain(node.damage.lost()).map(|blob| blob.to_wire()).collect();
-    wire::StatusResponse { blobs_lost, ..snapshot(node) }
+    wire::StatusResponse { blobs_lost, ..in_memory_status(node) }
 }
 
 /// Whether cameras would fail at this board even if it held the shared address. Asks the other members.
 pub async fn is_incomplete(node: &Arc<Node>, poller: &mut StatusPoller) -> bool {
     let Some(member) = node.member() else { return false };
     let mut statuses = poller.poll(node, member).await;
-    statuses.insert(node.id, snapshot(node));
+    statuses.insert(node.id, in_memory_status(node));
     proto::failover::Failover::of(statuses.values()).is_incomplete(node.id.0)
 }
 
 /// What is known without reading the disk.
-fn snapshot(node: &Node) -> wire::StatusResponse {
+fn in_memory_status(node: &Node) -> wire::StatusResponse {
     let space = *node.disk.space.borrow();
     let tls_configs = node.tls.current();
     let authorities = tls_configs.iter().flat_map(|configs| &configs.credentials.tls.authorities);
@@ -166,13 +166,13 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
             uptime_s: node.started.elapsed().as_secs(),
             disk_bytes: space.free_bytes.saturating_add(space.used_bytes),
         }),
-        buckets: node.counts.buckets().into_iter().filter_map(bucket).collect(),
+        buckets: node.counts.buckets().into_iter().filter_map(bucket_to_wire).collect(),
         ..wire::StatusResponse::default()
     };
     if let Some(member) = node.member() {
         let status = member.engine.status();
         response.cluster_id = member.cluster_id.to_vec().into();
-        response.role = role(status.role).into();
+        response.role = role_to_wire(status.role).into();
         response.term = status.term.0;
         response.leader_id = status.leader.map_or(0, |id| id.0);
         response.last_index = status.last.index;
@@ -206,7 +206,7 @@ fn mark_removed(pending: &mut [wire::Pending], is_removed: impl Fn(NodeId) -> bo
     }
 }
 
-fn bucket(bucket: Bucket) -> Option<wire::BucketStatus> {
+fn bucket_to_wire(bucket: Bucket) -> Option<wire::BucketStatus> {
     let usage = bucket.usage?;
     Some(wire::BucketStatus {
         name: bucket.name,
@@ -221,21 +221,21 @@ fn bucket(bucket: Bucket) -> Option<wire::BucketStatus> {
 }
 
 fn change_in_progress(membership: &Membership, changing: bool) -> String {
-    match (membership.is_joint(), changing) {
-        (true, _) => {
-            "voters are being changed: both the old and the new ones must agree to every write until the \
-             new ones have caught up"
-                .into()
-        }
-        (false, true) => "a change waits for its commit".into(),
-        (false, false) => String::new(),
+    if membership.is_joint() {
+        "voters are being changed: both the old and the new ones must agree to every write until the \
+         new ones have caught up"
+            .into()
+    } else if changing {
+        "a change waits for its commit".into()
+    } else {
+        String::new()
     }
 }
 
 fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Member {
-    let me = id == node.id;
-    let known = status.peers.iter().find(|peer| peer.id == id);
-    let since =
+    let is_self = id == node.id;
+    let progress = status.peers.iter().find(|peer| peer.id == id);
+    let last_contact_ms =
         since_contact(node, id, status).map(|since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
     let membership = &status.membership;
     let (intent, replaces) = match membership.learners.get(&id) {
@@ -244,36 +244,43 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
         Some(Intent::Promote) => (wire::LearnerIntent::Promote, 0),
         Some(Intent::Replace(old)) => (wire::LearnerIntent::Replace, old.0),
     };
-    let kind = match (membership.voters.contains(&id), membership.outgoing.contains(&id)) {
-        (true, _) => wire::MemberKind::Voter,
-        (false, true) => wire::MemberKind::Outgoing,
-        (false, false) => wire::MemberKind::Learner,
+    let kind = if membership.voters.contains(&id) {
+        wire::MemberKind::Voter
+    } else if membership.outgoing.contains(&id) {
+        wire::MemberKind::Outgoing
+    } else {
+        wire::MemberKind::Learner
     };
-    let durable = if me { Some(status.durable) } else { known.and_then(|peer| peer.durable) };
+    let durable = if is_self { Some(status.durable) } else { progress.and_then(|peer| peer.durable) };
+    let is_leader = status.role == RoleName::Leader;
+    let is_silent = last_contact_ms.is_none_or(|ms| Duration::from_millis(ms) > PING_PERIOD);
     wire::Member {
         node_id: id.0,
-        name: if me { node.config.node_name.to_string() } else { node.book.name_of(id).unwrap_or_default() },
+        name: if is_self {
+            node.config.node_name.to_string()
+        } else {
+            node.book.name_of(id).unwrap_or_default()
+        },
         addresses: node.book.addresses_of(id).iter().map(ToString::to_string).collect(),
         voter: membership.is_voter(id),
-        last_contact_ms: if me { Some(0) } else { since },
+        last_contact_ms: if is_self { Some(0) } else { last_contact_ms },
         durable_index: durable,
-        entries_sent: known.map(|peer| peer.entries_sent),
+        entries_sent: progress.map(|peer| peer.entries_sent),
         kind: kind.into(),
         intent: intent.into(),
         replaces,
         outgoing_voter: membership.outgoing.contains(&id),
-        whole_index: if me { Some(node.blobs.complete_through()) } else { known.and_then(|peer| peer.whole) },
-        lag: durable
-            .filter(|_| status.role == RoleName::Leader)
-            .map(|durable| status.last.index.saturating_sub(durable)),
-        snapshot_under_way: known.is_some_and(|peer| peer.needs_snapshot),
-        stays_behind: known.is_some_and(|peer| peer.stays_behind),
+        whole_index: if is_self {
+            Some(node.blobs.complete_through())
+        } else {
+            progress.and_then(|peer| peer.whole)
+        },
+        lag: if is_leader { durable.map(|durable| status.last.index.saturating_sub(durable)) } else { None },
+        snapshot_under_way: progress.is_some_and(|peer| peer.needs_snapshot),
+        stays_behind: progress.is_some_and(|peer| peer.stays_behind),
         connect_failed_ms_ago: node.relay.connect_failed_ms_ago(id),
-        feature_level: if me { Some(LEVEL) } else { node.book.level_of(id) },
-        down_since_ms: node
-            .alerts
-            .down_since_ms(id)
-            .filter(|_| since.is_none_or(|ms| Duration::from_millis(ms) > PING_PERIOD)),
+        feature_level: if is_self { Some(LEVEL) } else { node.book.level_of(id) },
+        down_since_ms: if is_silent { node.alerts.down_since_ms(id) } else { None },
     }
 }
 
@@ -286,13 +293,14 @@ fn since_contact(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Durat
 fn pending(node: &Node) -> Vec<wire::Pending> {
     let status = node.member().map(|member| member.engine.status());
     let to_wire = |(address, other): (Address, Identity)| {
-        let why = match (other.cluster_id.is_some(), other.promised.is_some()) {
-            (true, _) => "belongs to this cluster and is not, or no longer, a member".into(),
-            (false, true) => "is forming a cluster".into(),
-            (false, false) if other.level < node.features.level() => {
-                format!("belongs to no cluster, and is too old for this one; {UPGRADE}")
-            }
-            (false, false) => "belongs to no cluster".into(),
+        let why = if other.cluster_id.is_some() {
+            "belongs to this cluster and is not, or no longer, a member".into()
+        } else if other.promised.is_some() {
+            "is forming a cluster".into()
+        } else if other.level < node.features.level() {
+            format!("belongs to no cluster, and is too old for this one; {UPGRADE}")
+        } else {
+            "belongs to no cluster".into()
         };
         let earlier_id =
             status.as_ref().and_then(|status| predecessor(node, status, &other)).map_or(0, |id| id.0);
@@ -315,7 +323,7 @@ fn predecessor(node: &Node, status: &EngineStatus, other: &Identity) -> Option<N
     board::predecessor(node, &status.membership, other.board?, is_silent, |_| true)
 }
 
-fn role(role: RoleName) -> wire::Role {
+fn role_to_wire(role: RoleName) -> wire::Role {
     match role {
         RoleName::Follower => wire::Role::Follower,
         RoleName::PreCandidate | RoleName::Candidate => wire::Role::Candidate,

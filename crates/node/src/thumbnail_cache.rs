@@ -96,7 +96,7 @@ impl ThumbnailCache {
 
     /// Removes what the disk has no space for, or what an earlier budget has left. Returns whether that freed space.
     pub fn trim(&self, space: &SpaceReport) -> bool {
-        let mut kept = 0;
+        let mut kept_bytes = 0;
         let mut has_freed = false;
         for file in [&self.tiles, &self.larger] {
             let bytes = file.bytes();
@@ -105,10 +105,10 @@ impl ThumbnailCache {
                 log::info!(bytes, allowed; "removed cached thumbnails: the disk is full, or their budget was lowered");
                 has_freed = true;
             } else {
-                kept += bytes;
+                kept_bytes += bytes;
             }
         }
-        self.bytes.store(kept, Ordering::Relaxed);
+        self.bytes.store(kept_bytes, Ordering::Relaxed);
         has_freed
     }
 

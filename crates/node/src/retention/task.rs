@@ -59,8 +59,8 @@ pub async fn enforce_bucket_rules(node: Arc<Node>) {
     while !node.is_stopping() {
         let mut statuses = member.engine.watch();
         let was_leader = statuses.borrow_and_update().settled_leader;
-        let pause = task.run_pass(&node, member).await.unwrap_or_else(|status| {
-            log::debug!(reason = status.message(); "bucket rules cannot be applied now");
+        let pause = task.run_pass(&node, member).await.unwrap_or_else(|error| {
+            log::debug!(reason = error.message(); "bucket rules cannot be applied now");
             PERIOD
         });
         // A new leader checks at once: disks may be nearly full.
@@ -157,7 +157,7 @@ impl RetentionTask {
             .apply_rules(node, member, target)
             .await
             .inspect_err(|_| self.leader.chooser = Chooser::default())?;
-        if target.collect || target.bytes > 0 || self.is_collection_due(node) {
+        if target.collect || target.bytes > 0 || self.take_due_collection(node) {
             member.engine.inbox().complete([Input::CollectSoon]);
         }
         Ok(target.is_nearly_full || !is_done || has_newcomer || awaits_measurement)
@@ -175,7 +175,7 @@ impl RetentionTask {
     }
 
     fn next_delay(&self, node: &Node, member: &Member, is_urgent: bool) -> Duration {
-        let load = self.load(node, member);
+        let load = self.current_load(node, member);
         let expected_bytes = load.rate.saturating_mul(ALLOWANCE_LOOKAHEAD.as_secs());
         let is_low = is_allowance_below(node, working_bytes(load.low_mark_bytes).max(expected_bytes));
         if is_urgent || is_low || self.view.is_estimate { FAST_PERIOD } else { PERIOD }
@@ -237,7 +237,7 @@ impl RetentionTask {
         self.inflow.record(totals, Instant::now());
     }
 
-    fn load(&self, node: &Node, member: &Member) -> Load {
+    fn current_load(&self, node: &Node, member: &Member) -> Load {
         Load {
             held: self.view.held,
             is_estimate: self.view.is_estimate,
@@ -251,7 +251,7 @@ impl RetentionTask {
 
     /// Estimates the allowance from this disk alone, for lack of anything better.
     fn estimate_allowance(&self, node: &Node, member: &Member) {
-        let bytes = self.load(node, member).allowance_bytes(disk_of(node).spare_bytes);
+        let bytes = self.current_load(node, member).allowance_bytes(disk_of(node).spare_bytes);
         node.disk.allowance.measured(bytes, Instant::now().into_std());
     }
 
@@ -270,28 +270,31 @@ impl RetentionTask {
 
     /// Asks the members how much space their disks need, and updates the allowance.
     async fn plan_eviction(&mut self, node: &Arc<Node>, member: &Member) -> (EvictionTarget, DiskReview) {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let disks = self.reports.poll_disks(node, member).await;
         // This board may be new, or may have been down while the buckets were larger.
-        if let Some(report) = self.reports.most_protective().filter(|_| !self.leader.has_adopted_peak) {
+        if let Some(report) = self.reports.most_protective()
+            && !self.leader.has_adopted_peak
+        {
             self.leader.has_adopted_peak = true;
             if report.protected_bytes > self.peak.persistent_limit_bytes() {
                 self.peak.adopt_limit(report.protected_bytes, report.overshoot_bytes);
             }
             self.update_peak(node).await;
         }
-        let load = self.load(node, member);
-        let named = node.disk.findings.lock().unwrap().review.shortened_by;
-        let review = review(&classified(&self.leader.planner, &disks, load), load, &self.view.buckets, named);
+        let load = self.current_load(node, member);
+        let shortened_by = node.disk.findings.lock().unwrap().review.shortened_by;
+        let review =
+            review(&classified(&self.leader.planner, &disks, load), load, &self.view.buckets, shortened_by);
         let disks = Vec::from_iter(disks.into_values());
         let collect = member.engine.status().collect.unwrap_or(0);
         let target = self.leader.planner.plan(&disks, load, collect, Instant::now());
-        node.disk.allowance.measured(target.allowance_bytes, began.into_std());
+        node.disk.allowance.measured(target.allowance_bytes, started_at.into_std());
         (target, review)
     }
 
     /// Users who are refused delete something, and should not wait long for the space.
-    fn is_collection_due(&mut self, node: &Node) -> bool {
+    fn take_due_collection(&mut self, node: &Node) -> bool {
         let working_bytes = working_bytes(node.disk.space.borrow().low_mark_bytes);
         let is_low = is_allowance_below(node, working_bytes);
         let collected_at = &mut self.leader.collected_at;
@@ -319,7 +322,7 @@ impl RetentionTask {
         while pass_started.elapsed() < PASS_TIME_MAX && !node.is_stopping() {
             self.refresh_view(node).await?;
             let Some(choice) = self.choose_next(node, target).await? else { return Ok(true) };
-            let started = Instant::now();
+            let choice_started = Instant::now();
             self.peak.record_eviction(choice.evicted_bytes);
             for change in choice.changes {
                 let origin = node.features.origin(Actor::Rule, false);
@@ -335,12 +338,12 @@ impl RetentionTask {
                 self.log_eviction(choice.bytes.min(target.bytes));
                 target.record_freed(choice.bytes);
             } else {
-                sleep(started.elapsed() * REST_FACTOR).await;
+                sleep(choice_started.elapsed() * REST_FACTOR).await;
             }
             // Versions that replace each other give their space back, so no picture is evicted ahead for them.
             if choice.is_short_lived {
                 self.inflow.discount(choice.bytes);
-                self.leader.planner.lower_target(&mut target, self.load(node, member));
+                self.leader.planner.lower_target(&mut target, self.current_load(node, member));
             }
         }
         Ok(false)

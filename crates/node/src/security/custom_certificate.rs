@@ -56,8 +56,9 @@ impl CertificateStore {
         let mut previous = None;
         loop {
             let paths = files.clone();
-            let read = spawn_blocking(move || Ok((read(&paths.certificate)?, read(&paths.key)?))).await;
-            if let Ok(contents) = read
+            let result =
+                spawn_blocking(move || Ok((read_pem(&paths.certificate)?, read_pem(&paths.key)?))).await;
+            if let Ok(contents) = result
                 && previous.as_ref() != Some(&contents)
             {
                 self.load(&contents, &files.certificate);
@@ -84,7 +85,7 @@ impl CertificateStore {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
+fn read_pem(path: &Path) -> Result<Vec<u8>, String> {
     let read = || {
         // Opening a pipe would block.
         if !path.metadata()?.is_file() {
@@ -112,11 +113,11 @@ mod tests {
     fn only_small_regular_files_are_read() {
         let dir = Scratch::create();
         let file = dir.join("chain.pem");
-        assert!(read(&file).unwrap_err().contains("chain.pem: No such file"));
-        assert!(read(Path::new("/dev/zero")).unwrap_err().ends_with("not a file"));
+        assert!(read_pem(&file).unwrap_err().contains("chain.pem: No such file"));
+        assert!(read_pem(Path::new("/dev/zero")).unwrap_err().ends_with("not a file"));
         fs::write(&file, vec![0; PEM_FILE_MAX_BYTES]).unwrap();
-        assert_eq!(read(&file).unwrap().len(), PEM_FILE_MAX_BYTES);
+        assert_eq!(read_pem(&file).unwrap().len(), PEM_FILE_MAX_BYTES);
         fs::write(&file, vec![0; PEM_FILE_MAX_BYTES + 1]).unwrap();
-        assert!(read(&file).unwrap_err().ends_with("larger than 64 KiB"));
+        assert!(read_pem(&file).unwrap_err().ends_with("larger than 64 KiB"));
     }
 }

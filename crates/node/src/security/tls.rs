@@ -37,10 +37,10 @@ pub struct Tls {
     /// When the node learned it.
     time_learned_at: Mutex<Instant>,
     /// Turns false for all connections accepted so far when an authority is no longer trusted.
-    standing: Mutex<watch::Sender<bool>>,
+    still_trusted: Mutex<watch::Sender<bool>>,
     /// Held while this node creates or joins a cluster, so that only one such request runs at a time.
     pub(crate) entering: tokio::sync::Mutex<()>,
-    refused: AtomicU64,
+    refused_count: AtomicU64,
     logged: Mutex<BTreeSet<IpAddr>>,
     logged_removed: Mutex<BTreeSet<IpAddr>>,
 }
@@ -67,41 +67,41 @@ impl Tls {
     /// Reads the credentials from the data directory, if there are any. Credentials of another node, which
     /// ran on this board before its disk lost its data, are set aside: the board has to join again.
     pub fn open(data_dir: &Path, id: NodeId) -> Result<Tls, CredentialsError> {
-        let opened = Tls {
+        let tls = Tls {
             path: data_dir.join("papers.toml"),
             configs: watch::Sender::new(None),
             time: Arc::default(),
             time_learned_at: Mutex::new(Instant::now()),
-            standing: Mutex::new(watch::Sender::new(true)),
+            still_trusted: Mutex::new(watch::Sender::new(true)),
             entering: tokio::sync::Mutex::default(),
-            refused: AtomicU64::new(0),
+            refused_count: AtomicU64::new(0),
             logged: Mutex::default(),
             logged_removed: Mutex::default(),
         };
-        let credentials = NodeCredentials::read(&opened.path)?;
+        let credentials = NodeCredentials::read(&tls.path)?;
         let damaged = |why: trust::Error| CredentialsError::Damaged {
-            path: opened.path.display().to_string(),
+            path: tls.path.display().to_string(),
             why: why.to_string(),
         };
         if let Some(credentials) = &credentials
             && credentials.tls.subject().map_err(damaged)?.who != Principal::Node(id.0)
         {
-            let set_aside = std::fs::rename(&opened.path, opened.path.with_extension("old"));
+            let set_aside = std::fs::rename(&tls.path, tls.path.with_extension("old"));
             set_aside
-                .map_err(|error| CredentialsError::File { path: opened.path.display().to_string(), error })?;
+                .map_err(|error| CredentialsError::File { path: tls.path.display().to_string(), error })?;
             log::warn!(
-                path:% = opened.path.display();
+                path:% = tls.path.display();
                 "these credentials are of the node that this board was before; it is a new one, and joins \
                  again"
             );
-            return Ok(opened);
+            return Ok(tls);
         }
         if let Some(credentials) = credentials {
-            opened.advance_time(credentials.time_s);
-            let configs = TlsConfigs { since: None, ..opened.build_configs(credentials).map_err(damaged)? };
-            opened.configs.send_replace(Some(Arc::new(configs)));
+            tls.advance_time(credentials.time_s);
+            let configs = TlsConfigs { since: None, ..tls.build_configs(credentials).map_err(damaged)? };
+            tls.configs.send_replace(Some(Arc::new(configs)));
         }
-        Ok(opened)
+        Ok(tls)
     }
 
     /// The active credentials; `None` outside a closed cluster.
@@ -111,7 +111,7 @@ impl Tls {
 
     /// Stays true until one of the authorities trusted now is no longer trusted.
     pub fn watch_trust(&self) -> watch::Receiver<bool> {
-        self.standing.lock().unwrap().subscribe()
+        self.still_trusted.lock().unwrap().subscribe()
     }
 
     pub fn watch(&self) -> watch::Receiver<Option<Arc<TlsConfigs>>> {
@@ -123,15 +123,15 @@ impl Tls {
         let configs = self.build_configs(credentials)?;
         configs.credentials.write(&self.path)?;
         self.advance_time(configs.credentials.time_s);
-        let before = self.configs.send_replace(Some(Arc::new(configs)));
-        let now = self.current().expect("just installed");
-        let now = &now.credentials.tls.authorities;
-        let all_stay = before.is_none_or(|before| {
-            before.credentials.tls.authorities.iter().all(|authority| now.contains(authority))
+        let previous = self.configs.send_replace(Some(Arc::new(configs)));
+        let current = self.current().expect("just installed");
+        let trusted = &current.credentials.tls.authorities;
+        let keeps_all_authorities = previous.is_none_or(|previous| {
+            previous.credentials.tls.authorities.iter().all(|authority| trusted.contains(authority))
         });
-        if !all_stay {
+        if !keeps_all_authorities {
             // Connections accepted until now end, so that every caller proves its identity again.
-            std::mem::replace(&mut *self.standing.lock().unwrap(), watch::Sender::new(true))
+            std::mem::replace(&mut *self.still_trusted.lock().unwrap(), watch::Sender::new(true))
                 .send_replace(false);
         }
         Ok(())
@@ -145,14 +145,14 @@ impl Tls {
     /// Cluster time, including the time that has passed since it was learned. So a token that is valid for an
     /// hour expires within the hour, although the log advances less often.
     pub fn now(&self) -> UnixSecs {
-        let since = self.time_learned_at.lock().unwrap().elapsed().as_secs();
-        UnixSecs(self.time().0.saturating_add(since))
+        let elapsed_s = self.time_learned_at.lock().unwrap().elapsed().as_secs();
+        UnixSecs(self.time().0.saturating_add(elapsed_s))
     }
 
     /// Time until the node's certificate expires, by cluster time; `None` outside a closed cluster.
     pub fn certificate_left_s(&self) -> Option<u64> {
-        let ends = self.current()?.credentials.tls.expires().ok()?;
-        Some(ends.0.saturating_sub(self.time().0))
+        let expires_at = self.current()?.credentials.tls.expires().ok()?;
+        Some(expires_at.0.saturating_sub(self.time().0))
     }
 
     /// Adopts the time from the log or from new credentials. Cluster time never goes backwards.
@@ -164,16 +164,16 @@ impl Tls {
 
     /// Counts a caller that could not prove its identity.
     pub fn record_refusal(&self, address: IpAddr, why: &str) {
-        self.refused.fetch_add(1, Ordering::Relaxed);
-        if is_first(&self.logged, address) {
+        self.refused_count.fetch_add(1, Ordering::Relaxed);
+        if mark_logged(&self.logged, address) {
             log::warn!(address:%, reason = why; "refused a caller; more from this address are only counted");
         }
     }
 
     /// Counts a call of a removed node. It has a line of its own, which no stray caller from its address may hide.
     pub fn refused_removed(&self, address: IpAddr) {
-        self.refused.fetch_add(1, Ordering::Relaxed);
-        if is_first(&self.logged_removed, address) {
+        self.refused_count.fetch_add(1, Ordering::Relaxed);
+        if mark_logged(&self.logged_removed, address) {
             log::warn!(address:%; "refused a removed node; its further calls are only counted");
         }
     }
@@ -189,7 +189,7 @@ impl Tls {
     }
 
     pub fn refused_count(&self) -> u64 {
-        self.refused.load(Ordering::Relaxed)
+        self.refused_count.load(Ordering::Relaxed)
     }
 
     fn clock(&self) -> Clock {
@@ -199,9 +199,10 @@ impl Tls {
 
     fn build_configs(&self, credentials: NodeCredentials) -> Result<TlsConfigs, trust::Error> {
         let tls: &Credentials = &credentials.tls;
-        let now = self.current();
-        let as_before = now.filter(|now| now.credentials.tls.authorities == tls.authorities);
-        let since = as_before.map_or_else(|| Some(Instant::now()), |now| now.since);
+        let current = self.current();
+        let with_same_authorities =
+            current.filter(|current| current.credentials.tls.authorities == tls.authorities);
+        let since = with_same_authorities.map_or_else(|| Some(Instant::now()), |current| current.since);
         Ok(TlsConfigs {
             cluster_id: tls.subject()?.cluster_id,
             signer: tls.signer()?,
@@ -214,7 +215,7 @@ impl Tls {
 }
 
 /// Records the address, and returns whether to log it.
-fn is_first(logged: &Mutex<BTreeSet<IpAddr>>, address: IpAddr) -> bool {
+fn mark_logged(logged: &Mutex<BTreeSet<IpAddr>>, address: IpAddr) -> bool {
     let mut logged = logged.lock().unwrap();
     logged.len() < REFUSED_LOGGED_MAX && logged.insert(address)
 }

@@ -27,13 +27,13 @@ pub async fn other_device(address: Ipv4Addr, is_board: impl Fn(Ipv4Addr) -> bool
 
 /// The table still names the board that held the address last, long after it has released it.
 fn find(table: &str, address: Ipv4Addr, is_board: impl Fn(Ipv4Addr) -> bool) -> Option<&str> {
-    let entries = || table.lines().filter_map(resolved);
-    let (_, found) = entries().find(|(ip, _)| *ip == address)?;
-    let is_of_board = entries().any(|(ip, mac)| mac == found && ip != address && is_board(ip));
-    (!is_of_board).then_some(found)
+    let entries = || table.lines().filter_map(parse_resolved_entry);
+    let (_, holder_mac) = entries().find(|(ip, _)| *ip == address)?;
+    let is_of_board = entries().any(|(ip, mac)| mac == holder_mac && ip != address && is_board(ip));
+    (!is_of_board).then_some(holder_mac)
 }
 
-fn resolved(line: &str) -> Option<(Ipv4Addr, &str)> {
+fn parse_resolved_entry(line: &str) -> Option<(Ipv4Addr, &str)> {
     let columns: Vec<&str> = line.split_whitespace().collect();
     let [ip, _, flags, mac, ..] = columns[..] else { return None };
     (flags != "0x0").then_some((ip.parse().ok()?, mac))

@@ -37,15 +37,15 @@ async fn inform_address_book(node: &Node) {
 }
 
 async fn keep_published(node: &Arc<Node>, member: &Member) {
-    let mut older = BTreeMap::new();
+    let mut older_values = BTreeMap::new();
     tokio::select! {
         biased;
-        () = level_reached(node) => {}
-        () = watch_older(node, member, &mut older) => {}
+        () = wait_for_level(node) => {}
+        () = poll_older_members(node, member, &mut older_values) => {}
     }
     // Those that are still members have been upgraded, and speak for themselves.
-    older.retain(|id, values| !values.is_empty() && !member.engine.status().membership.contains(*id));
-    for (id, values) in older {
+    older_values.retain(|id, values| !values.is_empty() && !member.engine.status().membership.contains(*id));
+    for (id, values) in older_values {
         publish(node, member, id, &values).await;
     }
     let own = own_values(node);
@@ -57,7 +57,7 @@ async fn keep_published(node: &Arc<Node>, member: &Member) {
     }
 }
 
-async fn level_reached(node: &Node) {
+async fn wait_for_level(node: &Node) {
     while node.features.level() < levels::SETTINGS {
         sleep(LEVEL_PERIOD).await;
     }
@@ -65,7 +65,11 @@ async fn level_reached(node: &Node) {
 
 /// Boards of an older version may be replaced and never upgraded. The cluster can store their values only once the last
 /// of them is gone, so until then this node keeps them in memory.
-async fn watch_older(node: &Arc<Node>, member: &Member, older: &mut BTreeMap<NodeId, SettingValues>) {
+async fn poll_older_members(
+    node: &Arc<Node>,
+    member: &Member,
+    older_values: &mut BTreeMap<NodeId, SettingValues>,
+) {
     let mut poller = StatusPoller::default();
     let is_older = |id| node.book.level_of(id).is_some_and(|level| level < levels::SETTINGS);
     loop {
@@ -74,7 +78,7 @@ async fn watch_older(node: &Arc<Node>, member: &Member, older: &mut BTreeMap<Nod
             continue;
         }
         for (id, status) in poller.poll(node, member).await {
-            older.insert(id, from_wire(status.shared.unwrap_or_default().own().enabled()));
+            older_values.insert(id, from_wire(status.shared.unwrap_or_default().own().enabled()));
         }
         sleep(OLDER_PERIOD).await;
     }

@@ -29,14 +29,14 @@ pub async fn objections(node: &Node, settings: SharedSettings, force: bool) -> V
     }
     let mut reasons = Vec::new();
     if let Some(address) = address {
-        reasons.extend(against_address(node, address).await);
+        reasons.extend(address_problem(node, address).await);
     }
     if settings.name().eq_ignore_ascii_case(board) {
         reasons.push(format!("{board} is the name of a board"));
     }
     if let Some(port) = settings.ftp_port.and_then(|port| port.try_into().ok()) {
         reasons
-            .extend(against_port(node, port).map(|why| format!("FTP cannot listen on port {port}: {why}")));
+            .extend(port_problem(node, port).map(|why| format!("FTP cannot listen on port {port}: {why}")));
     }
     reasons.into_iter().map(|why| Objection { why, is_final: false }).collect()
 }
@@ -51,7 +51,7 @@ fn is_own(address: Ipv4Addr) -> bool {
     assigned.iter().any(|own| own.ip == address) && subnet::interface(address, &assigned).is_err()
 }
 
-async fn against_address(node: &Node, address: Ipv4Addr) -> Option<String> {
+async fn address_problem(node: &Node, address: Ipv4Addr) -> Option<String> {
     let assigned = subnet::assigned().ok()?;
     match subnet::interface(address, &assigned) {
         Err(UnusableAddress::NoSubnet) => {
@@ -69,7 +69,7 @@ async fn against_address(node: &Node, address: Ipv4Addr) -> Option<String> {
     }
 }
 
-fn against_port(node: &Node, port: u16) -> Option<String> {
+fn port_problem(node: &Node, port: u16) -> Option<String> {
     let is_listening = node.settings.ftp_port() == Some(port) && node.settings.ftp_problem().is_none();
     if is_listening || node.settings.own().ftp_port.is_some() {
         return None;

@@ -120,7 +120,7 @@ impl SnapshotFetcher {
                     self.discard(partial).await?;
                     if !free_old_data(&self.node, self.cluster_id).await {
                         if fits_in_place {
-                            self.offer_old_state().await;
+                            self.give_up_old_state().await;
                         }
                         self.wait_for_space(space_wait).await;
                     }
@@ -141,7 +141,7 @@ impl SnapshotFetcher {
     }
 
     /// Has the active state replaced like a damaged one.
-    async fn offer_old_state(&self) {
+    async fn give_up_old_state(&self) {
         let state = self.node.state.get();
         let reason = "it is out of date, and the disk has no space for a second one";
         let _ = spawn_blocking(move || state.mark_damaged(reason)).await;
@@ -173,15 +173,15 @@ impl SnapshotFetcher {
     async fn transfer(
         &self,
         wanted: SnapshotRequest,
-        staging: &mut PartialSnapshot,
+        partial: &mut PartialSnapshot,
     ) -> Result<Snapshot, TransferError> {
-        let mut pages = self.open_stream(wanted, staging.receiver.last()).await?;
+        let mut pages = self.open_stream(wanted, partial.receiver.last()).await?;
         loop {
             let page = pages.next(STALL_TIMEOUT).await.map_err(|_| interrupted("the peer went silent"))?;
             let page = page
                 .map_err(|status| interrupted(status.message()))?
                 .ok_or_else(|| interrupted("the stream ended early"))?;
-            match staging.receiver.receive(page, wanted.fetch.mark).await {
+            match partial.receiver.receive(page, wanted.fetch.mark).await {
                 Ok(None) => {}
                 Ok(Some(position)) => {
                     return Ok(Snapshot {

@@ -118,9 +118,9 @@ impl SnapshotReceiver {
             shortage.copy_bytes += page_bytes;
             return if is_last { Err(ReceiveError::NoSpace(*shortage)) } else { Ok(None) };
         }
-        let least_bytes = self.left_free_min_bytes;
+        let left_free_min_bytes = self.left_free_min_bytes;
         let received_bytes = self.received_bytes;
-        let written = spawn_blocking(move || {
+        let write_task = spawn_blocking(move || {
             let writes: Vec<_> = pairs.into_iter().map(|(key, value)| Write::Put(key, value)).collect();
             // Only a complete copy records its position.
             state.write(&writes, if is_last { mark } else { LogId::ZERO })?;
@@ -130,7 +130,7 @@ impl SnapshotReceiver {
             }
             // A small disk can fill up within the second between two regular checks.
             let space = disk.read()?;
-            let margin_bytes = space.floor_bytes.min(LEFT_FREE_MAX_BYTES).max(least_bytes);
+            let margin_bytes = space.floor_bytes.min(LEFT_FREE_MAX_BYTES).max(left_free_min_bytes);
             let shortage = (space.free_bytes < margin_bytes).then(|| Shortage {
                 left_bytes: space.free_bytes,
                 missing_bytes: margin_bytes - space.free_bytes,
@@ -140,7 +140,7 @@ impl SnapshotReceiver {
             Ok::<_, ReceiveError>((None, shortage))
         });
         let position;
-        (position, self.shortage) = written.await.expect("work on the disk ends in a result")?;
+        (position, self.shortage) = write_task.await.expect("work on the disk ends in a result")?;
         Ok(position)
     }
 }

@@ -28,7 +28,7 @@ pub async fn send_copy(
     pages: Pages,
 ) -> Option<Error> {
     let work = move || {
-        let error = read(&disk.transfers, &*copy, after, &pages).err()?;
+        let error = send_pages(&disk.transfers, &*copy, after, &pages).err()?;
         log::warn!(error:%; "a snapshot cannot be read");
         let _ = pages.blocking_send(Err(not_executed(Reason::Unreadable, error.to_string())));
         Some(error)
@@ -48,7 +48,12 @@ pub async fn send_offered_copy(node: Arc<Node>, copy: Arc<dyn StateStore>, after
     }
 }
 
-fn read(transfers: &Transfers, copy: &dyn StateStore, after: Vec<u8>, pages: &Pages) -> Result<(), Error> {
+fn send_pages(
+    transfers: &Transfers,
+    copy: &dyn StateStore,
+    after: Vec<u8>,
+    pages: &Pages,
+) -> Result<(), Error> {
     let mut digest = Digest::default();
     let mut start = Vec::new();
     let mut read_bytes = 0;
@@ -59,10 +64,10 @@ fn read(transfers: &Transfers, copy: &dyn StateStore, after: Vec<u8>, pages: &Pa
         digest.update(&pairs);
         read_bytes += pairs.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
         transfers.record_progress(read_bytes);
-        let last = pairs.last().map(|(key, _)| key.clone());
+        let last_key = pairs.last().map(|(key, _)| key.clone());
         // Pairs that the receiver already has are read only for the hash.
         pairs.retain(|(key, _)| after.is_empty() || *key > after);
-        let end = last.is_none().then(|| {
+        let end = last_key.is_none().then(|| {
             let (count, hash) = digest.finish();
             wire::PullSnapshotEnd { pairs: count, hash: hash.to_vec().into() }
         });
@@ -78,11 +83,11 @@ fn read(transfers: &Transfers, copy: &dyn StateStore, after: Vec<u8>, pages: &Pa
         if !is_sent {
             return Ok(());
         }
-        let Some(last) = last else {
+        let Some(last_key) = last_key else {
             transfers.completed.fetch_add(1, Ordering::Relaxed);
             return Ok(());
         };
-        start = [&last[..], &[0]].concat();
+        start = [&last_key[..], &[0]].concat();
     }
 }
 

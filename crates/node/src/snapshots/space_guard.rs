@@ -95,11 +95,12 @@ fn space_for_transfer(
     progress: f64,
     available_bytes: u64,
 ) -> Option<u64> {
-    let used = (start.spare_bytes - end.spare_bytes).max(0) as f64;
+    let used_bytes = (start.spare_bytes - end.spare_bytes).max(0) as f64;
     // The rest, such as rewritten tables, does not grow with the length of the transfer.
-    let arrived = used.min((end.arrived_bytes - start.arrived_bytes) as f64);
-    let whole = (used - arrived + arrived / progress.max(f64::EPSILON)).max(used * GROWTH_MIN);
-    (whole <= available_bytes as f64).then(|| whole.min(used * GROWTH_MAX) as u64)
+    let arrived_bytes = used_bytes.min((end.arrived_bytes - start.arrived_bytes) as f64);
+    let needed_bytes = (used_bytes - arrived_bytes + arrived_bytes / progress.max(f64::EPSILON))
+        .max(used_bytes * GROWTH_MIN);
+    (needed_bytes <= available_bytes as f64).then(|| needed_bytes.min(used_bytes * GROWTH_MAX) as u64)
 }
 
 /// Ends all transfers, and allows none until the disk has this much spare space.

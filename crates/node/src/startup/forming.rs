@@ -19,11 +19,14 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
     // Otherwise boards that all lost their data at once, for example in a power cut, would form a new cluster
     // of the same name, healthy and empty, and delete the blobs of the old one as garbage.
     let has_lost_data = DataDir::has_set_aside(&node.config.data_dir).unwrap_or(true);
-    let plan = match &node.config.formation {
-        _ if has_lost_data => Plan::Forgot,
-        config::Formation::Peers(peers) => Plan::Peers { addresses: peers.len() },
-        config::Formation::Expect(nodes) => Plan::Expect { nodes: nodes.get().into() },
-        config::Formation::Pending => Plan::Wait,
+    let plan = if has_lost_data {
+        Plan::Forgot
+    } else {
+        match &node.config.formation {
+            config::Formation::Peers(peers) => Plan::Peers { addresses: peers.len() },
+            config::Formation::Expect(nodes) => Plan::Expect { nodes: nodes.get().into() },
+            config::Formation::Pending => Plan::Wait,
+        }
     };
     if let Some(promised) = &record.promised {
         node.unformed.record_promise(promised.clone());
@@ -34,10 +37,12 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
         // With a list of peers, this node makes its promise only to nodes at the listed addresses. After that,
         // the promises of the others are collected from any address.
         let listed_only = matches!(plan, Plan::Peers { .. }) && formation.record().promised.is_none();
-        let seen = node.book.recently_seen(RESPONSE_MAX_AGE, listed_only);
-        let seen: Vec<_> = seen.into_iter().map(|(_, identity)| identity.sighting()).collect();
+        let responses = node.book.recently_seen(RESPONSE_MAX_AGE, listed_only);
+        let sightings: Vec<_> = responses.into_iter().map(|(_, identity)| identity.sighting()).collect();
         let is_blank = formation.record().started.is_none() && formation.record().promised.is_none();
-        if let Some(started) = node.unformed.take_start().filter(|_| is_blank) {
+        if let Some(started) = node.unformed.take_start()
+            && is_blank
+        {
             let record = formation.with_start(started);
             if !save(&member, &mut formation, record).await {
                 return;
@@ -47,18 +52,20 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
             .unformed
             .take_hello()
             .map(|hello| formation.heard_started(hello.from, hello.cluster_id, &hello.cluster_name));
-        match step_after_hello
+        let step = step_after_hello
             .filter(|step| matches!(step, Step::Start(_)))
-            .unwrap_or_else(|| formation.step(&seen))
-        {
+            .unwrap_or_else(|| formation.step(&sightings));
+        match step {
             Step::Wait(_) if let Some(own) = node.book.listed_self() => {
                 node.unformed
                     .wait_for(format!("--peers names this node itself ({own}); list only the others"));
             }
-            Step::Wait(reason) => node.unformed.wait_for(match node.unformed.tunnels() {
-                none if none.is_empty() => reason,
-                tunnels => format!("{reason}; {tunnels}: {WITHOUT_MDNS}"),
-            }),
+            Step::Wait(reason) => {
+                let tunnels = node.unformed.tunnels();
+                let reason =
+                    if tunnels.is_empty() { reason } else { format!("{reason}; {tunnels}: {WITHOUT_MDNS}") };
+                node.unformed.wait_for(reason);
+            }
             Step::Promise(ids) => {
                 let record = formation.with_promise(ids.clone());
                 if !save(&member, &mut formation, record).await {

@@ -65,8 +65,8 @@ impl MemberParts {
         let fatal = self.fatal.clone();
         let cluster_id = started.cluster_id;
         let services = self.services.clone();
-        let opening = node.clone();
-        match spawn_blocking(move || self.open(&opening, started)).await {
+        let task_node = node.clone();
+        match spawn_blocking(move || self.open(&task_node, started)).await {
             Ok(Ok((replica, stores))) => run(node, cluster_id, replica, stores, fatal, services),
             Ok(Err(error)) => fatal.report("this node", &error),
             Err(_) => {}
@@ -135,7 +135,7 @@ fn run(
     let inbox = engine.inbox().clone();
     node.join(Member { cluster_id, engine });
     log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex::encode(cluster_id).as_str(); "member of a cluster");
-    tokio::spawn(link(node.clone(), cluster_id, new_peers));
+    tokio::spawn(link_new_peers(node.clone(), cluster_id, new_peers));
     tokio::spawn(SnapshotFetcher { node: node.clone(), cluster_id, generations, inbox }.run(requests));
     tokio::spawn(free_old_data_when_short(node.clone(), cluster_id));
     tokio::spawn(guard_transfers(node.clone()));
@@ -187,7 +187,11 @@ fn background_scrub(node: &Node) -> BackgroundScrub {
 }
 
 /// Opens a stream to each peer that the engine starts to send to.
-async fn link(node: Arc<Node>, cluster_id: [u8; 16], mut new_peers: mpsc::UnboundedReceiver<NewPeer>) {
+async fn link_new_peers(
+    node: Arc<Node>,
+    cluster_id: [u8; 16],
+    mut new_peers: mpsc::UnboundedReceiver<NewPeer>,
+) {
     while let (Some((peer, end)), Some(member)) = (new_peers.recv().await, node.member()) {
         let link = Link { peer, cluster_id, node: node.clone(), inbox: member.engine.inbox().clone() };
         tokio::spawn(link.run(end));

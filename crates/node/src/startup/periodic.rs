@@ -25,26 +25,26 @@ pub async fn watch_disk(
     fatal: FatalErrors,
 ) {
     let stores = Arc::new((monitor, reserve, log.clone()));
-    let mut before = None;
+    let mut previous_state = None;
     loop {
-        let own_stores = stores.clone();
+        let task_stores = stores.clone();
         let state = node.state.get();
-        let owner = node.clone();
+        let task_node = node.clone();
         // Read these before the free space, so that the reading includes what they have freed.
         let swept = node.blobs.inventory.garbage().swept();
         let compacted = node.disk.compacted();
         let reading = spawn_blocking(move || {
-            let (monitor, reserve, log) = &*own_stores;
+            let (monitor, reserve, log) = &*task_stores;
             log.check()?;
             state.check()?;
-            let uncollected_bytes = uncollected_bytes(&owner, &*state);
+            let uncollected_bytes = uncollected_bytes(&task_node, &*state);
             let frozen = state.frozen_size();
             let mut report = monitor.read()?;
-            if owner.thumbnails().trim(&report) {
+            if task_node.thumbnails().trim(&report) {
                 report = monitor.read()?;
             }
-            keep_reserve(reserve, &report);
-            let awaits_compaction = state.has_reclaimable_space(&owner.disk.space_for_compaction(report));
+            adjust_reserve(reserve, &report);
+            let awaits_compaction = state.has_reclaimable_space(&task_node.disk.space_for_compaction(report));
             let reclaimed = if awaits_compaction { swept.min(compacted) } else { swept };
             Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes, frozen))
         });
@@ -54,9 +54,9 @@ pub async fn watch_disk(
                 node.disk.record_space(report, node.thumbnails().bytes(), reclaimed, Instant::now());
                 node.disk.set_uncollected_bytes(uncollected_bytes);
                 node.disk.set_log_bytes(log.size_bytes());
-                if before != Some(report.state) {
+                if previous_state != Some(report.state) {
                     match report.state {
-                        SpaceState::Enough if before.is_none() => {}
+                        SpaceState::Enough if previous_state.is_none() => {}
                         SpaceState::Enough => {
                             log::info!(free_bytes = report.free_bytes; "the disk has free space again")
                         }
@@ -64,13 +64,13 @@ pub async fn watch_disk(
                             log::warn!(message_id = events::DISK_SHORT, free_bytes = report.free_bytes, low_mark_bytes = report.low_mark_bytes; "the disk is low on space; new data is refused")
                         }
                     }
-                    before = Some(report.state);
+                    previous_state = Some(report.state);
                 }
                 if let Some(member) = node.member() {
                     // A node that waits for space for a snapshot accepts no entries, and no other node
                     // should keep its log for it.
-                    let waits = node.disk.is_short_for_snapshot.load(Ordering::Relaxed);
-                    member.engine.set_disk_space(if waits {
+                    let awaits_space = node.disk.is_short_for_snapshot.load(Ordering::Relaxed);
+                    member.engine.set_disk_space(if awaits_space {
                         raft::DiskSpace::Floor
                     } else {
                         disk_space_of(report.state)
@@ -99,11 +99,11 @@ pub async fn watch_role(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
     let mut statuses = member.engine.watch();
     let mut logged = None;
-    let mut led_by = None;
+    let mut last_leader = None;
     loop {
         let status = statuses.borrow_and_update().clone();
-        let now = (status.role == RoleName::Leader, status.leader, status.term);
-        if logged != Some(now)
+        let leadership = (status.role == RoleName::Leader, status.leader, status.term);
+        if logged != Some(leadership)
             && (status.leader.is_some() || logged.is_some_and(|(_, leader, _)| leader.is_some()))
         {
             match status.leader {
@@ -117,13 +117,13 @@ pub async fn watch_role(node: Arc<Node>) {
                     log::info!(message_id = events::LEADERLESS, term = status.term.0; "no leader is known")
                 }
             }
-            logged = Some(now);
+            logged = Some(leadership);
         }
-        if status.leader.is_some() && status.leader != led_by {
-            if led_by.is_some() {
+        if status.leader.is_some() && status.leader != last_leader {
+            if last_leader.is_some() {
                 node.counts.leader_changes.add_one();
             }
-            led_by = status.leader;
+            last_leader = status.leader;
         }
         if statuses.changed().await.is_err() {
             return;
@@ -137,24 +137,24 @@ pub async fn remember_addresses(node: Arc<Node>, mut address_cache: AddressCache
     let mut formed = node.formed();
     loop {
         tokio::time::sleep(SAVE_PAUSE).await;
-        let saved =
+        let membership_watch =
             node.member().map(|member| (member.engine.watch(), member.engine.status().membership.clone()));
-        if let Some((_, members)) = &saved {
+        if let Some((_, members)) = &membership_watch {
             let members = members.clone();
             let book = node.book.clone();
             let me = node.id;
-            let kept = spawn_blocking(move || {
+            let save_task = spawn_blocking(move || {
                 address_cache.save(&book, members.members().filter(|id| *id != me));
                 address_cache
             });
-            match kept.await {
-                Ok(kept) => address_cache = kept,
+            match save_task.await {
+                Ok(cache) => address_cache = cache,
                 Err(_) => return,
             }
         }
         // A removal changes no address, but `cluster recover` takes the file for the list of members.
         let membership_changes = async {
-            let (mut statuses, members) = saved?;
+            let (mut statuses, members) = membership_watch?;
             statuses.wait_for(|status| status.membership != members).await.ok().map(drop)
         };
         tokio::select! {
@@ -166,15 +166,15 @@ pub async fn remember_addresses(node: Arc<Node>, mut address_cache: AddressCache
 }
 
 /// Releases the reserve below the floor mark, and sets it aside again once there is enough space.
-fn keep_reserve(reserve: &Reserve, report: &storage::SpaceReport) {
+fn adjust_reserve(reserve: &Reserve, report: &storage::SpaceReport) {
     // With a small low mark, taking it back could cross the floor and release it again, every second.
     let fits = report.free_bytes >= report.floor_bytes.saturating_add(reserve.bytes());
-    let done = match report.state {
+    let result = match report.state {
         SpaceState::Enough if fits => reserve.restore(),
         SpaceState::Enough | SpaceState::Low => Ok(()),
         SpaceState::Floor => reserve.release(),
     };
-    if let Err(error) = done {
+    if let Err(error) = result {
         log::warn!(error:%; "the disk reserve could not be changed");
     }
 }
@@ -192,7 +192,7 @@ mod tests {
             let low_mark_bytes = 4_000;
             let floor_bytes = 1_000;
             let state = SpaceState::Enough;
-            keep_reserve(
+            adjust_reserve(
                 &reserve,
                 &storage::SpaceReport { free_bytes, used_bytes, low_mark_bytes, floor_bytes, state },
             );

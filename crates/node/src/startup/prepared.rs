@@ -46,12 +46,12 @@ impl PreparedNode {
     pub async fn open(config: Config, generations: GenerationsFactory) -> Result<PreparedNode, String> {
         let mut accept_damage = false;
         loop {
-            let opening = config.clone();
-            let opened = spawn_blocking(move || {
-                let stores = stores::open(&opening, generations, accept_damage)?;
-                Ok(PreparedNode::new(opening, stores)?)
+            let task_config = config.clone();
+            let open_task = spawn_blocking(move || {
+                let stores = stores::open(&task_config, generations, accept_damage)?;
+                Ok(PreparedNode::new(task_config, stores)?)
             });
-            match systemd::with_extended_timeout(Phase::Opening, opened)
+            match systemd::with_extended_timeout(Phase::Opening, open_task)
                 .await
                 .map_err(|error| error.to_string())?
             {
@@ -194,9 +194,9 @@ fn open_blobs(dir: &DataDir) -> Result<Blobs, String> {
 /// Reads every blob, because the disk has lost data. From then on, those whose content does not match their
 /// name count as missing.
 fn verify_all(blobs: &Blobs) -> Result<(), storage::Error> {
-    let found = blobs.list()?;
-    log::info!(blobs = found.len(); "verifying the blobs that were here before");
-    for (hash, _) in found {
+    let listing = blobs.list()?;
+    log::info!(blobs = listing.len(); "verifying the blobs that were here before");
+    for (hash, _) in listing {
         let is_intact = matches!(blobs.open_blob(&hash), Ok(Some(reader)) if reader.verify(&hash).is_ok());
         if !is_intact {
             log::warn!(blob:% = hash; "a blob is damaged");

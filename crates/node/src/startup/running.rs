@@ -89,14 +89,14 @@ impl RunningNode {
         };
         let _ = timeout(DRAIN_TIMEOUT, drained).await;
         systemd::notify(&Phase::Flushing, None);
-        let stopping = node.clone();
-        let flushed = spawn_blocking(move || {
-            if let Some(member) = stopping.member() {
+        let task_node = node.clone();
+        let flush_task = spawn_blocking(move || {
+            if let Some(member) = task_node.member() {
                 member.engine.stop();
             }
-            stopping.state.get().flush()
+            task_node.state.get().flush()
         });
-        match timeout(FLUSH_TIMEOUT, flushed).await {
+        match timeout(FLUSH_TIMEOUT, flush_task).await {
             Ok(Ok(Ok(()))) => {
                 let _ = timeout(INVENTORY_TIMEOUT, save_inventory(node)).await;
                 log::info!("stopped");

@@ -64,7 +64,7 @@ pub(super) fn open(
     if DataDir::is_new(&config.data_dir) {
         check_place_for_new_node(config)?;
     }
-    let mut set_aside = 0;
+    let mut set_aside_count = 0;
     loop {
         let (suspect, reason) = match try_open(config, generations, NodeId(random()?), accept_damage) {
             Ok(DataDirState::Intact(stores)) => return Ok(*stores),
@@ -73,11 +73,11 @@ pub(super) fn open(
             Err(error) if error.is_amnesia() => (None, error.to_string()),
             Err(error) => return Err(with_advice(error).into()),
         };
-        if set_aside == SET_ASIDE_MAX {
+        if set_aside_count == SET_ASIDE_MAX {
             return Err(format!("{reason}. {DAMAGE_ADVICE}").into());
         }
         check_place_for_new_node(config).map_err(|refusal| format!("{reason}. {refusal}"))?;
-        set_aside += 1;
+        set_aside_count += 1;
         let new = NodeId(random()?);
         let aside = DataDir::set_aside(&config.data_dir, new).map_err(with_advice)?;
         let old = suspect.map_or("its old id".to_owned(), |id| id.to_string());

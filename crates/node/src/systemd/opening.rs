@@ -20,8 +20,8 @@ pub async fn with_extended_timeout<F: Future>(phase: Phase, step: F) -> F::Outpu
     let mut step = std::pin::pin!(step);
     let started_at = Instant::now();
     loop {
-        if let Ok(done) = timeout(CHECK_PERIOD, &mut step).await {
-            return done;
+        if let Ok(output) = timeout(CHECK_PERIOD, &mut step).await {
+            return output;
         }
         if started_at.elapsed() < STEP_MAX {
             notify(&phase, Some(NotifyState::ExtendTimeoutUsec(EXTENSION_S * 1_000_000)));

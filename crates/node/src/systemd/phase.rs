@@ -45,10 +45,8 @@ impl Phase {
     /// The phase of a running node.
     pub fn of(node: &Node) -> Phase {
         let Some(member) = node.member() else {
-            return match node.unformed.waits_for() {
-                nothing if nothing.is_empty() => Phase::Starting,
-                why => Phase::Outside(why),
-            };
+            let why = node.unformed.waits_for();
+            return if why.is_empty() { Phase::Starting } else { Phase::Outside(why) };
         };
         let status = member.engine.status();
         if node.is_removed() {

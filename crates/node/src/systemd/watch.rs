@@ -25,15 +25,15 @@ const FEEDS_PER_PERIOD: u32 = 4;
 /// A thread may stay at one step for as long as the watchdog's period. A card that takes 20 s for a sync is
 /// within the 30 s of the packaged unit.
 pub async fn watch(node: Arc<Node>) {
-    let period = sd_notify::watchdog_enabled();
-    let limit = period.unwrap_or(STALL_TIMEOUT);
+    let watchdog_period = sd_notify::watchdog_enabled();
+    let limit = watchdog_period.unwrap_or(STALL_TIMEOUT);
     let feed_every = limit / FEEDS_PER_PERIOD;
     let mut ticks = interval(CHECK_PERIOD.min(feed_every));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut engine = StallDetector::new(Instant::now());
     let mut sync = StallDetector::new(Instant::now());
-    let mut fed: Option<Instant> = None;
-    let mut reported = String::new();
+    let mut fed_at: Option<Instant> = None;
+    let mut reported_text = String::new();
     let mut stalled_before = None;
     loop {
         ticks.tick().await;
@@ -43,18 +43,18 @@ pub async fn watch(node: Arc<Node>) {
         }
         let phase = Phase::of(&node);
         let text = phase.to_string();
-        if text != reported {
+        if text != reported_text {
             notify(&phase, None);
-            reported = text;
+            reported_text = text;
         }
-        let stalled = node.member().and_then(|member| {
+        let stalled_part = node.member().and_then(|member| {
             let engine_waits = engine.observe(now, member.engine.watchdog().step());
             let sync_waits = sync.observe(now, member.engine.sync_watchdog().step());
             node.disk.set_waits(sync_waits);
             if engine_waits >= limit { Some("consensus") } else { (sync_waits >= limit).then_some("disk") }
         });
-        if stalled != stalled_before {
-            match stalled {
+        if stalled_part != stalled_before {
+            match stalled_part {
                 Some(part) => {
                     log::error!(
                         message_id = events::STALLED, part, seconds = limit.as_secs();
@@ -63,11 +63,14 @@ pub async fn watch(node: Arc<Node>) {
                 }
                 None => log::warn!("no part of this node is stalled any more"),
             }
-            stalled_before = stalled;
+            stalled_before = stalled_part;
         }
-        if period.is_some() && stalled.is_none() && fed.is_none_or(|fed| now - fed >= feed_every) {
+        if watchdog_period.is_some()
+            && stalled_part.is_none()
+            && fed_at.is_none_or(|fed_at| now - fed_at >= feed_every)
+        {
             let _ = sd_notify::notify(&[NotifyState::Watchdog]);
-            fed = Some(now);
+            fed_at = Some(now);
         }
     }
 }

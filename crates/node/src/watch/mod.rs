@@ -132,10 +132,10 @@ impl ChangeHistory {
     pub fn begin(&self, applied: Index) {
         let mut inner = self.lock();
         let HistoryState { ring, waiting, to_wake, .. } = &mut *inner;
-        let before = ring.end();
+        let old_end = ring.end();
         ring.begin(applied);
         waiting.take_all(|signal| {
-            signal.from.store(before, Relaxed);
+            signal.from.store(old_end, Relaxed);
             to_wake.push(signal);
         });
         drop(inner);
@@ -319,7 +319,7 @@ mod tests {
         batch.changes.iter().map(|change| str::from_utf8(&change.key).unwrap()).collect()
     }
 
-    async fn is_called(watcher: &Watcher) -> bool {
+    async fn is_woken(watcher: &Watcher) -> bool {
         timeout(20 * WAKE_PAUSE, watcher.woken()).await.is_ok()
     }
 
@@ -333,8 +333,8 @@ mod tests {
             assert_eq!(watcher.read(Index::MAX).unwrap().complete, 4);
         }
         changes.append(of_keys(vec![deleted("cams/attic", 5), deleted("notes", 6)]), 7);
-        assert!(is_called(&cams).await && is_called(&all).await);
-        assert!(!is_called(&front).await);
+        assert!(is_woken(&cams).await && is_woken(&all).await);
+        assert!(!is_woken(&front).await);
         assert_eq!(keys(&cams.read(Index::MAX).unwrap()), ["cams/attic"]);
         assert_eq!(keys(&all.read(Index::MAX).unwrap()), ["cams/attic", "notes"]);
         let nothing = front.read(Index::MAX).unwrap();
@@ -351,7 +351,7 @@ mod tests {
         }
         assert_eq!(busy.check(), Err(HistoryGone { begin_after: 12 }));
         assert_eq!(busy.read(Index::MAX).unwrap_err(), HistoryGone { begin_after: 12 });
-        assert!(is_called(&idle).await, "it gets its progress periodically");
+        assert!(is_woken(&idle).await, "it gets its progress periodically");
         assert_eq!(idle.read(Index::MAX).unwrap().complete, 20);
         let late = changes.watch(Bytes::from("a"), Some(11));
         assert_eq!(late.err(), Some(WatchRefusal::HistoryGone(HistoryGone { begin_after: 12 })));
@@ -367,7 +367,7 @@ mod tests {
         let [waiting, reading] = ["a", "b"].map(|prefix| changes.watch(Bytes::from(prefix), None).unwrap());
         assert!(waiting.read(Index::MAX).is_ok());
         changes.begin(900);
-        assert!(is_called(&waiting).await);
+        assert!(is_woken(&waiting).await);
         for watcher in [waiting, reading] {
             assert_eq!(watcher.read(Index::MAX).unwrap_err(), HistoryGone { begin_after: 900 });
         }
@@ -401,6 +401,6 @@ mod tests {
         let next = watch().unwrap();
         assert!(next.read(Index::MAX).is_ok());
         changes.append(of_keys(vec![deleted("k", 1)]), 1);
-        assert!(is_called(&next).await);
+        assert!(is_woken(&next).await);
     }
 }

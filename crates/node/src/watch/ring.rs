@@ -76,8 +76,8 @@ impl Ring {
         while self.changes.len() > self.limits.changes || self.bytes > self.limits.bytes {
             let Some(oldest) = self.changes.front() else { return };
             self.since = oldest.revision;
-            while let Some(gone) = self.changes.pop_front_if(|change| change.revision == self.since) {
-                self.bytes -= size(&gone);
+            while let Some(change) = self.changes.pop_front_if(|change| change.revision == self.since) {
+                self.bytes -= size(&change);
                 self.first += 1;
             }
         }
@@ -112,16 +112,16 @@ impl Ring {
         let skipped = usize::try_from(from.checked_sub(self.first)?).ok()?;
         let mut changes = Vec::new();
         let mut bytes = 0;
-        let mut last = 0;
+        let mut last_revision = 0;
         for (next, change) in (from..).zip(self.changes.range(skipped..)) {
             if change.revision > until {
                 return Some(ChangeBatch { changes, complete: until, next, is_last: false });
             }
             if next - from >= EXAMINED_MAX as Position || bytes > BATCH_BYTES {
-                let complete = if change.revision == last { 0 } else { last };
+                let complete = if change.revision == last_revision { 0 } else { last_revision };
                 return Some(ChangeBatch { changes, complete, next, is_last: false });
             }
-            last = change.revision;
+            last_revision = change.revision;
             if change.key.starts_with(prefix) {
                 bytes += change.key.len() + change.value.len();
                 changes.push(change.clone());

@@ -32,7 +32,7 @@ const CHECK_PERIOD: Duration = Duration::from_secs(60);
 /// A certificate signed this long before or after now is replaced. The clock may also have jumped.
 const RENEW_AFTER_S: u64 = 30 * 86_400;
 /// When this code was written: 2026-12-20. A clock that reads earlier is wrong.
-const WRITTEN_S: u64 = 1_797_724_800;
+const EARLIEST_S: u64 = 1_797_724_800;
 /// Maximum number of addresses in one certificate; a board with many bridges can have any number.
 const ADDRESSES_MAX: usize = 64;
 /// The domains in which the certificate has the names of a node.
@@ -55,7 +55,8 @@ pub async fn upload_secret(node: &Arc<Node>) -> Result<[u8; 32], Error> {
 
 /// The change that replaces the authority that has this root by a new one.
 pub async fn replacement(node: &Arc<Node>, old_root: &[u8]) -> Result<AccessChange, Error> {
-    let new = WebAuthority::make(node.config.cluster_name.as_str(), time(node).await?).map_err(no_key)?;
+    let new =
+        WebAuthority::make(node.config.cluster_name.as_str(), time(node).await?).map_err(creation_failed)?;
     Ok(AccessChange::ReplaceAuthority { old: trust::hash_of(old_root), new: record_of(&new) })
 }
 
@@ -82,12 +83,13 @@ async fn create(node: &Arc<Node>) -> Result<(), Error> {
     }
     let name = node.config.cluster_name.as_str();
     let now = time(node).await?;
-    let made = if is_active(node, levels::HTTPS_ROTATION).await? {
+    let new_authority = if is_active(node, levels::HTTPS_ROTATION).await? {
         WebAuthority::make(name, now)
     } else {
         WebAuthority::make_legacy(name, now)
     };
-    let change = Operation::Access(AccessChange::Authority(record_of(&made.map_err(no_key)?)));
+    let change =
+        Operation::Access(AccessChange::Authority(record_of(&new_authority.map_err(creation_failed)?)));
     // If two nodes create one at the same time, the first in the log wins.
     objects::write(node, change, None).await?;
     read_barrier(node).await?;
@@ -98,7 +100,7 @@ fn not_known_yet() -> Error {
     not_executed(Reason::Busy, "the authority is not known here yet; try again")
 }
 
-fn no_key(error: trust::Error) -> Error {
+fn creation_failed(error: trust::Error) -> Error {
     not_executed(Reason::Stopping, error.to_string())
 }
 
@@ -122,7 +124,7 @@ struct ServedCertificate {
     authority: [u8; 32],
     subjects: Subjects,
     shared: config::FailoverConfig,
-    signed: UnixSecs,
+    signed_at: UnixSecs,
     checked_at: Instant,
 }
 
@@ -151,7 +153,7 @@ impl HttpsCertificate {
         let now = time(node).await?;
         if let Some(served) = &mut *served
             && served.subjects == subjects
-            && served.signed.0.abs_diff(now.0) < RENEW_AFTER_S
+            && served.signed_at.0.abs_diff(now.0) < RENEW_AFTER_S
         {
             served.checked_at = Instant::now();
             served.shared = shared;
@@ -172,7 +174,7 @@ impl HttpsCertificate {
             authority: authority.hash(),
             subjects,
             shared,
-            signed: now,
+            signed_at: now,
             checked_at: Instant::now(),
         });
         Ok(config)
@@ -221,7 +223,7 @@ pub async fn time(node: &Arc<Node>) -> Result<UnixSecs, Error> {
 /// the best estimate.
 fn best_guess(clock: WallTime, cluster_s: u64) -> UnixSecs {
     let clock_s = clock.ms / 1_000;
-    UnixSecs(if clock.is_certain { clock_s } else { clock_s.max(cluster_s).max(WRITTEN_S) })
+    UnixSecs(if clock.is_certain { clock_s } else { clock_s.max(cluster_s).max(EARLIEST_S) })
 }
 
 #[cfg(test)]
@@ -245,9 +247,9 @@ mod tests {
     #[test]
     fn a_board_that_booted_in_1970_signs_by_the_newest_time_that_it_knows() {
         let clock = |s: u64, is_certain| WallTime { ms: s * 1_000, is_certain };
-        assert_eq!(best_guess(clock(12, false), 0), UnixSecs(WRITTEN_S));
-        assert_eq!(best_guess(clock(12, false), WRITTEN_S + 7), UnixSecs(WRITTEN_S + 7));
-        assert_eq!(best_guess(clock(WRITTEN_S + 9, false), WRITTEN_S + 7), UnixSecs(WRITTEN_S + 9));
-        assert_eq!(best_guess(clock(WRITTEN_S + 9, true), 2 * WRITTEN_S), UnixSecs(WRITTEN_S + 9));
+        assert_eq!(best_guess(clock(12, false), 0), UnixSecs(EARLIEST_S));
+        assert_eq!(best_guess(clock(12, false), EARLIEST_S + 7), UnixSecs(EARLIEST_S + 7));
+        assert_eq!(best_guess(clock(EARLIEST_S + 9, false), EARLIEST_S + 7), UnixSecs(EARLIEST_S + 9));
+        assert_eq!(best_guess(clock(EARLIEST_S + 9, true), 2 * EARLIEST_S), UnixSecs(EARLIEST_S + 9));
     }
 }

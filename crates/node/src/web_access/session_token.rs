@@ -21,7 +21,7 @@ pub const LINK_S: u64 = 3_600;
 /// Domain separation from anything else derived from a secret.
 const CONTEXT: &str = "rusty-kv 2026-12-20 14:02:11 pass for browsers";
 /// A browser sends the first one only over https, and accepts it from no other host.
-const PRIVATE_COOKIE: &str = "__Host-rusty-kv";
+const HTTPS_COOKIE: &str = "__Host-rusty-kv";
 const PLAIN_COOKIE: &str = "rusty-kv";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,12 +114,12 @@ fn cookie(text: &str, is_encrypted: bool, age_s: u64) -> HeaderValue {
 }
 
 fn cookie_name(is_encrypted: bool) -> &'static str {
-    if is_encrypted { PRIVATE_COOKIE } else { PLAIN_COOKIE }
+    if is_encrypted { HTTPS_COOKIE } else { PLAIN_COOKIE }
 }
 
 fn mac(key: &AccessKey, until_s: u64, use_by_s: u64) -> blake3::Hash {
-    let by = blake3::derive_key(CONTEXT, key.secret.as_bytes());
-    blake3::keyed_hash(&by, format!("{}.{until_s}.{use_by_s}", key.id).as_bytes())
+    let mac_key = blake3::derive_key(CONTEXT, key.secret.as_bytes());
+    blake3::keyed_hash(&mac_key, format!("{}.{until_s}.{use_by_s}", key.id).as_bytes())
 }
 
 #[cfg(test)]

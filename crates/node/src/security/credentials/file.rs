@@ -21,7 +21,7 @@ use trust::Credentials;
 const FILE_MAX_BYTES: u64 = 64 << 10;
 const MODE: u32 = 0o600;
 /// Permission bits of the group and of all others.
-const OTHERS: u32 = 0o077;
+const GROUP_AND_OTHERS: u32 = 0o077;
 const PREAMBLE: &str =
     "# This node's key and certificate. They never leave the board; whoever copies them is this node.\n";
 
@@ -88,39 +88,40 @@ impl NodeCredentials {
     pub fn read(path: &Path) -> Result<Option<NodeCredentials>, CredentialsError> {
         let meta = match fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            found => found.map_err(|error| file(path, error))?,
+            result => result.map_err(|error| file_error(path, error))?,
         };
         if meta.len() > FILE_MAX_BYTES {
             return Err(damaged(path, "it is far too large"));
         }
-        if meta.permissions().mode() & OTHERS != 0 {
-            fs::set_permissions(path, fs::Permissions::from_mode(MODE)).map_err(|error| file(path, error))?;
+        if meta.permissions().mode() & GROUP_AND_OTHERS != 0 {
+            fs::set_permissions(path, fs::Permissions::from_mode(MODE))
+                .map_err(|error| file_error(path, error))?;
             log::warn!(
                 path:% = path.display();
                 "its key was readable by other users; the permissions are fixed now. If someone may have \
                  read it: `rusty-kv ca rotate`, and its --finish at once"
             );
         }
-        let stored = fs::read(path).map_err(|error| file(path, error))?;
-        let text = contents(&String::from_utf8_lossy(&stored), path);
+        let stored = fs::read(path).map_err(|error| file_error(path, error))?;
+        let text = recover_contents(&String::from_utf8_lossy(&stored), path);
         let disk: OnDisk = toml::from_str(&text).map_err(|error| damaged(path, error.message()))?;
         if disk.format != FORMAT {
             return Err(damaged(path, "it is of a later version of this program"));
         }
-        let bytes = |text: &String| BASE64.decode(text).map_err(|error| damaged(path, &error.to_string()));
+        let decode = |text: &String| BASE64.decode(text).map_err(|error| damaged(path, &error.to_string()));
         let founding = disk.founding.as_ref().map(|founding| {
             Ok::<_, CredentialsError>(FounderKeys {
-                authority_key: bytes(&founding.authority_key)?,
+                authority_key: decode(&founding.authority_key)?,
                 voters: founding.voters,
             })
         });
         Ok(Some(NodeCredentials {
             tls: Credentials {
-                leaf: bytes(&disk.leaf)?,
-                key: bytes(&disk.key)?,
-                authorities: disk.authorities.iter().map(bytes).collect::<Result<_, _>>()?,
+                leaf: decode(&disk.leaf)?,
+                key: decode(&disk.key)?,
+                authorities: disk.authorities.iter().map(decode).collect::<Result<_, _>>()?,
             },
-            formed_id: bytes(&disk.formed_id)?
+            formed_id: decode(&disk.formed_id)?
                 .try_into()
                 .map_err(|_| damaged(path, "its cluster id is invalid"))?,
             time_s: disk.time_s,
@@ -129,21 +130,22 @@ impl NodeCredentials {
     }
 
     pub fn write(&self, path: &Path) -> Result<(), CredentialsError> {
-        let text = |bytes: &Vec<u8>| BASE64.encode(bytes);
+        let encode = |bytes: &Vec<u8>| BASE64.encode(bytes);
         let disk = OnDisk {
             format: FORMAT,
             formed_id: BASE64.encode(self.formed_id),
             time_s: self.time_s,
-            key: text(&self.tls.key),
-            leaf: text(&self.tls.leaf),
-            authorities: self.tls.authorities.iter().map(text).collect(),
+            key: encode(&self.tls.key),
+            leaf: encode(&self.tls.leaf),
+            authorities: self.tls.authorities.iter().map(encode).collect(),
             founding: self.founding.as_ref().map(|founding| FoundingOnDisk {
-                authority_key: text(&founding.authority_key),
+                authority_key: encode(&founding.authority_key),
                 voters: founding.voters,
             }),
         };
         let body = toml::to_string(&disk).expect("credentials always serialize");
-        replace(path, with_copy(&format!("{PREAMBLE}{body}")).as_bytes()).map_err(|error| file(path, error))
+        replace(path, with_copy(&format!("{PREAMBLE}{body}")).as_bytes())
+            .map_err(|error| file_error(path, error))
     }
 }
 
@@ -162,11 +164,11 @@ fn with_copy(text: &str) -> String {
 }
 
 /// The copy if it is intact, or else what precedes it. Repairs the file from an intact copy.
-fn contents(stored: &str, path: &Path) -> String {
+fn recover_contents(stored: &str, path: &Path) -> String {
     let copy = stored.split_whitespace().next_back().and_then(|copy| {
         let copy = BASE64.decode(copy).ok()?;
         let (hash, text) = copy.split_first_chunk::<{ blake3::OUT_LEN }>()?;
-        String::from_utf8(text.to_vec()).ok().filter(|_| blake3::hash(text) == *hash)
+        if blake3::hash(text) == *hash { String::from_utf8(text.to_vec()).ok() } else { None }
     });
     let Some(text) = copy else { return stored.split(COPY_PREFIX).next().unwrap_or(stored).to_owned() };
     let intact = with_copy(&text);
@@ -189,7 +191,7 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     Ok(replace_file(path, bytes, options)?)
 }
 
-fn file(path: &Path, error: io::Error) -> CredentialsError {
+fn file_error(path: &Path, error: io::Error) -> CredentialsError {
     CredentialsError::File { path: path.display().to_string(), error }
 }
 

@@ -34,8 +34,9 @@ pub fn admitted(
     let credentials = credentials_of(response.certificate.unwrap_or_default(), key, formed_id)?;
     let expected =
         Subject { cluster_id: crate::convert::cluster_id(&response.cluster_id)?, who: Principal::Node(me.0) };
-    let pinned = credentials.tls.authorities.iter().any(|authority| trust::hash_of(authority) == ca_hash);
-    if credentials.tls.subject()? == expected && pinned {
+    let has_pinned_authority =
+        credentials.tls.authorities.iter().any(|authority| trust::hash_of(authority) == ca_hash);
+    if credentials.tls.subject()? == expected && has_pinned_authority {
         Ok((credentials, response.addresses))
     } else {
         Err(ResponseError::SomebodyElse)
