@@ -12,22 +12,22 @@ use crate::workspace;
 /// package lists. The packages come from the mirror that this machine uses.
 pub fn config_for(dir: &str, suites: &[&str]) -> Result<PathBuf, String> {
     let dir = workspace::target_dir().join(dir);
-    let failed = |error: std::io::Error| format!("{}: {error}", dir.display());
-    let mut ask = Command::new("apt-get");
-    ask.args(["indextargets", "--format", "$(LABEL) $(REPO_URI)", "Created-By: Packages"]);
-    let answer = ask.output().map_err(|error| format!("apt-get does not start: {error}"))?;
-    let answer = String::from_utf8_lossy(&answer.stdout);
-    let mirror = answer
+    let with_path = |error: std::io::Error| format!("{}: {error}", dir.display());
+    let mut query = Command::new("apt-get");
+    query.args(["indextargets", "--format", "$(LABEL) $(REPO_URI)", "Created-By: Packages"]);
+    let targets = query.output().map_err(|error| format!("apt-get does not start: {error}"))?;
+    let targets = String::from_utf8_lossy(&targets.stdout);
+    let mirror = targets
         .lines()
         .find_map(|line| line.strip_prefix("Debian "))
         .ok_or("apt knows no mirror of Debian here")?;
 
     let lists = dir.join("lists");
-    fs::create_dir_all(&lists).map_err(failed)?;
+    fs::create_dir_all(&lists).map_err(with_path)?;
     let options = "[arch=amd64,arm64 signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]";
     let sources: String =
         suites.iter().map(|suite| format!("deb {options} {mirror} {suite} main\n")).collect();
-    fs::write(dir.join("sources.list"), sources).map_err(failed)?;
+    fs::write(dir.join("sources.list"), sources).map_err(with_path)?;
     let config = format!(
         "Dir::Etc::SourceList \"{}\";\nDir::Etc::SourceParts \"/dev/null\";\nDir::State::Lists \"{}\";\n\
          Dir::Cache::pkgcache \"\";\nDir::Cache::srcpkgcache \"\";\nAPT::Architectures {{ \"amd64\"; \
@@ -36,7 +36,7 @@ pub fn config_for(dir: &str, suites: &[&str]) -> Result<PathBuf, String> {
         lists.display()
     );
     let path = dir.join("apt.conf");
-    fs::write(&path, config).map_err(failed)?;
+    fs::write(&path, config).map_err(with_path)?;
     shell::run(Command::new("apt-get").arg("update").env("APT_CONFIG", &path))?;
     Ok(path)
 }

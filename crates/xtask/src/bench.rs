@@ -34,25 +34,29 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
     Profile::Release.build(&["server", "client", "bench"])?;
     let mut bench = Command::new(Profile::Release.dir().join("bench"));
     match args.beside {
-        Some(ComparedStore::Etcd) => drop(bench.arg("--beside-etcd").arg(fetch_from_debian_13(&ETCD)?)),
-        Some(ComparedStore::Nats) => drop(bench.arg("--beside-nats").arg(fetch_from_debian_13(&NATS)?)),
+        Some(ComparedStore::Etcd) => {
+            bench.arg("--beside-etcd").arg(fetch_from_debian_13(&ETCD)?);
+        }
+        Some(ComparedStore::Nats) => {
+            bench.arg("--beside-nats").arg(fetch_from_debian_13(&NATS)?);
+        }
         None => {}
     }
     // The first two words are `xtask bench`.
-    shell::run(bench.args(forwarded(env::args_os().skip(2))))
+    shell::run(bench.args(forwarded_args(env::args_os().skip(2))))
 }
 
 /// Leaves out the options that only xtask knows.
-fn forwarded(mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
-    let mut kept = Vec::new();
+fn forwarded_args(mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    let mut args = Vec::new();
     while let Some(word) = words.next() {
         if word == "--beside" {
             let _store = words.next();
         } else if word != "--shipped" && !word.to_string_lossy().starts_with("--beside=") {
-            kept.push(word);
+            args.push(word);
         }
     }
-    kept
+    args
 }
 
 fn fetch_from_debian_13(store: &UnpackedProgram) -> Result<PathBuf, String> {
@@ -68,7 +72,7 @@ mod tests {
 
     #[test]
     fn own_options_are_not_forwarded() {
-        let of = |line: &str| forwarded(line.split(' ').map(OsString::from));
+        let of = |line: &str| forwarded_args(line.split(' ').map(OsString::from));
         assert_eq!(of("--beside etcd --seconds 3"), ["--seconds", "3"]);
         assert_eq!(of("--unary --beside=nats"), ["--unary"]);
         assert_eq!(of("--shipped idle --beside-build old"), ["idle", "--beside-build", "old"]);

@@ -18,9 +18,10 @@ pub fn program_in(dir: &str, name: &str, version: Option<&str>) -> Option<PathBu
     let dir = workspace::target_dir().join(dir);
     let program = dir.join("bin").join(name);
     // Each installed package has a file `NAME-VERSION-BUILD.json` there.
-    let record = format!("{name}-{}", version.map(|version| format!("{version}-")).unwrap_or_default());
+    let record_prefix =
+        format!("{name}-{}", version.map(|version| format!("{version}-")).unwrap_or_default());
     let mut records = std::fs::read_dir(dir.join("conda-meta")).into_iter().flatten().flatten();
-    let is_current = records.any(|entry| entry.file_name().to_string_lossy().starts_with(&record));
+    let is_current = records.any(|entry| entry.file_name().to_string_lossy().starts_with(&record_prefix));
     if !(is_current && program.is_file()) && packages::has_tool("micromamba") {
         let mut create = Command::new("micromamba");
         create.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);

@@ -76,7 +76,7 @@ fn make_image(engine: &DockerEngine) -> Result<(), String> {
         Some(0) => Ok(()),
         Some(NO_BASE_IMAGE) => {
             println!("No base image can be pulled, so the image is made of Debian's packages.");
-            packages::install_missing(packages::IMAGES)?;
+            packages::install_missing(packages::CROSS_IMAGE)?;
             shell::run(engine.attach(Command::new(folder().join("bootstrap-image")).arg(image())))
         }
         _ => Err(format!("the image {} was not made; fix the error above, and try again", image())),

@@ -33,12 +33,12 @@ pub fn run(arch: Arch, out: Option<PathBuf>) -> Result<(), String> {
 }
 
 /// Relative to the clone, so that a path that Docker's build prints is also right outside of it.
-fn shown(path: &Path) -> std::path::Display<'_> {
+fn display_relative(path: &Path) -> std::path::Display<'_> {
     path.strip_prefix(workspace::root()).unwrap_or(path).display()
 }
 
 fn print_next_step(arch: Arch, dir: &Path) {
-    let dir = shown(dir);
+    let dir = display_relative(dir);
     println!(
         "\nNext, set up the boards, with your user, their names and a free address (ansible/README.md):"
     );
@@ -120,7 +120,7 @@ fn installed_packages(arch: Arch) -> [String; 2] {
 /// architecture in `dist`.
 fn pack(arch: Arch, target_dir: &Path, options: &[&str], dist: &Path) -> Result<(), String> {
     fs::create_dir_all(dist).map_err(|error| format!("{}: {error}", dist.display()))?;
-    for old in packages_in(dist)?.iter().filter(|path| is_of(path, arch)) {
+    for old in packages_in(dist)?.iter().filter(|path| is_our_package(path, arch)) {
         fs::remove_file(old).map_err(|error| format!("{}: {error}", old.display()))?;
     }
     let cargo_deb = CARGO_DEB.install()?;
@@ -140,9 +140,9 @@ fn pack(arch: Arch, target_dir: &Path, options: &[&str], dist: &Path) -> Result<
         shell::run(pack.arg("--output").arg(dist).args(options))?;
     }
     shell::run(Command::new(workspace::root().join("packaging/complete-symbols")).arg(dist))?;
-    for package in packages_in(dist)?.iter().filter(|path| is_of(path, arch)) {
+    for package in packages_in(dist)?.iter().filter(|path| is_our_package(path, arch)) {
         let size = fs::metadata(package).map_or(0, |meta| meta.len());
-        println!("{:>7.1} MiB  {}", size as f64 / f64::from(1 << 20), shown(package));
+        println!("{:>7.1} MiB  {}", size as f64 / f64::from(1 << 20), display_relative(package));
     }
     Ok(())
 }
@@ -162,8 +162,8 @@ pub fn test_dir(profile: Profile) -> PathBuf {
 fn collect_programs(profile: Profile) -> Result<(PathBuf, PathBuf), String> {
     let target_dir = profile.dir().join("packaging");
     let programs = target_dir.join("release");
-    let built = PROGRAMS.map(|program| profile.dir().join(program));
-    shell::run(Command::new("install").args(["-D", "--target-directory"]).arg(&programs).args(built))?;
+    let binaries = PROGRAMS.map(|program| profile.dir().join(program));
+    shell::run(Command::new("install").args(["-D", "--target-directory"]).arg(&programs).args(binaries))?;
     Ok((target_dir, programs))
 }
 
@@ -181,17 +181,17 @@ fn write_notices(arch: Arch, programs: &Path) -> Result<(), String> {
 /// All packages in a directory, sorted by name.
 pub fn packages_in(dir: &Path) -> Result<Vec<PathBuf>, String> {
     let entries = fs::read_dir(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-    let mut found: Vec<PathBuf> = entries
+    let mut paths: Vec<PathBuf> = entries
         .flatten()
         .map(|entry| entry.path())
         .filter(|path| path.extension().is_some_and(|kind| kind == "deb"))
         .collect();
-    found.sort();
-    Ok(found)
+    paths.sort();
+    Ok(paths)
 }
 
 /// Other programs' packages in the same directory are not ours to replace.
-fn is_of(package: &Path, arch: Arch) -> bool {
+fn is_our_package(package: &Path, arch: Arch) -> bool {
     let name = package.file_name().unwrap_or_default().to_string_lossy();
     name.starts_with("rusty-kv") && name.ends_with(&format!("_{}.deb", arch.name()))
 }

@@ -32,12 +32,12 @@ const LIBRARIES: UnpackedProgram = UnpackedProgram {
 
 pub fn fetch() -> Result<(), String> {
     let all = [QEMU_10, QEMU_7, LIBRARIES];
-    if all.iter().all(|wanted| wanted.program().is_file()) {
+    if all.iter().all(|download| download.program().is_file()) {
         return Ok(());
     }
     let config = apt::config_for("debian", &["bookworm", "trixie"])?;
-    for wanted in all {
-        wanted.fetch_with(Some(&config))?;
+    for download in all {
+        download.fetch_with(Some(&config))?;
     }
     remove_siblings(&QEMU_10.program())?;
     remove_siblings(&QEMU_7.program())

@@ -25,10 +25,10 @@ const OPENSSH: UnpackedProgram = UnpackedProgram {
 
 /// In their newest versions, because new ones have sent what other servers did not understand. The last two
 /// are for programs that speak gRPC.
-const IN_PYTHON: [&str; 5] = ["awscli", "boto3", "s3cmd", "grpcio", "grpcio-reflection"];
+const FROM_PYPI: [&str; 5] = ["awscli", "boto3", "s3cmd", "grpcio", "grpcio-reflection"];
 
 /// Later versions need a newer Node.js than Debian 12 has.
-pub const IN_JAVASCRIPT: [&str; 3] = [
+pub const FROM_NPM: [&str; 3] = [
     "@aws-sdk/client-s3@3.967.0",
     "@aws-sdk/s3-presigned-post@3.967.0",
     "@aws-sdk/s3-request-presigner@3.967.0",
@@ -62,6 +62,6 @@ pub fn fetch_remotes() {
 /// Fetches the programs in Python, and returns the Python that has them.
 pub fn python() -> Result<PathBuf, String> {
     let venv = workspace::target_dir().join("http-clients/venv");
-    shell::run(python::install(&venv, &IN_PYTHON).arg("--upgrade"))?;
+    shell::run(python::install(&venv, &FROM_PYPI).arg("--upgrade"))?;
     Ok(venv.join("bin/python"))
 }

@@ -40,9 +40,9 @@ pub fn with_cargo(profile: Profile) -> Step {
 /// The steps that run `tests` with the previous release's packages: those that the user has named, or else ones that
 /// are made from its programs. Without either, the tests are missing, which `--no-skips` does not allow.
 pub fn with_previous(mut tests: Step) -> Vec<Step> {
-    if let Some(named) = env::var_os(PREVIOUS_VARIABLE).and_then(|dir| std::path::absolute(dir).ok()) {
+    if let Some(packages_dir) = env::var_os(PREVIOUS_VARIABLE).and_then(|dir| std::path::absolute(dir).ok()) {
         // Tests run in another directory.
-        tests.command.env(PREVIOUS_VARIABLE, named);
+        tests.command.env(PREVIOUS_VARIABLE, packages_dir);
         return vec![tests];
     }
     with_packages_of(released::dir().join(PREVIOUS), tests)

@@ -24,9 +24,9 @@ impl HostResources {
     fn detect() -> HostResources {
         let read = |path| fs::read_to_string(path).unwrap_or_default();
         let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-        let chosen = env::var("CARGO_BUILD_JOBS").ok().and_then(|jobs| jobs.parse().ok());
+        let requested_jobs = env::var("CARGO_BUILD_JOBS").ok().and_then(|jobs| jobs.parse().ok());
         HostResources::parse(
-            cores.min(chosen.unwrap_or(cores)),
+            cores.min(requested_jobs.unwrap_or(cores)),
             &read("/proc/meminfo"),
             &LIMIT_FILES.map(read),
         )
@@ -37,7 +37,7 @@ impl HostResources {
         let limits = limits.iter().filter_map(|limit| limit.trim().parse().ok());
         HostResources {
             cores,
-            memory_bytes: limits.chain(bytes_of("MemTotal:", meminfo)).min().unwrap_or(u64::MAX),
+            memory_bytes: limits.chain(meminfo_bytes("MemTotal:", meminfo)).min().unwrap_or(u64::MAX),
         }
     }
 
@@ -46,7 +46,7 @@ impl HostResources {
     }
 }
 
-fn bytes_of(field: &str, meminfo: &str) -> Option<u64> {
+fn meminfo_bytes(field: &str, meminfo: &str) -> Option<u64> {
     let value = meminfo.lines().find_map(|line| line.strip_prefix(field))?;
     let kib: u64 = value.split_whitespace().next()?.parse().ok()?;
     Some(kib << 10)

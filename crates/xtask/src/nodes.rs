@@ -45,7 +45,7 @@ pub struct NodeRole {
 
 impl ClusterStatus {
     /// The leader and its term, if every one of `nodes` answers and is in that term.
-    pub fn settled(&self, nodes: &[usize]) -> Option<(usize, u64)> {
+    pub fn settled_leader(&self, nodes: &[usize]) -> Option<(usize, u64)> {
         let leader = self.leader?;
         let term = self.roles.iter().find(|role| role.node == leader)?.term;
         let follows = |node: &usize| self.roles.iter().any(|role| role.node == *node && role.term == term);
@@ -67,7 +67,7 @@ impl std::fmt::Display for ClusterStatus {
 impl DemoCluster {
     /// Starts the nodes. They have not formed a cluster yet when this returns.
     pub fn start() -> Result<DemoCluster, String> {
-        let process = std::process::id();
+        let pid = std::process::id();
         let dir = tempfile::TempDir::with_prefix("rusty-kv-demo-");
         // The reaper removes it, also after Ctrl+C.
         let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?.keep();
@@ -75,7 +75,7 @@ impl DemoCluster {
         let config = dir.join("empty.toml");
         fs::write(&config, "").map_err(|error| format!("{}: {error}", config.display()))?;
         let mut nodes =
-            DemoCluster { nodes: Vec::new(), dir, config, cluster: format!("demo-{process}"), reaper };
+            DemoCluster { nodes: Vec::new(), dir, config, cluster: format!("demo-{pid}"), reaper };
         let ports = free_ports().map_err(|error| format!("no free port on loopback: {error}"))?;
         for (index, pair) in ports.chunks(2).enumerate() {
             nodes.nodes.push(Node { port: pair[0], http_port: pair[1], process: None });
@@ -89,7 +89,7 @@ impl DemoCluster {
         let port = self.port(index);
         let log = File::options().create(true).append(true).open(self.log_path(index));
         let log = log.map_err(|error| format!("node log: {error}"))?;
-        let mut command = self.isolated("server");
+        let mut command = self.isolated_command("server");
         command
             .args(["--port", &port.to_string(), "--expect", &COUNT.to_string(), "--interface", "lo"])
             .args(["--cluster", &self.cluster, "--name", &name(index), "--http", &self.http_address(index)])
@@ -120,8 +120,8 @@ impl DemoCluster {
     /// Returns an error if a node has ended that was not killed.
     pub fn check_alive(&mut self) -> Result<(), String> {
         for (index, node) in self.nodes.iter_mut().enumerate() {
-            let ended = node.process.as_mut().and_then(|process| process.try_wait().ok().flatten());
-            if let Some(status) = ended {
+            let exit_status = node.process.as_mut().and_then(|process| process.try_wait().ok().flatten());
+            if let Some(status) = exit_status {
                 return Err(format!("{} ended by itself: {status}", name(index)));
             }
         }
@@ -148,7 +148,7 @@ impl DemoCluster {
     pub fn client(&self, nodes: &[usize]) -> Command {
         let addresses: Vec<String> =
             nodes.iter().map(|index| format!("127.0.0.1:{}", self.port(*index))).collect();
-        let mut command = self.isolated("client");
+        let mut command = self.isolated_command("client");
         command.args(["--addr", &addresses.join(",")]).stdin(Stdio::null());
         command
     }
@@ -164,7 +164,7 @@ impl DemoCluster {
         let status: Value = serde_json::from_slice(&output.stdout).ok()?;
         let members = status["members"].as_array()?;
         let leader_id = &status["leader_id"];
-        let index = |member: &Value| self.by_name(member["name"].as_str()?);
+        let index = |member: &Value| self.index_of(member["name"].as_str()?);
         let leader = members.iter().find(|member| !leader_id.is_null() && member["node_id"] == *leader_id);
         let role = |member: &Value| {
             Some(NodeRole {
@@ -178,7 +178,7 @@ impl DemoCluster {
         Some(ClusterStatus { leader: leader.and_then(index), roles })
     }
 
-    fn by_name(&self, wanted: &str) -> Option<usize> {
+    fn index_of(&self, wanted: &str) -> Option<usize> {
         (0..self.nodes.len()).find(|index| name(*index) == wanted)
     }
 
@@ -199,7 +199,7 @@ impl DemoCluster {
 
     /// A command for one of our binaries that ignores the user's settings and leaves nothing in the user's
     /// directories.
-    fn isolated(&self, binary: &str) -> Command {
+    fn isolated_command(&self, binary: &str) -> Command {
         let mut command = Command::new(Profile::Dev.dir().join(binary));
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy();
@@ -230,12 +230,12 @@ pub fn name(index: usize) -> String {
 }
 
 /// Returns the output, or an error that contains the client's message.
-pub fn succeeded(what: &str, output: std::io::Result<Output>) -> Result<Output, String> {
-    let output = output.map_err(|error| format!("{what}: {error}"))?;
+pub fn check_output(action: &str, output: std::io::Result<Output>) -> Result<Output, String> {
+    let output = output.map_err(|error| format!("{action}: {error}"))?;
     if output.status.success() {
         return Ok(output);
     }
-    Err(format!("{what}: {}; {}", output.status, String::from_utf8_lossy(&output.stderr).trim()))
+    Err(format!("{action}: {}; {}", output.status, String::from_utf8_lossy(&output.stderr).trim()))
 }
 
 /// Two ports for each node. Keeps all open until every one is known, so that they differ.

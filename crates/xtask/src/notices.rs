@@ -14,8 +14,8 @@ use crate::arch::Arch;
 use crate::shell;
 use crate::workspace;
 
-const NAMES: [&str; 5] = ["licen", "copying", "notice", "copyright", "unlicense"];
-const LEFT_OUT: [&str; 3] =
+const LICENCE_FILE_PREFIXES: [&str; 5] = ["licen", "copying", "notice", "copyright", "unlicense"];
+const OMITTED_LICENCE_MARKERS: [&str; 3] =
     ["Version 2.0, January 2004", "GNU GENERAL PUBLIC LICENSE", "GNU AFFERO GENERAL PUBLIC LICENSE"];
 
 /// The notices for the binary of a workspace crate: each text once, with the crates that it covers.
@@ -33,20 +33,20 @@ pub fn of(package: &str, arch: Arch) -> Result<String, String> {
         "--format",
         "{p}",
     ];
-    let built_in: BTreeSet<String> =
+    let linked_crates: BTreeSet<String> =
         cargo(&tree)?.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect();
     let metadata = serde_json::from_str::<Value>(&cargo(&["metadata", "--format-version", "1"])?)
         .map_err(|error| format!("cargo metadata: {error}"))?;
     let mut crates_by_text: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for found in metadata["packages"].as_array().into_iter().flatten() {
-        let field = |name: &str| found[name].as_str();
+    for dependency in metadata["packages"].as_array().into_iter().flatten() {
+        let field = |name: &str| dependency[name].as_str();
         let (Some(name), Some(version), Some(manifest)) =
             (field("name"), field("version"), field("manifest_path"))
         else {
             continue;
         };
-        let is_third_party = !found["source"].is_null();
-        if is_third_party && built_in.contains(name) {
+        let is_third_party = !dependency["source"].is_null();
+        if is_third_party && linked_crates.contains(name) {
             for text in texts_below(Path::new(manifest).parent().ok_or("a manifest lies in a directory")?)? {
                 crates_by_text.entry(text).or_default().insert(format!("{name} {version}"));
             }
@@ -65,22 +65,22 @@ fn cargo(args: &[&str]) -> Result<String, String> {
 
 /// Includes the licences of C sources that a crate contains.
 fn texts_below(dir: &Path) -> Result<Vec<String>, String> {
-    let failed = |path: &Path, error| format!("{}: {error}", path.display());
+    let with_path = |path: &Path, error| format!("{}: {error}", path.display());
     let mut texts = Vec::new();
     let mut dirs: Vec<PathBuf> = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {
-        for entry in fs::read_dir(&dir).map_err(|error| failed(&dir, error))? {
-            let path = entry.map_err(|error| failed(&dir, error))?.path();
+        for entry in fs::read_dir(&dir).map_err(|error| with_path(&dir, error))? {
+            let path = entry.map_err(|error| with_path(&dir, error))?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-            let is_source = [".rs", ".h", ".py"].iter().any(|end| name.ends_with(end));
+            let is_source = [".rs", ".h", ".py"].iter().any(|suffix| name.ends_with(suffix));
             if path.is_dir() {
                 dirs.push(path);
-            } else if !is_source && NAMES.iter().any(|begin| name.starts_with(begin)) {
-                let bytes = fs::read(&path).map_err(|error| failed(&path, error))?;
+            } else if !is_source && LICENCE_FILE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+                let bytes = fs::read(&path).map_err(|error| with_path(&path, error))?;
                 texts.push(String::from_utf8_lossy(&bytes).trim().to_owned());
             }
         }
     }
-    texts.retain(|text| !LEFT_OUT.iter().any(|words| text.contains(words)));
+    texts.retain(|text| !OMITTED_LICENCE_MARKERS.iter().any(|words| text.contains(words)));
     Ok(texts)
 }

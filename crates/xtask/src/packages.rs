@@ -22,8 +22,8 @@ pub struct Package {
 const LOCK_TIMEOUT: &str = "--option=DPkg::Lock::Timeout=300";
 /// The option above does not cover the package lists: on a machine that has just started, its own daily
 /// update makes ours fail at once, so it is tried again.
-const UPDATES_MAX: u32 = 12;
-const UPDATE_AGAIN_AFTER: Duration = Duration::from_secs(5);
+const UPDATE_ATTEMPTS_MAX: u32 = 12;
+const UPDATE_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Needed for every build.
 pub const BUILD: &[Package] = &[
@@ -273,7 +273,7 @@ pub const REGISTRY: &[Package] =
     &[Package { name: "skopeo", why: "copies images to a registry", present: || has_tool("skopeo") }];
 
 /// Needed to make the image with the compilers, if no base image can be pulled.
-pub const IMAGES: &[Package] = &[
+pub const CROSS_IMAGE: &[Package] = &[
     MMDEBSTRAP,
     DEBIAN_KEYRING,
     Package {
@@ -373,11 +373,11 @@ fn check_access_to_apt() -> Result<(), String> {
 
 pub fn update_lists() -> Result<(), String> {
     check_access_to_apt()?;
-    for _ in 1..UPDATES_MAX {
+    for _ in 1..UPDATE_ATTEMPTS_MAX {
         if apt_get(&["update"]).is_ok() {
             return Ok(());
         }
-        thread::sleep(UPDATE_AGAIN_AFTER);
+        thread::sleep(UPDATE_RETRY_DELAY);
     }
     // Another program's source may be dead. The next command fails if it needs what is missing.
     if apt_get(&["update"]).is_err() {
@@ -429,8 +429,8 @@ fn has_library(name: &str) -> bool {
 
 /// Searches the directories where the bindgen of the RocksDB crate looks for libclang.
 fn has_libclang() -> bool {
-    if let Some(named) = env::var_os("LIBCLANG_PATH") {
-        return Path::new(&named).exists();
+    if let Some(path) = env::var_os("LIBCLANG_PATH") {
+        return Path::new(&path).exists();
     }
     let library_dirs = ["/usr/lib", "/usr/lib64", "/usr/local/lib"].into_iter().map(Path::new);
     library_dirs.flat_map(|dir| std::iter::once(dir.to_path_buf()).chain(subdirectories(dir))).any(|dir| {

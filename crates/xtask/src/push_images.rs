@@ -21,7 +21,7 @@ const INDEX_TYPE: &str = "application/vnd.oci.image.index.v1+json";
 
 pub fn run(args: &PushImagesArgs) -> Result<(), String> {
     for arch in ARCHITECTURES {
-        verify(&args.from, &archive(arch))?;
+        verify(&args.from, &archive_name(arch))?;
     }
     packages::install_missing(packages::REGISTRY)?;
     let layout = tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
@@ -36,18 +36,18 @@ pub fn run(args: &PushImagesArgs) -> Result<(), String> {
     Ok(())
 }
 
-fn archive(arch: Arch) -> String {
+fn archive_name(arch: Arch) -> String {
     format!("rusty-kv-{VERSION}-{}.oci.tar", arch.name())
 }
 
 fn verify(dir: &Path, name: &str) -> Result<(), String> {
     let list = dir.join("SHA256SUMS");
     let sums = fs::read_to_string(&list).map_err(|error| format!("{}: {error}", list.display()))?;
-    let listed = sums.lines().find_map(|line| line.strip_suffix(name)?.strip_suffix("  "));
-    let listed = listed.ok_or_else(|| {
+    let expected_sum = sums.lines().find_map(|line| line.strip_suffix(name)?.strip_suffix("  "));
+    let expected_sum = expected_sum.ok_or_else(|| {
         format!("{} does not list {name}; check out the tag of that release", list.display())
     })?;
-    if sha256(&dir.join(name))? != listed {
+    if sha256(&dir.join(name))? != expected_sum {
         return Err(format!("{name} does not match {}; nothing was pushed", list.display()));
     }
     Ok(())
@@ -58,12 +58,17 @@ fn unpack(release: &Path, arch: Arch, layout: &Path) -> Result<Value, String> {
     let image = format!("oci:{}:{}", layout.display(), arch.name());
     // A relative path, because skopeo would end the path at a colon in the directory's name.
     let mut copy = Command::new("skopeo");
-    copy.current_dir(release).args(["copy", "--quiet", &format!("oci-archive:{}", archive(arch)), &image]);
+    copy.current_dir(release).args([
+        "copy",
+        "--quiet",
+        &format!("oci-archive:{}", archive_name(arch)),
+        &image,
+    ]);
     shell::run(&mut copy)?;
     let inspect =
         |flags: &[&str]| shell::output(Command::new("skopeo").arg("inspect").args(flags).arg(&image));
     let config: Value = serde_json::from_str(&inspect(&["--config"])?)
-        .map_err(|error| format!("the configuration in {}: {error}", archive(arch)))?;
+        .map_err(|error| format!("the configuration in {}: {error}", archive_name(arch)))?;
     let platform = platform(&config, arch)?;
     let mut entry = add_blob(layout, "application/vnd.oci.image.manifest.v1+json", &inspect(&["--raw"])?)?;
     entry["platform"] = platform;
@@ -73,7 +78,7 @@ fn unpack(release: &Path, arch: Arch, layout: &Path) -> Result<Value, String> {
 /// Engines choose an image by this, without looking inside.
 fn platform(config: &Value, arch: Arch) -> Result<Value, String> {
     if config["architecture"] != arch.name() {
-        return Err(format!("{} is for {}; nothing was pushed", archive(arch), config["architecture"]));
+        return Err(format!("{} is for {}; nothing was pushed", archive_name(arch), config["architecture"]));
     }
     Ok(json!({ "os": config["os"], "architecture": config["architecture"] }))
 }
@@ -90,16 +95,16 @@ fn write_index(layout: &Path, images: &[Value]) -> Result<(), String> {
 /// Stores the text under its digest, and returns its descriptor.
 fn add_blob(layout: &Path, media_type: &str, text: &str) -> Result<Value, String> {
     let new = layout.join("new");
-    let failed = |error: std::io::Error| format!("{}: {error}", new.display());
-    fs::write(&new, text).map_err(failed)?;
+    let with_path = |error: std::io::Error| format!("{}: {error}", new.display());
+    fs::write(&new, text).map_err(with_path)?;
     let digest = sha256(&new)?;
-    fs::rename(&new, layout.join("blobs/sha256").join(&digest)).map_err(failed)?;
+    fs::rename(&new, layout.join("blobs/sha256").join(&digest)).map_err(with_path)?;
     Ok(json!({ "mediaType": media_type, "digest": format!("sha256:{digest}"), "size": text.len() }))
 }
 
 fn sha256(file: &Path) -> Result<String, String> {
-    let opened = fs::File::open(file).map_err(|error| format!("{}: {error}", file.display()))?;
-    let line = shell::output(Command::new("sha256sum").stdin(opened))?;
+    let input = fs::File::open(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    let line = shell::output(Command::new("sha256sum").stdin(input))?;
     Ok(line.split(' ').next().unwrap_or_default().to_owned())
 }
 

@@ -13,8 +13,8 @@ const DIR_VARIABLE: &str = "RUSTY_KV_TEST_RELEASED";
 
 /// Has a folder for each release, named after its commit.
 pub fn dir() -> PathBuf {
-    let named = env::var_os(DIR_VARIABLE).and_then(|dir| path::absolute(dir).ok());
-    named.unwrap_or_else(|| workspace::target_dir().join("released"))
+    let from_env = env::var_os(DIR_VARIABLE).and_then(|dir| path::absolute(dir).ok());
+    from_env.unwrap_or_else(|| workspace::target_dir().join("released"))
 }
 
 /// Runs a script of `tests/released/comparison` with those programs.

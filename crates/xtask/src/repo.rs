@@ -97,8 +97,10 @@ fn sources(url: &str, public_key: &str) -> String {
 }
 
 fn remove(dir: &Path) -> Result<(), String> {
-    let removed = if dir.exists() { fs::remove_dir_all(dir) } else { Ok(()) };
-    removed.map_err(|error| format!("{}: {error}", dir.display()))
+    if !dir.exists() {
+        return Ok(());
+    }
+    fs::remove_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))
 }
 
 fn write(path: &Path, text: &str) -> Result<(), String> {

@@ -24,18 +24,22 @@ pub struct HostCapabilities {
 impl Selection {
     /// Those of `all` tests that are selected, and whose names begin with `only`.
     pub fn among<'a>(self, all: &'a [String], only: &str) -> Result<Vec<&'a str>, String> {
-        let own = match self {
+        let own_prefixes = match self {
             Selection::Light => &[],
             Selection::Prefixes(prefixes) => prefixes,
         };
-        let mut named = all_entries().chain(own.iter().copied()).chain([only]);
-        if let Some(stale) = named.find(|prefix| !all.iter().any(|test| test.starts_with(prefix))) {
+        let mut prefixes = all_entries().chain(own_prefixes.iter().copied()).chain([only]);
+        if let Some(stale) = prefixes.find(|prefix| !all.iter().any(|test| test.starts_with(prefix))) {
             return Err(format!("no test's name begins with {stale}"));
         }
-        Ok(all.iter().map(String::as_str).filter(|test| test.starts_with(only) && self.has(test)).collect())
+        Ok(all
+            .iter()
+            .map(String::as_str)
+            .filter(|test| test.starts_with(only) && self.includes(test))
+            .collect())
     }
 
-    fn has(self, test: &str) -> bool {
+    fn includes(self, test: &str) -> bool {
         match self {
             Selection::Light => {
                 !test.starts_with(NEEDS_DOCKER) && !is_listed(HEAVY, test) && !is_listed(SLOW, test)

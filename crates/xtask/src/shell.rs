@@ -17,9 +17,10 @@ pub fn run(command: &mut Command) -> Result<(), String> {
 pub fn output(command: &mut Command) -> Result<String, String> {
     let line = command_line(command);
     let output = command.output().map_err(|error| format!("'{line}' did not start: {error}"))?;
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => Err(format!("'{line}' failed: {}", String::from_utf8_lossy(&output.stderr).trim())),
+    if output.status.success() {
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    } else {
+        Err(format!("'{line}' failed: {}", String::from_utf8_lossy(&output.stderr).trim()))
     }
 }
 

@@ -29,8 +29,8 @@ impl SigningKey {
     /// directory can sign.
     pub fn open_or_create(dir: Option<&Path>) -> Result<SigningKey, String> {
         let key = SigningKey::at(dir)?;
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&key.dir);
-        created.map_err(|error| format!("{}: {error}", key.dir.display()))?;
+        let result = fs::DirBuilder::new().recursive(true).mode(0o700).create(&key.dir);
+        result.map_err(|error| format!("{}: {error}", key.dir.display()))?;
         if key.fingerprints()?.is_empty() {
             println!("making a key to sign with, in {}: keep it, boards trust no other", key.dir.display());
             let generate = ["--quick-generate-key", "rusty-kv packages", "ed25519", "sign", "never"];

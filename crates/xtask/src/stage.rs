@@ -33,7 +33,7 @@ pub struct Stage {
     /// Needed in addition to those for the build.
     pub packages: &'static [Package],
     /// How the names of its end-to-end tests begin.
-    tests: &'static [&'static str],
+    test_prefixes: &'static [&'static str],
     steps: fn(Profile) -> Vec<Step>,
 }
 
@@ -45,21 +45,21 @@ pub const ALL: &[Stage] = &[
         name: "unit",
         about: "the tests of plain `cargo test`: unit and doc tests, and clusters inside one process",
         packages: &[],
-        tests: &[],
+        test_prefixes: &[],
         steps: unit,
     },
     Stage {
         name: "lint",
         about: "rustfmt, clippy, rustdoc, ShellCheck, actionlint, Ruff, mypy, ESLint and tsc",
         packages: packages::LINT,
-        tests: &[],
+        test_prefixes: &[],
         steps: lint::steps,
     },
     Stage {
         name: "sim",
         about: "the simulator: thousands of seeds under every fault, planted bugs that must be found",
         packages: &[],
-        tests: &[],
+        test_prefixes: &[],
         steps: simulation,
     },
     Stage {
@@ -67,7 +67,7 @@ pub const ALL: &[Stage] = &[
         about: "half of the end-to-end tests, side by side, with a short round of power cuts; contained in the \
                 stages that follow",
         packages: packages::STORIES,
-        tests: &[],
+        test_prefixes: &[],
         steps: light_tests,
     },
     Stage {
@@ -75,7 +75,7 @@ pub const ALL: &[Stage] = &[
         about: "cameras on three boards with full cards, under faults that a seed chooses, judged only by the \
                 outcome; needs root",
         packages: packages::ROBUSTNESS,
-        tests: &["robustness::"],
+        test_prefixes: &["robustness::"],
         steps: robustness,
     },
     Stage {
@@ -83,7 +83,7 @@ pub const ALL: &[Stage] = &[
         about: "the same commands and requests with each released version and with this one, compared; \
                 needs `cargo xtask build-released` first",
         packages: packages::RELEASED,
-        tests: &[],
+        test_prefixes: &[],
         steps: released,
     },
     Stage {
@@ -91,14 +91,14 @@ pub const ALL: &[Stage] = &[
         about: "real processes: kills, restarts, discovery, uploads, membership, snapshots, damaged disks, \
                 bad input",
         packages: packages::CLUSTER,
-        tests: &["cluster::"],
+        test_prefixes: &["cluster::"],
         steps: cluster,
     },
     Stage {
         name: "keys",
         about: "watches, transactions, keys that expire, locks, backups, mirrors and damaged disks, while nodes die",
         packages: packages::KEYS,
-        tests: &["backup::", "commands::", "keys::", "manual::", "mirror::", "repair::"],
+        test_prefixes: &["backup::", "commands::", "keys::", "manual::", "mirror::", "repair::"],
         steps: keys,
     },
     Stage {
@@ -106,7 +106,7 @@ pub const ALL: &[Stage] = &[
         about: "S3 clients and malformed requests, while the leader \
                 dies; writes 30 GB",
         packages: packages::HTTP,
-        tests: &["http::"],
+        test_prefixes: &["http::"],
         steps: http,
     },
     Stage {
@@ -114,21 +114,21 @@ pub const ALL: &[Stage] = &[
         about: "cameras: the web page in a browser, real pictures, cards that fill, many \
                 files, FTP, retention; writes 60 GB, and needs root for its disk images",
         packages: packages::PICTURES,
-        tests: &["ftp::", "page::", "pictures::", "retention::"],
+        test_prefixes: &["ftp::", "page::", "pictures::", "retention::"],
         steps: cameras,
     },
     Stage {
         name: "alerts",
         about: "notifications to a webhook and a real ntfy server, while boards and cameras fail",
         packages: packages::ALERTS,
-        tests: &["alerts::"],
+        test_prefixes: &["alerts::"],
         steps: alerts,
     },
     Stage {
         name: "power",
         about: "power cuts of one node and of all under load; needs root, for its disk images",
         packages: packages::POWER,
-        tests: &["power::"],
+        test_prefixes: &["power::"],
         steps: power,
     },
     Stage {
@@ -136,7 +136,7 @@ pub const ALL: &[Stage] = &[
         about: "boards on a network inside this machine: formation, partitions, moving addresses, the \
                 shared address, slow cards, attackers; needs root",
         packages: packages::LAN,
-        tests: &["lan::", "stale_reads::"],
+        test_prefixes: &["lan::", "stale_reads::"],
         steps: lan,
     },
     Stage {
@@ -144,7 +144,7 @@ pub const ALL: &[Stage] = &[
         about: "Debian packages: lintian, then install, upgrade, remove, purge on boards in containers; \
                 needs root and a container engine",
         packages: packages::PACKAGE,
-        tests: &["system::package::"],
+        test_prefixes: &["system::package::"],
         steps: package,
     },
     Stage {
@@ -152,7 +152,7 @@ pub const ALL: &[Stage] = &[
         about: "flashed boards, each a container with systemd: apt install, mDNS, power, addresses, \
                 the shared address, watchdog, cloud-init; needs root and a container engine",
         packages: packages::BOARDS,
-        tests: &["system::board::"],
+        test_prefixes: &["system::board::"],
         steps: board,
     },
     Stage {
@@ -160,7 +160,7 @@ pub const ALL: &[Stage] = &[
         about: "the container image and compose.yaml: health, stopping, volumes, one node growing to three; \
                 needs root and a container engine",
         packages: packages::CONTAINER,
-        tests: &["system::container::"],
+        test_prefixes: &["system::container::"],
         steps: container,
     },
     Stage {
@@ -168,7 +168,7 @@ pub const ALL: &[Stage] = &[
         about: "the Ansible collection: lints, then blank boards in containers to a cluster, changes and \
                 upgrades under load; needs root and a container engine",
         packages: packages::ANSIBLE,
-        tests: &["system::ansible"],
+        test_prefixes: &["system::ansible"],
         steps: ansible,
     },
     Stage {
@@ -176,7 +176,7 @@ pub const ALL: &[Stage] = &[
         about: "the archive and `cargo install --git`, each with the README's example on a minimal Debian 12; \
                 compiles both programs again; needs root and a container engine",
         packages: packages::INSTALL,
-        tests: &["system::install::"],
+        test_prefixes: &["system::install::"],
         steps: without_packages,
     },
     Stage {
@@ -184,7 +184,7 @@ pub const ALL: &[Stage] = &[
         about: "the programs for the boards, cross-built: what they require of a board, and clusters of them \
                 under QEMU; needs docker",
         packages: packages::ARM64_TESTS,
-        tests: &["system::arm64::"],
+        test_prefixes: &["system::arm64::"],
         steps: arm64,
     },
     Stage {
@@ -192,7 +192,7 @@ pub const ALL: &[Stage] = &[
         about: "the arm64 packages on whole boards in QEMU, with Debian 13's kernels: the README, the shared address, \
                 power cuts, also during an upgrade; four parts of at most 45 minutes; needs root and docker",
         packages: packages::EMULATED,
-        tests: &[],
+        test_prefixes: &[],
         steps: emulated,
     },
 ];
@@ -219,7 +219,7 @@ const PROMTOOL: UnpackedProgram =
 impl Stage {
     /// Whether the name of one of its end-to-end tests could begin like this.
     pub fn has_tests_like(&self, start: &str) -> bool {
-        self.tests.iter().any(|prefix| prefix.starts_with(start) || start.starts_with(prefix))
+        self.test_prefixes.iter().any(|prefix| prefix.starts_with(start) || start.starts_with(prefix))
     }
 
     pub fn steps(&self, profile: Profile) -> Vec<Step> {
@@ -276,8 +276,8 @@ fn released(profile: Profile) -> Vec<Step> {
 }
 
 /// The tests that need what could not be fetched fail, and the others still run.
-fn print_error<T>(fetched: Result<T, String>) {
-    if let Err(message) = fetched {
+fn print_error<T>(result: Result<T, String>) {
+    if let Err(message) = result {
         println!("{message}");
     }
 }
@@ -288,7 +288,7 @@ fn fetch_for_cluster() {
 
 fn fetch_for_http() {
     http_clients::fetch();
-    npm::fetch("s3", &http_clients::IN_JAVASCRIPT);
+    npm::fetch("s3", &http_clients::FROM_NPM);
 }
 
 fn fetch_for_ftp() {
@@ -351,11 +351,11 @@ fn lintian(dir: &Path, arch: Arch) -> Step {
     let except = "--suppress-tags debug-file-with-no-debug-symbols";
     let script =
         format!("lintian --allow-root --info --fail-on error,warning {except} *_{}.deb", arch.name());
-    Step { name: "lintian", command: among_packages(dir, &script), kind: StepKind::Check }
+    Step { name: "lintian", command: in_packages_dir(dir, &script), kind: StepKind::Check }
 }
 
 /// Runs the script in the release directory under test, or else in `dir`.
-fn among_packages(dir: &Path, script: &str) -> Command {
+fn in_packages_dir(dir: &Path, script: &str) -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", &format!(r#"cd "${{{RELEASE_VARIABLE}:-$0}}" && {script}"#)]).arg(dir);
     command
@@ -471,14 +471,14 @@ fn emulated(profile: Profile) -> Vec<Step> {
     if !packages::is_root() {
         return vec![Step { kind: StepKind::Missing("the boards' card and network need root"), ..dist }];
     }
-    let (tests, images) =
-        (workspace::root().join("tests/emulated"), workspace::target_dir().join("emulated"));
+    let tests = workspace::root().join("tests/emulated");
+    let images = workspace::target_dir().join("emulated");
     let mut card = Command::new(tests.join("make-card"));
     card.arg(&images);
     let mut steps =
         vec![build(profile), dist, Step { name: "card", command: card, kind: StepKind::Preparation }];
     for name in emulated_parts(&std::env::var(EMULATED_PARTS_VARIABLE).unwrap_or_default()) {
-        let mut command = among_packages(&dist::dir(), r#"exec python3 -B "$@""#);
+        let mut command = in_packages_dir(&dist::dir(), r#"exec python3 -B "$@""#);
         command.arg(tests.join("run.py")).arg(name).arg(&images).arg(".").arg(profile.dir().join("client"));
         steps.push(Step { name, command, kind: StepKind::Tests });
     }
@@ -500,7 +500,7 @@ fn arm64(profile: Profile) -> Vec<Step> {
     }
     print_error(emulators::fetch());
     // The tests run what is packaged, and need its symbols.
-    let mut unpack = among_packages(&dist::dir(), r#""$1" . arm64 "$2""#);
+    let mut unpack = in_packages_dir(&dist::dir(), r#""$1" . arm64 "$2""#);
     unpack
         .arg(workspace::root().join("packaging/unpack-with-symbols"))
         .arg(workspace::target_dir().join("arm64"));
@@ -537,7 +537,7 @@ fn control_build(profile: Profile) -> [Step; 2] {
 /// Runs the end-to-end tests of the stage with this name.
 fn tests_of(name: &str, profile: Profile) -> Step {
     let stage = ALL.iter().find(|stage| stage.name == name).expect("it is a stage");
-    e2e_tests(profile, Selection::Prefixes(stage.tests))
+    e2e_tests(profile, Selection::Prefixes(stage.test_prefixes))
 }
 
 fn e2e_tests(profile: Profile, selection: Selection) -> Step {

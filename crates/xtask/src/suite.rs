@@ -20,7 +20,7 @@ use crate::stage::Stage;
 use crate::step::{DIST_VARIABLE, RELEASE_VARIABLE, Step, StepKind};
 use crate::totals::TestTotals;
 
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub fn run(args: &TestArgs) -> ExitCode {
     let deadline = args.deadline.map(|allowed| Instant::now() + allowed);
@@ -101,8 +101,10 @@ fn run_stage(stage: &Stage, args: &TestArgs, deadline: Option<Instant>) -> Stage
 
 /// Makes the step use the files of `--from`. Returns `None` for a step that would make such files.
 fn with_release(mut step: Step, release: Option<&Path>) -> Option<Step> {
+    if release.is_some() && step.kind == StepKind::Packaging {
+        return None;
+    }
     match release {
-        Some(_) if step.kind == StepKind::Packaging => return None,
         Some(release) => step.command.env(RELEASE_VARIABLE, release).env(DIST_VARIABLE, release),
         None => step.command.env_remove(RELEASE_VARIABLE),
     };
@@ -124,15 +126,15 @@ fn run_step(
     println!("-- {name}: {}", shell::command_line(&command));
     if let StepKind::EndToEnd(selection) = kind {
         let only = args.only.as_deref().unwrap_or("");
-        let (runnable, impossible) = nextest::add_tests(&mut command, args.profile(), selection, only)?;
-        if impossible > 0 {
-            result.skip(name, impossible, "they need root or Docker");
+        let (runnable, unrunnable) = nextest::add_tests(&mut command, args.profile(), selection, only)?;
+        if unrunnable > 0 {
+            result.skip(name, unrunnable, "they need root or Docker");
         }
         if runnable == 0 {
             return Ok(());
         }
     }
-    let (is_success, output) = watch(command, deadline).map_err(|error| error.to_string())?;
+    let (is_success, output) = run_and_capture(command, deadline).map_err(|error| error.to_string())?;
     let totals = match kind {
         StepKind::EndToEnd(_) => TestTotals::of_nextest(&output),
         StepKind::Tests => TestTotals::of_cargo(&output),
@@ -153,7 +155,7 @@ fn run_step(
 }
 
 /// Runs the command, and prints its output as it arrives. Returns whether it succeeded, and that output.
-fn watch(mut command: Command, deadline: Option<Instant>) -> io::Result<(bool, String)> {
+fn run_and_capture(mut command: Command, deadline: Option<Instant>) -> io::Result<(bool, String)> {
     let mut reaper = Reaper::start(None)?;
     let (output, writer) = io::pipe()?;
     // The programs under test would read it as one of their own settings.
@@ -169,7 +171,7 @@ fn watch(mut command: Command, deadline: Option<Instant>) -> io::Result<(bool, S
             reaper.forget(&child);
             return Ok((status.success(), reader.join().expect("the reader does not panic")));
         }
-        thread::sleep(POLL);
+        thread::sleep(POLL_INTERVAL);
     }
     // The reaper ends the command.
     drop(reaper);
@@ -217,7 +219,7 @@ mod tests {
             let mut command = Command::new("printenv");
             command.arg(DIST_VARIABLE).env(DIST_VARIABLE, "debug/dist");
             let step = Step { name: "test", command, kind: StepKind::Tests };
-            watch(with_release(step, release).unwrap().command, None).unwrap().1
+            run_and_capture(with_release(step, release).unwrap().command, None).unwrap().1
         };
         assert_eq!(packages_with(None), "debug/dist\n");
         assert_eq!(packages_with(Some(Path::new("releases/1.0.0"))), "releases/1.0.0\n");

@@ -25,7 +25,7 @@ impl TestTotals {
     /// their tests print that they skip themselves, and are then among those that passed.
     pub fn of_cargo(output: &str) -> TestTotals {
         let results = || output.lines().filter(|line| line.starts_with("test result: "));
-        let sum = |what| results().map(|line| count(line, what)).sum::<u64>();
+        let sum = |label| results().map(|line| count(line, label)).sum::<u64>();
         let skipped = output.lines().filter(|line| line.contains("SKIPPED: ")).count() as u64;
         TestTotals { passed: sum("passed").saturating_sub(skipped), failed: sum("failed"), skipped }
     }
@@ -44,9 +44,9 @@ impl fmt::Display for TestTotals {
 }
 
 /// The number before `what` in "ok. 5 passed; 0 failed".
-fn count(line: &str, what: &str) -> u64 {
+fn count(line: &str, label: &str) -> u64 {
     let words: Vec<&str> = line.split([' ', ';', ',']).filter(|word| !word.is_empty()).collect();
-    words.windows(2).find(|pair| pair[1] == what).and_then(|pair| pair[0].parse().ok()).unwrap_or(0)
+    words.windows(2).find(|pair| pair[1] == label).and_then(|pair| pair[0].parse().ok()).unwrap_or(0)
 }
 
 #[cfg(test)]

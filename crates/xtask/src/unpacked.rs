@@ -21,14 +21,14 @@ impl UnpackedProgram {
     /// Downloads and unpacks the packages unless that was done before. Returns the path of the program.
     pub fn fetch(&self) -> Result<PathBuf, String> {
         // A newly installed machine has no package lists yet.
-        let again = |message| {
+        let update_and_retry = |message| {
             if !packages::has_tool("apt-get") {
                 return Err(message);
             }
             packages::update_lists()?;
             self.fetch_with(None)
         };
-        self.fetch_with(None).or_else(again)
+        self.fetch_with(None).or_else(update_and_retry)
     }
 
     /// Like [`fetch`](Self::fetch), but with another apt configuration than the machine's, and without
@@ -51,8 +51,8 @@ impl UnpackedProgram {
         println!("+ cd {} && {script}", dir.display());
         let mut command = Command::new("sh");
         command.args(["-c", &script]).current_dir(&dir).envs(apt_config.map(|path| ("APT_CONFIG", path)));
-        let is_there = command.status().is_ok_and(|status| status.success()) && program.is_file();
-        if is_there { Ok(program) } else { Err(format!("{} could not be fetched", self.packages[0])) }
+        let is_unpacked = command.status().is_ok_and(|status| status.success()) && program.is_file();
+        if is_unpacked { Ok(program) } else { Err(format!("{} could not be fetched", self.packages[0])) }
     }
 
     /// The path of the program, which exists after a successful fetch.

@@ -48,12 +48,13 @@ impl Profile {
         if self.dir().join("server").is_file() {
             return 0;
         }
-        let crates = if self == Profile::Dev { 6 } else { 18 };
-        crates + if rocksdb_is_cached() { 0 } else { ROCKSDB_MINUTES }
+        let crate_minutes = if self == Profile::Dev { 6 } else { 18 };
+        crate_minutes + if rocksdb_is_cached() { 0 } else { ROCKSDB_MINUTES }
     }
 
     pub fn build(self, programs: &[&str]) -> Result<(), String> {
-        if let minutes @ 1.. = self.first_build_minutes() {
+        let minutes = self.first_build_minutes();
+        if minutes > 0 {
             println!("The first build takes about {minutes} minutes on two cores.");
         }
         shell::run(self.cargo("build").args(bin_args(programs)))
@@ -62,13 +63,13 @@ impl Profile {
 
 /// The repository's top directory.
 pub fn root() -> PathBuf {
-    let own = env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
-    Path::new(&own).ancestors().nth(2).expect("xtask lives two levels below the top").to_path_buf()
+    let manifest_dir = env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
+    Path::new(&manifest_dir).ancestors().nth(2).expect("xtask lives two levels below the top").to_path_buf()
 }
 
 /// `CARGO_TARGET_DIR` if it is set, otherwise `target` in the top directory.
 pub fn target_dir() -> PathBuf {
-    env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |set| root().join(set))
+    env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |dir| root().join(dir))
 }
 
 /// A command for the cargo that runs this program, in the top directory of the repository. It starts no more

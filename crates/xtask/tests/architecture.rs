@@ -66,7 +66,7 @@ const RESTRICTED: &[(&str, &str)] = &[
 ];
 
 /// Crates with all the third-party crates that they may use.
-const CLOSED: &[(&str, &str)] = &[
+const ALLOWED_THIRD_PARTY: &[(&str, &str)] = &[
     ("raft", ""),
     ("space-model", ""),
     // A third-party checker, with which the tests compare ours.
@@ -107,7 +107,7 @@ fn crates_use_only_what_they_may() {
         let name = text(&package["name"]);
         for dependency in list(&package["dependencies"]) {
             let used = text(&dependency["name"]);
-            let table = if dependency["source"].is_null() { LAYERS } else { CLOSED };
+            let table = if dependency["source"].is_null() { LAYERS } else { ALLOWED_THIRD_PARTY };
             // A crate's tests may depend on the crate itself, to turn on one of its features.
             // Tests may also use the samples of the commands, and the model of an ideal store.
             let is_for_tests = ["samples", "space-model"].contains(&used) && dependency["kind"] == "dev";
@@ -276,19 +276,19 @@ fn text(value: &Value) -> &str {
 }
 
 fn rust_files(folder: &Path) -> Vec<PathBuf> {
-    let mut found = Vec::new();
+    let mut files = Vec::new();
     for path in fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path()) {
         if path.extension().is_some_and(|extension| extension == "rs") {
-            found.push(path);
+            files.push(path);
         } else if path.is_dir() && !path.is_symlink() && !path.ends_with("target") {
-            found.extend(rust_files(&path));
+            files.extend(rust_files(&path));
         }
     }
-    found
+    files
 }
 
 fn root() -> PathBuf {
     // Read at run time, not at compile time, because a build directory may outlive the source directory.
-    let own = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests"));
-    own.ancestors().nth(2).unwrap().to_path_buf()
+    let manifest_dir = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests"));
+    manifest_dir.ancestors().nth(2).unwrap().to_path_buf()
 }

@@ -16,13 +16,13 @@ struct Build {
 fn build_with(engine: &str) -> Build {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    script(&dir.join("docker"), &format!(r#"case "$*" in *inspect*) exit 1 ;; {engine} esac"#));
-    script(
+    write_script(&dir.join("docker"), &format!(r#"case "$*" in *inspect*) exit 1 ;; {engine} esac"#));
+    write_script(
         &dir.join("cross/0.2.5/bin/cross"),
         r#"echo "as $CROSS_CONTAINER_UID:$CROSS_CONTAINER_GID" >>"$CALLS""#,
     );
     for tool in ["cargo", "mmdebstrap", "newuidmap", "apt-get", "sudo"] {
-        script(&dir.join(tool), "");
+        write_script(&dir.join(tool), "");
     }
     let mut xtask = Command::new(env!("CARGO_BIN_EXE_xtask"));
     xtask.arg("cross").env("PATH", format!("{}:/usr/bin:/bin", dir.display())).env_remove("CARGO");
@@ -34,7 +34,7 @@ fn build_with(engine: &str) -> Build {
     }
 }
 
-fn script(path: &Path, body: &str) {
+fn write_script(path: &Path, body: &str) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, format!("#!/bin/sh\necho \"${{0##*/}} $*\" >>\"$CALLS\"\n{body}\n")).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();

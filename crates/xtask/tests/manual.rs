@@ -121,7 +121,7 @@ fn references(source: &str) -> Vec<String> {
     let text = unescaped.split_whitespace().collect::<Vec<_>>().join(" ").replace("the manual's ", "");
     let is_in_link = |c: char| c.is_ascii_alphanumeric() || "-_./#*".contains(c);
 
-    let mut found = Vec::new();
+    let mut links = Vec::new();
     for (position, _) in text.match_indices(".md") {
         let before = text[..position].trim_end_matches(is_in_link);
         let word = text[before.len()..].split(|c| !is_in_link(c)).next().unwrap();
@@ -131,17 +131,17 @@ fn references(source: &str) -> Vec<String> {
         if !page.ends_with(".md") || is_url_or_glob || NOT_PAGES.iter().any(|name| page.ends_with(name)) {
             continue;
         }
-        found.push(match quoted_heading(before) {
+        links.push(match quoted_heading(before) {
             Some(heading) => format!("{page}#{}", anchor(heading)),
             None => link.to_owned(),
         });
     }
     for (position, _) in text.match_indices("the manual") {
         if let Some(heading) = quoted_heading(&text[..position]) {
-            found.push(format!("#{}", anchor(heading)));
+            links.push(format!("#{}", anchor(heading)));
         }
     }
-    found
+    links
 }
 
 /// The heading, if `text` ends with `"HEADING" in `.

@@ -31,7 +31,7 @@ pub fn picture(number: u32) -> Vec<u8> {
     let mut encoder = png::Encoder::new(&mut file, WIDTH, HEIGHT);
     encoder.set_color(png::ColorType::Rgb);
     encoder.set_compression(png::Compression::Fast);
-    let written = encoder.write_header().and_then(|mut writer| writer.write_image_data(&pixels));
-    written.expect("the pixels match the header");
+    let result = encoder.write_header().and_then(|mut writer| writer.write_image_data(&pixels));
+    result.expect("the pixels match the header");
     file
 }

@@ -48,7 +48,7 @@ pub fn run(nodes: &mut DemoCluster) -> Result<(), String> {
         }
     }
     super::wait_until_formed(nodes)?;
-    let client = |args: &[&str]| nodes::succeeded(args[0], nodes.client(&all).args(args).output());
+    let client = |args: &[&str]| nodes::check_output(args[0], nodes.client(&all).args(args).output());
     client(&["camera", "add", "garden"])?;
     client(&["bucket", "set", "cams", "--max", BUCKET_MAX, "--when-full", "delete-oldest"])?;
     let link = String::from_utf8_lossy(&client(&["page"])?.stdout).into_owned();
@@ -98,7 +98,7 @@ fn run_camera(mut upload: Command) {
     upload.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut was_stored = true;
     for number in 0.. {
-        let started = Instant::now();
+        let started_at = Instant::now();
         let is_stored = send(&mut upload, &camera::picture(number)).unwrap_or(false);
         match (was_stored, is_stored) {
             (true, false) => println!("camera: uploads fail; two of the three nodes must run"),
@@ -106,14 +106,14 @@ fn run_camera(mut upload: Command) {
             _ => {}
         }
         was_stored = is_stored;
-        thread::sleep(PICTURE_INTERVAL.saturating_sub(started.elapsed()));
+        thread::sleep(PICTURE_INTERVAL.saturating_sub(started_at.elapsed()));
     }
 }
 
 fn send(upload: &mut Command, picture: &[u8]) -> io::Result<bool> {
     let mut client = upload.spawn()?;
-    let written = client.stdin.take().expect("piped").write_all(picture);
-    Ok(client.wait()?.success() && written.is_ok())
+    let write_result = client.stdin.take().expect("piped").write_all(picture);
+    Ok(client.wait()?.success() && write_result.is_ok())
 }
 
 #[cfg(test)]

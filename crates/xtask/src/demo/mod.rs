@@ -44,17 +44,17 @@ fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
         println!("   {} on port {}", name(index), nodes.port(index));
     }
     let formation = wait_until_formed(nodes)?;
-    let (leader, term) = settled(nodes)?;
+    let (leader, term) = wait_for_leader(nodes)?;
     println!("   one cluster after {:.1} s; {} leads in term {term}", formation.as_secs_f64(), name(leader));
 
     println!("\n2. A photograph of {} bytes is uploaded; each node keeps a copy.", photo.len());
     let mut upload = nodes.client(&nodes.running());
     // The client shows the progress itself, and only on a terminal.
     upload.args(["upload", KEY]).arg(&photo_path).stdout(Stdio::inherit()).stderr(Stdio::inherit());
-    nodes::succeeded("upload", upload.output())?;
+    nodes::check_output("upload", upload.output())?;
 
     println!("\n3. The leader, {}, is killed with SIGKILL.", name(leader));
-    let killed = Instant::now();
+    let killed_at = Instant::now();
     nodes.kill(leader)?;
     let survivors = nodes.running();
     let mut write = nodes.client(&survivors);
@@ -67,8 +67,8 @@ fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
     ]);
     write.stdout(Stdio::null()).stderr(Stdio::piped());
     let write = write.spawn().map_err(|error| format!("client: {error}"))?;
-    let failover = watch_election(nodes, killed, write)?;
-    let (new_leader, new_term) = settled(nodes)?;
+    let failover = watch_election(nodes, killed_at, write)?;
+    let (new_leader, new_term) = wait_for_leader(nodes)?;
     if new_leader == leader || new_term <= term {
         return Err(format!("nobody was elected: {} leads in term {new_term}", name(new_leader)));
     }
@@ -78,7 +78,7 @@ fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
     let restored_path = nodes.dir().join("restored.png");
     let mut download = nodes.client(&[follower]);
     download.args(["download", KEY]).arg(&restored_path).stdout(Stdio::inherit()).stderr(Stdio::inherit());
-    nodes::succeeded("download", download.output())?;
+    nodes::check_output("download", download.output())?;
     let restored =
         fs::read(&restored_path).map_err(|error| format!("{}: {error}", restored_path.display()))?;
     if restored != photo {
@@ -103,7 +103,7 @@ fn wait_until_formed(nodes: &mut DemoCluster) -> Result<Duration, String> {
     let output = wait.args(["wait", "--healthy", "--timeout", "30s"]).output();
     nodes.check_alive()?;
 
-    if let Err(message) = nodes::succeeded("waiting for the cluster", output) {
+    if let Err(message) = nodes::check_output("waiting for the cluster", output) {
         let logs = nodes.log_tails(usize::MAX);
         let is_each_alone = logs.matches("sees 1 of").count() >= nodes::COUNT && !logs.contains("sees 2 of");
         return Err(if is_each_alone { MULTICAST_BLOCKED.into() } else { message });
@@ -112,15 +112,15 @@ fn wait_until_formed(nodes: &mut DemoCluster) -> Result<Duration, String> {
 }
 
 /// Waits until all running nodes follow the same leader.
-fn settled(nodes: &mut DemoCluster) -> Result<(usize, u64), String> {
-    let limit = Instant::now() + FAILOVER_LIMIT;
+fn wait_for_leader(nodes: &mut DemoCluster) -> Result<(usize, u64), String> {
+    let deadline = Instant::now() + FAILOVER_LIMIT;
     loop {
         let view = nodes.view();
-        if let Some(settled) = view.as_ref().and_then(|view| view.settled(&nodes.running())) {
-            return Ok(settled);
+        if let Some(leader_and_term) = view.as_ref().and_then(|view| view.settled_leader(&nodes.running())) {
+            return Ok(leader_and_term);
         }
         nodes.check_alive()?;
-        if Instant::now() > limit {
+        if Instant::now() > deadline {
             return Err(format!("the nodes do not agree on a leader: {view:?}"));
         }
         thread::sleep(POLL_INTERVAL);
@@ -129,24 +129,26 @@ fn settled(nodes: &mut DemoCluster) -> Result<(usize, u64), String> {
 
 /// Prints what the surviving nodes report until the write is acknowledged. Returns the time from the kill to
 /// the acknowledgement.
-fn watch_election(nodes: &mut DemoCluster, killed: Instant, mut write: Child) -> Result<Duration, String> {
-    let acknowledged = thread::spawn(move || {
+fn watch_election(nodes: &mut DemoCluster, killed_at: Instant, mut write: Child) -> Result<Duration, String> {
+    let write_waiter = thread::spawn(move || {
         let mut message = String::new();
         if let Some(mut stderr) = write.stderr.take() {
             let _ = stderr.read_to_string(&mut message);
         }
-        (write.wait(), killed.elapsed(), message)
+        (write.wait(), killed_at.elapsed(), message)
     });
-    let mut shown = None;
-    while !acknowledged.is_finished() {
+    let mut previous_view = None;
+    while !write_waiter.is_finished() {
         let view = nodes.view();
-        if let Some(view) = view.as_ref().filter(|_| view != shown) {
-            println!("   {:>5} ms  {view}", killed.elapsed().as_millis());
+        if view != previous_view
+            && let Some(view) = &view
+        {
+            println!("   {:>5} ms  {view}", killed_at.elapsed().as_millis());
         }
-        shown = view;
+        previous_view = view;
     }
     nodes.check_alive()?;
-    let (status, took, message) = acknowledged.join().expect("does not panic");
+    let (status, took, message) = write_waiter.join().expect("does not panic");
     match status {
         Ok(status) if status.success() => {
             println!("   {:>5} ms  a new write is acknowledged", took.as_millis());

@@ -37,14 +37,14 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     let _lock = lock(&workspace::target_dir())?;
     packages::install_missing(packages::REPOSITORY)?;
     packages::install_missing(packages::RELEASE)?;
-    let open = if args.new_key { SigningKey::open_or_create } else { SigningKey::open };
-    let key = open(args.keys.as_deref())?;
+    let open_key = if args.new_key { SigningKey::open_or_create } else { SigningKey::open };
+    let key = open_key(args.keys.as_deref())?;
     // An expired or locked key is noticed now, not an hour later.
     key.sign(&root.join("Cargo.toml"))?;
 
     let dir = out.with_added_extension("unfinished");
-    let removed = if dir.exists() { fs::remove_dir_all(&dir) } else { Ok(()) };
-    removed.and_then(|()| fs::create_dir_all(&dir)).map_err(|error| format!("{}: {error}", dir.display()))?;
+    let removal = if dir.exists() { fs::remove_dir_all(&dir) } else { Ok(()) };
+    removal.and_then(|()| fs::create_dir_all(&dir)).map_err(|error| format!("{}: {error}", dir.display()))?;
     if release_build::first_build_minutes() > 0 {
         println!("The first release takes over an hour on two cores.");
     }

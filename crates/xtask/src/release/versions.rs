@@ -17,24 +17,24 @@ const FILES: [(&str, &str); 5] = [
 ];
 
 /// Where a version was found, and the version.
-type Named = (String, String);
+type VersionInFile = (String, String);
 
 pub fn check(root: &Path, version: &str, tag: Option<&str>) -> Result<(), String> {
     compare(version, tag, &[in_files(root)?, of_crates()?].concat())
 }
 
-fn compare(version: &str, tag: Option<&str>, found: &[Named]) -> Result<(), String> {
-    let others = found.iter().filter(|(_, other)| other != version);
-    let mut wrong: Vec<String> = others.map(|(file, other)| format!("{file} has \"{other}\"")).collect();
+fn compare(version: &str, tag: Option<&str>, versions: &[VersionInFile]) -> Result<(), String> {
+    let others = versions.iter().filter(|(_, other)| other != version);
+    let mut mismatches: Vec<String> = others.map(|(file, other)| format!("{file} has \"{other}\"")).collect();
     let tag = tag.filter(|tag| tag.strip_prefix('v') != Some(version));
-    wrong.extend(tag.map(|tag| format!("the tag is {tag} instead of v{version}")));
-    if wrong.is_empty() {
+    mismatches.extend(tag.map(|tag| format!("the tag is {tag} instead of v{version}")));
+    if mismatches.is_empty() {
         return Ok(());
     }
-    Err(format!("the version in Cargo.toml is {version}, but:\n  {}", wrong.join("\n  ")))
+    Err(format!("the version in Cargo.toml is {version}, but:\n  {}", mismatches.join("\n  ")))
 }
 
-fn in_files(root: &Path) -> Result<Vec<Named>, String> {
+fn in_files(root: &Path) -> Result<Vec<VersionInFile>, String> {
     let in_file = |(file, before): (&str, &str)| {
         Ok((file.to_owned(), version_after(before, &super::read(&root.join(file))?).to_owned()))
     };
@@ -47,14 +47,14 @@ fn version_after<'a>(before: &str, text: &'a str) -> &'a str {
     rest.split(['\n', ')', '}']).next().unwrap_or_default().trim()
 }
 
-fn of_crates() -> Result<Vec<Named>, String> {
+fn of_crates() -> Result<Vec<VersionInFile>, String> {
     let metadata =
         shell::output(workspace::cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
     let metadata: Value =
         serde_json::from_str(&metadata).map_err(|error| format!("cargo metadata: {error}"))?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let crates = metadata["packages"].as_array().into_iter().flatten();
-    Ok(crates.map(|found| (text(&found["manifest_path"]), text(&found["version"]))).collect())
+    Ok(crates.map(|package| (text(&package["manifest_path"]), text(&package["version"]))).collect())
 }
 
 #[cfg(test)]
@@ -63,13 +63,13 @@ mod tests {
 
     #[test]
     fn every_disagreement_is_named() {
-        let found = |pairs: [(&str, &str); 2]| pairs.map(|(file, version)| (file.into(), version.into()));
-        let same = found([("a", "1.2.3"), ("b", "1.2.3")]);
+        let versions = |pairs: [(&str, &str); 2]| pairs.map(|(file, version)| (file.into(), version.into()));
+        let same = versions([("a", "1.2.3"), ("b", "1.2.3")]);
         assert_eq!(compare("1.2.3", None, &same), Ok(()));
         assert_eq!(compare("1.2.3", Some("v1.2.3"), &same), Ok(()));
         assert!(compare("1.2.3", Some("1.2.3"), &same).is_err());
         assert_eq!(
-            compare("1.2.3", Some("v1.2.4"), &found([("a", "1.2.3"), ("b", "1.2.30")])).unwrap_err(),
+            compare("1.2.3", Some("v1.2.4"), &versions([("a", "1.2.3"), ("b", "1.2.30")])).unwrap_err(),
             "the version in Cargo.toml is 1.2.3, but:\n  b has \"1.2.30\"\n  the tag is v1.2.4 instead of v1.2.3"
         );
     }

@@ -41,8 +41,8 @@ fn cycles_in(source: &Source) -> Vec<String> {
         imports.fold(cycle.join(" -> "), |text, import| text + "\n    " + import)
     };
     let mut reported = BTreeSet::new();
-    let found = graph.keys().filter_map(|module| shortest_cycle(&graph, module));
-    found.filter(|cycle| reported.insert(BTreeSet::from_iter(cycle.clone()))).map(describe).collect()
+    let cycles = graph.keys().filter_map(|module| shortest_cycle(&graph, module));
+    cycles.filter(|cycle| reported.insert(BTreeSet::from_iter(cycle.clone()))).map(describe).collect()
 }
 
 /// All source files of the crate, including those for tests.
@@ -51,7 +51,8 @@ pub fn files(root_file: &Path) -> Vec<PathBuf> {
 }
 
 fn shortest_cycle<'a>(graph: &Graph<'a>, start: &'a str) -> Option<Vec<&'a str>> {
-    let (mut queue, mut seen) = (VecDeque::from([vec![start]]), BTreeSet::new());
+    let mut queue = VecDeque::from([vec![start]]);
+    let mut seen = BTreeSet::new();
     while let Some(path) = queue.pop_front() {
         for &next in graph.get(path.last()?).into_iter().flat_map(BTreeMap::keys) {
             let longer = [&path[..], &[next]].concat();
@@ -137,7 +138,7 @@ impl Source {
                     rest = after;
                 }
                 _ if is(token, "use") && module.is_empty() => {
-                    for (path, name) in paths(&mut rest) {
+                    for (path, name) in take_paths(&mut rest) {
                         let first = path.into_iter().find(|segment| segment != "crate" && segment != "self");
                         match name.as_str() {
                             "*" => self.globs.extend(first),
@@ -148,11 +149,13 @@ impl Source {
                 (_, [colon, ..]) if (is(token, "crate") || is(token, "super")) && is(colon, ":") => {
                     rest = before;
                     let root = self.root_module.as_slice();
-                    for (path, _) in paths(&mut rest) {
+                    for (path, _) in take_paths(&mut rest) {
                         let absolute = resolve(&path, &[root, module].concat());
                         let path = absolute.strip_prefix(root).unwrap_or_default().to_vec();
                         let import = Import { file: file.into(), module: module.into(), path };
-                        self.imports.extend((!import.path.is_empty()).then_some(import));
+                        if !import.path.is_empty() {
+                            self.imports.push(import);
+                        }
                     }
                 }
                 (_, [TokenTree::Ident(name), ..])
@@ -207,14 +210,14 @@ fn after_item(tokens: &[TokenTree]) -> &[TokenTree] {
 }
 
 /// Consumes a path or a `use` tree. Returns each path in it with the name that a `use` would give it.
-fn paths(rest: &mut &[TokenTree]) -> Vec<(Vec<String>, String)> {
+fn take_paths(rest: &mut &[TokenTree]) -> Vec<(Vec<String>, String)> {
     let mut prefix: Vec<String> = Vec::new();
     while let [token, tail @ ..] = *rest {
         match token {
             TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
                 *rest = tail;
                 let tokens: Vec<TokenTree> = group.stream().into_iter().collect();
-                let inner = tokens.split(|token| is(token, ",")).flat_map(|mut tree| paths(&mut tree));
+                let inner = tokens.split(|token| is(token, ",")).flat_map(|mut tree| take_paths(&mut tree));
                 let parent = prefix.last().cloned().unwrap_or_default();
                 let name = |name: String| if name == "self" { parent.clone() } else { name };
                 return inner.map(|(path, last)| ([&prefix[..], &path].concat(), name(last))).collect();
