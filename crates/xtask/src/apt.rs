@@ -8,11 +8,12 @@ use std::process::Command;
 use crate::shell;
 use crate::workspace;
 
-/// Writes an apt configuration file for these suites, for amd64 and arm64, and downloads their current
-/// package lists. The packages come from the mirror that this machine uses.
+/// Writes an apt configuration for `suites` into `dir` below the target directory, and downloads their
+/// package lists for amd64 and arm64 from this machine's mirror. Returns the path to set as `APT_CONFIG`.
 pub fn config_for(dir: &str, suites: &[&str]) -> Result<PathBuf, String> {
     let dir = workspace::target_dir().join(dir);
     let with_path = |error: std::io::Error| format!("{}: {error}", dir.display());
+
     let mut query = Command::new("apt-get");
     query.args(["indextargets", "--format", "$(LABEL) $(REPO_URI)", "Created-By: Packages"]);
     let targets = query.output().map_err(|error| format!("apt-get does not start: {error}"))?;
@@ -28,6 +29,7 @@ pub fn config_for(dir: &str, suites: &[&str]) -> Result<PathBuf, String> {
     let sources: String =
         suites.iter().map(|suite| format!("deb {options} {mirror} {suite} main\n")).collect();
     fs::write(dir.join("sources.list"), sources).map_err(with_path)?;
+
     let config = format!(
         "Dir::Etc::SourceList \"{}\";\nDir::Etc::SourceParts \"/dev/null\";\nDir::State::Lists \"{}\";\n\
          Dir::Cache::pkgcache \"\";\nDir::Cache::srcpkgcache \"\";\nAPT::Architectures {{ \"amd64\"; \
@@ -37,6 +39,7 @@ pub fn config_for(dir: &str, suites: &[&str]) -> Result<PathBuf, String> {
     );
     let path = dir.join("apt.conf");
     fs::write(&path, config).map_err(with_path)?;
+
     shell::run(Command::new("apt-get").arg("update").env("APT_CONFIG", &path))?;
     Ok(path)
 }

@@ -19,7 +19,7 @@ impl Arch {
         }
     }
 
-    /// Rust's name for it.
+    /// Rust's target triple for the architecture.
     pub fn triple(self) -> &'static str {
         match self {
             Arch::Amd64 => "x86_64-unknown-linux-gnu",
@@ -31,6 +31,7 @@ impl Arch {
         if consts::ARCH == "aarch64" { Arch::Arm64 } else { Arch::Amd64 }
     }
 
+    /// Returns whether the architecture differs from this machine's.
     pub fn is_foreign(self) -> bool {
         self != Arch::host()
     }

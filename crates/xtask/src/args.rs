@@ -1,4 +1,4 @@
-//! The command line.
+//! The command line of `cargo xtask`. The doc comments on the clap types are the text of `--help`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use crate::arch::Arch;
 use crate::stage::{self, Stage};
 use crate::workspace::Profile;
 
+/// The environment variable that sets the default of `test --profile`.
 pub const PROFILE_VARIABLE: &str = "RUSTY_KV_TEST_PROFILE";
 
 /// Developer commands of rusty-kv
@@ -85,10 +86,13 @@ pub struct TestArgs {
 }
 
 impl TestArgs {
+    /// Returns the stages to run, in order. With `--only`, these are the stages that may have a matching
+    /// test.
     pub fn stages(&self) -> Vec<&'static Stage> {
         if let Some(only) = &self.only {
             return stage::ALL.iter().filter(|stage| stage.has_tests_like(only)).collect();
         }
+
         // `all` leaves out `stories`, whose tests the other stages contain.
         let selects =
             |name: &str, stage: &Stage| stage.name == name || (name == "all" && stage.name != "stories");
@@ -192,12 +196,14 @@ pub struct ReleaseArgs {
     pub tag: Option<String>,
 }
 
+/// Returns a parser that accepts the name of a stage or `all`, and describes each in `--help`.
 fn stage_names() -> PossibleValuesParser {
     let stages = stage::ALL.iter().map(|stage| PossibleValue::new(stage.name).help(stage.about));
     PossibleValuesParser::new(stages.chain([PossibleValue::new("all").help("every test")]))
 }
 
-/// Registries accept only lower case, whereas the name of a repository on GitHub may have capitals.
+/// Parses `REGISTRY/NAME` and converts it to lower case. Registries accept no capitals, whereas the name of a
+/// repository on GitHub may have some.
 fn image_name(text: &str) -> Result<String, &'static str> {
     // Without a host, the image would go to Docker Hub.
     let is_host = |host: &str| host.contains(['.', ':']) || host == "localhost";
@@ -208,11 +214,12 @@ fn image_name(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Paths are passed to programs that run in another directory.
+/// Makes a path absolute, because it is passed to programs that run in another directory.
 fn absolute(path: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(path)
 }
 
+/// Parses the path of a release directory, which is recognized by its `SHA256SUMS`.
 fn release_dir(path: &str) -> Result<PathBuf, &'static str> {
     let dir = absolute(path).ok().filter(|dir| dir.join("SHA256SUMS").is_file());
     dir.ok_or("it has no SHA256SUMS; `cargo xtask release` makes such a directory")
@@ -302,6 +309,7 @@ mod tests {
         assert_eq!(parse("dist"), dist(Arch::host(), None));
         assert_eq!(parse("dist --arch arm64"), dist(Arch::Arm64, None));
         assert_eq!(parse("dist --for-tests dev"), dist(Arch::host(), Some(Profile::Dev)));
+
         let url = Some("http://pi1:8000".into());
         assert_eq!(
             parse("repo --url http://pi1:8000"),

@@ -14,16 +14,19 @@ use crate::shell;
 use crate::unpacked::UnpackedProgram;
 use crate::workspace::Profile;
 
-/// The most common alternative to this store. Debian 12 has 3.4, which earlier runs may have left in `etcd`.
+/// etcd, the most common alternative to this store. Its directory names the version, because earlier runs may
+/// have left Debian 12's version 3.4 in `etcd`.
 const ETCD: UnpackedProgram =
     UnpackedProgram { dir: "etcd-3.5", packages: &["etcd-server/trixie"], program: "usr/bin/etcd" };
 
-/// The fastest alternative found. The version in Debian 12 cannot sync each message.
+/// NATS, the fastest alternative found. It comes from Debian 13, because the version in Debian 12 cannot sync
+/// each message.
 const NATS: UnpackedProgram =
     UnpackedProgram { dir: "nats", packages: &["nats-server/trixie"], program: "usr/sbin/nats-server" };
 
 pub fn run(args: &BenchArgs) -> Result<(), String> {
     args.options.check()?;
+
     packages::install_missing(packages::BUILD)?;
     if args.options.cards {
         packages::install_missing(packages::CARDS)?;
@@ -32,6 +35,7 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
         http_clients::fetch_rclone();
     }
     Profile::Release.build(&["server", "client", "bench"])?;
+
     let mut bench = Command::new(Profile::Release.dir().join("bench"));
     match args.beside {
         Some(ComparedStore::Etcd) => {
@@ -42,11 +46,12 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
         }
         None => {}
     }
+
     // The first two words are `xtask bench`.
     shell::run(bench.args(forwarded_args(env::args_os().skip(2))))
 }
 
-/// Leaves out the options that only xtask knows.
+/// Returns the arguments for the `bench` program: `words` without the options that only xtask knows.
 fn forwarded_args(mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let mut args = Vec::new();
     while let Some(word) = words.next() {
@@ -59,6 +64,7 @@ fn forwarded_args(mut words: impl Iterator<Item = OsString>) -> Vec<OsString> {
     args
 }
 
+/// Unpacks the store's package unless that was done before, and returns the path of its server.
 fn fetch_from_debian_13(store: &UnpackedProgram) -> Result<PathBuf, String> {
     if store.program().is_file() {
         return Ok(store.program());

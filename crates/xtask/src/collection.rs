@@ -7,18 +7,20 @@ use crate::python;
 use crate::shell;
 use crate::workspace;
 
-/// The latest version that the collection is known to work with.
+/// The pip requirement for Ansible: the latest version that the collection is known to work with.
 pub const ANSIBLE: &str = "ansible-core==2.19.15";
 
-/// Contains Ansible's virtual environment and home directory.
+/// The directory that contains Ansible's virtual environment and home directory.
 pub fn tools_dir() -> PathBuf {
     workspace::target_dir().join("ansible")
 }
 
-/// Writes `rusty_kv-cluster-VERSION.tar.gz` into `dir`. It has only committed files, none that git ignores.
+/// Writes `rusty_kv-cluster-VERSION.tar.gz` into `dir`. The archive is built from `HEAD`, so it contains no
+/// uncommitted or ignored files.
 pub fn build(dir: &Path) -> Result<(), String> {
     let venv = tools_dir().join("venv");
     shell::run(&mut python::install(&venv, &[ANSIBLE]))?;
+
     let source = tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
     let script =
         r#"git archive HEAD:ansible | tar -xC "$1" && "$0" collection build --output-path "$2" "$1""#;

@@ -20,10 +20,13 @@ use crate::workspace;
 /// The exit code of `make-image` if it has no base image.
 const NO_BASE_IMAGE: i32 = 3;
 
+/// A cross-compilation environment that is ready for use: the engine runs, and has the compilers' image.
 pub struct Cross {
     engine: DockerEngine,
+    /// The name that each of our containers gets, so that it can be removed when this program ends.
     container: String,
     user: ContainerUser,
+    /// The path of the `cross` program.
     program: PathBuf,
 }
 
@@ -39,6 +42,7 @@ impl Cross {
         let container = format!("rusty-kv-cross-{}", std::process::id());
         let engine = DockerEngine::find_or_start(&container)?;
         make_image(&engine)?;
+
         let user = find_user(&engine, &container, target_dir).map_err(|reason| {
             format!(
                 "a container cannot use {}: {reason}\n\
@@ -46,23 +50,26 @@ impl Cross {
                 target_dir.display()
             )
         })?;
+
         Ok(Cross { engine, container, user, program: CROSS.install()? })
     }
 
-    /// A command that takes cargo's arguments.
+    /// Returns a `cross` command, to which the caller adds cargo's arguments.
     pub fn cargo(&self) -> Command {
         let mut cross = workspace::cargo_like(&self.program);
         cross.env("PATH", workspace::path_with(&folder().join("shim")));
         cross.env("CROSS_CUSTOM_TOOLCHAIN", "1").env("XARGO_HOME", CROSS.dir().join("xargo"));
         cross.env("CROSS_CONTAINER_OPTS", format!("--network none --name {}", self.container));
+
         // Otherwise cross guesses the user from the engine's name.
         cross.env("CROSS_ROOTLESS_CONTAINER_ENGINE", "0");
         cross.env("CROSS_CONTAINER_UID", &self.user.uid).env("CROSS_CONTAINER_GID", &self.user.gid);
+
         self.engine.attach(&mut cross);
         cross
     }
 
-    /// Runs a shell script in `dir`.
+    /// Runs a shell script in a container, with `dir` mounted as its working directory.
     pub fn run_script(&self, script: &str, dir: &Path) -> Result<(), String> {
         let mut docker = docker_run(&self.engine, &self.container, dir);
         docker.arg("--user").arg(format!("{}:{}", self.user.uid, self.user.gid));
@@ -70,6 +77,7 @@ impl Cross {
     }
 }
 
+/// Makes the image with the compilers, unless it exists.
 fn make_image(engine: &DockerEngine) -> Result<(), String> {
     let status = engine.attach(&mut Command::new(folder().join("make-image"))).status();
     match status.map_err(|error| format!("make-image did not start: {error}"))?.code() {
@@ -83,11 +91,14 @@ fn make_image(engine: &DockerEngine) -> Result<(), String> {
     }
 }
 
-/// Asks a container who owns a new file of ours. Rootless Docker and Podman map the user to root, and would map the
-/// user's own ids to a stranger, who cannot write there. An engine on another machine does not find the file.
+/// Finds the user's ids inside a container, by asking one who owns a new file in `dir`. Fails with an engine
+/// on another machine, which does not find the file.
 fn find_user(engine: &DockerEngine, container: &str, dir: &Path) -> Result<ContainerUser, String> {
+    // The host's ids will not do: rootless Docker and Podman map the user to root, and would map those ids to
+    // a stranger, who cannot write to `dir`.
     let file = fs::create_dir_all(dir).and_then(|()| tempfile::NamedTempFile::new_in(dir));
     let file = file.map_err(|error| error.to_string())?;
+
     let mut stat = docker_run(engine, container, dir);
     stat.args([image(), "stat", "--format=%u:%g"]).args(file.path().file_name());
     let owner = shell::output(&mut stat)?;
@@ -95,7 +106,8 @@ fn find_user(engine: &DockerEngine, container: &str, dir: &Path) -> Result<Conta
     Ok(ContainerUser { uid: uid.into(), gid: gid.into() })
 }
 
-/// Works in `dir`, with the user namespace that `cross` chooses too.
+/// Returns a `docker run` command that works in `dir`, with the same user namespace as `cross`. The caller
+/// adds the image and the program.
 fn docker_run(engine: &DockerEngine, container: &str, dir: &Path) -> Command {
     let mut docker = Command::new("docker");
     docker.args(["run", "--rm", "--network", "none", "--userns", "host", "--name", container]);
@@ -104,11 +116,13 @@ fn docker_run(engine: &DockerEngine, container: &str, dir: &Path) -> Command {
     docker
 }
 
+/// The name of the image with the compilers, from Cross.toml.
 pub fn image() -> &'static str {
     let quoted = include_str!("../../../Cross.toml").lines().find_map(|line| line.strip_prefix("image = "));
     quoted.expect("Cross.toml names an image").trim_matches('"')
 }
 
+/// The directory of the scripts that set up cross-compilation.
 pub fn folder() -> PathBuf {
     workspace::root().join("packaging/cross")
 }

@@ -24,6 +24,7 @@ pub fn run(arch: Arch, out: Option<PathBuf>) -> Result<(), String> {
     if consts::OS != "linux" || !matches!(consts::ARCH, "x86_64" | "aarch64") {
         return Err("this needs 64-bit Linux; elsewhere, run `docker build --output dist .`".into());
     }
+
     let build = ReleaseBuild::new(arch)?;
     announce(&build);
     let out = std::path::absolute(out.unwrap_or_else(dir)).map_err(|error| format!("--out: {error}"))?;
@@ -32,7 +33,8 @@ pub fn run(arch: Arch, out: Option<PathBuf>) -> Result<(), String> {
     Ok(())
 }
 
-/// Relative to the clone, so that a path that Docker's build prints is also right outside of it.
+/// Displays a path inside the repository relative to its root, so that a path that Docker's build prints is
+/// also right outside the container.
 fn display_relative(path: &Path) -> std::path::Display<'_> {
     path.strip_prefix(workspace::root()).unwrap_or(path).display()
 }
@@ -51,6 +53,7 @@ fn print_next_step(arch: Arch, dir: &Path) {
     println!("  sudo apt install ./{}", installed_packages(arch).join(" ./"));
 }
 
+/// Tells the user how long the build will take, and which tools it will install.
 fn announce(build: &ReleaseBuild) {
     println!("Building the {} packages, with --jobs {}.", build.arch.name(), jobs::for_compiling());
     if build.is_first() {
@@ -60,6 +63,7 @@ fn announce(build: &ReleaseBuild) {
     } else {
         println!("Only what has changed is compiled.");
     }
+
     let mut missing = build.missing_tools();
     missing.extend(CARGO_DEB.missing());
     let from_apt = [build.packages(), packaging_tools(build.arch)].map(packages::missing_names).concat();
@@ -69,21 +73,24 @@ fn announce(build: &ReleaseBuild) {
     if !missing.is_empty() {
         println!("It installs:\n  {}", missing.join("\n  "));
     }
+
     if links_other_libraries(build) {
         println!("The packages will need this machine's version of the operating system, or a newer one.");
     }
     println!();
 }
 
-/// The packages replace those of the same architecture in `dist`.
+/// Builds the programs and packs them. The packages replace those of the same architecture in `dist`.
 pub fn build_into(build: &ReleaseBuild, dist: &Path) -> Result<(), String> {
-    // A tool that cannot be installed is noticed before the long build.
+    // Install the tools first, so that a failure is noticed before the long build.
     packages::install_missing(packaging_tools(build.arch))?;
     build.install_packages()?;
     CARGO_DEB.install()?;
+
     build.run()?;
     write_notices(build.arch, &build.programs_dir())?;
     pack(build.arch, &build.target_dir(), &["--target", build.arch.triple()], dist)?;
+
     if links_other_libraries(build) {
         let mut correct = Command::new(workspace::root().join("packaging/correct-depends"));
         shell::run(correct.args(installed_packages(build.arch).map(|name| dist.join(name))))?;
@@ -91,11 +98,12 @@ pub fn build_into(build: &ReleaseBuild, dist: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Packs the programs of this profile into [`test_dir`], where `cargo xtask repo` does not look: unoptimized programs
-/// must not reach a board.
+/// Builds the programs of this profile and packs them into [`test_dir`], where `cargo xtask repo` does not
+/// look: unoptimized programs must not reach a board.
 pub fn for_tests(profile: Profile) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
     profile.build(&PROGRAMS)?;
+
     let (target_dir, programs) = collect_programs(profile)?;
     manuals::write(Arch::host(), &programs)?;
     write_notices(Arch::host(), &programs)?;
@@ -106,12 +114,13 @@ fn packaging_tools(arch: Arch) -> &'static [Package] {
     if arch.is_foreign() { packages::CROSS_PACKAGING } else { packages::PACKAGING }
 }
 
-/// The manifests name the libraries of Debian 12.
+/// Returns whether the programs link against other libraries than Debian 12's. The packages' dependencies
+/// must then be corrected, because the manifests name Debian 12's versions.
 fn links_other_libraries(build: &ReleaseBuild) -> bool {
     build.compilers == Compilers::Native && !release_build::is_debian_12()
 }
 
-/// The files that a board needs. The other packages contain debug symbols.
+/// The file names of the two packages that a board needs. The other packages contain debug symbols.
 fn installed_packages(arch: Arch) -> [String; 2] {
     ["rusty-kv", "rusty-kv-cli"].map(|name| format!("{name}_{VERSION}_{}.deb", arch.name()))
 }
@@ -123,11 +132,12 @@ fn pack(arch: Arch, target_dir: &Path, options: &[&str], dist: &Path) -> Result<
     for old in packages_in(dist)?.iter().filter(|path| is_our_package(path, arch)) {
         fs::remove_file(old).map_err(|error| format!("{}: {error}", old.display()))?;
     }
+
     let cargo_deb = CARGO_DEB.install()?;
     for package in PROGRAMS {
         let mut pack = Command::new(&cargo_deb);
         pack.current_dir(workspace::root()).env("CARGO_TARGET_DIR", target_dir);
-        // Without --quiet, it advises turning debug information on.
+        // Without --quiet, cargo-deb advises turning debug information on.
         pack.args([
             "--quiet",
             "--no-build",
@@ -140,6 +150,7 @@ fn pack(arch: Arch, target_dir: &Path, options: &[&str], dist: &Path) -> Result<
         shell::run(pack.arg("--output").arg(dist).args(options))?;
     }
     shell::run(Command::new(workspace::root().join("packaging/complete-symbols")).arg(dist))?;
+
     for package in packages_in(dist)?.iter().filter(|path| is_our_package(path, arch)) {
         let size = fs::metadata(package).map_or(0, |meta| meta.len());
         println!("{:>7.1} MiB  {}", size as f64 / f64::from(1 << 20), display_relative(package));
@@ -157,8 +168,8 @@ pub fn test_dir(profile: Profile) -> PathBuf {
     profile.dir().join("dist")
 }
 
-/// The manifests name files in `target/release`, so the programs are copied into a target directory of their
-/// own, whatever their profile. Returns it, and its subdirectory with the programs.
+/// Copies the programs into a target directory of their own, because the manifests name files in
+/// `target/release`, whatever the profile. Returns that directory, and its subdirectory with the programs.
 fn collect_programs(profile: Profile) -> Result<(PathBuf, PathBuf), String> {
     let target_dir = profile.dir().join("packaging");
     let programs = target_dir.join("release");
@@ -190,7 +201,8 @@ pub fn packages_in(dir: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(paths)
 }
 
-/// Other programs' packages in the same directory are not ours to replace.
+/// Returns whether the file is a package of rusty-kv for `arch`. Other programs' packages in the same
+/// directory must not be replaced.
 fn is_our_package(package: &Path, arch: Arch) -> bool {
     let name = package.file_name().unwrap_or_default().to_string_lossy();
     name.starts_with("rusty-kv") && name.ends_with(&format!("_{}.deb", arch.name()))

@@ -9,11 +9,11 @@ use std::path::Path;
 use crate::apt;
 use crate::unpacked::UnpackedProgram;
 
-/// Supports all system calls that mDNS needs. Its page size is always that of this machine, whatever its
-/// options say.
+/// The QEMU that supports all system calls that mDNS needs. Its page size is always that of this machine,
+/// whatever its options say.
 const QEMU_10: UnpackedProgram =
     UnpackedProgram { dir: "qemu-10", packages: &["qemu-user/trixie"], program: "usr/bin/qemu-aarch64" };
-/// Can emulate larger pages, as the kernel of a Raspberry Pi 5 has them. mDNS does not work in it.
+/// The QEMU that can emulate larger pages, like those of a Raspberry Pi 5. mDNS does not work in it.
 const QEMU_7: UnpackedProgram = UnpackedProgram {
     dir: "qemu-7",
     packages: &["qemu-user-static/bookworm"],
@@ -30,15 +30,18 @@ const LIBRARIES: UnpackedProgram = UnpackedProgram {
     program: "usr/bin/getconf",
 };
 
+/// Unpacks both emulators and the libraries, unless that was done before.
 pub fn fetch() -> Result<(), String> {
     let all = [QEMU_10, QEMU_7, LIBRARIES];
     if all.iter().all(|download| download.program().is_file()) {
         return Ok(());
     }
+
     let config = apt::config_for("debian", &["bookworm", "trixie"])?;
     for download in all {
         download.fetch_with(Some(&config))?;
     }
+
     remove_siblings(&QEMU_10.program())?;
     remove_siblings(&QEMU_7.program())
 }

@@ -1,5 +1,5 @@
-//! S3 clients and nginx for the stages `http` and `pictures`, and for the stage `keys` a
-//! Python with the libraries that the examples of the manual need. None of them is installed.
+//! Fetches third-party programs for the end-to-end tests: S3 clients, nginx, the servers that mirrors send
+//! to, and a Python with the libraries for the manual's examples. All stay in the target directory.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use crate::shell;
 use crate::unpacked::UnpackedProgram;
 use crate::workspace;
 
-/// Boards run the versions of Debian.
+/// The programs that are tested in Debian's versions, because boards run those.
 const FROM_DEBIAN: [UnpackedProgram; 3] = [
     UnpackedProgram { dir: "nginx", packages: &["nginx"], program: "usr/sbin/nginx" },
     UnpackedProgram { dir: "restic", packages: &["restic"], program: "usr/bin/restic" },
@@ -23,18 +23,18 @@ const OPENSSH: UnpackedProgram = UnpackedProgram {
     program: "usr/sbin/sshd",
 };
 
-/// In their newest versions, because new ones have sent what other servers did not understand. The last two
-/// are for programs that speak gRPC.
+/// S3 clients and gRPC libraries for Python. They are not pinned, because new versions have sent requests
+/// that other servers did not understand.
 const FROM_PYPI: [&str; 5] = ["awscli", "boto3", "s3cmd", "grpcio", "grpcio-reflection"];
 
-/// Later versions need a newer Node.js than Debian 12 has.
+/// The S3 packages of the AWS SDK for JavaScript. Later versions need a newer Node.js than Debian 12 has.
 pub const FROM_NPM: [&str; 3] = [
     "@aws-sdk/client-s3@3.967.0",
     "@aws-sdk/s3-presigned-post@3.967.0",
     "@aws-sdk/s3-request-presigner@3.967.0",
 ];
 
-/// Fetches what is missing, and prints why something could not be fetched.
+/// Fetches the programs from Debian and PyPI. Failures are only printed.
 pub fn fetch() {
     let from_debian = FROM_DEBIAN.iter().map(|program| program.fetch().map(drop));
     for outcome in from_debian.chain([python().map(drop)]) {
@@ -44,6 +44,7 @@ pub fn fetch() {
     }
 }
 
+/// Fetches Debian's rclone. A failure is only printed.
 pub fn fetch_rclone() {
     if let Err(message) = RCLONE.fetch() {
         println!("{message}");
@@ -59,7 +60,7 @@ pub fn fetch_remotes() {
     conda::program_in("rclone-recent", "rclone", None);
 }
 
-/// Fetches the programs in Python, and returns the Python that has them.
+/// Installs or upgrades the packages from PyPI in a virtual environment, and returns its interpreter.
 pub fn python() -> Result<PathBuf, String> {
     let venv = workspace::target_dir().join("http-clients/venv");
     shell::run(python::install(&venv, &FROM_PYPI).arg("--upgrade"))?;

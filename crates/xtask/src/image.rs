@@ -27,7 +27,7 @@ pub fn path_in(dir: &Path, arch: Arch) -> PathBuf {
     dir.join(format!("rusty-kv-{VERSION}-{}.oci.tar", arch.name()))
 }
 
-/// Replaces the file `out` once the image is complete.
+/// Builds the image from the packages in `packages_dir`. Replaces the file `out` only once it is complete.
 pub fn build(arch: Arch, packages_dir: &Path, out: &Path) -> Result<(), String> {
     packages::install_missing(packages::CONTAINER_IMAGE)?;
     let recipe = workspace::root().join("packaging/container/make-image");

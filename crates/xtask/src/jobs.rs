@@ -5,9 +5,9 @@ use std::env;
 use std::fs;
 use std::thread;
 
-/// What the largest crate needs. A unit of RocksDB needs less.
+/// The memory needed to compile the largest crate. A compilation unit of RocksDB needs less.
 const COMPILE_BYTES: u64 = 1536 << 20;
-/// A container's memory limit, in version 2 and version 1 of control groups.
+/// The files that hold a container's memory limit, in cgroup v2 and v1.
 const LIMIT_FILES: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
 
 struct HostResources {
@@ -32,7 +32,8 @@ impl HostResources {
         )
     }
 
-    /// An unknown amount of memory limits nothing.
+    /// Takes the memory as the lowest of `MemTotal` and the cgroup `limits`, or as unlimited if all are
+    /// unknown.
     fn parse(cores: u64, meminfo: &str, limits: &[String]) -> HostResources {
         let limits = limits.iter().filter_map(|limit| limit.trim().parse().ok());
         HostResources {
@@ -46,6 +47,7 @@ impl HostResources {
     }
 }
 
+/// Reads a field of `/proc/meminfo`, and converts it to bytes.
 fn meminfo_bytes(field: &str, meminfo: &str) -> Option<u64> {
     let value = meminfo.lines().find_map(|line| line.strip_prefix(field))?;
     let kib: u64 = value.split_whitespace().next()?.parse().ok()?;

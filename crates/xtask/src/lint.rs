@@ -9,27 +9,30 @@ use crate::python;
 use crate::step::{Step, StepKind};
 use crate::workspace::{self, Profile};
 
-/// Pinned, because each version enables more rules.
+/// The Python linter. It is pinned, because each version enables more rules.
 const RUFF: &str = "ruff==0.16.9";
 const MYPY: &str = "mypy==1.18.2";
-/// The Python that has type annotations.
+/// The directories whose Python code has type annotations for mypy.
 const TYPED_PYTHON: [&str; 3] = ["ansible/collections", "ansible/filter_plugins", "docs/examples"];
 const ACTIONLINT_VERSION: &str = "1.7.12";
-/// ESLint 9 is the last that runs on Debian 12's Node.js 18.
+/// The linters of the web page. ESLint 9 is the last that runs on Debian 12's Node.js 18.
 const FROM_NPM: [&str; 3] = ["eslint@9.39.5", "@eslint/js@9.39.5", "typescript@5.9.3"];
 const NPM_DIR: &str = "linters";
-/// Has the configuration of both tools.
+/// The directory of the web page's files, with the configuration of ESLint and tsc.
 const PAGE_DIR: &str = "crates/api-http/src/page/files";
-/// Finds shell scripts by their first line, because most have no extension.
+/// Runs ShellCheck on all shell scripts. They are found by their first line, because most have no extension.
 const SHELLCHECK: &str = r"git grep --no-index --exclude-standard -lzE '^#!(/bin/|/usr/bin/env )(ba)?sh$' -- ':!*.md' ':!*.rs' ':!*.yml' | xargs -0 shellcheck";
 
+/// Fetches actionlint and the JavaScript linters, and returns the steps of the stage.
 pub fn steps(_: Profile) -> Vec<Step> {
     let mut fmt = workspace::cargo();
     fmt.args(["fmt", "--all", "--check"]);
+
     // Clippy generates no code, so the profile does not matter. It shares the checked dependencies with an
     // editor's `cargo check`. Its incremental cache would cost more to write than one run gains from it.
     let mut clippy = Profile::Dev.cargo("clippy");
     clippy.args(["--all-targets", "--", "-D", "warnings"]).env("CARGO_INCREMENTAL", "0");
+
     let mut doc = Profile::Dev.cargo("doc");
     doc.args(["--no-deps", "--lib"]).env("RUSTDOCFLAGS", "-D warnings");
 
@@ -68,16 +71,16 @@ fn if_installed(tool: &'static str, step: Step) -> Step {
     Step { kind: StepKind::Missing("this toolchain lacks it: rustup component add rustfmt clippy"), ..step }
 }
 
-/// Fails if the tool could not be fetched.
+/// Returns the step that runs the npm tool `name` on the web page. It fails if the tool could not be fetched.
 fn page_check(name: &'static str, args: &[&str]) -> Step {
     let modules = npm::modules(NPM_DIR);
     let mut command = Command::new(modules.join(".bin").join(name));
-    // ESLint's configuration loads the recommended rules from there.
+    // ESLint's configuration loads the recommended rules from `NODE_PATH`.
     command.args(args).env("NODE_PATH", modules).current_dir(workspace::root().join(PAGE_DIR));
     Step { name, command, kind: StepKind::Check }
 }
 
-/// It also passes the workflows' scripts to ShellCheck.
+/// Returns the step that lints GitHub's workflows. actionlint also passes their scripts to ShellCheck.
 fn actionlint() -> Step {
     let program = conda::program("actionlint", Some(ACTIONLINT_VERSION));
     let kind = match program {
@@ -86,8 +89,9 @@ fn actionlint() -> Step {
             StepKind::Missing("no actionlint: install it, or micromamba, with which the stage fetches it")
         }
     };
+
     let mut command = Command::new("sh");
-    // Without names of files, it would need a git repository.
+    // Without file names, actionlint would need a git repository.
     command.args(["-c", r#""$0" .github/workflows/*.yml"#]).args(program).current_dir(workspace::root());
     Step { name: "actionlint", command, kind }
 }

@@ -3,6 +3,9 @@
 //! Each command works on a Debian machine that has only git, rustup and gcc: it installs what it needs,
 //! prints every command that installs something, and leaves no process running, however it ends. This crate
 //! is compiled before anything is installed, so its dependencies must need neither clang nor protoc.
+//!
+//! Start with `args` for the commands, `stage` and `suite` for the tests, and `dist` and `release` for the
+//! files that are shipped. A *board* is the computer that a node runs on, such as a Raspberry Pi.
 
 mod apt;
 mod arch;

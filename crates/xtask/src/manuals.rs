@@ -7,7 +7,8 @@ use std::process::Command;
 use crate::arch::Arch;
 use crate::shell;
 
-/// Runs in the directory of the programs. Debian requires the pages to be compressed without a timestamp.
+/// Returns the shell script that writes the manuals, to be run in the directory of the programs. Debian
+/// requires the pages to be compressed without a timestamp.
 pub fn script(arch: Arch) -> String {
     let emulator = if arch.is_foreign() { "qemu-aarch64 " } else { "" };
     format!(
@@ -16,6 +17,7 @@ pub fn script(arch: Arch) -> String {
     )
 }
 
+/// Runs `script` on this machine, in the directory `programs`.
 pub fn write(arch: Arch, programs: &Path) -> Result<(), String> {
     shell::run(Command::new("sh").arg("-c").arg(script(arch)).current_dir(programs))
 }

@@ -12,16 +12,21 @@ use crate::workspace::Profile;
 
 pub const COUNT: usize = 3;
 
+/// The server processes of the demo, addressed by their index, from 0. Dropping the cluster kills them and
+/// removes their data.
 pub struct DemoCluster {
     /// Declared before the reaper, which removes the directory when it is dropped.
     nodes: Vec<Node>,
     dir: PathBuf,
+    /// An empty configuration file.
     config: PathBuf,
+    /// The cluster's name. It contains our process id, so that two demos do not join each other.
     cluster: String,
     reaper: Reaper,
 }
 
 struct Node {
+    /// The gRPC port.
     port: u16,
     http_port: u16,
     /// `None` once the node was killed.
@@ -31,11 +36,12 @@ struct Node {
 /// The nodes that answer, each with the status that it reports.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterStatus {
-    /// Index of the leader.
+    /// The index of the leader; `None` if no leader is known.
     pub leader: Option<usize>,
     pub roles: Vec<NodeRole>,
 }
 
+/// The Raft role and term of the node with the index `node`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeRole {
     pub node: usize,
@@ -72,10 +78,12 @@ impl DemoCluster {
         // The reaper removes it, also after Ctrl+C.
         let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?.keep();
         let reaper = Reaper::start(Some(&dir)).map_err(|error| format!("cannot start a shell: {error}"))?;
+
         let config = dir.join("empty.toml");
         fs::write(&config, "").map_err(|error| format!("{}: {error}", config.display()))?;
         let mut nodes =
             DemoCluster { nodes: Vec::new(), dir, config, cluster: format!("demo-{pid}"), reaper };
+
         let ports = free_ports().map_err(|error| format!("no free port on loopback: {error}"))?;
         for (index, pair) in ports.chunks(2).enumerate() {
             nodes.nodes.push(Node { port: pair[0], http_port: pair[1], process: None });
@@ -89,6 +97,7 @@ impl DemoCluster {
         let port = self.port(index);
         let log = File::options().create(true).append(true).open(self.log_path(index));
         let log = log.map_err(|error| format!("node log: {error}"))?;
+
         let mut command = self.isolated_command("server");
         command
             .args(["--port", &port.to_string(), "--expect", &COUNT.to_string(), "--interface", "lo"])
@@ -103,13 +112,14 @@ impl DemoCluster {
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(|error| error.to_string())?)
             .stderr(log);
+
         let process = self.reaper.spawn(&mut command);
         self.nodes[index].process =
             Some(process.map_err(|error| format!("the server did not start: {error}"))?);
         Ok(())
     }
 
-    /// Kills the node with SIGKILL.
+    /// Kills the node with SIGKILL, and waits for its end. Panics if it is already killed.
     pub fn kill(&mut self, index: usize) -> Result<(), String> {
         let mut process = self.nodes[index].process.take().expect("killed once");
         process.kill().and_then(|()| process.wait()).map_err(|error| format!("kill: {error}"))?;
@@ -136,6 +146,7 @@ impl DemoCluster {
         format!("127.0.0.1:{}", self.nodes[index].http_port)
     }
 
+    /// The indexes of the nodes that are started and not killed. `check_alive` detects those that crashed.
     pub fn running(&self) -> Vec<usize> {
         (0..self.nodes.len()).filter(|index| self.nodes[*index].process.is_some()).collect()
     }
@@ -162,10 +173,12 @@ impl DemoCluster {
             .output()
             .ok()?;
         let status: Value = serde_json::from_slice(&output.stdout).ok()?;
+
         let members = status["members"].as_array()?;
         let leader_id = &status["leader_id"];
         let index = |member: &Value| self.index_of(member["name"].as_str()?);
         let leader = members.iter().find(|member| !leader_id.is_null() && member["node_id"] == *leader_id);
+
         let role = |member: &Value| {
             Some(NodeRole {
                 node: index(member)?,
@@ -225,11 +238,12 @@ impl Drop for DemoCluster {
     }
 }
 
+/// The name of the node with this index: `node1` for 0.
 pub fn name(index: usize) -> String {
     format!("node{}", index + 1)
 }
 
-/// Returns the output, or an error that contains the client's message.
+/// Returns the output of a client command that succeeded, or else an error with `action` and its stderr.
 pub fn check_output(action: &str, output: std::io::Result<Output>) -> Result<Output, String> {
     let output = output.map_err(|error| format!("{action}: {error}"))?;
     if output.status.success() {
@@ -238,7 +252,7 @@ pub fn check_output(action: &str, output: std::io::Result<Output>) -> Result<Out
     Err(format!("{action}: {}; {}", output.status, String::from_utf8_lossy(&output.stderr).trim()))
 }
 
-/// Two ports for each node. Keeps all open until every one is known, so that they differ.
+/// Finds two free ports for each node. Keeps all open until every one is known, so that they differ.
 fn free_ports() -> std::io::Result<Vec<u16>> {
     let listeners =
         (0..2 * COUNT).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;

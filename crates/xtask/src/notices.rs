@@ -14,7 +14,9 @@ use crate::arch::Arch;
 use crate::shell;
 use crate::workspace;
 
+/// How the names of licence files begin, in lower case.
 const LICENCE_FILE_PREFIXES: [&str; 5] = ["licen", "copying", "notice", "copyright", "unlicense"];
+/// Phrases that identify the texts that are left out: Apache 2.0, the GPL and the AGPL.
 const OMITTED_LICENCE_MARKERS: [&str; 3] =
     ["Version 2.0, January 2004", "GNU GENERAL PUBLIC LICENSE", "GNU AFFERO GENERAL PUBLIC LICENSE"];
 
@@ -35,6 +37,7 @@ pub fn of(package: &str, arch: Arch) -> Result<String, String> {
     ];
     let linked_crates: BTreeSet<String> =
         cargo(&tree)?.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect();
+
     let metadata = serde_json::from_str::<Value>(&cargo(&["metadata", "--format-version", "1"])?)
         .map_err(|error| format!("cargo metadata: {error}"))?;
     let mut crates_by_text: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
@@ -45,6 +48,7 @@ pub fn of(package: &str, arch: Arch) -> Result<String, String> {
         else {
             continue;
         };
+
         let is_third_party = !dependency["source"].is_null();
         if is_third_party && linked_crates.contains(name) {
             for text in texts_below(Path::new(manifest).parent().ok_or("a manifest lies in a directory")?)? {
@@ -52,6 +56,7 @@ pub fn of(package: &str, arch: Arch) -> Result<String, String> {
             }
         }
     }
+
     let paragraph = |(text, crates): (&String, &BTreeSet<String>)| {
         let crates: Vec<&str> = crates.iter().map(String::as_str).collect();
         format!("==== {}\n\n{text}\n", crates.join(", "))
@@ -63,11 +68,13 @@ fn cargo(args: &[&str]) -> Result<String, String> {
     shell::output(workspace::cargo().args(args))
 }
 
-/// Includes the licences of C sources that a crate contains.
+/// Reads the licence texts below `dir`, except the omitted ones. The search is recursive, to include the
+/// licences of C sources that a crate contains.
 fn texts_below(dir: &Path) -> Result<Vec<String>, String> {
     let with_path = |path: &Path, error| format!("{}: {error}", path.display());
     let mut texts = Vec::new();
     let mut dirs: Vec<PathBuf> = vec![dir.to_owned()];
+
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(&dir).map_err(|error| with_path(&dir, error))? {
             let path = entry.map_err(|error| with_path(&dir, error))?.path();
@@ -81,6 +88,7 @@ fn texts_below(dir: &Path) -> Result<Vec<String>, String> {
             }
         }
     }
+
     texts.retain(|text| !OMITTED_LICENCE_MARKERS.iter().any(|words| text.contains(words)));
     Ok(texts)
 }

@@ -28,16 +28,19 @@ fn prefix(dir: &str) -> PathBuf {
 fn install(dir: &str, packages: &[&str]) -> Result<(), String> {
     let dir = prefix(dir);
     let with_path = |error: std::io::Error| format!("{}: {error}", dir.display());
-    // Written last, because the user may interrupt the download.
+
+    // The stamp lists the fetched packages. It is written last, because the user may interrupt the download.
     let stamp = dir.join("fetched");
     let package_list = packages.join("\n");
     if fs::read_to_string(&stamp).is_ok_and(|text| text == package_list) {
         return Ok(());
     }
+
     if dir.exists() {
         fs::remove_dir_all(&dir).map_err(with_path)?;
     }
     fs::create_dir_all(&dir).map_err(with_path)?;
+
     let mut npm = Command::new("npm");
     npm.args(["install", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--prefix"]);
     shell::run(npm.arg(&dir).args(packages))?;

@@ -11,17 +11,20 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
+/// A Debian package that xtask installs on demand.
 #[derive(Debug)]
 pub struct Package {
     name: &'static str,
+    /// The package's purpose, which is printed if it is missing.
     why: &'static str,
+    /// Returns whether the machine has the needed programs or files, from this package or from elsewhere.
     present: fn() -> bool,
 }
 
 /// How many seconds apt waits for another installation to finish.
 const LOCK_TIMEOUT: &str = "--option=DPkg::Lock::Timeout=300";
-/// The option above does not cover the package lists: on a machine that has just started, its own daily
-/// update makes ours fail at once, so it is tried again.
+/// How often `apt-get update` is tried. `LOCK_TIMEOUT` does not cover the package lists, so on a machine that
+/// has just started, its own daily update makes ours fail at once.
 const UPDATE_ATTEMPTS_MAX: u32 = 12;
 const UPDATE_RETRY_DELAY: Duration = Duration::from_secs(5);
 
@@ -59,7 +62,7 @@ const XZ: Package =
 /// Needed by tests with the data of released versions.
 pub const CLUSTER: &[Package] = &[CURL, XZ];
 
-/// Needed by the light end-to-end tests.
+/// Needed by the stage `stories`, which runs the light end-to-end tests.
 pub const STORIES: &[Package] = &[
     E2FSPROGS,
     EATMYDATA,
@@ -93,7 +96,7 @@ const IPROUTE2: Package = Package {
     present: || has_system_tool("ip"),
 };
 
-/// Its own service does not start without a configuration.
+/// keepalived is safe to install, because its service does not start without a configuration.
 const KEEPALIVED: Package = Package {
     name: "keepalived",
     why: "moves the shared address",
@@ -106,7 +109,7 @@ pub const ISOLATION: &[Package] = &[IPROUTE2];
 /// Needed by tests that give nodes their own network.
 pub const LAN: &[Package] = &[IPROUTE2, CURL, KEEPALIVED, PYTHON_VENV];
 
-/// Needed by tests with both such a network and cards that lose power.
+/// Needed by tests that give nodes both their own network and cards that lose power.
 pub const ROBUSTNESS: &[Package] = &[IPROUTE2, CURL, KEEPALIVED, E2FSPROGS];
 
 const ENGINE: Package = Package {
@@ -132,7 +135,7 @@ const DEBIAN_KEYRING: Package = Package {
 /// Needed to make the container image.
 pub const CONTAINER_IMAGE: &[Package] = &[MMDEBSTRAP, DEBIAN_KEYRING];
 
-/// Needed to test it.
+/// Needed to test the container image.
 pub const CONTAINER: &[Package] = &[ENGINE, MMDEBSTRAP];
 
 const LINTIAN: Package = Package {
@@ -153,7 +156,7 @@ const PYTHON_VENV: Package = Package {
 const CURL: Package =
     Package { name: "curl", why: "is the HTTP client of the tests", present: || has_tool("curl") };
 
-/// Depends on Node.js.
+/// npm, which brings Node.js as a dependency.
 const NPM: Package = Package {
     name: "npm",
     why: "fetches and runs clients and linters in JavaScript",
@@ -301,7 +304,7 @@ pub const PACKAGING: &[Package] = &[DPKG_DEV];
 /// Needed to make packages for the boards on a PC.
 pub const CROSS_PACKAGING: &[Package] = &[DPKG_DEV, ARM64_BINUTILS];
 
-/// Needed to test those packages.
+/// Needed to test the arm64 packages.
 pub const ARM64_TESTS: &[Package] = &[
     ENGINE,
     MMDEBSTRAP,
@@ -344,9 +347,11 @@ pub fn install_missing(needed: &[Package]) -> Result<(), String> {
     if missing.is_empty() {
         return Ok(());
     }
+
     for package in needed.iter().filter(|package| missing.contains(&package.name)) {
         println!("missing: {} ({})", package.name, package.why);
     }
+
     let install = [&["install", "--yes", "--no-install-recommends"], &missing[..]].concat();
     update_lists().and_then(|()| apt_get(&install)).map_err(|reason| {
         format!(
@@ -356,7 +361,8 @@ pub fn install_missing(needed: &[Package]) -> Result<(), String> {
     })
 }
 
-/// Trying again would not help with these errors, and sudo would ask for the password each time.
+/// Fails unless apt exists and can be run as root. This is checked before the retries, which would not help,
+/// and in each of which sudo would ask for the password.
 fn check_access_to_apt() -> Result<(), String> {
     if !has_tool("apt-get") {
         return Err("this machine has no apt".into());
@@ -364,6 +370,7 @@ fn check_access_to_apt() -> Result<(), String> {
     if is_root() {
         return Ok(());
     }
+
     match Command::new("sudo").args(["apt-get", "--version"]).stdout(Stdio::null()).status() {
         Ok(status) if status.success() => Ok(()),
         Ok(_) => Err("apt needs root, and sudo refused".into()),
@@ -371,15 +378,19 @@ fn check_access_to_apt() -> Result<(), String> {
     }
 }
 
+/// Runs `apt-get update`, with retries. Returns an error only if apt cannot be run as root.
 pub fn update_lists() -> Result<(), String> {
     check_access_to_apt()?;
+
     for _ in 1..UPDATE_ATTEMPTS_MAX {
         if apt_get(&["update"]).is_ok() {
             return Ok(());
         }
         thread::sleep(UPDATE_RETRY_DELAY);
     }
-    // Another program's source may be dead. The next command fails if it needs what is missing.
+
+    // A lasting failure may come from another program's dead source. If a list that we need is missing, the
+    // next apt command fails.
     if apt_get(&["update"]).is_err() {
         println!("going on with the package lists that apt has");
     }
@@ -390,10 +401,12 @@ fn apt_get(args: &[&str]) -> Result<(), String> {
     as_root(&[&["apt-get", LOCK_TIMEOUT], args].concat())
 }
 
+/// Prints the command and runs it as root, with sudo if necessary.
 pub fn as_root(command: &[&str]) -> Result<(), String> {
     let words = if is_root() { command.to_vec() } else { [&["sudo"], command].concat() };
     let line = words.join(" ");
     println!("+ {line}");
+
     let status = Command::new(words[0]).args(&words[1..]).env("DEBIAN_FRONTEND", "noninteractive").status();
     match status {
         Ok(status) if status.success() => Ok(()),
@@ -407,31 +420,34 @@ pub fn is_root() -> bool {
     output.is_ok_and(|output| output.stdout.trim_ascii() == b"0")
 }
 
+/// Returns whether a file of this name is on `PATH`.
 pub fn has_tool(name: &str) -> bool {
     env::var_os("PATH").is_some_and(|path| env::split_paths(&path).any(|dir| dir.join(name).is_file()))
 }
 
-/// Also searches the directories that are only in root's path.
+/// Like `has_tool`, but also searches the directories that are only in root's path.
 fn has_system_tool(name: &str) -> bool {
     has_tool(name) || ["/usr/sbin", "/sbin"].into_iter().any(|dir| Path::new(dir).join(name).is_file())
 }
 
-/// Debian's Python lacks the modules that create a virtual environment.
+/// Returns whether Python can create a virtual environment. Debian packages the modules for that separately.
 fn has_python_venv() -> bool {
     let output = Command::new("python3").args(["-c", "import ensurepip, venv"]).output();
     output.is_ok_and(|output| output.status.success())
 }
 
+/// Returns whether `name` is in `/usr/lib`, or in one of its direct subdirectories.
 fn has_library(name: &str) -> bool {
     let root = Path::new("/usr/lib");
     std::iter::once(root.to_path_buf()).chain(subdirectories(root)).any(|dir| dir.join(name).is_file())
 }
 
-/// Searches the directories where the bindgen of the RocksDB crate looks for libclang.
+/// Returns whether libclang is in a directory where the RocksDB crate's bindgen looks for it.
 fn has_libclang() -> bool {
     if let Some(path) = env::var_os("LIBCLANG_PATH") {
         return Path::new(&path).exists();
     }
+
     let library_dirs = ["/usr/lib", "/usr/lib64", "/usr/local/lib"].into_iter().map(Path::new);
     library_dirs.flat_map(|dir| std::iter::once(dir.to_path_buf()).chain(subdirectories(dir))).any(|dir| {
         let llvm_lib = dir.join("lib");

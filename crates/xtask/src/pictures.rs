@@ -22,10 +22,11 @@ const FROM_DEBIAN: [UnpackedProgram; 2] = [
     },
 ];
 
-/// Their sources have pictures for their own tests, at paths that depend on the version.
+/// Packages whose sources contain pictures for their own tests. They are pinned, because the pictures' paths
+/// depend on the version.
 const FROM_PYPI: [&str; 3] = ["piexif==1.1.3", "hachoir==3.4.0", "sigal==2.6.1"];
 
-/// Fetches what is missing, and prints why something could not be fetched.
+/// Fetches the pictures that are missing. Failures are only printed.
 pub fn fetch() {
     let from_debian = FROM_DEBIAN.iter().map(|pictures| pictures.fetch().map(drop));
     for outcome in from_debian.chain([fetch_sources()]) {
@@ -35,13 +36,15 @@ pub fn fetch() {
     }
 }
 
+/// Downloads and unpacks the sources of `FROM_PYPI`, unless that was done before.
 fn fetch_sources() -> Result<(), String> {
-    // Tests also need this Python itself, which has boto3.
+    // This comes before the early return, because the tests also need this Python itself, for boto3.
     let python = http_clients::python()?;
     let dir = workspace::target_dir().join("pictures/pypi");
     if dir.join("unpacked").is_dir() {
         return Ok(());
     }
+
     std::fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     // The folder gets its final name only when it is complete, because the user may interrupt the download.
     let script = format!(

@@ -3,6 +3,8 @@
 //! - Nothing is sent unless both archives match `SHA256SUMS`, and each contains the architecture in its name.
 //! - A tag is set only when both images are in the registry, so it never names half a release.
 //! - It needs no container engine. skopeo uses the credentials of `skopeo login` or `docker login`.
+//!
+//! The two images are combined in a temporary *OCI layout*: a directory of blobs, with an `index.json`.
 
 use std::fs;
 use std::path::Path;
@@ -24,10 +26,12 @@ pub fn run(args: &PushImagesArgs) -> Result<(), String> {
         verify(&args.from, &archive_name(arch))?;
     }
     packages::install_missing(packages::REGISTRY)?;
+
     let layout = tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
     let layout = layout.path();
     let images = ARCHITECTURES.into_iter().map(|arch| unpack(&args.from, arch, layout));
     write_index(layout, &images.collect::<Result<Vec<_>, _>>()?)?;
+
     for tag in std::iter::once(VERSION).chain(args.latest.then_some("latest")) {
         let mut copy = Command::new("skopeo");
         copy.args(["copy", "--all", "--preserve-digests", "--retry-times", "3"]);
@@ -40,6 +44,7 @@ fn archive_name(arch: Arch) -> String {
     format!("rusty-kv-{VERSION}-{}.oci.tar", arch.name())
 }
 
+/// Checks the file `name` in `dir` against its entry in `SHA256SUMS`.
 fn verify(dir: &Path, name: &str) -> Result<(), String> {
     let list = dir.join("SHA256SUMS");
     let sums = fs::read_to_string(&list).map_err(|error| format!("{}: {error}", list.display()))?;
@@ -47,6 +52,7 @@ fn verify(dir: &Path, name: &str) -> Result<(), String> {
     let expected_sum = expected_sum.ok_or_else(|| {
         format!("{} does not list {name}; check out the tag of that release", list.display())
     })?;
+
     if sha256(&dir.join(name))? != expected_sum {
         return Err(format!("{name} does not match {}; nothing was pushed", list.display()));
     }
@@ -65,17 +71,20 @@ fn unpack(release: &Path, arch: Arch, layout: &Path) -> Result<Value, String> {
         &image,
     ]);
     shell::run(&mut copy)?;
+
     let inspect =
         |flags: &[&str]| shell::output(Command::new("skopeo").arg("inspect").args(flags).arg(&image));
     let config: Value = serde_json::from_str(&inspect(&["--config"])?)
         .map_err(|error| format!("the configuration in {}: {error}", archive_name(arch)))?;
     let platform = platform(&config, arch)?;
+
     let mut entry = add_blob(layout, "application/vnd.oci.image.manifest.v1+json", &inspect(&["--raw"])?)?;
     entry["platform"] = platform;
     Ok(entry)
 }
 
-/// Engines choose an image by this, without looking inside.
+/// Returns the `platform` field of an image's index entry, or an error if the image is not for `arch`.
+/// Engines choose an image by this field, without looking inside.
 fn platform(config: &Value, arch: Arch) -> Result<Value, String> {
     if config["architecture"] != arch.name() {
         return Err(format!("{} is for {}; nothing was pushed", archive_name(arch), config["architecture"]));

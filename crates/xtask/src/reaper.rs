@@ -10,6 +10,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
+/// Reads lines of `watch GROUP` and `forget GROUP` until stdin closes. `$1` is the directory to remove.
 const SCRIPT: &str = r#"
 groups=" "
 while read -r verb group; do
@@ -25,13 +26,15 @@ for group in $groups; do kill -s KILL -- "-$group" 2>/dev/null; done
 if [ -n "$1" ]; then rm -rf -- "$1"; fi
 "#;
 
+/// A handle to the shell that cleans up. Dropping it triggers the cleanup, and waits for it.
 pub struct Reaper {
     shell: Child,
+    /// The shell's stdin; `None` only during `drop`.
     pipe: Option<ChildStdin>,
 }
 
 impl Reaper {
-    /// `remove`: a directory to remove when this program ends.
+    /// Starts the shell. It deletes the directory `remove` when the reaper is dropped or this program ends.
     pub fn start(remove: Option<&Path>) -> io::Result<Reaper> {
         let mut command = Command::new("sh");
         command.arg("-c").arg(SCRIPT).arg("janitor").args(remove).stdin(Stdio::piped()).process_group(0);
@@ -48,8 +51,8 @@ impl Reaper {
         Ok(child)
     }
 
-    /// To be called once the child has ended and has been waited for, because another process may soon get
-    /// its process id.
+    /// Takes the child off the list of process groups to kill. Call this once the child has been waited for,
+    /// because another process may soon get its process id.
     pub fn forget(&mut self, child: &Child) {
         // If the reaper has ended, it has nothing left to kill.
         let _ = self.send("forget", child);

@@ -17,27 +17,29 @@ use crate::packages::{self, Package};
 use crate::shell;
 use crate::workspace;
 
-/// Each has the name of its crate.
+/// The programs that are shipped. Each has the name of its crate.
 pub const PROGRAMS: [&str; 2] = ["rusty-kvd", "rusty-kv"];
-/// From an empty target directory to the packages, on two cores of a PC.
+/// The time from an empty target directory to the packages, on two cores of a PC.
 pub const FIRST_BUILD_MINUTES: u64 = 45;
 
+/// The toolchain that builds the programs.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Compilers {
-    /// Those of Debian 12, in a container.
+    /// Debian 12's compilers, in a container.
     Container,
-    /// The same ones, installed on this machine, which runs Debian 12.
+    /// Debian 12's compilers, installed on this machine, which runs Debian 12.
     Debian12,
-    /// Those of `cargo build`. The programs may need libraries as new as this machine's.
+    /// The compilers of a plain `cargo build`. The programs may need libraries as new as this machine's.
     Native,
 }
 
+/// The plan for an optimized build of the programs. Nothing is compiled until `run`.
 pub struct ReleaseBuild {
     pub arch: Arch,
     pub compilers: Compilers,
 }
 
-/// `cargo xtask cross`.
+/// Runs `cargo xtask cross`, which builds the arm64 programs without packing them.
 pub fn cross_build() -> Result<(), String> {
     let build = ReleaseBuild::new(Arch::Arm64)?;
     build.run()?;
@@ -45,14 +47,15 @@ pub fn cross_build() -> Result<(), String> {
     Ok(())
 }
 
-/// How many minutes longer the first cross-build takes than later ones.
+/// How many minutes longer than usual the next cross-build takes; 0 unless it is the first.
 pub fn first_build_minutes() -> u64 {
     let build = ReleaseBuild { arch: Arch::Arm64, compilers: Compilers::Container };
     if build.is_first() { FIRST_BUILD_MINUTES } else { 0 }
 }
 
 impl ReleaseBuild {
-    /// Uses the machine's own compilers if it has that architecture.
+    /// Plans a build with the machine's own compilers if `arch` is its architecture, or else with Debian
+    /// 12's.
     pub fn new(arch: Arch) -> Result<ReleaseBuild, String> {
         if arch.is_foreign() {
             return ReleaseBuild::for_debian_12(arch);
@@ -60,13 +63,14 @@ impl ReleaseBuild {
         Ok(ReleaseBuild { arch, compilers: Compilers::Native })
     }
 
-    /// The programs run on Debian 12, whatever this machine runs.
+    /// Plans a build whose programs run on Debian 12. This needs an amd64 machine with Docker or Debian 12.
     pub fn for_debian_12(arch: Arch) -> Result<ReleaseBuild, String> {
         if Arch::host() != Arch::Amd64 {
             return Err(
                 "this needs an amd64 machine; `cargo xtask dist` builds the arm64 packages here".into()
             );
         }
+
         if DockerEngine::is_available() {
             return Ok(ReleaseBuild { arch, compilers: Compilers::Container });
         }
@@ -86,7 +90,7 @@ impl ReleaseBuild {
         }
     }
 
-    /// Describes what [`run`](Self::run) installs besides those packages.
+    /// Describes the tools that [`run`](Self::run) would install in addition to `packages`.
     pub fn missing_tools(&self) -> Vec<String> {
         match self.compilers {
             Compilers::Container => {
@@ -103,11 +107,13 @@ impl ReleaseBuild {
         }
     }
 
+    /// Returns whether no earlier build has left a server program in `programs_dir`.
     pub fn is_first(&self) -> bool {
         !self.programs_dir().join("rusty-kvd").is_file()
     }
 
-    /// Apart from the ordinary release build, which these would replace.
+    /// Cargo's target directory for this build. It is separate, so that the ordinary release build is not
+    /// replaced.
     pub fn target_dir(&self) -> PathBuf {
         let name = if self.compilers == Compilers::Native { "shipped" } else { "cross" };
         let dir = workspace::target_dir().join(name);
@@ -119,7 +125,8 @@ impl ReleaseBuild {
         self.target_dir().join(self.arch.triple()).join("release")
     }
 
-    /// Installs what needs root before the long build, after which nobody may be there to answer sudo.
+    /// Installs the build's Debian packages. Call this before the long build, after which nobody may be there
+    /// to answer sudo.
     pub fn install_packages(&self) -> Result<(), String> {
         if self.compilers == Compilers::Debian12 && !has_debian_compilers() {
             packages::as_root(&[&cross::folder().join("install").to_string_lossy()])?;
@@ -127,9 +134,12 @@ impl ReleaseBuild {
         packages::install_missing(self.packages())
     }
 
+    /// Installs the missing tools, then builds the programs and their manuals into `programs_dir`.
     pub fn run(&self) -> Result<(), String> {
         self.install_packages()?;
+        // The build itself runs offline.
         shell::run(workspace::cargo().args(["fetch", "--locked"]))?;
+
         match self.compilers {
             Compilers::Container => {
                 let cross = Cross::prepare(&self.target_dir())?;
@@ -155,12 +165,14 @@ impl ReleaseBuild {
     }
 }
 
+/// Returns the user's cargo, set up to share the RocksDB cache with ordinary builds.
 fn native_cargo() -> Command {
     let mut cargo = workspace::cargo();
     cargo.env(workspace::ROCKSDB_CACHE_VARIABLE, workspace::rocksdb_cache());
     cargo
 }
 
+/// Returns Debian's own cargo, set up to link for arm64.
 fn debian_cargo() -> Command {
     let mut cargo = workspace::cargo_like("/usr/bin/cargo");
     // The path leaves out rustup, which would use its own compiler.
@@ -170,6 +182,7 @@ fn debian_cargo() -> Command {
     cargo
 }
 
+/// Returns whether Debian's Rust library for arm64 and QEMU are installed.
 fn has_debian_compilers() -> bool {
     Path::new("/usr/lib/rustlib").join(Arch::Arm64.triple()).is_dir() && packages::has_tool("qemu-aarch64")
 }

@@ -18,7 +18,9 @@ use crate::signing_key::SigningKey;
 use crate::workspace;
 
 const SUITE: &str = "stable";
+/// The entries at the top of a repository that this command has made.
 const CONTENTS: [&str; 4] = ["dists", "pool", "rusty-kv.asc", "rusty-kv.sources"];
+/// reprepro's configuration file `conf/distributions`.
 const DISTRIBUTIONS: &str = "\
 Origin: rusty-kv
 Label: rusty-kv
@@ -38,10 +40,12 @@ pub fn run(args: &RepoArgs) -> Result<(), String> {
             from.display()
         ));
     }
+
     packages::install_missing(packages::REPOSITORY)?;
     let repo = args.out.clone().unwrap_or_else(|| workspace::target_dir().join("repo"));
     let url = args.url.clone().unwrap_or_else(|| format!("file://{}", repo.display()));
     let sources = build(&packages, &SigningKey::open_or_create(args.keys.as_deref())?, &url, &repo)?;
+
     let repo = repo.display();
     println!(
         "\n{sources}\n\
@@ -53,12 +57,13 @@ pub fn run(args: &RepoArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Makes the repository in `repo`, and removes an earlier one only when it is complete. Returns the text of
-/// `rusty-kv.sources`.
+/// Makes the repository in `repo`. An earlier one is removed only when the new one is complete. Returns the
+/// text of `rusty-kv.sources`.
 pub fn build(packages: &[PathBuf], key: &SigningKey, url: &str, repo: &Path) -> Result<String, String> {
     check_replaceable(repo)?;
     let new = repo.with_added_extension("unfinished");
     remove(&new)?;
+
     // reprepro's database would only be needed to add packages later.
     let database = tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
     write(&database.path().join("conf/distributions"), DISTRIBUTIONS)?;
@@ -70,12 +75,14 @@ pub fn build(packages: &[PathBuf], key: &SigningKey, url: &str, repo: &Path) -> 
     let sources = sources(url, &public);
     write(&new.join("rusty-kv.asc"), &public)?;
     write(&new.join("rusty-kv.sources"), &sources)?;
+
     remove(repo)?;
     fs::rename(&new, repo).map_err(|error| format!("{}: {error}", repo.display()))?;
     Ok(sources)
 }
 
-/// `--out` may name a web server's directory or another project's repository, which must not be deleted.
+/// Fails if the directory `repo` contains anything but a repository of ours. `--out` may name a web server's
+/// directory or another project's repository, which must not be deleted.
 fn check_replaceable(repo: &Path) -> Result<(), String> {
     let is_ours = repo.join("rusty-kv.sources").is_file();
     let mut names = fs::read_dir(repo).into_iter().flatten().flatten().map(|entry| entry.file_name());
@@ -89,6 +96,7 @@ fn check_replaceable(repo: &Path) -> Result<(), String> {
     }
 }
 
+/// Returns the text of `rusty-kv.sources`: an apt source in the deb822 format, with the key embedded.
 fn sources(url: &str, public_key: &str) -> String {
     // In this format an empty line within a value is written as a dot.
     let key: String =
@@ -103,6 +111,7 @@ fn remove(dir: &Path) -> Result<(), String> {
     fs::remove_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))
 }
 
+/// Writes a file, and creates its directory if necessary.
 fn write(path: &Path, text: &str) -> Result<(), String> {
     let dir = path.parent().expect("files lie in directories");
     fs::create_dir_all(dir)

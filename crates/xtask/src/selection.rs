@@ -1,17 +1,22 @@
-//! Which end-to-end tests a stage runs, and which of those a machine can. Pure.
+//! Decides which end-to-end tests a stage selects, and which of those a machine can run. It does no IO.
 //!
 //! A test is named by the beginning of its name. One that matches nothing is an error, so a renamed test cannot drop
 //! out of a stage or a list unnoticed.
 
+/// The tests that take over a minute, write over 1 GB, or need the control server with its planted faults.
 const HEAVY: &str = include_str!("../../../tests/e2e/heavy.txt");
+/// Further tests for which CI has no time.
 const SLOW: &str = include_str!("../../../tests/e2e/slow.txt");
 const NEEDS_ROOT: &str = include_str!("../../../tests/e2e/needs-root.txt");
+/// The name prefix of the tests that need Docker.
 const NEEDS_DOCKER: &str = "system::";
 
+/// A set of end-to-end tests.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Selection {
-    /// All that need no Docker, and are listed neither as heavy nor as slow.
+    /// All tests that need no Docker, and are listed neither as heavy nor as slow.
     Light,
+    /// The tests whose names begin with one of these prefixes.
     Prefixes(&'static [&'static str]),
 }
 
@@ -22,7 +27,8 @@ pub struct HostCapabilities {
 }
 
 impl Selection {
-    /// Those of `all` tests that are selected, and whose names begin with `only`.
+    /// Returns the selected tests among `all` whose names begin with `only`. Fails if `only`, a prefix of
+    /// this selection, or an entry of the lists above matches no test.
     pub fn among<'a>(self, all: &'a [String], only: &str) -> Result<Vec<&'a str>, String> {
         let own_prefixes = match self {
             Selection::Light => &[],
@@ -32,6 +38,7 @@ impl Selection {
         if let Some(stale) = prefixes.find(|prefix| !all.iter().any(|test| test.starts_with(prefix))) {
             return Err(format!("no test's name begins with {stale}"));
         }
+
         Ok(all
             .iter()
             .map(String::as_str)
@@ -62,6 +69,7 @@ fn all_entries<'a>() -> impl Iterator<Item = &'a str> {
     [HEAVY, SLOW, NEEDS_ROOT].into_iter().flat_map(entries)
 }
 
+/// Returns the name prefixes in a list: its lines, without blank ones and comments.
 fn entries(list: &str) -> impl Iterator<Item = &str> {
     list.lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
 }

@@ -24,6 +24,7 @@ pub fn output(command: &mut Command) -> Result<String, String> {
     }
 }
 
+/// Formats the program and its arguments for a message, without shell quoting.
 pub fn command_line(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")

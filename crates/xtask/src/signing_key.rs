@@ -13,7 +13,7 @@ pub struct SigningKey {
 }
 
 impl SigningKey {
-    /// Opens the key in this directory, or in the user's default one.
+    /// Opens the key in `dir`, or in the user's default directory if `dir` is `None`.
     pub fn open(dir: Option<&Path>) -> Result<SigningKey, String> {
         let key = SigningKey::at(dir)?;
         if !key.dir.is_dir() || key.fingerprints()?.is_empty() {
@@ -31,6 +31,7 @@ impl SigningKey {
         let key = SigningKey::at(dir)?;
         let result = fs::DirBuilder::new().recursive(true).mode(0o700).create(&key.dir);
         result.map_err(|error| format!("{}: {error}", key.dir.display()))?;
+
         if key.fingerprints()?.is_empty() {
             println!("making a key to sign with, in {}: keep it, boards trust no other", key.dir.display());
             let generate = ["--quick-generate-key", "rusty-kv packages", "ed25519", "sign", "never"];
@@ -39,6 +40,7 @@ impl SigningKey {
         Ok(key)
     }
 
+    /// Chooses the directory, without checking that it contains a key.
     fn at(dir: Option<&Path>) -> Result<SigningKey, String> {
         Ok(SigningKey { dir: dir.map_or_else(default_dir, |dir| Ok(dir.to_owned()))? })
     }
@@ -47,22 +49,24 @@ impl SigningKey {
         &self.dir
     }
 
-    /// The public key, as text. Other people's keys in the directory are left out: boards would trust them too.
+    /// Exports the public key in ASCII armor. Other people's keys in the directory are left out, because
+    /// boards would trust them too.
     pub fn public(&self) -> Result<String, String> {
         shell::output(self.gpg().args(["--armor", "--export"]).args(self.fingerprints()?))
     }
 
-    /// A detached signature of the file, as text.
+    /// Returns a detached signature of the file, in ASCII armor.
     pub fn sign(&self, file: &Path) -> Result<String, String> {
         let signature =
             shell::output(self.gpg().args(["--armor", "--output", "-", "--detach-sign"]).arg(file));
+
         // gpg reports an expired key as "No secret key".
         let list = format!("gpg --homedir {} --list-keys", self.dir.display());
         signature
             .map_err(|error| format!("{error}\nIf the key has expired or is revoked, `{list}` shows it."))
     }
 
-    /// Of the keys that can sign.
+    /// Returns the fingerprints of all secret keys in the directory, including expired ones.
     fn fingerprints(&self) -> Result<Vec<String>, String> {
         let listing = shell::output(self.gpg().args(["--list-secret-keys", "--with-colons"]))?;
         let fingerprint = |line: &str| Some(line.strip_prefix("fpr:")?.trim_matches(':').to_owned());
@@ -83,7 +87,8 @@ impl Drop for SigningKey {
     }
 }
 
-/// Unlike build products, the key must survive a `cargo clean`, because boards trust no other key.
+/// The key's default directory, in the user's configuration. Unlike build products, the key must survive a
+/// `cargo clean`, because boards trust no other key.
 fn default_dir() -> Result<PathBuf, String> {
     let absolute = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let config = absolute("XDG_CONFIG_HOME").or_else(|| absolute("HOME").map(|home| home.join(".config")));

@@ -1,4 +1,5 @@
-//! The stages of `cargo xtask test`: what each one needs and runs.
+//! The stages of `cargo xtask test`. A *stage* is a named group of tests, and consists of *steps*: commands
+//! that `suite` runs in order. `ALL` lists the stages, and the functions below it assemble their steps.
 //!
 //! All stages share one build with plain `cargo test`: they select the whole workspace, and set no RUSTFLAGS.
 //! Only the simulator and the control server are built separately, because they need the feature `planted`.
@@ -29,10 +30,11 @@ use crate::workspace::{self, Profile};
 #[derive(Debug)]
 pub struct Stage {
     pub name: &'static str,
+    /// The stage's description in `--help`.
     pub about: &'static str,
-    /// Needed in addition to those for the build.
+    /// The Debian packages that the stage needs in addition to those for the build.
     pub packages: &'static [Package],
-    /// How the names of its end-to-end tests begin.
+    /// The name prefixes of the end-to-end tests that belong to this stage.
     test_prefixes: &'static [&'static str],
     steps: fn(Profile) -> Vec<Step>,
 }
@@ -40,6 +42,8 @@ pub struct Stage {
 /// The stages that run when none is named.
 pub const DEFAULT: [&str; 6] = ["unit", "lint", "sim", "stories", "robustness", "released"];
 
+/// Every stage, in the order of `cargo xtask test all`. That command leaves out `stories`, which has no tests
+/// of its own: it runs the light end-to-end tests of the other stages.
 pub const ALL: &[Stage] = &[
     Stage {
         name: "unit",
@@ -212,16 +216,17 @@ const AVAHI: UnpackedProgram = UnpackedProgram {
     program: "usr/sbin/avahi-daemon",
 };
 
-/// Checks the metrics and the alerts that are based on them.
+/// Prometheus's tool for checking the metrics, and the alerts that are based on them.
 const PROMTOOL: UnpackedProgram =
     UnpackedProgram { dir: "prometheus", packages: &["prometheus"], program: "usr/bin/promtool" };
 
 impl Stage {
-    /// Whether the name of one of its end-to-end tests could begin like this.
+    /// Returns whether the name of one of the stage's end-to-end tests could begin with `start`.
     pub fn has_tests_like(&self, start: &str) -> bool {
         self.test_prefixes.iter().any(|prefix| prefix.starts_with(start) || start.starts_with(prefix))
     }
 
+    /// Fetches the third-party programs that the stage needs, and returns its steps without running them.
     pub fn steps(&self, profile: Profile) -> Vec<Step> {
         (self.steps)(profile)
     }
@@ -254,12 +259,14 @@ fn simulation(_: Profile) -> Vec<Step> {
 /// in a cluster.
 const SHORT_ROUND_CUTS: &str = "25";
 
+/// The stage `stories`: the end-to-end tests that are neither heavy nor slow, and need no Docker.
 fn light_tests(profile: Profile) -> Vec<Step> {
     fetch_for_cluster();
     fetch_for_http();
     http_clients::fetch_remotes();
     fetch_for_ftp();
     print_error(AVAHI.fetch());
+
     let mut tests = e2e_tests(profile, Selection::Light);
     tests.command.env("RUSTY_KV_POWER_CUTS_OF_ONE", SHORT_ROUND_CUTS);
     vec![build(profile), tests]
@@ -275,7 +282,7 @@ fn released(profile: Profile) -> Vec<Step> {
     vec![build(profile), Step { name: "compare", command, kind: StepKind::Tests }]
 }
 
-/// The tests that need what could not be fetched fail, and the others still run.
+/// Prints why a download failed, and carries on: the tests that need it fail, and the others still run.
 fn print_error<T>(result: Result<T, String>) {
     if let Err(message) = result {
         println!("{message}");
@@ -305,6 +312,7 @@ fn http(profile: Profile) -> Vec<Step> {
     vec![build(profile), tests_of("http", profile)]
 }
 
+/// The stage `keys`, which also tests backups, mirrors, repair, the commands and the manual's examples.
 fn keys(profile: Profile) -> Vec<Step> {
     print_error(http_clients::python());
     http_clients::fetch_rclone();
@@ -312,6 +320,7 @@ fn keys(profile: Profile) -> Vec<Step> {
     vec![build(profile), tests_of("keys", profile)]
 }
 
+/// The stage `pictures`.
 fn cameras(profile: Profile) -> Vec<Step> {
     pictures::fetch();
     npm::fetch("axe", &["axe-core@4.14.1"]);
@@ -345,7 +354,7 @@ fn package(profile: Profile) -> Vec<Step> {
     ]
 }
 
-/// Treats Debian's warnings as errors.
+/// Returns the step that checks the packages of `arch` against Debian's policy. Warnings count as errors.
 fn lintian(dir: &Path, arch: Arch) -> Step {
     // The packages of symbols have only function names, because no profile has debug information.
     let except = "--suppress-tags debug-file-with-no-debug-symbols";
@@ -354,7 +363,8 @@ fn lintian(dir: &Path, arch: Arch) -> Step {
     Step { name: "lintian", command: in_packages_dir(dir, &script), kind: StepKind::Check }
 }
 
-/// Runs the script in the release directory under test, or else in `dir`.
+/// Returns a command that runs `script` in the release directory under test, or else in `dir`. Further
+/// arguments reach the script as `$1`, `$2` and so on.
 fn in_packages_dir(dir: &Path, script: &str) -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", &format!(r#"cd "${{{RELEASE_VARIABLE}:-$0}}" && {script}"#)]).arg(dir);
@@ -367,8 +377,9 @@ fn board(profile: Profile) -> Vec<Step> {
 }
 
 fn container(profile: Profile) -> Vec<Step> {
-    // Without it, the test tries Docker's own plugin.
+    // If docker-compose cannot be fetched, the test tries Docker's own plugin.
     conda::program("docker-compose", None);
+
     let mut image = Command::new(profile.dir().join("xtask"));
     image.args(["image", "--packages"]).arg(dist::test_dir(profile));
     vec![
@@ -379,13 +390,15 @@ fn container(profile: Profile) -> Vec<Step> {
     ]
 }
 
-/// Pinned, because each version enables more rules.
+/// The linters of the collection. They are pinned, because each version enables more rules.
 const ANSIBLE_LINTERS: &str = "ansible-lint==26.11.0 yamllint==1.38.0";
 
 fn ansible(profile: Profile) -> Vec<Step> {
     http_clients::fetch_rclone();
     let dir = collection::tools_dir();
-    // Installs the collection as its users do. The linter looks there for the roles that playbooks name.
+
+    // Install the collection as its users do. The linter looks in the installed copy for the roles that
+    // playbooks name.
     let install = format!(
         "set -e; test -d \"$DIR/venv\" || python3 -m venv \"$DIR/venv\"; pip install --quiet \
          {} {ANSIBLE_LINTERS}; rm -f \"$DIR\"/*.tar.gz; \
@@ -394,6 +407,7 @@ fn ansible(profile: Profile) -> Vec<Step> {
          \"${{{RELEASE_VARIABLE}:-$DIR}}\"/rusty_kv-cluster-*.tar.gz",
         collection::ANSIBLE
     );
+
     let step = |name, line: &str, kind| {
         let mut command = Command::new("sh");
         command
@@ -406,6 +420,7 @@ fn ansible(profile: Profile) -> Vec<Step> {
             .env("ANSIBLE_COLLECTIONS_PATH", dir.join("collections"));
         Step { name, command, kind }
     };
+
     let mut steps = vec![
         step("install", &install, StepKind::Preparation),
         step("yamllint", "yamllint --strict .", StepKind::Check),
@@ -429,6 +444,7 @@ fn ansible(profile: Profile) -> Vec<Step> {
     steps
 }
 
+/// The stage `install`: the ways to install without apt, from the archive and with `cargo install`.
 fn without_packages(profile: Profile) -> Vec<Step> {
     vec![
         build(profile),
@@ -439,7 +455,7 @@ fn without_packages(profile: Profile) -> Vec<Step> {
     ]
 }
 
-/// Packs the programs under test.
+/// Returns the step that makes Debian packages of the programs under test.
 fn pack(profile: Profile) -> Step {
     dist_step(profile, ["--for-tests", profile.name()])
 }
@@ -450,7 +466,7 @@ fn dist_step(profile: Profile, args: [&str; 2]) -> Step {
     Step { name: "dist", command, kind: StepKind::Packaging }
 }
 
-/// Makes the packages for the boards.
+/// Returns the step that cross-builds the boards' packages. Its kind is `Missing` without amd64 and Docker.
 fn arm64_packages(profile: Profile) -> Step {
     let dist = dist_step(profile, ["--arch", Arch::Arm64.name()]);
     // Without docker, this would install two compilers on the machine, which a test must not do unasked.
@@ -471,12 +487,14 @@ fn emulated(profile: Profile) -> Vec<Step> {
     if !packages::is_root() {
         return vec![Step { kind: StepKind::Missing("the boards' card and network need root"), ..dist }];
     }
+
     let tests = workspace::root().join("tests/emulated");
     let images = workspace::target_dir().join("emulated");
     let mut card = Command::new(tests.join("make-card"));
     card.arg(&images);
     let mut steps =
         vec![build(profile), dist, Step { name: "card", command: card, kind: StepKind::Preparation }];
+
     for name in emulated_parts(&std::env::var(EMULATED_PARTS_VARIABLE).unwrap_or_default()) {
         let mut command = in_packages_dir(&dist::dir(), r#"exec python3 -B "$@""#);
         command.arg(tests.join("run.py")).arg(name).arg(&images).arg(".").arg(profile.dir().join("client"));
@@ -485,9 +503,11 @@ fn emulated(profile: Profile) -> Vec<Step> {
     steps
 }
 
+/// The environment variable that limits the stage `emulated` to some of its parts.
 pub const EMULATED_PARTS_VARIABLE: &str = "RUSTY_KV_EMULATED_PARTS";
 
-/// The parts that this list names, or all if it is empty, as a workflow's unset input is.
+/// Returns the parts of the stage `emulated` that the comma-separated `list` names. An empty list, as from a
+/// workflow's unset input, selects all. Unknown names are ignored.
 pub fn emulated_parts(list: &str) -> Vec<&'static str> {
     let is_wanted = |part: &&str| list.is_empty() || list.split(',').any(|name| name == *part);
     ["cluster", "power", "turns", "pi3"].into_iter().filter(is_wanted).collect()
@@ -498,12 +518,14 @@ fn arm64(profile: Profile) -> Vec<Step> {
     if dist.kind != StepKind::Packaging {
         return vec![dist];
     }
+
     print_error(emulators::fetch());
-    // The tests run what is packaged, and need its symbols.
+    // The tests run the packaged programs, and need their symbols.
     let mut unpack = in_packages_dir(&dist::dir(), r#""$1" . arm64 "$2""#);
     unpack
         .arg(workspace::root().join("packaging/unpack-with-symbols"))
         .arg(workspace::target_dir().join("arm64"));
+
     vec![
         build(profile),
         dist,
@@ -519,22 +541,25 @@ fn build(profile: Profile) -> Step {
     Step { name: "build", command, kind: StepKind::Preparation }
 }
 
-/// Builds a server in which faults can be switched on, for tests that must detect them. It is a separate
-/// binary, so it never replaces `server`, and it shares all third-party crates with the ordinary build.
+/// Returns the steps that build the control server, in which faults can be switched on for tests that must
+/// detect them. It is a separate binary, so it never replaces `server`, and it shares all third-party crates
+/// with the ordinary build.
 fn control_build(profile: Profile) -> [Step; 2] {
     let mut build = profile.cargo("build");
     build.args(["--features", "programs/planted", "--bin", "control-server"]);
+
     let mut copy = Command::new("install");
     copy.arg("-D")
         .arg(profile.dir().join("control-server"))
         .arg(workspace::target_dir().join("controls/server"));
+
     [
         Step { name: "control", command: build, kind: StepKind::Preparation },
         Step { name: "copy", command: copy, kind: StepKind::Preparation },
     ]
 }
 
-/// Runs the end-to-end tests of the stage with this name.
+/// Returns the step that runs the end-to-end tests of the stage with this name.
 fn tests_of(name: &str, profile: Profile) -> Step {
     let stage = ALL.iter().find(|stage| stage.name == name).expect("it is a stage");
     e2e_tests(profile, Selection::Prefixes(stage.test_prefixes))

@@ -46,6 +46,7 @@ pub fn run(args: &TestArgs) -> ExitCode {
 
     println!("\n{}", report.join("\n"));
     println!("{:<11}{}", "in all", minutes_and_seconds(start.elapsed()));
+
     let has_forbidden_skips = args.no_skips && totals.skipped > 0;
     if has_forbidden_skips {
         println!("FAILED: --no-skips allows no skipped test");
@@ -54,6 +55,7 @@ pub fn run(args: &TestArgs) -> ExitCode {
     if is_empty {
         println!("FAILED: no test was selected; a name begins with its folder in tests/e2e/tests");
     }
+
     println!("{totals}");
     if totals.failed > 0 || has_forbidden_skips || is_empty { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
@@ -61,6 +63,7 @@ pub fn run(args: &TestArgs) -> ExitCode {
 #[derive(Default)]
 struct StageResult {
     totals: TestTotals,
+    /// The lines below the stage in the report, about skips and failures.
     notes: Vec<String>,
 }
 
@@ -76,6 +79,8 @@ impl StageResult {
     }
 }
 
+/// Installs the stage's packages and runs its steps. Failed tests do not end the stage, but a failed
+/// preparation or the deadline does.
 fn run_stage(stage: &Stage, args: &TestArgs, deadline: Option<Instant>) -> StageResult {
     println!("\n== stage {}", stage.name);
     let mut result = StageResult::default();
@@ -83,11 +88,13 @@ fn run_stage(stage: &Stage, args: &TestArgs, deadline: Option<Instant>) -> Stage
         result.fail("start", "the deadline has passed");
         return result;
     }
+
     if let Err(message) = packages::install_missing(stage.packages) {
-        // Only the tests that need them fail.
+        // Carry on: only the tests that need the missing packages fail.
         println!("{message}");
         result.notes.push(format!("install: {message}"));
     }
+
     for step in stage.steps(args.profile()) {
         let Some(step) = with_release(step, args.from.as_deref()) else { continue };
         let name = step.name;
@@ -104,6 +111,7 @@ fn with_release(mut step: Step, release: Option<&Path>) -> Option<Step> {
     if release.is_some() && step.kind == StepKind::Packaging {
         return None;
     }
+
     match release {
         Some(release) => step.command.env(RELEASE_VARIABLE, release).env(DIST_VARIABLE, release),
         None => step.command.env_remove(RELEASE_VARIABLE),
@@ -111,7 +119,8 @@ fn with_release(mut step: Step, release: Option<&Path>) -> Option<Step> {
     Some(step)
 }
 
-/// Returns an error if the steps after this one cannot succeed.
+/// Runs one step, and adds its outcome to `result`. Returns an error, for the caller to record, if the steps
+/// after this one cannot succeed.
 fn run_step(
     step: Step,
     args: &TestArgs,
@@ -123,6 +132,7 @@ fn run_step(
         result.skip(name, 1, reason);
         return Ok(());
     }
+
     println!("-- {name}: {}", shell::command_line(&command));
     if let StepKind::EndToEnd(selection) = kind {
         let only = args.only.as_deref().unwrap_or("");
@@ -134,6 +144,7 @@ fn run_step(
             return Ok(());
         }
     }
+
     let (is_success, output) = run_and_capture(command, deadline).map_err(|error| error.to_string())?;
     let totals = match kind {
         StepKind::EndToEnd(_) => TestTotals::of_nextest(&output),
@@ -143,6 +154,7 @@ fn run_step(
             return if is_success { Ok(()) } else { Err("see its output".into()) };
         }
     };
+
     result.totals.add(totals);
     if totals.failed > 0 {
         result.notes.push(format!("{name}: FAILED: its output ends with the names of the tests"));
@@ -154,17 +166,20 @@ fn run_step(
     Ok(())
 }
 
-/// Runs the command, and prints its output as it arrives. Returns whether it succeeded, and that output.
+/// Runs the command, and prints its output as it arrives. Returns whether it succeeded, and its stdout and
+/// stderr as one text. At the deadline, kills the command and returns an error.
 fn run_and_capture(mut command: Command, deadline: Option<Instant>) -> io::Result<(bool, String)> {
     let mut reaper = Reaper::start(None)?;
     let (output, writer) = io::pipe()?;
-    // The programs under test would read it as one of their own settings.
+
+    // The programs under test would read this variable as one of their own settings.
     command.env_remove(PROFILE_VARIABLE);
     // Colours would hide the summary lines.
     command.env("CARGO_TERM_COLOR", "never");
     let mut child = reaper.spawn(command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer))?;
-    // It holds the pipe open.
+    // `command` holds the pipe's write end, which would keep the reader from ever finishing.
     drop(command);
+
     let reader = thread::spawn(move || echo(output));
     while !has_passed(deadline) {
         if let Some(status) = child.try_wait()? {
@@ -173,12 +188,14 @@ fn run_and_capture(mut command: Command, deadline: Option<Instant>) -> io::Resul
         }
         thread::sleep(POLL_INTERVAL);
     }
-    // The reaper ends the command.
+
+    // The deadline has passed. Dropping the reaper kills the command.
     drop(reaper);
     child.wait()?;
     Err(io::Error::other("ended by the deadline"))
 }
 
+/// Prints each line of `output` as it arrives, and returns the whole text.
 fn echo(output: impl Read) -> String {
     let mut text = String::new();
     for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
@@ -204,6 +221,7 @@ mod tests {
     use super::*;
     use crate::args;
 
+    /// Runs a shell script as a test step, and returns the number of failures that were counted.
     fn failures_of(script: &str, deadline: Option<Instant>) -> Result<u64, String> {
         let args::Command::Test(args) = args::Command::parse_from(["xtask", "test"]) else { unreachable!() };
         let mut command = Command::new("sh");

@@ -6,12 +6,13 @@ use std::fmt;
 pub struct TestTotals {
     pub passed: u64,
     pub failed: u64,
-    /// What this machine cannot run.
+    /// The number of tests that this machine cannot run.
     pub skipped: u64,
 }
 
 impl TestTotals {
-    /// From nextest's output, which repeats the result line of each test that failed.
+    /// Parses the summary line of nextest's output, and counts timeouts as failures. The `test result` lines
+    /// are ignored, because nextest repeats them for each test that failed.
     pub fn of_nextest(output: &str) -> TestTotals {
         let summary = output.lines().rfind(|line| line.trim_start().starts_with("Summary [")).unwrap_or("");
         TestTotals {
@@ -21,8 +22,8 @@ impl TestTotals {
         }
     }
 
-    /// From the output of `cargo test`, or of a script that imitates it. These must work without root, so a few of
-    /// their tests print that they skip themselves, and are then among those that passed.
+    /// Adds up the result lines of `cargo test`, or of a script that imitates it. These must work without
+    /// root, so a few tests print `SKIPPED: ` and pass. Such tests count as skipped instead.
     pub fn of_cargo(output: &str) -> TestTotals {
         let results = || output.lines().filter(|line| line.starts_with("test result: "));
         let sum = |label| results().map(|line| count(line, label)).sum::<u64>();
@@ -43,7 +44,7 @@ impl fmt::Display for TestTotals {
     }
 }
 
-/// The number before `what` in "ok. 5 passed; 0 failed".
+/// Returns the number before `label` in a line such as "ok. 5 passed; 0 failed", or 0 if there is none.
 fn count(line: &str, label: &str) -> u64 {
     let words: Vec<&str> = line.split([' ', ';', ',']).filter(|word| !word.is_empty()).collect();
     words.windows(2).find(|pair| pair[1] == label).and_then(|pair| pair[0].parse().ok()).unwrap_or(0)

@@ -10,8 +10,9 @@ use crate::workspace;
 
 /// Debian packages, and the one file in them that is needed.
 pub struct UnpackedProgram {
-    /// Relative to the target directory.
+    /// The directory to download into, relative to the target directory.
     pub dir: &'static str,
+    /// The packages, as `apt-get download` takes them.
     pub packages: &'static [&'static str],
     /// The path that the file would have if the package were installed.
     pub program: &'static str,
@@ -39,6 +40,7 @@ impl UnpackedProgram {
         if program.is_file() {
             return Ok(program);
         }
+
         fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         // The directory gets its final name only when it is complete, because the user may interrupt the
         // download.
@@ -49,6 +51,7 @@ impl UnpackedProgram {
             self.packages.join(" ")
         );
         println!("+ cd {} && {script}", dir.display());
+
         let mut command = Command::new("sh");
         command.args(["-c", &script]).current_dir(&dir).envs(apt_config.map(|path| ("APT_CONFIG", path)));
         let is_unpacked = command.status().is_ok_and(|status| status.success()) && program.is_file();

@@ -10,7 +10,7 @@ use crate::stage;
 use crate::step::{Step, StepKind};
 use crate::workspace;
 
-/// Needs a build of every released version, which takes too long for each push.
+/// The default stage that pushes leave out. It needs a build of every released version, which takes too long.
 const NOT_ON_PUSH: &str = "released";
 
 fn read(name: &str) -> String {
@@ -24,10 +24,13 @@ fn job(workflow: &str, name: &str) -> String {
     rest.lines().take_while(|line| line.starts_with("    ")).collect::<Vec<_>>().join("\n")
 }
 
-/// Parses each call in the text of a workflow or job, once for each entry of the matrix in front of it.
+/// Parses each xtask call in the text of a workflow or job, and panics if one is invalid. A call that uses
+/// `matrix.stage` is parsed once for each entry of the matrix above it.
 fn calls(text: &str) -> Vec<Command> {
+    // `--from` accepts only a directory that looks like a release.
     let release = tempfile::tempdir().unwrap();
     fs::write(release.path().join("SHA256SUMS"), "").unwrap();
+
     let mut matrix = Vec::new();
     let mut calls = Vec::new();
     for line in text.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
@@ -38,6 +41,8 @@ fn calls(text: &str) -> Vec<Command> {
         else {
             continue;
         };
+
+        // Put sample values in place of the workflow's variables.
         let stages = if call.contains("matrix.stage") { matrix.as_slice() } else { &[""] };
         for stage in stages {
             let call = call.replace("${{ matrix.stage }}", stage).replace("${{ github.run_number }}", "7");
@@ -54,7 +59,7 @@ fn calls(text: &str) -> Vec<Command> {
     calls
 }
 
-/// The stages that these calls run, none of which may pass by skipping tests.
+/// Returns the stages that these calls run, and asserts that each `test` call has `--no-skips`.
 fn stages(calls: &[Command]) -> Vec<&'static str> {
     let mut names = Vec::new();
     for call in calls {
@@ -79,6 +84,7 @@ fn forks_can_build_the_packages() {
     for setting in ["secrets.", "vars.", "environment:", ": write"] {
         assert!(!workflow.contains(setting), "a fork would have to set up `{setting}`");
     }
+
     let packages = job("packages.yml", "packages");
     assert!(packages.contains("arch: [arm64, amd64]"));
     // Docker ignores an argument that the Dockerfile does not declare.

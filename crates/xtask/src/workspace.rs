@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use crate::jobs;
 use crate::shell;
 
-/// Overrides where `crates/xtask/compiler/cxx` caches RocksDB.
+/// The environment variable that overrides where `crates/xtask/compiler/cxx` caches RocksDB.
 pub const ROCKSDB_CACHE_VARIABLE: &str = "RUSTY_KV_ROCKSDB_CACHE";
 /// Time to compile RocksDB on two cores.
 const ROCKSDB_MINUTES: u64 = 4;
@@ -30,7 +30,8 @@ impl Profile {
         }
     }
 
-    /// Where cargo promises to put this profile's programs. Nothing else in the target directory has a stable place.
+    /// The directory in which cargo puts this profile's programs. Cargo promises a stable place for nothing
+    /// else in the target directory.
     pub fn dir(self) -> PathBuf {
         target_dir().join(if self == Profile::Dev { "debug" } else { "release" })
     }
@@ -43,7 +44,7 @@ impl Profile {
         command
     }
 
-    /// How many minutes longer than usual the next build takes on two cores, if it is the first one.
+    /// How many minutes longer than usual the next build takes on two cores; 0 unless it is the first.
     fn first_build_minutes(self) -> u64 {
         if self.dir().join("server").is_file() {
             return 0;
@@ -52,6 +53,7 @@ impl Profile {
         crate_minutes + if rocksdb_is_cached() { 0 } else { ROCKSDB_MINUTES }
     }
 
+    /// Builds these binaries of the workspace. Before a first build, prints how long it will take.
     pub fn build(self, programs: &[&str]) -> Result<(), String> {
         let minutes = self.first_build_minutes();
         if minutes > 0 {
@@ -88,6 +90,7 @@ pub fn path_with(first: &Path) -> OsString {
 /// Like [`cargo`], but for another cargo, or a program that calls one.
 pub fn cargo_like(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
+
     // The variables that cargo sets for this program must not reach the crates that the inner cargo builds.
     // Some build scripts watch them, and would run again each time the outer command changes.
     for (name, _) in env::vars_os() {
@@ -107,7 +110,8 @@ pub fn bin_args<'a>(programs: &[&'a str]) -> impl Iterator<Item = &'a str> {
     programs.iter().flat_map(|program| ["--bin", program])
 }
 
-/// Saves compiling RocksDB again in a build that does not read this checkout's .cargo/config.toml.
+/// Makes `build` use the caching C++ wrapper, so that it does not compile RocksDB again. This is for builds
+/// that do not read this checkout's `.cargo/config.toml`.
 pub fn share_rocksdb(build: &mut Command) {
     let compiler = format!("CXX_{}_unknown_linux_gnu", env::consts::ARCH);
     build.env(compiler, root().join("crates/xtask/compiler/cxx"));

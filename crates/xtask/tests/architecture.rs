@@ -65,7 +65,7 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("librocksdb", "storage-rocks"),
 ];
 
-/// Crates with all the third-party crates that they may use.
+/// Crates with all the third-party crates that they may use. For the others, only `RESTRICTED` applies.
 const ALLOWED_THIRD_PARTY: &[(&str, &str)] = &[
     ("raft", ""),
     ("space-model", ""),
@@ -93,6 +93,7 @@ fn layers_list_every_crate_in_order() {
         }
         assert!(PACKAGES.iter().any(|package| package["name"] == *name), "{name} is gone: remove its line");
     }
+
     for name in PACKAGES.iter().map(|package| text(&package["name"])) {
         assert!(lookup(LAYERS, name).is_some(), "{name} is a new crate: add it to LAYERS");
     }
@@ -103,11 +104,13 @@ fn layers_list_every_crate_in_order() {
 fn crates_use_only_what_they_may() {
     let contains = |names: &str, name| names.split_whitespace().any(|listed| listed == name);
     let mut violations = Vec::new();
+
     for package in PACKAGES.iter() {
         let name = text(&package["name"]);
         for dependency in list(&package["dependencies"]) {
             let used = text(&dependency["name"]);
             let table = if dependency["source"].is_null() { LAYERS } else { ALLOWED_THIRD_PARTY };
+
             // A crate's tests may depend on the crate itself, to turn on one of its features.
             // Tests may also use the samples of the commands, and the model of an ideal store.
             let is_for_tests = ["samples", "space-model"].contains(&used) && dependency["kind"] == "dev";
@@ -121,6 +124,7 @@ fn crates_use_only_what_they_may() {
             }
         }
     }
+
     assert!(violations.is_empty(), "\n{}", violations.join("\n"));
 }
 
@@ -188,6 +192,7 @@ fn fixtures_are_in_workspace_builds_but_not_shipped() {
             }
         }
     }
+
     for package in PACKAGES.iter().filter(|package| package["features"].get("testing").is_some()) {
         let name = text(&package["name"]);
         assert!(enabled.contains(&name), "only tests enable {name}/testing, so it is compiled twice");
@@ -263,6 +268,7 @@ fn every_test_file_is_compiled() {
     }
 }
 
+/// Returns the space-separated crates that `table` lists for `name`, or `None` if it has no such line.
 fn lookup<'a>(table: &[(&str, &'a str)], name: &str) -> Option<&'a str> {
     table.iter().find(|(listed, _)| *listed == name).map(|(_, names)| *names)
 }
@@ -275,6 +281,7 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap()
 }
 
+/// Returns all Rust files below `folder`, without entering `target` or linked directories.
 fn rust_files(folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for path in fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path()) {

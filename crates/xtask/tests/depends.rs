@@ -3,7 +3,8 @@
 use std::io::{self, Write};
 use std::process::Command;
 
-/// Packs a program of this machine with a version of glibc that is too old for it.
+/// Packs a program of this machine with a dependency on a glibc that is too old for it. Then runs `$0` on the
+/// package, and prints the resulting dependencies.
 const SCRIPT: &str = r#"
 umask 022
 mkdir -p files/DEBIAN files/usr/bin
@@ -28,6 +29,7 @@ fn depends_follow_the_program() {
         io::stderr().write_all(b"SKIPPED: dpkg-dev is not installed\n").unwrap();
         return;
     }
+
     let dir = tempfile::tempdir().unwrap();
     let correct = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/correct-depends");
     let output = Command::new("sh").args(["-ec", SCRIPT, correct]).current_dir(&dir).output().unwrap();

@@ -6,13 +6,16 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
+/// The outcome of one `cargo xtask cross`.
 struct Build {
     succeeded: bool,
     stderr: String,
+    /// The log that the fake tools have written, with their command lines.
     calls: String,
 }
 
-/// Runs `cargo xtask cross`. `engine` has the branches of a `case` over docker's arguments.
+/// Runs `cargo xtask cross` with fake tools. `engine` defines the fake docker, as the branches of a shell
+/// `case` over its arguments.
 fn build_with(engine: &str) -> Build {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
@@ -24,6 +27,7 @@ fn build_with(engine: &str) -> Build {
     for tool in ["cargo", "mmdebstrap", "newuidmap", "apt-get", "sudo"] {
         write_script(&dir.join(tool), "");
     }
+
     let mut xtask = Command::new(env!("CARGO_BIN_EXE_xtask"));
     xtask.arg("cross").env("PATH", format!("{}:/usr/bin:/bin", dir.display())).env_remove("CARGO");
     let output = xtask.env("CARGO_TARGET_DIR", dir).env("CALLS", dir.join("calls")).output().unwrap();
@@ -34,13 +38,15 @@ fn build_with(engine: &str) -> Build {
     }
 }
 
+/// Writes a fake tool: an executable script that logs its call to `$CALLS`, and then runs `body`.
 fn write_script(path: &Path, body: &str) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, format!("#!/bin/sh\necho \"${{0##*/}} $*\" >>\"$CALLS\"\n{body}\n")).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// One test, because a script cannot be run while a process that another thread has forked holds it open.
+/// All cases are in one test, because a new script cannot be run while a process that another thread has
+/// forked holds it open.
 #[test]
 fn build_adapts_to_the_engine() {
     // An ordinary engine, and a rootless one.

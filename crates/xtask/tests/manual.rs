@@ -1,11 +1,13 @@
-//! Checks the shape of the manual.
+//! Checks the manual: that its index is complete, that its links and the pages named in messages exist, and
+//! that Docker's build can pack it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The directories with the messages, help texts, units, alert rules and playbooks.
 const SHIPPED: [&str; 5] = ["ansible", "crates", "packaging", "proto", "systemd"];
-/// Markdown files that these name, but that are not in the repository: two are generated, and one is test input.
+/// Markdown files that the sources name, but that are not in the repository: two are generated, and one is
+/// test input.
 const NOT_PAGES: [&str; 3] = ["NOTES.md", "rusty-kv-check.md", "docs/a.md"];
 
 #[test]
@@ -25,6 +27,7 @@ fn links_and_anchors_resolve() {
         ["README.md", "CHANGELOG.md", "SECURITY.md", "ansible/README.md", "tests/released/README.md"];
     let pages =
         fs::read_dir(docs()).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_file());
+
     let mut broken = Vec::new();
     for page in pages.chain(others.map(|name| docs().join("..").join(name))) {
         let text = prose(&page);
@@ -38,6 +41,7 @@ fn links_and_anchors_resolve() {
             }
         }
     }
+
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
@@ -55,6 +59,7 @@ fn pages_named_in_messages_exist() {
             }
         }
     }
+
     assert!(checked > 0, "the search found no references");
     assert!(broken.is_empty(), "{broken:#?}");
 }
@@ -85,10 +90,12 @@ fn docker_gets_every_packaged_file() {
     let read = |name: &str| fs::read_to_string(docs().join("..").join(name)).unwrap();
     let ignore_file = read(".dockerignore");
     let included: Vec<&str> = ignore_file.lines().filter_map(|line| line.strip_prefix('!')).collect();
+
     let manifests = read("crates/cli/Cargo.toml") + &read("crates/server/Cargo.toml");
     let packaged: Vec<&str> =
         manifests.split("[\"../../").skip(1).filter_map(|rest| rest.split('"').next()).collect();
     assert!(packaged.contains(&"docs/*.md"), "the manual is in no package: {packaged:?}");
+
     for file in packaged {
         let is_included = included.iter().any(|path| Path::new(file).starts_with(path));
         assert!(is_included, ".dockerignore leaves out {file}");
@@ -104,6 +111,7 @@ fn source_files(dir: &Path) -> Vec<PathBuf> {
         if name == "tests" || name.starts_with('.') || name.ends_with(".md") {
             continue;
         }
+
         let file_type = entry.file_type().unwrap();
         if file_type.is_dir() {
             files.extend(source_files(&entry.path()));
@@ -114,7 +122,8 @@ fn source_files(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// What `source` names, as `PAGE`, `PAGE#ANCHOR`, or `#ANCHOR` for a heading "in the manual".
+/// Finds the references to the manual in `source`. Each is returned as `PAGE`, `PAGE#ANCHOR`, or `#ANCHOR`
+/// for a heading "in the manual".
 fn references(source: &str) -> Vec<String> {
     // A message may escape its quotes, and continue on the next line.
     let unescaped = source.replace("\\n", " ").replace('\\', "");
@@ -136,6 +145,7 @@ fn references(source: &str) -> Vec<String> {
             None => link.to_owned(),
         });
     }
+
     for (position, _) in text.match_indices("the manual") {
         if let Some(heading) = quoted_heading(&text[..position]) {
             links.push(format!("#{}", anchor(heading)));
@@ -149,6 +159,7 @@ fn quoted_heading(text: &str) -> Option<&str> {
     text.strip_suffix("\" in ")?.rsplit('"').next()
 }
 
+/// Returns whether the page and the heading of a reference exist. A bare `#ANCHOR` may be on any page.
 fn resolves(reference: &str) -> bool {
     let (page, anchor) = reference.split_once('#').unwrap_or((reference, ""));
     let candidates = if page.is_empty() {
@@ -160,7 +171,7 @@ fn resolves(reference: &str) -> bool {
     pages.any(|page| anchor.is_empty() || anchors(page).iter().any(|known| known == anchor))
 }
 
-/// A page without its code blocks.
+/// Reads a page, and leaves out its code blocks.
 fn prose(page: &Path) -> String {
     fs::read_to_string(page).unwrap().split("```").step_by(2).collect()
 }
@@ -169,7 +180,7 @@ fn anchors(page: &Path) -> Vec<String> {
     prose(page).lines().filter(|line| line.starts_with('#')).map(anchor).collect()
 }
 
-/// As GitHub derives it.
+/// Derives the anchor of a heading, as GitHub does.
 fn anchor(heading: &str) -> String {
     let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
     words.replace(|c: char| !c.is_alphanumeric() && c != '-' && c != '_', "")

@@ -32,16 +32,18 @@ fn tests_name_the_packages_and_still_run_cargo() {
     assert_eq!(calls, "cargo with a job limit\n");
 }
 
-/// Runs xtask with only a shell and `tools` on the path. The tools record their call and fail. Returns xtask's output,
-/// and those calls. Without `id`, the user is not root.
+/// Runs xtask with only a shell and fake `tools` on the path, which record their call and fail. Returns
+/// xtask's output, and those calls. Since `id` is missing, xtask assumes that it is not root.
 fn run_with_only(tools: &[&str], args: &[&str]) -> (Output, String) {
     let dir = tempfile::tempdir().unwrap();
     let log = dir.path().join("calls");
     symlink("/bin/sh", dir.path().join("sh")).unwrap();
+
     for tool in tools {
         let call = format!("{tool} ${{CARGO_BUILD_JOBS:+with a job limit}}");
         let script = format!("#!/bin/sh\necho {call} >>'{}'\nexit 1", log.display());
-        // If this process wrote the file, another test's child could inherit it while open, and it could not be run.
+        // A shell writes the script. If this process did, another test's child could inherit the open file,
+        // and the script could not be run.
         let mut write = Command::new("sh");
         write.args(["-c", r#"echo "$0" >"$1" && chmod +x "$1""#, &script]).arg(dir.path().join(tool));
         assert!(write.status().unwrap().success());

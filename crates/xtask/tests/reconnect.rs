@@ -3,7 +3,7 @@
 use std::process::Command;
 
 const SCRIPT: &str = include_str!("../../../packaging/reconnect");
-/// The loop runs once.
+/// The fake tools. `sleep` succeeds only the first time, so the script's loop runs once.
 const TOOLS: &str = r#"
 nmcli() { case $* in *device) printf '%s\n' $DEVICES ;; *connection) echo "$PROFILES" ;; esac; }
 nm-online() { echo started; }
@@ -12,9 +12,11 @@ busctl() { echo retry; }
 sleep() { sleep() { false; }; }
 "#;
 
+/// Runs the script with `argument`, while `nmcli` reports these devices and profiles. Returns its stdout.
 fn calls(argument: &str, devices: &str, profiles: &str) -> String {
     let dir = tempfile::tempdir().unwrap();
     let script = [TOOLS, &SCRIPT.replace("=/run/", "=./")].concat();
+
     let mut bash = Command::new("bash");
     bash.args(["-c", &script, "reconnect", argument]).current_dir(dir.path());
     let output = bash.env("DEVICES", devices).env("PROFILES", profiles).output().unwrap();

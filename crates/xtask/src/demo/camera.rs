@@ -4,16 +4,19 @@ use std::f64::consts::TAU;
 
 const WIDTH: u32 = 640;
 const HEIGHT: u32 = 360;
+/// The height of the sky, in pixels.
 const HORIZON: f64 = 250.0;
 const SUN_RADIUS: f64 = 24.0;
 const PICTURES_PER_DAY: u32 = 60;
 
-/// The camera's picture with this number, as a PNG file.
+/// Renders the camera's picture with this sequence number, and returns it as a PNG file.
 pub fn picture(number: u32) -> Vec<u8> {
     // The first picture shows the morning.
     let angle = TAU * f64::from((number + 6) % PICTURES_PER_DAY) / f64::from(PICTURES_PER_DAY);
     let sun = (f64::from(WIDTH) * (0.5 - 0.42 * angle.cos()), HORIZON - 200.0 * angle.sin());
     let light = 0.3 + 0.7 * angle.sin().max(0.0).sqrt();
+
+    // A pixel belongs to the hills, the sun or the sky. Only the sun is not dimmed.
     let pixel = |x: f64, y: f64| {
         let colour = if y > HORIZON + 18.0 * (x / 70.0).sin() {
             [50.0, 130.0 - (y - HORIZON) / 3.0, 55.0]

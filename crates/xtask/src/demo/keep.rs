@@ -11,7 +11,8 @@ use super::camera;
 use crate::nodes::{self, COUNT, DemoCluster, name};
 
 const PICTURE_INTERVAL: Duration = Duration::from_secs(2);
-/// The oldest pictures are deleted, so a demo that is forgotten does not fill the disk.
+/// The size limit of the camera's bucket. Its oldest pictures are deleted, so that a forgotten demo does not
+/// fill the disk.
 const BUCKET_MAX: &str = "100MiB";
 const HELP: &str =
     "   kill 1      kills node1 with SIGKILL, like a pulled plug; watch the page of another node
@@ -19,10 +20,12 @@ const HELP: &str =
    status      and any other command of rusty-kv, such as `alerts` or `camera list`
    quit        or Ctrl+C: stops the nodes and deletes their data";
 
+/// A line that the user has typed. Nodes are given by their index, from 0.
 #[derive(Debug, PartialEq)]
 enum DemoCommand<'a> {
     Kill(usize),
     Start(usize),
+    /// Runs `rusty-kv` with these arguments.
     Client(Vec<&'a str>),
     Help,
     Quit,
@@ -39,6 +42,7 @@ fn parse(line: &str) -> DemoCommand<'_> {
     }
 }
 
+/// Restarts the killed leader, starts the camera, and executes the user's commands until `quit`.
 pub fn run(nodes: &mut DemoCluster) -> Result<(), String> {
     let all: Vec<usize> = (0..COUNT).collect();
     for index in 0..COUNT {
@@ -48,6 +52,7 @@ pub fn run(nodes: &mut DemoCluster) -> Result<(), String> {
         }
     }
     super::wait_until_formed(nodes)?;
+
     let client = |args: &[&str]| nodes::check_output(args[0], nodes.client(&all).args(args).output());
     client(&["camera", "add", "garden"])?;
     client(&["bucket", "set", "cams", "--max", BUCKET_MAX, "--when-full", "delete-oldest"])?;
@@ -59,12 +64,14 @@ pub fn run(nodes: &mut DemoCluster) -> Result<(), String> {
         println!("   {}  http://{}/#{pass}", name(index), nodes.http_address(index));
     }
     println!("\nType here:\n{HELP}\n");
+
     let mut upload = nodes.client(&all);
     upload.args(["upload", "-", "--to", "cams/garden/", "--timeout", "3s"]);
     thread::spawn(move || run_camera(upload));
     read_commands(nodes, &all)
 }
 
+/// Executes the commands on stdin. `all` has the index of every node.
 fn read_commands(nodes: &mut DemoCluster, all: &[usize]) -> Result<(), String> {
     for line in io::stdin().lines().map_while(Result::ok) {
         match parse(&line) {
@@ -88,14 +95,17 @@ fn read_commands(nodes: &mut DemoCluster, all: &[usize]) -> Result<(), String> {
             DemoCommand::Quit => return Ok(()),
         }
     }
+
+    // Stdin has ended. Keep the nodes running until Ctrl+C.
     loop {
         thread::park();
     }
 }
 
-/// Uploads until the program ends, and reports when that begins or ceases to fail.
+/// Uploads pictures until the program ends. Prints a line when uploads begin to fail, and when they recover.
 fn run_camera(mut upload: Command) {
     upload.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+
     let mut was_stored = true;
     for number in 0.. {
         let started_at = Instant::now();
@@ -106,10 +116,12 @@ fn run_camera(mut upload: Command) {
             _ => {}
         }
         was_stored = is_stored;
+
         thread::sleep(PICTURE_INTERVAL.saturating_sub(started_at.elapsed()));
     }
 }
 
+/// Pipes one picture into the `upload` command. Returns whether the upload succeeded.
 fn send(upload: &mut Command, picture: &[u8]) -> io::Result<bool> {
     let mut client = upload.spawn()?;
     let write_result = client.stdin.take().expect("piped").write_all(picture);

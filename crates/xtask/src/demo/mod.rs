@@ -20,7 +20,7 @@ use crate::workspace::{self, Profile};
 const PHOTO: &str = "tests/photo/astronaut.png";
 const KEY: &str = "photos/astronaut";
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Generous enough for a small board. A desktop needs a hundredth of it.
+/// How long the demo waits for a new leader. This is enough for a small board; a desktop needs a hundredth.
 const FAILOVER_LIMIT: Duration = Duration::from_secs(30);
 const LOG_TAIL_LINES: usize = 15;
 const MULTICAST_BLOCKED: &str = "the nodes run, but do not find each other, so multicast is probably blocked on this \
@@ -30,11 +30,13 @@ const MULTICAST_BLOCKED: &str = "the nodes run, but do not find each other, so m
 pub fn run(keep: bool) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
     Profile::Dev.build(&["server", "client"])?;
+
     let mut nodes = DemoCluster::start()?;
     let result = scenario(&mut nodes).and_then(|()| if keep { keep::run(&mut nodes) } else { Ok(()) });
     result.inspect_err(|_| eprintln!("{}", nodes.log_tails(LOG_TAIL_LINES)))
 }
 
+/// Runs and narrates the four steps of the demo. The killed leader stays down.
 fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
     let photo_path = workspace::root().join(PHOTO);
     let photo = fs::read(&photo_path).map_err(|error| format!("{}: {error}", photo_path.display()))?;
@@ -56,6 +58,7 @@ fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
     println!("\n3. The leader, {}, is killed with SIGKILL.", name(leader));
     let killed_at = Instant::now();
     nodes.kill(leader)?;
+
     let survivors = nodes.running();
     let mut write = nodes.client(&survivors);
     write.args([
@@ -67,6 +70,7 @@ fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
     ]);
     write.stdout(Stdio::null()).stderr(Stdio::piped());
     let write = write.spawn().map_err(|error| format!("client: {error}"))?;
+
     let failover = watch_election(nodes, killed_at, write)?;
     let (new_leader, new_term) = wait_for_leader(nodes)?;
     if new_leader == leader || new_term <= term {
@@ -79,6 +83,7 @@ fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
     let mut download = nodes.client(&[follower]);
     download.args(["download", KEY]).arg(&restored_path).stdout(Stdio::inherit()).stderr(Stdio::inherit());
     nodes::check_output("download", download.output())?;
+
     let restored =
         fs::read(&restored_path).map_err(|error| format!("{}: {error}", restored_path.display()))?;
     if restored != photo {
@@ -97,6 +102,7 @@ fn scenario(nodes: &mut DemoCluster) -> Result<(), String> {
     Ok(())
 }
 
+/// Waits until the running nodes form a healthy cluster, and returns how long that took.
 fn wait_until_formed(nodes: &mut DemoCluster) -> Result<Duration, String> {
     let start = Instant::now();
     let mut wait = nodes.client(&nodes.running());
@@ -104,6 +110,7 @@ fn wait_until_formed(nodes: &mut DemoCluster) -> Result<Duration, String> {
     nodes.check_alive()?;
 
     if let Err(message) = nodes::check_output("waiting for the cluster", output) {
+        // While a node waits for its peers, it logs "sees N of 3 nodes".
         let logs = nodes.log_tails(usize::MAX);
         let is_each_alone = logs.matches("sees 1 of").count() >= nodes::COUNT && !logs.contains("sees 2 of");
         return Err(if is_each_alone { MULTICAST_BLOCKED.into() } else { message });
@@ -111,7 +118,7 @@ fn wait_until_formed(nodes: &mut DemoCluster) -> Result<Duration, String> {
     Ok(start.elapsed())
 }
 
-/// Waits until all running nodes follow the same leader.
+/// Waits until all running nodes follow the same leader. Returns the leader's index and term.
 fn wait_for_leader(nodes: &mut DemoCluster) -> Result<(usize, u64), String> {
     let deadline = Instant::now() + FAILOVER_LIMIT;
     loop {
@@ -119,6 +126,7 @@ fn wait_for_leader(nodes: &mut DemoCluster) -> Result<(usize, u64), String> {
         if let Some(leader_and_term) = view.as_ref().and_then(|view| view.settled_leader(&nodes.running())) {
             return Ok(leader_and_term);
         }
+
         nodes.check_alive()?;
         if Instant::now() > deadline {
             return Err(format!("the nodes do not agree on a leader: {view:?}"));
@@ -130,6 +138,7 @@ fn wait_for_leader(nodes: &mut DemoCluster) -> Result<(usize, u64), String> {
 /// Prints what the surviving nodes report until the write is acknowledged. Returns the time from the kill to
 /// the acknowledgement.
 fn watch_election(nodes: &mut DemoCluster, killed_at: Instant, mut write: Child) -> Result<Duration, String> {
+    // A thread waits for the write, so that polling the status does not distort the measured time.
     let write_waiter = thread::spawn(move || {
         let mut message = String::new();
         if let Some(mut stderr) = write.stderr.take() {
@@ -137,6 +146,7 @@ fn watch_election(nodes: &mut DemoCluster, killed_at: Instant, mut write: Child)
         }
         (write.wait(), killed_at.elapsed(), message)
     });
+
     let mut previous_view = None;
     while !write_waiter.is_finished() {
         let view = nodes.view();
@@ -147,6 +157,7 @@ fn watch_election(nodes: &mut DemoCluster, killed_at: Instant, mut write: Child)
         }
         previous_view = view;
     }
+
     nodes.check_alive()?;
     let (status, took, message) = write_waiter.join().expect("does not panic");
     match status {

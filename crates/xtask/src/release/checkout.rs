@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::shell;
 
-/// The commit that is checked out, if there are neither changes nor untracked files.
+/// Returns the commit that is checked out. Fails if there are changes or untracked files.
 pub fn clean_commit(root: &Path) -> Result<String, String> {
     commit(root, "--untracked-files=normal")
 }
@@ -15,6 +15,7 @@ pub fn commit_without_changes(root: &Path) -> Result<String, String> {
     commit(root, "--untracked-files=no")
 }
 
+/// Returns the hash of `HEAD` if `git status`, with the option `untracked`, lists nothing.
 fn commit(root: &Path, untracked: &str) -> Result<String, String> {
     let changes = git(root, &["status", "--porcelain", untracked])?;
     if !changes.is_empty() {

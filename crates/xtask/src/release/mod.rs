@@ -34,17 +34,20 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     if out.exists() {
         return Err(format!("{} exists; remove it, or name a new directory with --out", out.display()));
     }
+
     let _lock = lock(&workspace::target_dir())?;
     packages::install_missing(packages::REPOSITORY)?;
     packages::install_missing(packages::RELEASE)?;
+
     let open_key = if args.new_key { SigningKey::open_or_create } else { SigningKey::open };
     let key = open_key(args.keys.as_deref())?;
-    // An expired or locked key is noticed now, not an hour later.
+    // A trial signature reveals an expired or locked key now, not an hour later.
     key.sign(&root.join("Cargo.toml"))?;
 
     let dir = out.with_added_extension("unfinished");
     let removal = if dir.exists() { fs::remove_dir_all(&dir) } else { Ok(()) };
     removal.and_then(|()| fs::create_dir_all(&dir)).map_err(|error| format!("{}: {error}", dir.display()))?;
+
     if release_build::first_build_minutes() > 0 {
         println!("The first release takes over an hour on two cores.");
     }
@@ -55,6 +58,7 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
         shell::run(archive.arg(&dir).args([VERSION, arch.name()]))?;
         image::build(arch, &dir, &image::path_in(&dir, arch))?;
     }
+
     let url = args.url.clone().unwrap_or_else(|| format!("file://{}/apt", out.display()));
     repo::build(&dist::packages_in(&dir)?, &key, &url, &dir.join("apt"))?;
     write(&dir.join("compose.yaml"), &read(&root.join("compose.yaml"))?)?;
@@ -70,7 +74,8 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Releases share their build directories, and each begins by deleting an unfinished one.
+/// Locks out other release builds until the returned file is dropped. Releases share their build directories,
+/// and each begins by deleting an unfinished one.
 fn lock(target_dir: &Path) -> Result<File, String> {
     let path = target_dir.join("release.lock");
     let file = File::create(&path).map_err(|error| format!("{}: {error}", path.display()))?;
@@ -90,8 +95,8 @@ fn sign(dir: &Path, key: &SigningKey) -> Result<(), String> {
     write(&file.with_extension("asc"), &key.sign(&file)?)
 }
 
-/// The newest section of the changelog. Its links lead to the manual of this commit, because the notes are read
-/// outside the repository.
+/// Returns the release notes: the newest section of the changelog. Its links are rewritten to lead to the
+/// manual of `commit`, because the notes are read outside the repository.
 fn notes(changelog: &str, commit: &str) -> String {
     let section = changelog.split("\n## ").nth(1).and_then(|section| section.split_once('\n'));
     let mut parts = section.map_or("", |(_, text)| text.trim()).split("](");
@@ -103,7 +108,7 @@ fn notes(changelog: &str, commit: &str) -> String {
     format!("{notes}\n\nBuilt from commit {commit}.\n")
 }
 
-/// A fork's workflow links to the fork.
+/// The repository's URL. In a GitHub workflow it comes from the environment, so that a fork links to itself.
 fn repository() -> String {
     match (std::env::var("GITHUB_SERVER_URL"), std::env::var("GITHUB_REPOSITORY")) {
         (Ok(server), Ok(name)) => format!("{server}/{name}"),

@@ -7,7 +7,8 @@ use serde_json::Value;
 use crate::shell;
 use crate::workspace;
 
-/// Each file, and the text in front of the version. Its first occurrence counts: in a changelog, the newest entry.
+/// The files that name the version, each with the text in front of it. The first occurrence of that text
+/// counts: in a changelog, the newest entry.
 const FILES: [(&str, &str); 5] = [
     ("CHANGELOG.md", "\n## "),
     ("ansible/CHANGELOG.md", "\n## "),
@@ -16,24 +17,27 @@ const FILES: [(&str, &str); 5] = [
     ("packaging/deb/changelog", "rusty-kv ("),
 ];
 
-/// Where a version was found, and the version.
+/// The path of a file, and the version that the file names.
 type VersionInFile = (String, String);
 
 pub fn check(root: &Path, version: &str, tag: Option<&str>) -> Result<(), String> {
     compare(version, tag, &[in_files(root)?, of_crates()?].concat())
 }
 
+/// Fails with a list of all mismatches, unless `tag` and all `versions` agree with `version`.
 fn compare(version: &str, tag: Option<&str>, versions: &[VersionInFile]) -> Result<(), String> {
     let others = versions.iter().filter(|(_, other)| other != version);
     let mut mismatches: Vec<String> = others.map(|(file, other)| format!("{file} has \"{other}\"")).collect();
     let tag = tag.filter(|tag| tag.strip_prefix('v') != Some(version));
     mismatches.extend(tag.map(|tag| format!("the tag is {tag} instead of v{version}")));
+
     if mismatches.is_empty() {
         return Ok(());
     }
     Err(format!("the version in Cargo.toml is {version}, but:\n  {}", mismatches.join("\n  ")))
 }
 
+/// Reads the version from each of `FILES`.
 fn in_files(root: &Path) -> Result<Vec<VersionInFile>, String> {
     let in_file = |(file, before): (&str, &str)| {
         Ok((file.to_owned(), version_after(before, &super::read(&root.join(file))?).to_owned()))
@@ -41,17 +45,20 @@ fn in_files(root: &Path) -> Result<Vec<VersionInFile>, String> {
     FILES.into_iter().map(in_file).collect()
 }
 
+/// Returns the version that follows the first `before` in `text`, or an empty string if there is none.
 fn version_after<'a>(before: &str, text: &'a str) -> &'a str {
     let rest = text.split_once(before).map_or("", |(_, rest)| rest);
-    // Not up to a space: "1.2.3 (unreleased)" is no version.
+    // A space does not end the version, so that "1.2.3 (unreleased)" does not pass as 1.2.3.
     rest.split(['\n', ')', '}']).next().unwrap_or_default().trim()
 }
 
+/// Returns the manifest and the version of each crate in the workspace.
 fn of_crates() -> Result<Vec<VersionInFile>, String> {
     let metadata =
         shell::output(workspace::cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
     let metadata: Value =
         serde_json::from_str(&metadata).map_err(|error| format!("cargo metadata: {error}"))?;
+
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let crates = metadata["packages"].as_array().into_iter().flatten();
     Ok(crates.map(|package| (text(&package["manifest_path"]), text(&package["version"]))).collect())

@@ -36,10 +36,13 @@ fn cycles_in(source: &Source) -> Vec<String> {
             graph.entry(from).or_default().entry(to).or_default().insert(import);
         }
     }
+
     let describe = |cycle: Vec<&str>| {
         let imports = cycle.windows(2).flat_map(|pair| &graph[pair[0]][pair[1]]);
         imports.fold(cycle.join(" -> "), |text, import| text + "\n    " + import)
     };
+
+    // Several modules of a cycle may find it, so report each set of modules once.
     let mut reported = BTreeSet::new();
     let cycles = graph.keys().filter_map(|module| shortest_cycle(&graph, module));
     cycles.filter(|cycle| reported.insert(BTreeSet::from_iter(cycle.clone()))).map(describe).collect()
@@ -50,9 +53,11 @@ pub fn files(root_file: &Path) -> Vec<PathBuf> {
     Source::read(root_file, None, true).files
 }
 
+/// Searches breadth-first for a path from `start` back to itself. The result has `start` at both ends.
 fn shortest_cycle<'a>(graph: &Graph<'a>, start: &'a str) -> Option<Vec<&'a str>> {
     let mut queue = VecDeque::from([vec![start]]);
     let mut seen = BTreeSet::new();
+
     while let Some(path) = queue.pop_front() {
         for &next in graph.get(path.last()?).into_iter().flat_map(BTreeMap::keys) {
             let longer = [&path[..], &[next]].concat();
@@ -71,12 +76,14 @@ struct Import {
     file: PathBuf,
     /// The module that contains the import.
     module: Vec<String>,
-    /// Relative to the root.
+    /// The imported path, relative to the root.
     path: Vec<String>,
 }
 
+/// The files, modules and imports found by scanning a crate, or one of its top-level modules.
 #[derive(Default)]
 struct Source {
+    /// Whether code under `#[cfg(test)]` is scanned too.
     with_tests: bool,
     root_dir: PathBuf,
     /// The top-level module that counts as the root; `None` for the whole crate.
@@ -103,7 +110,8 @@ impl Source {
         source
     }
 
-    /// The top-level module that a name at the crate root belongs to.
+    /// Returns the top-level module that a name at the crate root belongs to: the module of that name, or the
+    /// one that the root imports the name from. `None` if there is neither.
     fn owner(&self, name: &str) -> Option<&str> {
         let module = |name: &str| self.modules.get_key_value(name);
         let by_glob =
@@ -119,14 +127,17 @@ impl Source {
         self.scan(text.parse().unwrap(), file, module);
     }
 
+    /// Records the imports and declarations in `stream`, which is part of `module`, and follows each `mod`.
     fn scan(&mut self, stream: TokenStream, file: &Path, module: &[String]) {
         let tokens: Vec<TokenTree> = stream.into_iter().collect();
         let mut rest = &tokens[..];
         while let [token, tail @ ..] = rest {
             let before = rest;
             rest = tail;
+
             match (token, tail) {
                 (TokenTree::Group(group), _) => self.scan(group.stream(), file, module),
+                // `#![cfg(test)]` hides the rest of the module, and `#[cfg(test)]` the next item.
                 (_, [bang, attribute, ..]) if is(token, "#") && is(bang, "!") && self.skips(attribute) => {
                     return;
                 }
@@ -137,6 +148,7 @@ impl Source {
                     self.scan_module(body, file, &[module, &[name.to_string()]].concat());
                     rest = after;
                 }
+                // A `use` in the root lets other modules reach the item as `crate::Name`.
                 _ if is(token, "use") && module.is_empty() => {
                     for (path, name) in take_paths(&mut rest) {
                         let first = path.into_iter().find(|segment| segment != "crate" && segment != "self");
@@ -146,6 +158,7 @@ impl Source {
                         }
                     }
                 }
+                // An import. One that leads outside the root module is ignored.
                 (_, [colon, ..]) if (is(token, "crate") || is(token, "super")) && is(colon, ":") => {
                     rest = before;
                     let root = self.root_module.as_slice();
@@ -158,6 +171,7 @@ impl Source {
                         }
                     }
                 }
+                // A declaration, which the root may import with a glob.
                 (_, [TokenTree::Ident(name), ..])
                     if DECLARATIONS.iter().any(|keyword| is(token, keyword)) =>
                 {
@@ -170,24 +184,29 @@ impl Source {
         }
     }
 
+    /// Scans a module, inline or in its own file. `body` is the token after `mod NAME`: a block or `;`.
     fn scan_module(&mut self, body: &TokenTree, file: &Path, module: &[String]) {
         self.modules.entry(module[0].clone()).or_default();
         if let TokenTree::Group(inline) = body {
             return self.scan(inline.stream(), file, module);
         }
+
         let dir = self.root_dir.join(module.join("/"));
         let own_file = dir.with_extension("rs");
         self.read_file(&if own_file.is_file() { own_file } else { dir.join("mod.rs") }, module);
     }
 
+    /// Returns whether `attribute` marks test code that this scan leaves out.
     fn skips(&self, attribute: &TokenTree) -> bool {
         let text = attribute.to_string().replace(' ', "");
         !self.with_tests && (text == "[cfg(test)]" || text.starts_with("[cfg(all(test,"))
     }
 }
 
+/// The keywords that precede the name of a new item.
 const DECLARATIONS: [&str; 7] = ["struct", "enum", "trait", "type", "fn", "const", "static"];
 
+/// Returns whether `token` is the identifier, keyword or punctuation character `text`.
 fn is(token: &TokenTree, text: &str) -> bool {
     match token {
         TokenTree::Ident(ident) => ident == text,
@@ -225,6 +244,7 @@ fn take_paths(rest: &mut &[TokenTree]) -> Vec<(Vec<String>, String)> {
             _ if matches!(token, TokenTree::Ident(_)) || is(token, "*") => prefix.push(token.to_string()),
             _ => break,
         }
+
         *rest = tail;
         match tail {
             [first, second, after @ ..] if is(first, ":") && is(second, ":") => *rest = after,
@@ -232,6 +252,7 @@ fn take_paths(rest: &mut &[TokenTree]) -> Vec<(Vec<String>, String)> {
             _ => break,
         }
     }
+
     prefix.last().cloned().map(|name| (prefix, name)).into_iter().collect()
 }
 
