@@ -29,17 +29,19 @@ use crate::{
 
 /// Two followers do not exchange messages, but a stream between them is pinged at this interval.
 const PING_PERIOD: Duration = Duration::from_secs(2);
-/// Keys and multipart uploads listed for one lost blob.
+/// The limit on the keys and multipart uploads that are listed for one lost blob.
 const LOST_KEYS_MAX: usize = 16;
 
-/// The status, as far as the caller may see it.
+/// Returns this node's status, without the parts that the caller may not see.
 pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusResponse, Error> {
     caller.may(Role::Read, None)?;
     if let ProvenIdentity::Node(id) = caller.proven {
         check_not_removed(node, id).await?;
     }
+
     let mut status = in_memory_status(node);
     let lost = node.blobs.lost();
+
     if !status.pending.is_empty() && node.member().is_some() {
         let state = node.state.get();
         let mut pending = status.pending.clone();
@@ -49,10 +51,12 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
         });
         status.pending = mark_task.await.unwrap_or(status.pending);
     }
+
     // A caller that is restricted to a prefix must not learn of any other key.
     status
         .buckets
         .retain(|bucket| caller.may(Role::Read, Some(format!("{}/", bucket.name).as_bytes())).is_ok());
+
     // Another node needs all refusals and remedies, for its alerts.
     if !matches!(caller.proven, ProvenIdentity::Node(_)) {
         status.camera_refusals.retain(|refusals| {
@@ -64,6 +68,8 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
             unfit_disks.for_each(|disk| disk.remedy.clear());
         }
     }
+
+    // Name the keys of lost data, again only those that the caller may read.
     if !lost.is_empty() || status.values_damaged > 0 {
         let state = node.state.get();
         let lost_blobs = spawn_blocking(move || {
@@ -74,9 +80,11 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
         });
         let mut lost_blobs = lost_blobs.await.unwrap_or_default();
         lost_blobs.extend(node.damage.lost());
+
         status.blobs_lost = lost_blobs.iter().map(LostBlob::to_wire).collect();
         let parts = lost_blobs.iter().flat_map(LostBlob::parts_to_wire);
         status.parts_lost = parts.filter(|part| caller.may(Role::Read, Some(&part.key)).is_ok()).collect();
+
         if caller.may(Role::Read, Some(b"")).is_err() {
             status
                 .blobs_lost
@@ -87,6 +95,7 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
             status.blobs_lost.retain(|lost| is_node || !lost.keys.is_empty());
         }
     }
+
     Ok(status)
 }
 
@@ -106,12 +115,13 @@ pub async fn is_incomplete(node: &Arc<Node>, poller: &mut StatusPoller) -> bool 
     proto::failover::Failover::of(statuses.values()).is_incomplete(node.id.0)
 }
 
-/// What is known without reading the disk.
+/// Builds the part of the status that is known without reading the disk.
 fn in_memory_status(node: &Node) -> wire::StatusResponse {
     let space = *node.disk.space.borrow();
     let tls_configs = node.tls.current();
     let authorities = tls_configs.iter().flat_map(|configs| &configs.credentials.tls.authorities);
     let now = crate::clock::now();
+
     let mut response = wire::StatusResponse {
         node_id: node.id.0,
         name: node.config.node_name.to_string(),
@@ -169,6 +179,7 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
         buckets: node.counts.buckets().into_iter().filter_map(bucket_to_wire).collect(),
         ..wire::StatusResponse::default()
     };
+
     if let Some(member) = node.member() {
         let status = member.engine.status();
         response.cluster_id = member.cluster_id.to_vec().into();
@@ -186,6 +197,7 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
         response.mark_index = status.mark.index;
         response.membership_change = change_in_progress(&status.membership, status.changing);
         response.alarm = node.alarm();
+
         if node.is_removed() {
             response.waits_for = node.removed_message();
         } else if status.leader.is_some() {
@@ -206,6 +218,7 @@ fn mark_removed(pending: &mut [wire::Pending], is_removed: impl Fn(NodeId) -> bo
     }
 }
 
+/// Returns the bucket's status; `None` if its usage is not counted.
 fn bucket_to_wire(bucket: Bucket) -> Option<wire::BucketStatus> {
     let usage = bucket.usage?;
     Some(wire::BucketStatus {
@@ -220,6 +233,7 @@ fn bucket_to_wire(bucket: Bucket) -> Option<wire::BucketStatus> {
     })
 }
 
+/// Describes the membership change in progress; empty if there is none.
 fn change_in_progress(membership: &Membership, changing: bool) -> String {
     if membership.is_joint() {
         "voters are being changed: both the old and the new ones must agree to every write until the \
@@ -237,6 +251,7 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
     let progress = status.peers.iter().find(|peer| peer.id == id);
     let last_contact_ms =
         since_contact(node, id, status).map(|since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
+
     let membership = &status.membership;
     let (intent, replaces) = match membership.learners.get(&id) {
         None => (wire::LearnerIntent::Unspecified, 0),
@@ -251,9 +266,11 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
     } else {
         wire::MemberKind::Learner
     };
+
     let durable = if is_self { Some(status.durable) } else { progress.and_then(|peer| peer.durable) };
     let is_leader = status.role == RoleName::Leader;
     let is_silent = last_contact_ms.is_none_or(|ms| Duration::from_millis(ms) > PING_PERIOD);
+
     wire::Member {
         node_id: id.0,
         name: if is_self {
@@ -284,12 +301,15 @@ fn member_to_wire(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Membe
     }
 }
 
+/// Returns the time since the last contact with member `id`; `None` if there was none. Except on the leader,
+/// a working stream counts as contact within `PING_PERIOD`.
 fn since_contact(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
     let heard = node.book.since_contact(id);
     let pinged = (status.role != RoleName::Leader && node.book.is_reached(id)).then_some(PING_PERIOD);
     heard.into_iter().chain(pinged).min()
 }
 
+/// Lists the recently seen nodes that are not members but could be added, each with the reason.
 fn pending(node: &Node) -> Vec<wire::Pending> {
     let status = node.member().map(|member| member.engine.status());
     let to_wire = |(address, other): (Address, Identity)| {
@@ -302,6 +322,7 @@ fn pending(node: &Node) -> Vec<wire::Pending> {
         } else {
             "belongs to no cluster".into()
         };
+
         let earlier_id =
             status.as_ref().and_then(|status| predecessor(node, status, &other)).map_or(0, |id| id.0);
         wire::Pending {
@@ -313,11 +334,14 @@ fn pending(node: &Node) -> Vec<wire::Pending> {
             earlier_id,
         }
     };
+
     outside(node).into_values().map(to_wire).collect()
 }
 
-/// The voter that a pending node should replace. Users see it long before the node would get that slot by itself,
-/// so any other member from the same board, even a silent one, rules the match out.
+/// Returns the silent voter that the pending node `other` should replace, because both ran on the same board.
+///
+/// Users see this advice long before the node would get that slot by itself, so any other member from the
+/// same board, even a silent one, rules the match out.
 fn predecessor(node: &Node, status: &EngineStatus, other: &Identity) -> Option<NodeId> {
     let is_silent = |id| id != node.id && since_contact(node, id, status).is_none_or(|since| since >= SILENT);
     board::predecessor(node, &status.membership, other.board?, is_silent, |_| true)

@@ -4,8 +4,10 @@ use std::{future::pending, panic::resume_unwind};
 
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 
-/// Like [`JoinSet::join_all`], which panics if a runtime that is shutting down cancels these tasks before the caller.
-/// This waits to be cancelled too.
+/// Waits for all tasks, and returns their results in the order of completion.
+///
+/// [`JoinSet::join_all`] panics if a runtime that is shutting down cancels these tasks before the caller.
+/// This function waits to be cancelled too.
 pub async fn join_all<T: 'static>(mut tasks: JoinSet<T>) -> Vec<T> {
     let mut results = Vec::new();
     while let Some(joined) = tasks.join_next().await {
@@ -14,11 +16,13 @@ pub async fn join_all<T: 'static>(mut tasks: JoinSet<T>) -> Vec<T> {
     results
 }
 
-/// Never returns if the runtime ends first, so work that was not done cannot pass for done.
+/// Runs `work` on a blocking thread. Never returns if the runtime ends first, so work that was not done
+/// cannot pass for done.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     unless_cancelled(spawn_blocking(work).await).await
 }
 
+/// Returns a task's result, or resumes its panic. Never returns if the task was cancelled.
 async fn unless_cancelled<T>(joined: Result<T, JoinError>) -> T {
     match joined {
         Ok(result) => result,

@@ -1,9 +1,10 @@
-//! The thumbnails on this board's disk, and the cameras' pictures that wait for theirs.
+//! The cache of thumbnails on this board's disk, and the queue of new camera pictures that need one.
 //!
-//! - A file grows by a small step when it is full, up to its budget, and never into the space that cameras need. If it
-//!   cannot grow, its oldest thumbnails are overwritten.
-//! - Below the low mark it is removed, before the node refuses anything.
-//! - Tiles have their own file, so that a time lapse does not evict them.
+//! - The cache has two files. *Tiles*, the small thumbnails for lists, have their own, so that a time lapse
+//!   does not evict them.
+//! - A file grows by a small step when it is full, up to its budget, and never into the space that cameras
+//!   need. If it cannot grow, its oldest thumbnails are overwritten.
+//! - Below the low mark both files are removed, before the node refuses anything.
 //!
 //! Calls that touch the disk block. Callers check permissions, and derive keys from a picture's contents.
 
@@ -22,13 +23,15 @@ use storage::{CacheFile, CacheKey, DataDir, SpaceReport, SpaceState};
 use thumbnails::Size;
 use tokio::sync::broadcast;
 
+/// The cache takes at most 1/n of the disk.
 const DISK_SHARE_DIVISOR: u64 = 32;
+/// Tiles get 1/n of the cache's budget.
 const TILES_SHARE_DIVISOR: u64 = 4;
-/// Smaller steps would fragment the files.
+/// The step by which a file grows. Smaller steps would fragment the files.
 const STEP_BYTES: u64 = 1 << 20;
-/// By then the readings of free space include a step.
+/// How long a step may take to show in the readings of free space.
 const READING_DELAY: Duration = Duration::from_secs(3);
-/// Beyond this, the oldest get their thumbnail at their first view.
+/// The length of the queue. Beyond it, the oldest pictures get their thumbnail only at their first view.
 const ARRIVALS_MAX: usize = 4096;
 
 pub struct ThumbnailCache {
@@ -49,10 +52,12 @@ struct GrowthStep {
 }
 
 impl ThumbnailCache {
+    /// Creates a cache with a budget of `wanted_bytes`, or less on a small disk. 0 turns the cache off.
     pub fn new(data_dir: &Path, wanted_bytes: u64, space: &SpaceReport) -> ThumbnailCache {
         let budget = wanted_bytes.min((space.free_bytes + space.used_bytes) / DISK_SHARE_DIVISOR);
         let dir = DataDir::thumbnails_path(data_dir);
         let for_tiles = budget / TILES_SHARE_DIVISOR;
+
         ThumbnailCache {
             tiles: CacheFile::new(dir.join("tiles"), for_tiles),
             larger: CacheFile::new(dir.join("larger"), budget - for_tiles),
@@ -68,7 +73,7 @@ impl ThumbnailCache {
         self.tiles.budget_bytes() > 0
     }
 
-    /// Its size on the disk, as of the last reading of free space.
+    /// Returns the cache's size on the disk as of the last `trim`, which runs at each reading of free space.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
@@ -77,24 +82,29 @@ impl ThumbnailCache {
         self.file(size).get(key)
     }
 
-    /// Returns whether it is cached now. `growth_bytes`: how much more of the disk the cache may take.
+    /// Stores a thumbnail, and returns whether it is cached now. `growth_bytes` is how much more of the disk
+    /// the cache may take, according to the last reading of free space.
     pub fn put(&self, key: &CacheKey, size: Size, jpeg: &[u8], growth_bytes: u64, now: Instant) -> bool {
         let file = self.file(size);
+
         // Held until the thumbnail is written, so that no other one takes the space that was added for it.
         let mut recent_steps = self.recent_steps.lock().unwrap();
         recent_steps.retain(|step| now.saturating_duration_since(step.at) < READING_DELAY);
         let spent_bytes = recent_steps.iter().map(|step| step.bytes).sum();
+
         let wanted_bytes = file.missing_bytes(jpeg).next_multiple_of(STEP_BYTES);
         let bytes = wanted_bytes.min(growth_bytes.saturating_sub(spent_bytes));
         if bytes > 0 {
             self.grow(file, bytes);
             recent_steps.push(GrowthStep { at: now, bytes });
         }
+
         let result = file.put(key, jpeg);
         result.inspect_err(|error| log::debug!(error:%; "a thumbnail was not cached")).unwrap_or(false)
     }
 
-    /// Removes what the disk has no space for, or what an earlier budget has left. Returns whether that freed space.
+    /// Removes the files if the disk is low on space, and any file that exceeds a lowered budget. Returns
+    /// whether that freed space.
     pub fn trim(&self, space: &SpaceReport) -> bool {
         let mut kept_bytes = 0;
         let mut has_freed = false;
@@ -108,6 +118,7 @@ impl ThumbnailCache {
                 kept_bytes += bytes;
             }
         }
+
         self.bytes.store(kept_bytes, Ordering::Relaxed);
         has_freed
     }
@@ -119,6 +130,7 @@ impl ThumbnailCache {
         let _ = self.arrivals.send(key);
     }
 
+    /// Subscribes to the keys of the pictures that arrive from now on.
     pub fn arrivals(&self) -> broadcast::Receiver<Key> {
         self.arrivals.subscribe()
     }
@@ -162,11 +174,13 @@ mod tests {
         assert_eq!(measured(&cache), 0);
         assert!(cache.put(&[1; 32], Size::Tile, b"tile", u64::MAX, Instant::now()));
         assert_eq!(measured(&cache), MIB);
+
         for number in 2..10 {
             assert!(cache.put(&[number; 32], Size::Medium, &[0; 200_000], u64::MAX, Instant::now()));
         }
         assert_eq!(measured(&cache), 3 * MIB);
         assert!((2..10).all(|number| cache.get(&[number; 32], Size::Medium).is_some()));
+
         for number in 10..100 {
             assert!(cache.put(&[number; 32], Size::Medium, &[0; 200_000], u64::MAX, Instant::now()));
         }
@@ -188,7 +202,7 @@ mod tests {
         }
     }
 
-    /// Version 0.4.0 allocated the whole budget at once.
+    /// An older version may have left a file with its whole budget allocated.
     #[test]
     fn fully_allocated_file_keeps_its_thumbnails() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! How much space the open multipart uploads take. No listing shows it, so `doctor` does.
+//! Measures the space that open multipart uploads take. No listing shows that space, so `doctor` does.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,12 @@ use replica::{
 };
 use storage::StateStore;
 
-/// The size of each upload, by its id and its last change. Only changed ones are read again.
+/// The size of each open upload in bytes, keyed by its id and the index of its last change.
 #[derive(Default)]
 pub struct UnfinishedUploads(BTreeMap<(u64, Index), u64>);
 
 impl UnfinishedUploads {
+    /// Returns the sizes of the uploads in `state`. Reads the parts only of new and changed uploads.
     pub fn updated(&self, state: &dyn StateStore) -> Result<UnfinishedUploads, Error> {
         let mut sizes = BTreeMap::new();
         for upload in state::uploads(state)? {

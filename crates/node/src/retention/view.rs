@@ -1,4 +1,4 @@
-//! What retention needs of the state, read once for each decision.
+//! The parts of the state that retention needs, read once for each decision.
 
 use std::collections::BTreeSet;
 
@@ -16,20 +16,22 @@ use super::{
 };
 use crate::{disk::allowance::Reservation, expiry_clock::pause_s, local_blobs::dirty_shards::DirtyShards};
 
-/// The state at an index.
+/// The buckets, trashes and uploads as of the index `applied`.
 #[derive(Clone, Default)]
 pub struct StateView {
     pub applied: Index,
-    /// The open multipart uploads, and their keys.
+    /// The ids and keys of the open multipart uploads.
     pub uploads: Vec<(u64, Key)>,
     pub buckets: Vec<Bucket>,
     pub trashes: Vec<Trash>,
+    /// The bytes that evicting all files and purging all trashes would free.
     pub held: StoredBytes,
-    /// `held` may still count shared bytes more than once.
+    /// Whether `held` may still count shared bytes more than once.
     pub is_estimate: bool,
 }
 
 impl StateView {
+    /// Reads the view from `state`, and updates `account` along the way. Blocks on the disk.
     pub fn read(
         state: &dyn StateStore,
         account: &mut Account,
@@ -39,6 +41,7 @@ impl StateView {
         let uploads = state::uploads(state)?.into_iter().map(|upload| (upload.id, upload.key)).collect();
         let buckets = state::buckets(state)?;
         let trashes = state::trashes(state)?;
+
         let held = account.update(state, &buckets, &trashes, dirty_shards)?;
         let is_estimate = !account.is_complete();
         Ok(StateView { applied, uploads, buckets, trashes, held, is_estimate })
@@ -52,12 +55,13 @@ impl StateView {
         self.trashes.iter().filter(|trash| trash.entries > 0)
     }
 
-    /// `None` if the bucket of this trash is gone.
+    /// Returns the rules of the trash's bucket; `None` if that bucket was deleted.
     pub fn rules_of(&self, trash: &Trash) -> Option<BucketRules> {
         self.buckets.iter().find(|bucket| bucket.name == trash.name).map(|bucket| bucket.rules)
     }
 
-    /// The interval at which the expiry clock has to advance.
+    /// Returns the interval at which the expiry clock has to advance; `None` if no bucket, trash or upload
+    /// needs the clock.
     pub fn pause_s(&self) -> Option<u64> {
         let non_empty = self.buckets.iter().filter(|bucket| bucket.is_being_indexed || holds_values(bucket));
         let bucket_keep_s = non_empty.map(|bucket| bucket.rules.keep_s);
@@ -67,9 +71,11 @@ impl StateView {
         pause_s(bucket_keep_s.chain(trash_keep_s).flatten().min(), !self.uploads.is_empty())
     }
 
+    /// Returns the working space to reserve for the buckets with `delete-oldest` (see `disk::allowance`).
     pub fn reservation(&self, low_mark_bytes: u64) -> Reservation {
         let evicting = self.buckets.iter().filter(|bucket| evicts_oldest(bucket));
         let buckets: BTreeSet<Vec<u8>> = evicting.map(|bucket| bucket.name.clone().into_bytes()).collect();
+
         let is_other =
             |key: &Key| state::bucket_of(key.as_bytes()).is_none_or(|name| !buckets.contains(name));
         let other_uploads = self.uploads.iter().filter(|(_, key)| is_other(key)).map(|(id, _)| *id).collect();

@@ -18,27 +18,27 @@ use crate::{
     error::{forbidden, not_admitted, rejected},
 };
 
+/// The error message for a caller that has no certificate in a closed cluster.
 pub const WITHOUT_LOGIN: &str = "this cluster is closed: log in with a token first, `rusty-kv login TOKEN`, \
                                  or as root on one of its boards";
 
 /// One connection's caller.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// The address that it calls from; `None` over the local socket.
+    /// The caller's address; `None` over the local socket.
     pub remote: Option<SocketAddr>,
     pub proven: ProvenIdentity,
 }
 
-/// What a connection has proven.
+/// The identity that a connection has proven.
 #[derive(Clone, Debug)]
 pub enum ProvenIdentity {
-    /// Nothing, and nothing has to be proven: this node's cluster is open, or it belongs to none.
+    /// No proof is needed: this node's cluster is open, or the node belongs to none.
     Open,
-    /// That the caller is root, or the user that the node runs as, on this board. The operating system
-    /// confirms it.
+    /// Root, or the user that the node runs as, on this board. The operating system confirms this.
     Local,
-    /// Nothing yet: TLS without a certificate. `exporter` is keying material that only the two ends of this
-    /// connection know.
+    /// A caller that uses TLS without a certificate. `exporter` is keying material that only the two ends of
+    /// this connection know.
     Unauthenticated {
         exporter: [u8; 32],
     },
@@ -47,16 +47,17 @@ pub enum ProvenIdentity {
         id: u64,
         grant: Grant,
     },
-    /// A login that was revoked before it connected. It is accepted only to get that error.
+    /// A login that was revoked before it connected. The connection is accepted only to tell the user so.
     Revoked,
 }
 
 impl Caller {
-    /// The caller that sent this request.
+    /// Returns the caller that sent this request. Panics if the listener has not attached one.
     pub fn of<T>(request: &Request<T>) -> Caller {
         request.extensions().get::<Caller>().cloned().expect("every connection of ours says who called")
     }
 
+    /// Returns the id of the caller's login; `None` if the caller is not a logged-in client.
     pub fn login(&self) -> Option<u64> {
         match self.proven {
             ProvenIdentity::Client { id, .. } => Some(id),
@@ -64,6 +65,7 @@ impl Caller {
         }
     }
 
+    /// Returns the actor to record as the origin of this caller's writes.
     pub fn actor(&self) -> Actor {
         match self.proven {
             ProvenIdentity::Local => Actor::Board,
@@ -137,10 +139,12 @@ impl Caller {
     }
 }
 
+/// Returns the error for a request from a revoked login.
 pub fn revoked() -> Error {
     not_admitted("this login was revoked; log in again with a new token: `rusty-kv login TOKEN`")
 }
 
+/// Returns the role's name as `--role` spells it.
 pub fn name(role: Role) -> &'static str {
     match role {
         Role::Read => "read",

@@ -1,4 +1,4 @@
-//! The owner's own certificate for https, which follows its files.
+//! The owner's own certificate for https, which is reloaded whenever its files change.
 //!
 //! - Files that cannot be used never replace a certificate that could be loaded, because a renewal writes them one
 //!   after the other. They are reported in the status instead.
@@ -18,10 +18,11 @@ use rustls::ServerConfig;
 use tokio::{task::spawn_blocking, time::sleep};
 use trust::{CustomCertificate, PEM_FILE_MAX_BYTES};
 
-/// The contents are compared, because certbot replaces links, and a board's clock does not order file times.
+/// How often the files are read. Their contents are compared instead of their times, because certbot replaces
+/// links, and a board's clock does not order file times.
 const RELOAD_PERIOD: Duration = Duration::from_secs(5);
 
-/// The certificate's and the key's file, or why they cannot be read.
+/// The contents of the certificate file and the key file, or why they cannot be read.
 type Contents = Result<(Vec<u8>, Vec<u8>), String>;
 
 #[derive(Debug, Default)]
@@ -31,7 +32,9 @@ pub struct CertificateStore {
 
 #[derive(Debug, Default)]
 struct CertificateState {
+    /// The last certificate that could be loaded.
     served: Option<CustomCertificate>,
+    /// Why the current files cannot be used; `None` if they can.
     problem: Option<String>,
 }
 
@@ -41,7 +44,7 @@ impl CertificateStore {
         self.state.lock().unwrap().served.as_ref()?.config_for(name)
     }
 
-    /// `None` until the files have been read.
+    /// Returns the served certificate's validity and any problem with the files; `None` until they are read.
     pub fn status(&self) -> Option<wire::CustomCertificate> {
         let CertificateState { served, problem } = &*self.state.lock().unwrap();
         (served.is_some() || problem.is_some()).then(|| wire::CustomCertificate {
@@ -68,10 +71,12 @@ impl CertificateStore {
         }
     }
 
+    /// Serves the certificate in `contents`, or else records the problem. `path` is only for the journal.
     fn load(&self, contents: &Contents, path: &Path) {
         let loaded = contents.as_ref().map_err(String::clone).and_then(|(chain, key)| {
             CustomCertificate::from_pem(chain, key).map_err(|error| error.to_string())
         });
+
         match loaded {
             Ok(certificate) => {
                 log::info!(path:% = path.display(); "loaded the certificate for https");
@@ -85,12 +90,14 @@ impl CertificateStore {
     }
 }
 
+/// Reads a regular file of at most `PEM_FILE_MAX_BYTES`. The error is a message for the owner.
 fn read_pem(path: &Path) -> Result<Vec<u8>, String> {
     let read = || {
         // Opening a pipe would block.
         if !path.metadata()?.is_file() {
             return Err(io::Error::other("it is not a file"));
         }
+
         let mut bytes = Vec::new();
         if File::open(path)?.take(PEM_FILE_MAX_BYTES as u64 + 1).read_to_end(&mut bytes)? > PEM_FILE_MAX_BYTES
         {
@@ -115,6 +122,7 @@ mod tests {
         let file = dir.join("chain.pem");
         assert!(read_pem(&file).unwrap_err().contains("chain.pem: No such file"));
         assert!(read_pem(Path::new("/dev/zero")).unwrap_err().ends_with("not a file"));
+
         fs::write(&file, vec![0; PEM_FILE_MAX_BYTES]).unwrap();
         assert_eq!(read_pem(&file).unwrap().len(), PEM_FILE_MAX_BYTES);
         fs::write(&file, vec![0; PEM_FILE_MAX_BYTES + 1]).unwrap();

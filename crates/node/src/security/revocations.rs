@@ -12,7 +12,7 @@ use replica::state::{self, LOGIN_RECORDS_MAX};
 use storage::StateStore;
 use tokio::sync::oneshot;
 
-/// Ids stay in memory after the state has dropped them, until there are this many.
+/// The limit on revoked ids in memory. Up to it, `load` keeps even the ids that the state has dropped.
 const REVOKED_MAX: usize = 2 * LOGIN_RECORDS_MAX;
 
 #[derive(Debug, Default)]
@@ -20,17 +20,18 @@ pub struct Revocations(Mutex<RevocationState>);
 
 #[derive(Debug, Default)]
 struct RevocationState {
-    /// False until the state has been read.
+    /// Whether the revocations have been read from the state. Until then no login is accepted.
     is_known: bool,
     revoked: BTreeSet<u64>,
-    /// Bounded by the listener's limit on connections.
+    /// The login id of each connection, with a sender whose drop ends the connection. The listener's limit on
+    /// connections bounds the length.
     connections: Vec<(u64, oneshot::Sender<()>)>,
 }
 
 /// Whether a login may use a connection.
 #[derive(Debug)]
 pub enum LoginStatus {
-    /// Until the receiver resolves.
+    /// The login may use the connection until the receiver resolves, which signals its revocation.
     Allowed(oneshot::Receiver<()>),
     Revoked,
     /// This node cannot read its revocations.
@@ -38,6 +39,8 @@ pub enum LoginStatus {
 }
 
 impl Revocations {
+    /// Checks the login `id` of a new connection. If it is allowed, registers the connection so that a
+    /// revocation ends it.
     pub fn connect(&self, id: u64) -> LoginStatus {
         let mut inner = self.inner();
         if inner.revoked.contains(&id) {
@@ -46,12 +49,14 @@ impl Revocations {
         if !inner.is_known {
             return LoginStatus::Unknown;
         }
+
         let (sender, receiver) = oneshot::channel();
         inner.connections.retain(|(_, sender)| !sender.is_closed());
         inner.connections.push((id, sender));
         LoginStatus::Allowed(receiver)
     }
 
+    /// Returns whether this node knows the login to be revoked.
     pub fn contains(&self, id: u64) -> bool {
         self.inner().revoked.contains(&id)
     }
@@ -74,6 +79,7 @@ impl Revocations {
         let ids: BTreeSet<u64> =
             logins.filter(|login| login.revoked.is_some()).map(|login| login.id).collect();
         self.add(ids.iter().copied());
+
         let mut inner = self.inner();
         if inner.revoked.len() > REVOKED_MAX {
             inner.revoked = ids;
@@ -98,15 +104,18 @@ mod tests {
     fn revocation_ends_only_the_connections_of_its_login() {
         let revocations = Revocations::default();
         assert!(matches!(revocations.connect(1), LoginStatus::Unknown));
+
         revocations.load(&MemState::new()).unwrap();
         let (LoginStatus::Allowed(mut one), LoginStatus::Allowed(mut two)) =
             (revocations.connect(1), revocations.connect(2))
         else {
             panic!("nothing is revoked yet");
         };
+
         revocations.add([1]);
         assert_eq!((one.try_recv(), two.try_recv()), (Err(TryRecvError::Closed), Err(TryRecvError::Empty)));
         assert_eq!(revocations.connected(), [2].into());
+
         revocations.load(&MemState::new()).unwrap();
         assert!(matches!(revocations.connect(1), LoginStatus::Revoked), "an older state takes nothing back");
     }

@@ -1,4 +1,5 @@
 //! This node's credentials in a closed cluster, the TLS configurations made from them, and cluster time.
+//! *Cluster time* is the time of day recorded in the log, against which certificates are checked.
 //!
 //! Invariants:
 //! - credentials are durable before they are presented to anybody;
@@ -34,14 +35,16 @@ pub struct Tls {
     configs: watch::Sender<Option<Arc<TlsConfigs>>>,
     /// The latest cluster time that this node has learned.
     time: Arc<AtomicU64>,
-    /// When the node learned it.
+    /// When `time` last advanced.
     time_learned_at: Mutex<Instant>,
     /// Turns false for all connections accepted so far when an authority is no longer trusted.
     still_trusted: Mutex<watch::Sender<bool>>,
     /// Held while this node creates or joins a cluster, so that only one such request runs at a time.
     pub(crate) entering: tokio::sync::Mutex<()>,
     refused_count: AtomicU64,
+    /// The addresses for which a refused caller has been logged.
     logged: Mutex<BTreeSet<IpAddr>>,
+    /// The addresses for which a removed node has been logged.
     logged_removed: Mutex<BTreeSet<IpAddr>>,
 }
 
@@ -78,11 +81,13 @@ impl Tls {
             logged: Mutex::default(),
             logged_removed: Mutex::default(),
         };
+
         let credentials = NodeCredentials::read(&tls.path)?;
         let damaged = |why: trust::Error| CredentialsError::Damaged {
             path: tls.path.display().to_string(),
             why: why.to_string(),
         };
+
         if let Some(credentials) = &credentials
             && credentials.tls.subject().map_err(damaged)?.who != Principal::Node(id.0)
         {
@@ -96,6 +101,7 @@ impl Tls {
             );
             return Ok(tls);
         }
+
         if let Some(credentials) = credentials {
             tls.advance_time(credentials.time_s);
             let configs = TlsConfigs { since: None, ..tls.build_configs(credentials).map_err(damaged)? };
@@ -109,7 +115,7 @@ impl Tls {
         self.configs.borrow().clone()
     }
 
-    /// Stays true until one of the authorities trusted now is no longer trusted.
+    /// Returns a flag that stays true until one of the authorities trusted now is no longer trusted.
     pub fn watch_trust(&self) -> watch::Receiver<bool> {
         self.still_trusted.lock().unwrap().subscribe()
     }
@@ -118,11 +124,12 @@ impl Tls {
         self.configs.subscribe()
     }
 
-    /// Activates credentials once they are durable. Blocks on the disk.
+    /// Writes the credentials durably, and then activates them. Blocks on the disk.
     pub fn install(&self, credentials: NodeCredentials) -> Result<(), CredentialsError> {
         let configs = self.build_configs(credentials)?;
         configs.credentials.write(&self.path)?;
         self.advance_time(configs.credentials.time_s);
+
         let previous = self.configs.send_replace(Some(Arc::new(configs)));
         let current = self.current().expect("just installed");
         let trusted = &current.credentials.tls.authorities;
@@ -170,7 +177,8 @@ impl Tls {
         }
     }
 
-    /// Counts a call of a removed node. It has a line of its own, which no stray caller from its address may hide.
+    /// Counts a refused call from a removed node. It is logged apart from other refusals, so that a stray
+    /// caller from the same address cannot hide it.
     pub fn refused_removed(&self, address: IpAddr) {
         self.refused_count.fetch_add(1, Ordering::Relaxed);
         if mark_logged(&self.logged_removed, address) {
@@ -178,7 +186,7 @@ impl Tls {
         }
     }
 
-    /// Counts an address where something answered that could not prove to be a node of this cluster. An
+    /// Counts a failed outgoing connection if the other end could not prove to be a node of this cluster. An
     /// address that does not answer is not counted.
     pub fn refused_at(&self, address: &Address, cause: &Cause) {
         if matches!(cause, Cause::Untrusted(_) | Cause::NoCertificate)
@@ -203,6 +211,7 @@ impl Tls {
         let with_same_authorities =
             current.filter(|current| current.credentials.tls.authorities == tls.authorities);
         let since = with_same_authorities.map_or_else(|| Some(Instant::now()), |current| current.since);
+
         Ok(TlsConfigs {
             cluster_id: tls.subject()?.cluster_id,
             signer: tls.signer()?,
@@ -214,7 +223,7 @@ impl Tls {
     }
 }
 
-/// Records the address, and returns whether to log it.
+/// Adds the address to `logged`, and returns whether to log it: false if it is known, or the set is full.
 fn mark_logged(logged: &Mutex<BTreeSet<IpAddr>>, address: IpAddr) -> bool {
     let mut logged = logged.lock().unwrap();
     logged.len() < REFUSED_LOGGED_MAX && logged.insert(address)

@@ -1,8 +1,10 @@
-//! The settings that cameras rely on, as a matter of the whole cluster. `live_state::settings` has the values in effect.
+//! Manages the cluster-wide settings that cameras rely on: the shared address and name, the FTP port and the
+//! router id. `live_state::settings` has the values in effect.
 //!
-//! - `change`: stores new values, unless a member objects; `validate`: this board's objections; `arp`: finds other
-//!   devices;
-//! - `publish_local`: tells the cluster what boards have in their own files.
+//! - `change` stores new values, unless a member objects;
+//! - `validate` finds this board's objections;
+//! - `arp` detects another device at an address;
+//! - `publish_local` records in the cluster the values that boards have in their own files.
 
 mod arp;
 mod change;

@@ -1,5 +1,5 @@
-//! Records in the cluster what this board has in its own files and flags, so that the values outlive its card. Nothing
-//! is written while the record is right.
+//! Records in the cluster the settings from this board's own files and flags, so that the values outlive its
+//! card. Nothing is written while the record is up to date.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -12,13 +12,15 @@ use tokio::time::{sleep, timeout};
 
 use crate::{Member, Node, convert::settings::from_wire, objects, peers::StatusPoller};
 
+/// The interval between checks of the feature level.
 const LEVEL_PERIOD: Duration = Duration::from_millis(200);
-/// Between two polls of members that run an older version.
+/// The interval between polls while some members run an older version.
 const OLDER_PERIOD: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a node that lags waits for its own entry before it writes another one.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Keeps this board's settings recorded, and the address book informed, until the node stops.
 pub async fn publish_local_settings(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
     tokio::select! {
@@ -28,6 +30,7 @@ pub async fn publish_local_settings(node: Arc<Node>) {
     }
 }
 
+/// Passes each change of the shared address or name on to the address book. Never returns.
 async fn inform_address_book(node: &Node) {
     loop {
         let shared = node.settings.shared();
@@ -36,6 +39,8 @@ async fn inform_address_book(node: &Node) {
     }
 }
 
+/// Waits until the cluster can store settings, and then publishes this board's values whenever the record
+/// differs from them. Never returns.
 async fn keep_published(node: &Arc<Node>, member: &Member) {
     let mut older_values = BTreeMap::new();
     tokio::select! {
@@ -43,11 +48,14 @@ async fn keep_published(node: &Arc<Node>, member: &Member) {
         () = wait_for_level(node) => {}
         () = poll_older_members(node, member, &mut older_values) => {}
     }
-    // Those that are still members have been upgraded, and speak for themselves.
+
+    // Publish for the boards that have left. Those that are still members have been upgraded, and publish
+    // their own values.
     older_values.retain(|id, values| !values.is_empty() && !member.engine.status().membership.contains(*id));
     for (id, values) in older_values {
         publish(node, member, id, &values).await;
     }
+
     let own = own_values(node);
     let mut stored = node.settings.stored();
     loop {
@@ -63,8 +71,10 @@ async fn wait_for_level(node: &Node) {
     }
 }
 
-/// Boards of an older version may be replaced and never upgraded. The cluster can store their values only once the last
-/// of them is gone, so until then this node keeps them in memory.
+/// Collects the members' own values while any member is too old to publish them. Never returns.
+///
+/// Such boards may be replaced and never upgraded. The cluster can store their values only once the last of
+/// them is gone, so until then this node keeps them in memory.
 async fn poll_older_members(
     node: &Arc<Node>,
     member: &Member,
@@ -77,6 +87,7 @@ async fn poll_older_members(
             sleep(LEVEL_PERIOD).await;
             continue;
         }
+
         for (id, status) in poller.poll(node, member).await {
             older_values.insert(id, from_wire(status.shared.unwrap_or_default().own().enabled()));
         }
@@ -93,7 +104,7 @@ fn own_values(node: &Node) -> SettingValues {
     from_wire(own)
 }
 
-/// Tries until the entry is committed.
+/// Records `values` as the settings of node `id`, retrying until the entry is committed.
 async fn publish(node: &Arc<Node>, member: &Member, id: NodeId, values: &SettingValues) {
     let change = SettingsChange::Remember { node: id.0, values: values.clone().into_iter().collect() };
     loop {

@@ -29,8 +29,7 @@ use crate::{
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause after a failed transfer; the next offer comes with a heartbeat.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Pause after a snapshot that did not fit, unless space becomes free earlier, or the leader says that the data has
-/// shrunk enough. Each attempt wears the card.
+/// The longest pause after a snapshot that did not fit. It is long because each attempt wears the card.
 const FULL_PAUSE_MAX: Duration = Duration::from_secs(86_400);
 
 /// Fetches one snapshot at a time.
@@ -50,7 +49,7 @@ struct PartialSnapshot {
 }
 
 impl SnapshotFetcher {
-    /// Runs until the engine stops.
+    /// Fetches the snapshots that the engine requests, until the engine stops. A disk error is fatal.
     pub async fn run(self, requests: SnapshotRequests) {
         if let Err(error) = self.serve(requests).await {
             self.node.fatal.report("a snapshot", &error);
@@ -65,6 +64,7 @@ impl SnapshotFetcher {
                 sleep(RETRY_PAUSE).await;
                 continue;
             }
+
             // A transfer can be continued from a new leader that offers the same position, because the state
             // is the same. For another position it starts from the beginning.
             let resumable = |partial: &PartialSnapshot| {
@@ -75,6 +75,7 @@ impl SnapshotFetcher {
                 Some(partial) => partial,
                 None => self.begin(wanted).await?,
             };
+
             let started_at = Instant::now();
             match self.transfer(wanted, &mut partial).await {
                 Ok(snapshot) => {
@@ -110,6 +111,7 @@ impl SnapshotFetcher {
                     // Once `state_repair` is asked to replace the old state, only space for both helps here.
                     let needed_bytes = shortage.needed_bytes(if fits_in_place { 0 } else { old_state_bytes });
                     space_wait.record_failure(partial.free_bytes, needed_bytes);
+
                     let low_mark_bytes = self.node.disk.space.borrow().low_mark_bytes;
                     log::warn!(
                         message_id = events::DISK_SHORT, free_bytes = shortage.left_bytes, low_mark_bytes,
@@ -117,6 +119,7 @@ impl SnapshotFetcher {
                         "the snapshot does not fit on the disk beside this node's old state; it lags \
                          until needed_bytes are free, or its disk is wiped and it joins again"
                     );
+
                     self.discard(partial).await?;
                     if !free_old_data(&self.node, self.cluster_id).await {
                         if fits_in_place {
@@ -127,11 +130,13 @@ impl SnapshotFetcher {
                 }
                 Err(TransferError::Rejected(ReceiveError::Disk(error))) => return Err(error),
             }
+
             requests.discard_queued();
         }
         Ok(())
     }
 
+    /// Stages an empty state to receive the snapshot.
     async fn begin(&self, wanted: SnapshotRequest) -> Result<PartialSnapshot, replica::Error> {
         let generations = self.generations.clone();
         let state = on_disk(move || Ok(generations.stage(wanted.generation)?)).await?;
@@ -140,7 +145,7 @@ impl SnapshotFetcher {
         Ok(PartialSnapshot { wanted, receiver: SnapshotReceiver::new(state, &self.node.config), free_bytes })
     }
 
-    /// Has the active state replaced like a damaged one.
+    /// Marks the active state as damaged, so that `state_repair` replaces it in place.
     async fn give_up_old_state(&self) {
         let state = self.node.state.get();
         let reason = "it is out of date, and the disk has no space for a second one";
@@ -158,18 +163,23 @@ impl SnapshotFetcher {
         .await
     }
 
+    /// Waits until another attempt is worthwhile: space has become free, the leader says that the data has
+    /// shrunk enough, or `FULL_PAUSE_MAX` has passed.
     async fn wait_for_space(&self, wait: SpaceWait) {
         let started_at = Instant::now();
         let mut space = self.node.disk.space.subscribe();
         self.node.disk.is_short_for_snapshot.store(true, Ordering::Relaxed);
+
         let has_space = space.wait_for(|space| wait.is_over(space.free_bytes, started_at.elapsed()));
         tokio::select! {
             _ = timeout(FULL_PAUSE_MAX, has_space) => {}
             () = self.node.disk.has_come_to_fit.notified() => {}
         }
+
         self.node.disk.is_short_for_snapshot.store(false, Ordering::Relaxed);
     }
 
+    /// Receives the pages that `partial` still lacks, and returns the snapshot once it is durable.
     async fn transfer(
         &self,
         wanted: SnapshotRequest,
@@ -181,6 +191,7 @@ impl SnapshotFetcher {
             let page = page
                 .map_err(|status| interrupted(status.message()))?
                 .ok_or_else(|| interrupted("the stream ended early"))?;
+
             match partial.receiver.receive(page, wanted.fetch.mark).await {
                 Ok(None) => {}
                 Ok(Some(position)) => {
@@ -195,6 +206,7 @@ impl SnapshotFetcher {
         }
     }
 
+    /// Requests the pages after the key `after`, trying each known address of the node that offers them.
     async fn open_stream(
         &self,
         wanted: SnapshotRequest,
@@ -219,6 +231,7 @@ impl SnapshotFetcher {
                 Err(error) => reason = error.to_string(),
             }
         }
+
         Err(TransferError::Interrupted(reason))
     }
 }
@@ -226,6 +239,7 @@ impl SnapshotFetcher {
 enum TransferError {
     /// The transfer can resume where it stopped.
     Interrupted(String),
+    /// The receiver has rejected a page, so the transfer cannot resume.
     Rejected(ReceiveError),
 }
 

@@ -1,7 +1,9 @@
 //! Frees the space that this board's earlier node still takes in `aside.<n>/`, when the disk needs it.
 //!
-//! Those files may be the last remains of a cluster. So they go only when that same cluster, by its id, has a leader
-//! that has supplied its whole state. No quorum ever shrinks for a suspect node, so that state lacks nothing committed.
+//! A suspect node's files are moved there when the board starts over as a new node. They may be the last
+//! remains of a cluster, so they are deleted only when that same cluster, by its id, has a leader that has
+//! supplied its whole state. No quorum ever shrinks for a suspect node, so that state lacks nothing
+//! committed.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,16 +12,18 @@ use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{Node, requests::read_barrier};
 
-/// Buckets delete pictures for space below about this many low marks.
+/// The disk is short of space below this multiple of the low mark. Buckets begin to evict at about that
+/// point.
 const SHORT_LOW_MARKS: u64 = 2;
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// Waits until the disk is short of space and this node is up to date.
+/// Deletes the old data, if there is any, once the disk is short of space and this node is up to date.
 pub async fn free_old_data_when_short(node: Arc<Node>, cluster_id: [u8; 16]) {
     let dir = node.config.data_dir.clone();
     if !matches!(spawn_blocking(move || DataDir::has_set_aside(&dir)).await, Ok(Ok(true))) {
         return;
     }
+
     let is_short =
         |space: &SpaceReport| space.free_bytes < space.low_mark_bytes.saturating_mul(SHORT_LOW_MARKS);
     while !node.is_stopping() {
@@ -32,7 +36,8 @@ pub async fn free_old_data_when_short(node: Arc<Node>, cluster_id: [u8; 16]) {
     }
 }
 
-/// Returns whether that has freed anything.
+/// Deletes the states and logs that this board's earlier nodes had in this cluster. Returns false if there
+/// were none, or on an error.
 pub(super) async fn free_old_data(node: &Node, cluster_id: [u8; 16]) -> bool {
     let dir = node.config.data_dir.clone();
     match spawn_blocking(move || DataDir::clear_set_aside(&dir, cluster_id)).await {

@@ -1,4 +1,4 @@
-//! A copy of the state as it arrives from another node, page by page.
+//! Receives a copy of the state from another node: verifies it page by page, and writes it to an empty state.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use tokio::task::spawn_blocking;
 
 use super::{Digest, crc_of};
 
-/// Free space that a copy must leave on the disk. This is the disk's floor mark, but at least the write buffers of
-/// both databases, and at most what they need for a compaction.
+/// The least free space that a copy must leave, in write buffers: enough for those of both databases.
 const LEFT_FREE_BUFFERS_MIN: u64 = 4;
+/// A copy must also leave the disk's floor mark free, up to this limit, which suffices for a compaction.
 const LEFT_FREE_MAX_BYTES: u64 = 256 << 20;
 
-/// The state that the pages are written to, and what has arrived so far.
+/// The receiving end of one transfer: the state that the pages are written to, and the progress so far.
 pub struct SnapshotReceiver {
     state: Arc<dyn StateStore>,
     disk: SpaceMonitor,
@@ -28,7 +28,7 @@ pub struct SnapshotReceiver {
     shortage: Option<Shortage>,
 }
 
-/// Why a copy does not fit.
+/// The figures of a copy that does not fit on the disk.
 #[derive(Clone, Copy, Debug)]
 pub struct Shortage {
     /// The free space when writing stopped.
@@ -37,7 +37,7 @@ pub struct Shortage {
     pub missing_bytes: u64,
     /// The size of the whole copy, if it does not compress.
     copy_bytes: u64,
-    /// The free space that it must leave.
+    /// The free space that the copy must leave.
     margin_bytes: u64,
 }
 
@@ -51,6 +51,7 @@ impl Shortage {
 /// Why a page was rejected. The copy is then useless.
 #[derive(Debug)]
 pub enum ReceiveError {
+    /// A checksum, the order of the keys or the final hash is wrong.
     Wrong(&'static str),
     /// The copy would fill up the disk. It has arrived to its end with the right hash, so the sender can read all of it.
     NoSpace(Shortage),
@@ -64,7 +65,7 @@ impl<E: Into<replica::Error>> From<E> for ReceiveError {
 }
 
 impl SnapshotReceiver {
-    /// `state` must be empty.
+    /// Creates a receiver that writes to `state`, which must be empty.
     pub fn new(state: Arc<dyn StateStore>, config: &Config) -> SnapshotReceiver {
         SnapshotReceiver {
             state,
@@ -82,8 +83,8 @@ impl SnapshotReceiver {
         &self.last
     }
 
-    /// Verifies a page and writes it. Returns the copy's position after the last page: the copy is then durable,
-    /// and has the expected hash.
+    /// Verifies a page of the snapshot at `mark`, and writes it. Returns `None` while more pages follow, and
+    /// the copy's position after the last one: the copy is then durable, and has the expected hash.
     pub async fn receive(
         &mut self,
         page: wire::PullSnapshotResponse,
@@ -99,6 +100,7 @@ impl SnapshotReceiver {
         {
             return Err(ReceiveError::Wrong("pages are out of order"));
         }
+
         self.digest.update(&pairs);
         if let Some((key, _)) = pairs.last() {
             self.last.clone_from(key);
@@ -108,16 +110,19 @@ impl SnapshotReceiver {
         {
             return Err(ReceiveError::Wrong("the copy does not have the hash that was promised"));
         }
+
         let state = self.state.clone();
         let disk = self.disk.clone();
         let is_last = page.end.is_some();
         let page_bytes: u64 = pairs.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum();
         self.received_bytes += page_bytes;
+
         if let Some(shortage) = &mut self.shortage {
             shortage.missing_bytes += page_bytes;
             shortage.copy_bytes += page_bytes;
             return if is_last { Err(ReceiveError::NoSpace(*shortage)) } else { Ok(None) };
         }
+
         let left_free_min_bytes = self.left_free_min_bytes;
         let received_bytes = self.received_bytes;
         let write_task = spawn_blocking(move || {
@@ -128,6 +133,7 @@ impl SnapshotReceiver {
                 state.flush()?;
                 return Ok((Some(state::position(&*state)?), None));
             }
+
             // A small disk can fill up within the second between two regular checks.
             let space = disk.read()?;
             let margin_bytes = space.floor_bytes.min(LEFT_FREE_MAX_BYTES).max(left_free_min_bytes);
@@ -139,6 +145,7 @@ impl SnapshotReceiver {
             });
             Ok::<_, ReceiveError>((None, shortage))
         });
+
         let position;
         (position, self.shortage) = write_task.await.expect("work on the disk ends in a result")?;
         Ok(position)

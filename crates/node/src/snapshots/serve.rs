@@ -19,8 +19,8 @@ const PAGE_BYTES: usize = 256 << 10;
 
 type Pages = mpsc::Sender<Result<wire::PullSnapshotResponse, crate::Error>>;
 
-/// Sends everything after the key `after`, then the hash of the whole copy. Returns why the copy could not be read.
-/// The pages end early if the disk needs the space that the copy holds.
+/// Sends all pairs after the key `after`, then the hash of the whole copy. Returns an error only if the copy
+/// could not be read. The pages end early if the disk needs the space that the copy holds.
 pub async fn send_copy(
     disk: Arc<Disk>,
     copy: Arc<dyn StateStore>,
@@ -36,18 +36,22 @@ pub async fn send_copy(
     spawn_blocking(work).await.ok().flatten()
 }
 
-/// The same for the copy that this node offers. If a value in it is damaged and has been deleted since, no peer will
-/// ever supply it. The offer is then withdrawn, because a newer copy does without that value.
+/// Like `send_copy`, for the copy that this node offers as the leader.
+///
+/// If a value in the copy is damaged and has been deleted since, no peer will ever supply it. So the offer is
+/// withdrawn if the active state can read that key, because a newer copy will not have the damage.
 pub async fn send_offered_copy(node: Arc<Node>, copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) {
     let Some(Error::DamagedValue { key, .. }) = send_copy(node.disk.clone(), copy, after, pages).await else {
         return;
     };
+
     let state = node.state.get();
     if let (Ok(Ok(_)), Some(member)) = (spawn_blocking(move || state.get_local(&key)).await, node.member()) {
         member.engine.inbox().complete([Input::CheckpointUnusable]);
     }
 }
 
+/// The blocking part of `send_copy`. Also returns `Ok` if transfers are paused or the receiver is gone.
 fn send_pages(
     transfers: &Transfers,
     copy: &dyn StateStore,
@@ -58,12 +62,14 @@ fn send_pages(
     let mut start = Vec::new();
     let mut read_bytes = 0;
     let mut paused = transfers.paused.subscribe();
+
     loop {
         let scan = Scan { start, end: None, max_items: PAGE_ITEMS, max_bytes: PAGE_BYTES };
         let mut pairs = copy.scan(&scan)?;
         digest.update(&pairs);
         read_bytes += pairs.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
         transfers.record_progress(read_bytes);
+
         let last_key = pairs.last().map(|(key, _)| key.clone());
         // Pairs that the receiver already has are read only for the hash.
         pairs.retain(|(key, _)| after.is_empty() || *key > after);
@@ -71,6 +77,7 @@ fn send_pages(
             let (count, hash) = digest.finish();
             wire::PullSnapshotEnd { pairs: count, hash: hash.to_vec().into() }
         });
+
         // Empty pages are sent as well: the receiver then knows that the transfer is alive, and a receiver that
         // is gone is noticed here.
         let is_sent = Handle::current().block_on(async {
@@ -83,10 +90,12 @@ fn send_pages(
         if !is_sent {
             return Ok(());
         }
+
         let Some(last_key) = last_key else {
             transfers.completed.fetch_add(1, Ordering::Relaxed);
             return Ok(());
         };
+        // The smallest key after `last_key`.
         start = [&last_key[..], &[0]].concat();
     }
 }

@@ -7,26 +7,27 @@
 
 use std::time::Duration;
 
-/// By then the readings of free space no longer include the failed copy.
+/// The pause after a failure. By its end, the readings of free space no longer include the failed copy.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
+/// Each unexpected failure multiplies the pause by this factor.
 const PAUSE_FACTOR: u32 = 4;
-/// "Clearly more" is more by this share, and by at least [`MORE_MIN_BYTES`].
+/// "Clearly more" free space is more by 1/n, and by at least [`MORE_MIN_BYTES`].
 const MORE_SHARE_DIVISOR: u64 = 4;
 const MORE_MIN_BYTES: u64 = 64 << 20;
 
-/// What the attempts since the last success have shown.
+/// A summary of the failed attempts since the last success.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpaceWait {
     /// The free space with which the next attempt should succeed.
     pub needed_bytes: u64,
     /// The most free space with which an attempt began.
     pub tried_bytes: u64,
-    /// How many attempts began with the space that they seemed to need.
+    /// How many attempts failed although they began with the space that they seemed to need.
     pub unexpected_failures: u32,
 }
 
 impl SpaceWait {
-    /// `free_bytes`: the free space when the attempt began.
+    /// Records an attempt that began with `free_bytes` of free space, and did not fit.
     pub fn record_failure(&mut self, free_bytes: u64, needed_bytes: u64) {
         self.needed_bytes = needed_bytes;
         self.tried_bytes = self.tried_bytes.max(free_bytes);
@@ -35,7 +36,7 @@ impl SpaceWait {
         }
     }
 
-    /// `waited`: the time since the last failure.
+    /// Returns whether to try again now. `waited` is the time since the last failure.
     pub fn is_over(&self, free_bytes: u64, waited: Duration) -> bool {
         let more_bytes = (self.tried_bytes / MORE_SHARE_DIVISOR).max(MORE_MIN_BYTES);
         let has_clearly_more = free_bytes >= self.tried_bytes.saturating_add(more_bytes);

@@ -1,5 +1,8 @@
 //! Turns a blank node into a member: discovers the other nodes, records what formation decides, and starts the
 //! engine.
+//!
+//! `replica::Formation` makes the decisions: a node first *promises* to form a cluster with one list of
+//! nodes, and *starts* that cluster once all of them have promised the same.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,12 +15,15 @@ use crate::{Node, peers::lan::WITHOUT_MDNS};
 
 /// A response older than this is ignored, because the board may have been wiped since.
 const RESPONSE_MAX_AGE: Duration = Duration::from_millis(1_500);
+/// The longest pause between two steps. A change in the address book ends it early.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// Runs until the node belongs to a cluster.
+/// Drives formation until the node belongs to a cluster, and then starts the member. A node whose `record`
+/// already names a cluster starts at once.
 pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
-    // Otherwise boards that all lost their data at once, for example in a power cut, would form a new cluster
-    // of the same name, healthy and empty, and delete the blobs of the old one as garbage.
+    // A board that has lost its data forms no cluster. Otherwise boards that all lost their data at once, for
+    // example in a power cut, would form a new cluster of the same name, healthy and empty, and delete the
+    // blobs of the old one as garbage.
     let has_lost_data = DataDir::has_set_aside(&node.config.data_dir).unwrap_or(true);
     let plan = if has_lost_data {
         Plan::Forgot
@@ -28,6 +34,7 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
             config::Formation::Pending => Plan::Wait,
         }
     };
+
     if let Some(promised) = &record.promised {
         node.unformed.record_promise(promised.clone());
     }
@@ -39,6 +46,8 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
         let listed_only = matches!(plan, Plan::Peers { .. }) && formation.record().promised.is_none();
         let responses = node.book.recently_seen(RESPONSE_MAX_AGE, listed_only);
         let sightings: Vec<_> = responses.into_iter().map(|(_, identity)| identity.sighting()).collect();
+
+        // An operator may have asked this node to create or join a cluster.
         let is_blank = formation.record().started.is_none() && formation.record().promised.is_none();
         if let Some(started) = node.unformed.take_start()
             && is_blank
@@ -48,6 +57,8 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
                 return;
             }
         }
+
+        // A hello from a running cluster may let this node start, whatever the sightings say.
         let step_after_hello = node
             .unformed
             .take_hello()
@@ -87,6 +98,7 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
                 return member.start(node, started).await;
             }
         }
+
         let _ = tokio::time::timeout(PERIOD, changes.changed()).await;
     }
 }

@@ -65,6 +65,7 @@ impl MemberParts {
         let fatal = self.fatal.clone();
         let cluster_id = started.cluster_id;
         let services = self.services.clone();
+
         let task_node = node.clone();
         match spawn_blocking(move || self.open(&task_node, started)).await {
             Ok(Ok((replica, stores))) => run(node, cluster_id, replica, stores, fatal, services),
@@ -73,15 +74,19 @@ impl MemberParts {
         }
     }
 
+    /// Opens the inventory of blobs and the replica, and records the cluster in the anchor. Blocks on the
+    /// disk.
     fn open(mut self, node: &Node, started: Started) -> Result<(Replica, Stores), replica::Error> {
         // Nothing is written before it is known that this version understands the state.
         let position = state::position(&*node.state.get())?;
         node.blobs.inventory.open(&node.blobs.files, &*node.state.get(), &position)?;
+
         let mut record = self.anchor.read().clone();
         if record.cluster_id != Some(started.cluster_id) {
             record.cluster_id = Some(started.cluster_id);
             self.anchor.write(&record)?;
         }
+
         let mut image = self.image;
         image.formation.started = Some(started);
         let generation = image.generation;
@@ -90,6 +95,7 @@ impl MemberParts {
             term = image.hard.term.0, vote = vote.as_str(), last = image.last.index;
             "found on the disk"
         );
+
         let mut replica = Replica::open(core_config(node), limits(node), image, position)?;
         replica.set_initial_log_bytes(self.log.size_bytes());
         let stores = Stores {
@@ -103,6 +109,7 @@ impl MemberParts {
     }
 }
 
+/// Starts the engine, makes the node a member, and spawns a member's background tasks.
 fn run(
     node: Arc<Node>,
     cluster_id: [u8; 16],
@@ -113,6 +120,7 @@ fn run(
 ) {
     let generations = stores.generations.clone();
     generations.set_fallback(Arc::new(PeerFallback::new(&node)));
+
     let (outbound, new_peers) = OutboundQueues::new();
     let (request_sender, requests) = SnapshotRequests::channel();
     let context = EngineContext {
@@ -129,12 +137,15 @@ fn run(
         is_reclaiming: node.disk.is_reclaiming.clone(),
         allowance: node.disk.allowance.clone(),
     };
+
     let engine = Engine::start(replica, stores, context);
     let space = node.disk.space.borrow().state;
     engine.set_disk_space(disk_space_of(space));
     let inbox = engine.inbox().clone();
     node.join(Member { cluster_id, engine });
     log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex::encode(cluster_id).as_str(); "member of a cluster");
+
+    // The tasks come after `join`, because many of them end at once on a node that is no member.
     tokio::spawn(link_new_peers(node.clone(), cluster_id, new_peers));
     tokio::spawn(SnapshotFetcher { node: node.clone(), cluster_id, generations, inbox }.run(requests));
     tokio::spawn(free_old_data_when_short(node.clone(), cluster_id));
@@ -164,6 +175,7 @@ fn run(
     tokio::spawn(watch_for_lost_files(node.clone()));
     tokio::spawn(measure_usage(node.disk.clone(), node.config.data_dir.clone()));
     tokio::spawn(watch_hardware(node.hardware.clone(), node.counts.clone(), node.shutdown.clone()));
+
     if node.tls.current().is_some() {
         tokio::spawn(auth::advance_cluster_time(node.clone()));
         tokio::spawn(auth::store_founder_authority(node.clone()));
@@ -198,8 +210,8 @@ async fn link_new_peers(
     }
 }
 
-/// Records durably that this node is suspect, before it stops. The next start then brings the
-/// board back as a new node.
+/// Returns the callback that records durably that this node is suspect, and then stops it. The next start
+/// brings the board back as a new node.
 fn mark_suspect(node: &Arc<Node>, fatal: FatalErrors) -> MarkSuspect {
     let data_dir = node.config.data_dir.clone();
     Box::new(move |suspect| {
@@ -232,6 +244,7 @@ fn core_config(node: &Node) -> Config {
     }
 }
 
+/// Converts a duration to ticks of the Raft core, rounding up.
 fn ticks(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX).div_ceil(TICK_MS)
 }

@@ -13,10 +13,10 @@ use tokio::{task::spawn_blocking, time::Instant};
 use crate::{Node, address_book::AddressCache, disk::disk_space_of, events, fatal::FatalErrors};
 
 const SPACE_PERIOD: Duration = Duration::from_secs(1);
-/// Changes come in bursts: all members are found within seconds.
+/// The pause before addresses are saved. Changes come in bursts: all members are found within seconds.
 const SAVE_PAUSE: Duration = Duration::from_millis(300);
 
-/// Reads the free space each second, and asks both stores whether they still work.
+/// Publishes the free space each second, and checks that the log and the state still work. An error is fatal.
 pub async fn watch_disk(
     node: Arc<Node>,
     monitor: SpaceMonitor,
@@ -30,6 +30,7 @@ pub async fn watch_disk(
         let task_stores = stores.clone();
         let state = node.state.get();
         let task_node = node.clone();
+
         // Read these before the free space, so that the reading includes what they have freed.
         let swept = node.blobs.inventory.garbage().swept();
         let compacted = node.disk.compacted();
@@ -37,6 +38,7 @@ pub async fn watch_disk(
             let (monitor, reserve, log) = &*task_stores;
             log.check()?;
             state.check()?;
+
             let uncollected_bytes = uncollected_bytes(&task_node, &*state);
             let frozen = state.frozen_size();
             let mut report = monitor.read()?;
@@ -44,16 +46,19 @@ pub async fn watch_disk(
                 report = monitor.read()?;
             }
             adjust_reserve(reserve, &report);
+
             let awaits_compaction = state.has_reclaimable_space(&task_node.disk.space_for_compaction(report));
             let reclaimed = if awaits_compaction { swept.min(compacted) } else { swept };
             Ok::<_, storage::Error>((report, reclaimed, uncollected_bytes, frozen))
         });
+
         match reading.await {
             Ok(Ok((report, reclaimed, uncollected_bytes, frozen))) => {
                 node.disk.set_frozen(frozen);
                 node.disk.record_space(report, node.thumbnails().bytes(), reclaimed, Instant::now());
                 node.disk.set_uncollected_bytes(uncollected_bytes);
                 node.disk.set_log_bytes(log.size_bytes());
+
                 if previous_state != Some(report.state) {
                     match report.state {
                         SpaceState::Enough if previous_state.is_none() => {}
@@ -66,6 +71,7 @@ pub async fn watch_disk(
                     }
                     previous_state = Some(report.state);
                 }
+
                 if let Some(member) = node.member() {
                     // A node that waits for space for a snapshot accepts no entries, and no other node
                     // should keep its log for it.
@@ -80,11 +86,12 @@ pub async fn watch_disk(
             Ok(Err(error)) => return fatal.report("the disk", &error),
             Err(_) => return,
         }
+
         tokio::time::sleep(SPACE_PERIOD).await;
     }
 }
 
-/// What the next collection and compaction will free. Blocks on the disk.
+/// Returns the bytes that the next collection and compaction will free. Blocks on the disk.
 fn uncollected_bytes(node: &Node, state: &dyn StateStore) -> u64 {
     let blob_bytes = node.blobs.inventory.uncollected.measure(|hash| {
         let is_referenced = replica::state::refers_to(state, hash).ok()?;
@@ -94,12 +101,13 @@ fn uncollected_bytes(node: &Node, state: &dyn StateStore) -> u64 {
     blob_bytes + state.reclaimable_bytes(&space)
 }
 
-/// Logs each change of role or leader, once.
+/// Logs each change of role or leader once, and counts the changes of leader.
 pub async fn watch_role(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
     let mut statuses = member.engine.watch();
     let mut logged = None;
     let mut last_leader = None;
+
     loop {
         let status = statuses.borrow_and_update().clone();
         let leadership = (status.role == RoleName::Leader, status.leader, status.term);
@@ -119,12 +127,14 @@ pub async fn watch_role(node: Arc<Node>) {
             }
             logged = Some(leadership);
         }
+
         if status.leader.is_some() && status.leader != last_leader {
             if last_leader.is_some() {
                 node.counts.leader_changes.add_one();
             }
             last_leader = status.leader;
         }
+
         if statuses.changed().await.is_err() {
             return;
         }
@@ -137,6 +147,7 @@ pub async fn remember_addresses(node: Arc<Node>, mut address_cache: AddressCache
     let mut formed = node.formed();
     loop {
         tokio::time::sleep(SAVE_PAUSE).await;
+
         let membership_watch =
             node.member().map(|member| (member.engine.watch(), member.engine.status().membership.clone()));
         if let Some((_, members)) = &membership_watch {
@@ -152,7 +163,9 @@ pub async fn remember_addresses(node: Arc<Node>, mut address_cache: AddressCache
                 Err(_) => return,
             }
         }
-        // A removal changes no address, but `cluster recover` takes the file for the list of members.
+
+        // Wake up for a new membership too. A removal changes no address, but `cluster recover` reads the
+        // list of members from this file.
         let membership_changes = async {
             let (mut statuses, members) = membership_watch?;
             statuses.wait_for(|status| status.membership != members).await.ok().map(drop)
@@ -167,13 +180,14 @@ pub async fn remember_addresses(node: Arc<Node>, mut address_cache: AddressCache
 
 /// Releases the reserve below the floor mark, and sets it aside again once there is enough space.
 fn adjust_reserve(reserve: &Reserve, report: &storage::SpaceReport) {
-    // With a small low mark, taking it back could cross the floor and release it again, every second.
+    // With a small low mark, restoring the reserve could cross the floor and release it again, every second.
     let fits = report.free_bytes >= report.floor_bytes.saturating_add(reserve.bytes());
     let result = match report.state {
         SpaceState::Enough if fits => reserve.restore(),
         SpaceState::Enough | SpaceState::Low => Ok(()),
         SpaceState::Floor => reserve.release(),
     };
+
     if let Err(error) = result {
         log::warn!(error:%; "the disk reserve could not be changed");
     }
@@ -198,6 +212,7 @@ mod tests {
             );
             reserve.is_held()
         };
+
         assert!(!is_held_with(reserve.bytes()));
         assert!(is_held_with(reserve.bytes() + 1_000));
     }

@@ -51,6 +51,7 @@ impl PreparedNode {
                 let stores = stores::open(&task_config, generations, accept_damage)?;
                 Ok(PreparedNode::new(task_config, stores)?)
             });
+
             match systemd::with_extended_timeout(Phase::Opening, open_task)
                 .await
                 .map_err(|error| error.to_string())?
@@ -69,10 +70,12 @@ impl PreparedNode {
         check_cluster_name(&config, &mut stores)?;
         let Stores { dir, anchor, log, image, generations, state } = stores;
         let id = image.formation.node;
+
         let blobs = open_blobs(&dir)?;
         let space = SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes);
         let reserve = Reserve::new(&dir.reserve_path()).map_err(with_advice)?;
         let report = space.read().map_err(with_advice)?;
+
         let book = Arc::new(AddressBook::new(id, config.network.shared.clone()));
         if let Formation::Peers(peers) = &config.formation {
             for peer in peers {
@@ -80,6 +83,7 @@ impl PreparedNode {
             }
         }
         let address_cache = AddressCache::load(dir.path(), &book);
+
         let tls = Tls::open(dir.path(), id).map_err(|error| error.to_string())?;
         // Without its credentials the node would admit everybody, and no other node would admit it.
         if tls.current().is_none()
@@ -91,6 +95,7 @@ impl PreparedNode {
                 dir.path().join("papers.toml").display()
             ));
         }
+
         let (fatal, failures) = FatalErrors::channel();
         let state = ActiveState::new(state);
         let parts = NodeParts {
@@ -108,12 +113,14 @@ impl PreparedNode {
         let services = ServiceState { locks: Arc::default(), backup_snapshots: Arc::default() };
         let member = MemberParts { log, image, generations, anchor, fatal, services };
         let node = Arc::new(Node::new(parts));
+
         report_data_in_memory(&node);
         // A damaged state must not keep the node from starting: it still votes, and a snapshot will replace it.
         if let Err(error) = node.revocations.load(&*node.state.get()) {
             log::error!(error:%; "cannot read which logins are revoked, so this node accepts none");
         }
         node.settings.load(&*node.state.get());
+
         Ok(PreparedNode { node, member, address_cache, space, reserve, failures, dir })
     }
 
@@ -130,12 +137,14 @@ impl PreparedNode {
         let PreparedNode { node, member, address_cache, space, reserve, failures, dir } = self;
         let log = member.log.clone();
         let fatal = member.fatal.clone();
+
         tokio::spawn(periodic::watch_disk(node.clone(), space, reserve, log, fatal));
         tokio::spawn(periodic::remember_addresses(node.clone(), address_cache));
         tokio::spawn(locate(node.clone()));
         tokio::spawn(metrics::serve(node.clone()));
         tokio::spawn(form(node.clone(), member.image.formation.clone(), member));
         let announcer = tokio::spawn(lan::announce(node.clone(), listen));
+
         RunningNode {
             node,
             failures,
@@ -147,6 +156,7 @@ impl PreparedNode {
     }
 }
 
+/// Warns if the data directory is in memory, where it would not survive a reboot.
 fn report_data_in_memory(node: &Node) {
     let Config { data_dir, storage, .. } = node.config();
     if storage::is_in_memory(data_dir) {
@@ -158,17 +168,21 @@ fn report_data_in_memory(node: &Node) {
     }
 }
 
+/// Checks that the data directory has the configured cluster name. A node that has neither promised nor
+/// started a cluster adopts the configured name instead.
 fn check_cluster_name(config: &Config, stores: &mut Stores) -> Result<(), String> {
     let formation = &mut stores.image.formation;
     if formation.cluster_name == config.cluster_name.as_str() {
         return Ok(());
     }
+
     if formation.promised.is_none() && formation.started.is_none() {
         // No other node relies on this name yet. A service may have been started before its cluster's name
         // was configured.
         formation.cluster_name = config.cluster_name.to_string();
         return stores.log.save_formation(formation).map_err(with_advice);
     }
+
     Err(format!(
         "{} belongs to cluster \"{}\", but the configuration says \"{}\"; start it with --cluster {} or with \
          another --data-dir",
@@ -179,12 +193,14 @@ fn check_cluster_name(config: &Config, stores: &mut Stores) -> Result<(), String
     ))
 }
 
+/// Opens the blob files, and verifies them first if they are left from a node that lost data.
 fn open_blobs(dir: &DataDir) -> Result<Blobs, String> {
     let blobs = Blobs::open(&dir.blobs_path()).map_err(with_advice)?;
     #[cfg(feature = "planted")]
     if Planted::chosen()? == Some(Planted::NoDirectorySync) {
         blobs.leave_out_directory_sync();
     }
+
     if dir.has_unverified_blobs() {
         verify_all(&blobs).and_then(|()| dir.blobs_verified()).map_err(with_advice)?;
     }

@@ -37,8 +37,9 @@ pub struct RunningNode {
     pub(super) failures: UnboundedReceiver<String>,
     /// Tasks that end by themselves once the node stops, and are waited for.
     pub(super) draining: Vec<JoinHandle<()>>,
-    /// The same for tasks that end before, while the node still serves.
+    /// Tasks that end earlier, while the node still serves, and are waited for too.
     pub(super) leaving: Vec<JoinHandle<()>>,
+    /// The task that feeds systemd's watchdog; `None` until `report_ready`.
     pub(super) watchdog: Option<JoinHandle<()>>,
     /// Holds the lock on the data directory.
     pub(super) _dir: DataDir,
@@ -67,19 +68,24 @@ impl RunningNode {
         self.failures.recv().await.unwrap_or_default()
     }
 
+    /// Stops the node gracefully, in the order that the module's documentation gives.
     pub async fn stop(self) {
         let RunningNode { node, draining, leaving, watchdog, _dir, .. } = self;
         if let Some(watchdog) = watchdog {
             watchdog.abort();
         }
-        // In this order, because an upload breaks when the address moves.
+
+        // Uploads finish before the shared address is released, because an upload breaks when the address
+        // moves.
         finish_uploads(&node).await;
         node.shutdown.leave();
         for task in leaving {
             let _ = task.await;
         }
+
         systemd::notify(&Phase::HandingOver, Some(NotifyState::Stopping));
         hand_over(&node).await;
+
         systemd::notify(&Phase::Finishing, None);
         node.stop();
         let drained = async {
@@ -88,6 +94,7 @@ impl RunningNode {
             }
         };
         let _ = timeout(DRAIN_TIMEOUT, drained).await;
+
         systemd::notify(&Phase::Flushing, None);
         let task_node = node.clone();
         let flush_task = spawn_blocking(move || {
@@ -96,6 +103,7 @@ impl RunningNode {
             }
             task_node.state.get().flush()
         });
+
         match timeout(FLUSH_TIMEOUT, flush_task).await {
             Ok(Ok(Ok(()))) => {
                 let _ = timeout(INVENTORY_TIMEOUT, save_inventory(node)).await;
@@ -112,10 +120,11 @@ impl RunningNode {
 }
 
 async fn save_inventory(node: Arc<Node>) {
-    // Only a member has opened it.
+    // Only a member has opened the inventory.
     if node.member().is_none() {
         return;
     }
+
     node.blobs.inventory.close().await;
     let save = move || node.blobs.inventory.save(&node.blobs.files, &*node.state.get());
     if let Ok(Err(error)) = spawn_blocking(save).await {
@@ -123,11 +132,13 @@ async fn save_inventory(node: Arc<Node>) {
     }
 }
 
-/// New uploads are accepted meanwhile: their clients may know no other node.
+/// Waits up to `UPLOADS_TIMEOUT` for the uploads in flight. New uploads are accepted meanwhile, because their
+/// clients may know no other node.
 async fn finish_uploads(node: &Node) {
     if node.uploads().in_flight() == 0 {
         return;
     }
+
     systemd::notify(&Phase::Uploading, Some(NotifyState::Stopping));
     if timeout(UPLOADS_TIMEOUT, node.uploads().finished()).await.is_err() {
         log::info!(uploads = node.uploads().in_flight(); "not waiting any longer for uploads");

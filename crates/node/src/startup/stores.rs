@@ -11,7 +11,7 @@ use storage::{
 
 use crate::{events, integrity::state_repair::DamagedMember};
 
-/// Entries of the log read into memory at start.
+/// How many bytes of the log's newest entries are read into memory at startup.
 const TAIL_BYTES: usize = 8 << 20;
 /// How many data directories are set aside at one start. A new node's directory cannot be suspect; if it is,
 /// an operator has to look at it.
@@ -27,16 +27,16 @@ pub struct Stores {
     pub dir: DataDir,
     pub anchor: Anchor,
     pub log: Arc<dyn LogStore>,
-    /// What `log` holds.
+    /// The contents of `log` at startup.
     pub image: LogImage,
     pub generations: Arc<dyn StateGenerations>,
-    /// The generation of `generations` that the log names.
+    /// The active state: the generation that the log names.
     pub state: Arc<dyn StateStore>,
 }
 
 /// Why the data directory is not open.
 pub(super) enum OpenError {
-    /// The state can be fetched from the leader, and nothing else is lost.
+    /// Only the state is damaged. It can be fetched from the leader.
     Damaged(Box<DamagedMember>),
     Failed(String),
 }
@@ -47,7 +47,7 @@ impl From<String> for OpenError {
     }
 }
 
-/// What startup finds in a data directory.
+/// The condition in which startup finds a data directory.
 enum DataDirState {
     Intact(Box<Stores>),
     Suspect(NodeId, DataLoss),
@@ -56,6 +56,8 @@ enum DataDirState {
 
 /// Opens the data directory. If the disk has lost data that it once held, the node is suspect: it must never
 /// take part again under its id, so its files are set aside and the board becomes a new node.
+///
+/// With `accept_damage`, a state that is marked as damaged is used as long as it opens.
 pub(super) fn open(
     config: &Config,
     generations: GenerationsFactory,
@@ -64,6 +66,7 @@ pub(super) fn open(
     if DataDir::is_new(&config.data_dir) {
         check_place_for_new_node(config)?;
     }
+
     let mut set_aside_count = 0;
     loop {
         let (suspect, reason) = match try_open(config, generations, NodeId(random()?), accept_damage) {
@@ -73,10 +76,12 @@ pub(super) fn open(
             Err(error) if error.is_amnesia() => (None, error.to_string()),
             Err(error) => return Err(with_advice(error).into()),
         };
+
         if set_aside_count == SET_ASIDE_MAX {
             return Err(format!("{reason}. {DAMAGE_ADVICE}").into());
         }
         check_place_for_new_node(config).map_err(|refusal| format!("{reason}. {refusal}"))?;
+
         set_aside_count += 1;
         let new = NodeId(random()?);
         let aside = DataDir::set_aside(&config.data_dir, new).map_err(with_advice)?;
@@ -91,7 +96,8 @@ pub(super) fn open(
     }
 }
 
-/// An existing node starts anyway: it still serves what it has, and can send the alert.
+/// Refuses to create a node in a directory that is in memory, if the configuration forbids that. An existing
+/// node is not checked: it still serves its data, and can send the alert.
 fn check_place_for_new_node(config: &Config) -> Result<(), String> {
     if config.storage.in_memory == InMemory::Refused && storage::is_in_memory(&config.data_dir) {
         return Err(format!(
@@ -104,6 +110,7 @@ fn check_place_for_new_node(config: &Config) -> Result<(), String> {
     Ok(())
 }
 
+/// Opens the stores once, and reports their condition. A new data directory gets the id `node_if_new`.
 fn try_open(
     config: &Config,
     generations: GenerationsFactory,
@@ -112,14 +119,18 @@ fn try_open(
 ) -> Result<DataDirState, storage::Error> {
     let OpenedDataDir { dir, log, anchor, formation, created } =
         DataDir::open(&config.data_dir, node_if_new, config.cluster_name.as_str())?;
+
     // A database writes while it opens. On a disk that something else has filled, it has only the reserve.
     if SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes).read()?.state == SpaceState::Floor {
         Reserve::new(&dir.reserve_path())?.release()?;
     }
+
     let generations = generations(config);
     generations.keep_only(dir.generation())?;
     let image = log.load(TAIL_BYTES)?;
     let state = generations.open(dir.generation()).and_then(|state| Ok((state.applied()?, state)));
+
+    // A damaged state can be repaired if the node belongs to a cluster and its log has lost nothing.
     let damage = match &state {
         Err(storage::Error::DamagedTables { detail, .. }) => Some((detail.clone(), false)),
         Ok((_, state)) if !accept_damage => state.damage().map(|detail| (detail, true)),
@@ -142,16 +153,19 @@ fn try_open(
             opens,
         })));
     }
+
     let (applied, state) = state?;
     if let Some(suspicion) = detect_loss(anchor.read(), &image, applied) {
         return Ok(DataDirState::Suspect(formation.node, suspicion));
     }
+
     if created {
         log::info!(node:% = formation.node, data_dir:% = config.data_dir.display(); "made a new data directory");
     }
     Ok(DataDirState::Intact(Box::new(Stores { dir, anchor, log: Arc::new(log), image, generations, state })))
 }
 
+/// Formats the error, adding advice for the operator if data is damaged.
 pub(super) fn with_advice(error: storage::Error) -> String {
     match error {
         storage::Error::Corrupt { .. } | storage::Error::DamagedTables { .. } => {
@@ -183,6 +197,7 @@ mod tests {
             config::HostEnv { default_file, vars: vec![("HOME".into(), "/nowhere".into())], hostname };
         let mut config = config::load(&config::Request::default(), &host_env).unwrap();
         config.data_dir = dir.path().into();
+
         let reserve = dir.path().join("reserve");
         let mut is_kept = |low_mark_bytes| {
             config.storage.low_mark_bytes = Some(low_mark_bytes);
@@ -190,6 +205,7 @@ mod tests {
             assert!(matches!(found, Ok(DataDirState::Intact(_))));
             reserve.exists()
         };
+
         is_kept(0);
         fs::write(&reserve, "space").unwrap();
         assert!(is_kept(0), "there is free space");

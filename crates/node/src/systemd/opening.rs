@@ -8,10 +8,11 @@ use tokio::time::{Instant, timeout};
 use super::{Phase, notify};
 
 const CHECK_PERIOD: Duration = Duration::from_secs(2);
-/// The extension is requested again at each check, so it only has to outlast a pause of this process.
+/// The extra time to ask for. It is requested again at each check, so it only has to outlast a pause of this
+/// process.
 const EXTENSION_S: u32 = 60;
-/// Enough to verify all blobs on a card of 256 GB. A step that takes longer is considered hung, and the
-/// service manager may end the process.
+/// How long a step gets extensions: enough to verify all blobs on a card of 256 GB. A step that takes longer
+/// is considered hung, and the service manager may end the process.
 const STEP_MAX: Duration = Duration::from_secs(3 * 60 * 60);
 
 /// Runs `step` and returns its result. If it takes long, the service manager is sent the phase and asked for more

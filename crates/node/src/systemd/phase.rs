@@ -7,9 +7,10 @@ use rules::health::{is_far_behind, thresholds::SILENT};
 
 use crate::{Node, engine::EngineStatus};
 
+/// A node's current activity. `Display` gives its status line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Reads what is on the disk.
+    /// Opens the data directory.
     Opening,
     /// Waits for this port, which an outgoing connection of the board occupies.
     Port(u16),
@@ -19,6 +20,7 @@ pub enum Phase {
     Outside(String),
     /// Waits for its owner; the text says what to do.
     Waiting(String),
+    /// Is a member, but knows no leader.
     Leaderless {
         /// Names of the voters that do not answer.
         silent: Vec<String>,
@@ -31,13 +33,18 @@ pub enum Phase {
     },
     Leader {
         members: usize,
+        /// Names of the members that do not answer.
         silent: Vec<String>,
-        /// Names of the members that lag, and how many entries each lacks.
+        /// Names of the peers that answer, and how many entries each lacks. Only those far behind are shown.
         behind: Vec<(String, Index)>,
     },
+    /// Stopping: waits for the uploads in flight.
     Uploading,
+    /// Stopping: hands over the leadership, if it leads.
     HandingOver,
+    /// Stopping: finishes the requests in flight.
     Finishing,
+    /// Stopping: writes the state to the disk.
     Flushing,
 }
 
@@ -48,10 +55,12 @@ impl Phase {
             let why = node.unformed.waits_for();
             return if why.is_empty() { Phase::Starting } else { Phase::Outside(why) };
         };
+
         let status = member.engine.status();
         if node.is_removed() {
             return Phase::Waiting(node.removed_message());
         }
+
         let name = |id: NodeId| node.book.name_of(id).unwrap_or_else(|| id.to_string());
         let is_silent =
             |id: &NodeId| *id != node.id && node.book.since_contact(*id).is_none_or(|since| since >= SILENT);

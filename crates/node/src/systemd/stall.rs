@@ -14,8 +14,9 @@ impl StallDetector {
         StallDetector { step: None, since: now }
     }
 
-    /// How long the thread has been at its current step; zero while it waits for work (`None`). The time
-    /// counts from the first check that saw the step, so it is never too long.
+    /// Records the thread's current step, which is `None` while it waits for work. Returns how long the
+    /// thread has been at that step, or zero for `None`. The time counts from the first check that saw the
+    /// step, so it is never overestimated.
     pub fn observe(&mut self, now: Instant, step: Option<u64>) -> Duration {
         if step.is_none() || step != self.step {
             self.step = step;

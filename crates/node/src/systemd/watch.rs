@@ -14,13 +14,13 @@ use crate::{Node, events};
 
 /// Longest time for one step of a thread, unless a watchdog sets another.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// The phase is reported at most this often.
+/// The interval between checks, unless the watchdog must be fed more often.
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
 /// The watchdog is fed several times in each of its periods, so that one late check causes no restart.
 const FEEDS_PER_PERIOD: u32 = 4;
 
-/// Runs until it is aborted. It must run on a worker of the runtime, because it is the proof that
-/// the workers make progress.
+/// Reports changes of the phase, and feeds the watchdog while no thread is stalled. Runs until it is aborted.
+/// It must run on a worker of the runtime, because it is the proof that the workers make progress.
 ///
 /// A thread may stay at one step for as long as the watchdog's period. A card that takes 20 s for a sync is
 /// within the 30 s of the packaged unit.
@@ -30,6 +30,7 @@ pub async fn watch(node: Arc<Node>) {
     let feed_every = limit / FEEDS_PER_PERIOD;
     let mut ticks = interval(CHECK_PERIOD.min(feed_every));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     let mut engine = StallDetector::new(Instant::now());
     let mut sync = StallDetector::new(Instant::now());
     let mut fed_at: Option<Instant> = None;
@@ -38,6 +39,7 @@ pub async fn watch(node: Arc<Node>) {
     loop {
         ticks.tick().await;
         let now = Instant::now();
+
         if knows_of_its_removal(&node) {
             node.removal.set_certain();
         }
@@ -47,6 +49,7 @@ pub async fn watch(node: Arc<Node>) {
             notify(&phase, None);
             reported_text = text;
         }
+
         let stalled_part = node.member().and_then(|member| {
             let engine_waits = engine.observe(now, member.engine.watchdog().step());
             let sync_waits = sync.observe(now, member.engine.sync_watchdog().step());
@@ -65,6 +68,7 @@ pub async fn watch(node: Arc<Node>) {
             }
             stalled_before = stalled_part;
         }
+
         if watchdog_period.is_some()
             && stalled_part.is_none()
             && fed_at.is_none_or(|fed_at| now - fed_at >= feed_every)

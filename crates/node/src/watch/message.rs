@@ -1,4 +1,4 @@
-//! Changes in wire form. All watchers share the same keys and values.
+//! Converts changes to their wire form. All watchers share the same keys and values.
 
 use proto::v1::{ChangeType, DeleteCause, KeyChange};
 use replica::{
@@ -6,6 +6,7 @@ use replica::{
     state::{Change, ChangeKind, DeleteReason, Record},
 };
 
+/// Converts an applied write or deletion. The message includes the value only if that is stored inline.
 pub fn changed(change: Change) -> KeyChange {
     let Change { revision, key, kind } = change;
     let message = KeyChange { key, revision, ..KeyChange::default() };
@@ -28,7 +29,7 @@ pub fn changed(change: Change) -> KeyChange {
     }
 }
 
-/// A key's current value, as a change.
+/// Presents a key's current record as a put, for a watcher's initial listing.
 pub fn present(key: Vec<u8>, record: Record) -> KeyChange {
     KeyChange {
         r#type: ChangeType::Put.into(),

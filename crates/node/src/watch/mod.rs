@@ -40,14 +40,16 @@ pub use ring::ChangeBatch;
 /// Limits on the retained changes. When either is reached, the oldest changes are dropped.
 const LIMITS: RingLimits = RingLimits { changes: 65_536, bytes: 16 << 20 };
 pub const WATCHERS_MAX: usize = 1_024;
+/// The pause after each batch of wakeups.
 const WAKE_PAUSE: Duration = Duration::from_millis(5);
 /// Watchers woken per batch. Waking a thousand of them for every write would starve the writes of CPU.
 const WAKES_AT_ONCE: usize = 20;
 /// Poll interval while waiting for the apply thread to append changes that are already visible in the state.
 const APPEND_PAUSE: Duration = Duration::from_millis(1);
-/// Pages of keys read concurrently for watchers.
+/// The limit on the pages of keys that are read concurrently for watchers.
 const PAGES_MAX: usize = 8;
 
+/// A node's recent key changes, and the watchers that read them.
 pub struct ChangeHistory {
     inner: Mutex<HistoryState>,
     /// Notified when a watcher needs waking, or the last one is dropped.
@@ -63,14 +65,15 @@ struct HistoryState {
     waiting: WatchersByPrefix<Arc<WakeSignal>>,
     /// Watchers to be woken.
     to_wake: Vec<Arc<WakeSignal>>,
+    /// The number of watchers that exist, waiting or not.
     watchers: usize,
-    /// Whether the task that wakes them runs.
+    /// Whether the task `ChangeHistory::wake` is running.
     is_waking: bool,
-    /// What was appended since all watchers were last woken.
+    /// The number and size of the changes appended since all watchers were last woken.
     since_wake_all: RingLimits,
 }
 
-/// What the apply thread signals to a watcher.
+/// A watcher's read position and wakeup, which it shares with the apply thread.
 struct WakeSignal {
     /// The first change that the watcher has to examine; [`CAUGHT_UP`] while it waits.
     from: AtomicU64,
@@ -93,9 +96,11 @@ pub struct HistoryGone {
     pub begin_after: Index,
 }
 
+/// Why a watch cannot start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchRefusal {
     HistoryGone(HistoryGone),
+    /// There are `WATCHERS_MAX` watchers already.
     TooMany,
 }
 
@@ -139,6 +144,7 @@ impl ChangeHistory {
             to_wake.push(signal);
         });
         drop(inner);
+
         self.due.notify_one();
         self.locks.store(applied, Relaxed);
     }
@@ -148,6 +154,7 @@ impl ChangeHistory {
         if changes.locks {
             self.locks.store(through, Relaxed);
         }
+
         let changes: Vec<_> = changes.keys.into_iter().map(message::changed).collect();
         let mut inner = self.lock();
         let HistoryState { ring, waiting, to_wake, since_wake_all, .. } = &mut *inner;
@@ -162,6 +169,7 @@ impl ChangeHistory {
             ring.push(change);
         }
         ring.advance(through);
+
         // Watchers whose keys never change must also learn their progress. Otherwise their revision would be too
         // old to resume at another node.
         if since_wake_all.changes >= ring.limits.changes / 4 || since_wake_all.bytes >= ring.limits.bytes / 4
@@ -169,6 +177,7 @@ impl ChangeHistory {
             *since_wake_all = RingLimits::default();
             to_wake.extend(waiting.all().cloned());
         }
+
         let is_due = !to_wake.is_empty();
         drop(inner);
         if is_due {
@@ -176,7 +185,7 @@ impl ChangeHistory {
         }
     }
 
-    /// Watches the keys with this prefix. `after`: the revision after which to start; `None`: now.
+    /// Watches the keys with this prefix for changes after the revision `after`; with `None`, from now on.
     pub fn watch(
         self: &Arc<ChangeHistory>,
         prefix: Bytes,
@@ -186,13 +195,16 @@ impl ChangeHistory {
         if inner.watchers >= WATCHERS_MAX {
             return Err(WatchRefusal::TooMany);
         }
+
         let after = after.unwrap_or(inner.ring.through());
         let gone = HistoryGone { begin_after: inner.ring.since() };
         let from = inner.ring.position_after(after).ok_or(WatchRefusal::HistoryGone(gone))?;
+
         inner.watchers += 1;
         if !std::mem::replace(&mut inner.is_waking, true) {
             tokio::spawn(self.clone().wake());
         }
+
         let signal = Arc::new(WakeSignal { from: AtomicU64::new(from), wake: Notify::new() });
         Ok(Watcher { changes: self.clone(), prefix, signal })
     }
@@ -210,6 +222,7 @@ impl ChangeHistory {
                 }
                 std::mem::take(&mut inner.to_wake)
             };
+
             for group in to_wake.chunks(WAKES_AT_ONCE) {
                 group.iter().for_each(|signal| signal.wake.notify_one());
                 sleep(WAKE_PAUSE).await;
@@ -221,7 +234,7 @@ impl ChangeHistory {
         self.lock().watchers
     }
 
-    /// The last entry whose changes are here.
+    /// Returns the index of the last entry whose changes have been appended.
     pub fn through(&self) -> Index {
         self.lock().ring.through()
     }
@@ -246,7 +259,8 @@ impl ChangeHistory {
 }
 
 impl Watcher {
-    /// The next changes, up to the revision `until`.
+    /// Returns the next batch of changes, up to the revision `until`, without waiting. A watcher that has
+    /// read everything is registered for a wakeup.
     pub fn read(&self, until: Index) -> Result<ChangeBatch, HistoryGone> {
         let mut inner = self.changes.lock();
         let HistoryState { ring, waiting, .. } = &mut *inner;
@@ -259,6 +273,7 @@ impl Watcher {
                 is_last: true,
             });
         }
+
         let batch = ring.read(from, &self.prefix, until).ok_or(HistoryGone { begin_after: ring.since() })?;
         if batch.is_last {
             self.signal.from.store(CAUGHT_UP, Relaxed);
@@ -269,7 +284,7 @@ impl Watcher {
         Ok(batch)
     }
 
-    /// Whether the next changes are still here.
+    /// Fails if changes that this watcher has yet to read are no longer retained.
     pub fn check(&self) -> Result<(), HistoryGone> {
         let inner = self.changes.lock();
         if self.signal.from.load(Relaxed) < inner.ring.first() {
@@ -332,9 +347,11 @@ mod tests {
         for watcher in [&cams, &all, &front] {
             assert_eq!(watcher.read(Index::MAX).unwrap().complete, 4);
         }
+
         changes.append(of_keys(vec![deleted("cams/attic", 5), deleted("notes", 6)]), 7);
         assert!(is_woken(&cams).await && is_woken(&all).await);
         assert!(!is_woken(&front).await);
+
         assert_eq!(keys(&cams.read(Index::MAX).unwrap()), ["cams/attic"]);
         assert_eq!(keys(&all.read(Index::MAX).unwrap()), ["cams/attic", "notes"]);
         let nothing = front.read(Index::MAX).unwrap();
@@ -349,10 +366,12 @@ mod tests {
         for revision in 1..=20 {
             changes.append(of_keys(vec![deleted("a", revision)]), revision);
         }
+
         assert_eq!(busy.check(), Err(HistoryGone { begin_after: 12 }));
         assert_eq!(busy.read(Index::MAX).unwrap_err(), HistoryGone { begin_after: 12 });
         assert!(is_woken(&idle).await, "it gets its progress periodically");
         assert_eq!(idle.read(Index::MAX).unwrap().complete, 20);
+
         let late = changes.watch(Bytes::from("a"), Some(11));
         assert_eq!(late.err(), Some(WatchRefusal::HistoryGone(HistoryGone { begin_after: 12 })));
         assert_eq!(
@@ -393,10 +412,12 @@ mod tests {
         let watch = || changes.watch(Bytes::new(), None);
         let mut watchers: Vec<Watcher> = (0..WATCHERS_MAX).map(|_| watch().unwrap()).collect();
         assert_eq!(watch().err(), Some(WatchRefusal::TooMany));
+
         watchers.pop();
         assert!(watch().is_ok());
         drop(watchers);
         assert_eq!(changes.watchers(), 0);
+
         // The wakeup task has ended or is about to; the next watcher must get one either way.
         let next = watch().unwrap();
         assert!(next.read(Index::MAX).is_ok());

@@ -13,7 +13,7 @@ use raft::Index;
 /// The position of a change, counted since the node started.
 pub type Position = u64;
 
-/// Changes examined per batch. Other users of the ring wait meanwhile.
+/// The limit on the changes examined for one batch, because other users of the ring wait meanwhile.
 const EXAMINED_MAX: usize = 1_024;
 /// Bytes of keys and values per batch. The change that exceeds the limit ends the batch.
 const BATCH_BYTES: usize = 32 << 10;
@@ -27,21 +27,23 @@ pub struct RingLimits {
 pub struct Ring {
     pub limits: RingLimits,
     changes: VecDeque<KeyChange>,
+    /// The total `size` of `changes`.
     bytes: usize,
+    /// The position of the oldest retained change.
     first: Position,
     since: Index,
     through: Index,
 }
 
-/// Changes that belong together in a message.
+/// The changes for one message to a watcher.
 #[derive(Debug)]
 pub struct ChangeBatch {
     pub changes: Vec<KeyChange>,
     /// This batch completes all changes up to this revision; 0 if the last revision continues in the next batch.
     pub complete: Index,
-    /// Where to resume.
+    /// The position at which the next read resumes.
     pub next: Position,
-    /// Nothing follows for now.
+    /// Whether the batch has reached the end of the ring.
     pub is_last: bool,
 }
 
@@ -55,7 +57,7 @@ impl Ring {
         Ring { limits, changes: VecDeque::new(), bytes: 0, first: 0, since: 0, through: 0 }
     }
 
-    /// Clears the ring, because the changes that led to this position are unknown.
+    /// Clears the ring and restarts it at `applied`, because the changes that led to that index are unknown.
     pub fn begin(&mut self, applied: Index) {
         // Skip one position, so that readers waiting there learn that they have missed changes.
         self.first = self.end() + 1;
@@ -70,7 +72,8 @@ impl Ring {
         self.changes.push_back(change);
     }
 
-    /// All changes up to this revision have been pushed.
+    /// Records that all changes up to this revision have been pushed, and drops the oldest revisions until
+    /// the ring is within its limits.
     pub fn advance(&mut self, through: Index) {
         self.through = through;
         while self.changes.len() > self.limits.changes || self.bytes > self.limits.bytes {
@@ -100,19 +103,20 @@ impl Ring {
         self.through
     }
 
-    /// The position of the first change after this revision; `None` if some of them are gone.
+    /// Returns the position of the first change after this revision; `None` if a later change was dropped.
     pub fn position_after(&self, revision: Index) -> Option<Position> {
         let before = self.changes.partition_point(|change| change.revision <= revision);
         (revision >= self.since).then_some(self.first + before as Position)
     }
 
-    /// The next changes of keys with this prefix, up to the revision `until`; `None` if some of them are
-    /// gone.
+    /// Returns one batch of the changes to keys with this prefix, from the position `from` up to the revision
+    /// `until`; `None` if the change at `from` was dropped.
     pub fn read(&self, from: Position, prefix: &[u8], until: Index) -> Option<ChangeBatch> {
         let skipped = usize::try_from(from.checked_sub(self.first)?).ok()?;
         let mut changes = Vec::new();
         let mut bytes = 0;
         let mut last_revision = 0;
+
         for (next, change) in (from..).zip(self.changes.range(skipped..)) {
             if change.revision > until {
                 return Some(ChangeBatch { changes, complete: until, next, is_last: false });
@@ -121,12 +125,14 @@ impl Ring {
                 let complete = if change.revision == last_revision { 0 } else { last_revision };
                 return Some(ChangeBatch { changes, complete, next, is_last: false });
             }
+
             last_revision = change.revision;
             if change.key.starts_with(prefix) {
                 bytes += change.key.len() + change.value.len();
                 changes.push(change.clone());
             }
         }
+
         Some(ChangeBatch { changes, complete: self.through.min(until), next: self.end(), is_last: true })
     }
 }
@@ -158,10 +164,12 @@ mod tests {
         }
         ring.advance(15);
         assert_eq!((ring.since(), ring.end() - ring.first()), (11, 4));
+
         ring.push(change("f", 16, 0));
         ring.advance(16);
         assert_eq!((ring.since(), ring.end() - ring.first()), (12, 2));
         assert_eq!(ring.position_after(11), None);
+
         let rest = ring.read(ring.position_after(12).unwrap(), b"", Index::MAX).unwrap();
         assert_eq!((rest.changes.len(), rest.complete, rest.is_last), (2, 16, true));
         assert_eq!(ring.position_after(14).unwrap(), ring.end() - 1);
@@ -186,6 +194,7 @@ mod tests {
             ring.push(change("k", revision, 20 << 10));
         }
         ring.advance(20);
+
         let mut from = ring.position_after(10).unwrap();
         let mut received = Vec::new();
         loop {
@@ -196,6 +205,7 @@ mod tests {
                 break;
             }
         }
+
         assert_eq!(received, [(2, 0), (2, 12), (1, 20)]);
     }
 

@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 
-/// Waiters by prefix.
+/// The waiting watchers, grouped by the prefix that they watch.
 pub struct WatchersByPrefix<T>(BTreeMap<Bytes, Vec<T>>);
 
 impl<T> Default for WatchersByPrefix<T> {
@@ -30,7 +30,8 @@ impl<T> WatchersByPrefix<T> {
         }
     }
 
-    /// Removes all waiters for this key. The cost does not depend on the number of waiters for other keys.
+    /// Removes all watchers whose prefix matches `key`, and passes them to `each`. The cost does not depend
+    /// on the number of watchers of other keys.
     pub fn take(&mut self, key: &[u8], mut each: impl FnMut(T)) {
         let mut length = key.len();
         // Take the greatest prefix that is not greater than the key. If the key starts with it, it is the longest
@@ -43,6 +44,7 @@ impl<T> WatchersByPrefix<T> {
                 length = common;
                 continue;
             }
+
             let prefix = prefix.clone();
             self.0.remove(&prefix).into_iter().flatten().for_each(&mut each);
             if common == 0 {
@@ -76,6 +78,7 @@ mod tests {
                 waiting.add(Bytes::from(prefix), prefix);
                 waiting.add(Bytes::from(prefix), prefix);
             }
+
             let mut found = Vec::new();
             waiting.take(key.as_bytes(), |prefix| found.push(prefix));
             found.sort_unstable();
@@ -83,6 +86,7 @@ mod tests {
                 PREFIXES.into_iter().chain(PREFIXES).filter(|prefix| key.starts_with(prefix)).collect();
             expected.sort_unstable();
             assert_eq!(found, expected, "{key:?}");
+
             let mut rest = 0;
             waiting.take_all(|_| rest += 1);
             assert_eq!(found.len() + rest, 2 * PREFIXES.len());

@@ -4,7 +4,8 @@
 //!   only `ca rotate --https` replaces it, because people's phones and computers trust it by then.
 //! - Each node creates its own certificate in memory, with a new key, for its names and its addresses in private
 //!   networks. When these change, or after a month, it creates another. Nothing is written for that.
-//! - The shared name and address are always in it, so https works as soon as they move to this node.
+//! - The certificate always has the shared name, and the shared address if that is private. So https works as
+//!   soon as they move to this node.
 //! - A handshake that begins after this node has applied a rotation uses the new authority.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
@@ -31,7 +32,7 @@ use crate::{
 const CHECK_PERIOD: Duration = Duration::from_secs(60);
 /// A certificate signed this long before or after now is replaced. The clock may also have jumped.
 const RENEW_AFTER_S: u64 = 30 * 86_400;
-/// When this code was written: 2026-12-20. A clock that reads earlier is wrong.
+/// The earliest plausible time: 2026-12-20, when this code was written. A clock that reads earlier is wrong.
 const EARLIEST_S: u64 = 1_797_724_800;
 /// Maximum number of addresses in one certificate; a board with many bridges can have any number.
 const ADDRESSES_MAX: usize = 64;
@@ -47,13 +48,14 @@ pub async fn authority(node: &Arc<Node>) -> Result<WebAuthority, Error> {
     WebAuthority::from_der(&record.cert, &record.key).map_err(unusable)
 }
 
-/// The secret for the ids of multipart uploads, which exists once there is an authority.
+/// Returns the secret for the ids of multipart uploads. It derives from the first authority, which is created
+/// if necessary.
 pub async fn upload_secret(node: &Arc<Node>) -> Result<[u8; 32], Error> {
     authority(node).await?;
     read_state(node, state::upload_secret).await?.ok_or_else(not_known_yet)
 }
 
-/// The change that replaces the authority that has this root by a new one.
+/// Creates a new authority, and returns the change that puts it in place of the one with the root `old_root`.
 pub async fn replacement(node: &Arc<Node>, old_root: &[u8]) -> Result<AccessChange, Error> {
     let new =
         WebAuthority::make(node.config.cluster_name.as_str(), time(node).await?).map_err(creation_failed)?;
@@ -68,12 +70,13 @@ pub(crate) fn record_of(authority: &WebAuthority) -> AuthorityRecord {
     }
 }
 
-/// Returns when this node's state has an authority, its own or another node's.
+/// Creates the cluster's authority, unless another node does so first. On success, this node's state has one.
 async fn create(node: &Arc<Node>) -> Result<(), Error> {
     read_barrier(node).await?;
     if stored_authority(node).await?.is_some() {
         return Ok(());
     }
+
     // Older members would exit on the entry.
     if !is_active(node, levels::OBJECTS).await? {
         return Err(not_executed(
@@ -81,6 +84,7 @@ async fn create(node: &Arc<Node>) -> Result<(), Error> {
             "not all nodes of the cluster know https yet; upgrade them all",
         ));
     }
+
     let name = node.config.cluster_name.as_str();
     let now = time(node).await?;
     let new_authority = if is_active(node, levels::HTTPS_ROTATION).await? {
@@ -88,6 +92,7 @@ async fn create(node: &Arc<Node>) -> Result<(), Error> {
     } else {
         WebAuthority::make_legacy(name, now)
     };
+
     let change =
         Operation::Access(AccessChange::Authority(record_of(&new_authority.map_err(creation_failed)?)));
     // If two nodes create one at the same time, the first in the log wins.
@@ -118,6 +123,7 @@ pub struct HttpsCertificate {
     served: Mutex<Option<ServedCertificate>>,
 }
 
+/// A certificate, with the inputs that decide when it must be replaced.
 struct ServedCertificate {
     config: Arc<ServerConfig>,
     /// The hash of the authority that signed it.
@@ -128,7 +134,7 @@ struct ServedCertificate {
     checked_at: Instant,
 }
 
-/// What a certificate is for.
+/// The names and addresses that a certificate is valid for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Subjects {
     names: BTreeSet<String>,
@@ -136,12 +142,15 @@ struct Subjects {
 }
 
 impl HttpsCertificate {
-    /// The configuration for the next handshake.
+    /// Returns the TLS configuration for the next handshake. First creates a certificate if there is none, if
+    /// the authority or the subjects have changed, or if renewal is due.
     pub async fn config(&self, node: &Arc<Node>) -> Result<Arc<ServerConfig>, Error> {
-        // If the state is unreadable, the certificate stays: the page can then still say what is wrong.
+        // Drop a certificate from a replaced authority. If the state is unreadable, the certificate stays:
+        // the page can then still say what is wrong.
         let current = stored_authority(node).await.ok().flatten().map(|record| record.hash);
         let mut served = self.served.lock().await;
         served.take_if(|served| current.is_some_and(|current| current != served.authority));
+
         let shared = node.settings.shared();
         if let Some(served) = &*served
             && served.shared == shared
@@ -149,6 +158,7 @@ impl HttpsCertificate {
         {
             return Ok(served.config.clone());
         }
+
         let subjects = Subjects::of(node);
         let now = time(node).await?;
         if let Some(served) = &mut *served
@@ -159,6 +169,7 @@ impl HttpsCertificate {
             served.shared = shared;
             return Ok(served.config.clone());
         }
+
         let authority = authority(node).await?;
         let names: Vec<String> = subjects.names.iter().cloned().collect();
         let addresses: Vec<IpAddr> = subjects.addresses.iter().copied().collect();
@@ -169,6 +180,7 @@ impl HttpsCertificate {
             names = subjects.names.len(), addresses = subjects.addresses.len();
             "made a certificate for https"
         );
+
         *served = Some(ServedCertificate {
             config: config.clone(),
             authority: authority.hash(),
@@ -189,8 +201,9 @@ impl Subjects {
         // No interface lists an address such as 127.0.0.2, yet a node can listen on it.
         let listener = node.config.network.http.map(|http| http.ip());
         let addresses = addresses.iter().map(|interface| interface.ip()).chain(listener);
-        // Others may change every day, and the authority does not sign for them.
+        // Public addresses may change every day, and the authority does not sign for them.
         let addresses: BTreeSet<IpAddr> = addresses.filter(|address| is_private_address(*address)).collect();
+
         let shared = node.settings.shared();
         let shared_address = shared.address.map(IpAddr::V4).filter(|address| is_private_address(*address));
         Subjects {
@@ -200,12 +213,14 @@ impl Subjects {
     }
 }
 
-/// mDNS answers for the host's name, whatever the node is called.
+/// Returns the DNS names for the certificate. They include the host's name, because mDNS answers for that
+/// name whatever the node is called.
 fn names(node: &str, host: &str, shared: Option<&str>) -> BTreeSet<String> {
     let node = node.to_ascii_lowercase();
     let host = host.trim().to_ascii_lowercase();
     let short = host.split('.').next().unwrap_or_default();
     let in_domains = |name: &str| DOMAINS.map(|domain| format!("{name}.{domain}"));
+
     let mut names = BTreeSet::from(["localhost".to_owned(), host.clone()]);
     names.extend(in_domains(&node));
     names.extend(in_domains(short));
@@ -219,8 +234,8 @@ pub async fn time(node: &Arc<Node>) -> Result<UnixSecs, Error> {
     Ok(best_guess(clock::now(), cluster_s))
 }
 
-/// A board without a battery boots in the past. Until its clock is synchronized, the latest time it knows of is
-/// the best estimate.
+/// Estimates the time of day. A board without a battery boots in the past, so until its clock is
+/// synchronized, the latest time it knows of is the best estimate.
 fn best_guess(clock: WallTime, cluster_s: u64) -> UnixSecs {
     let clock_s = clock.ms / 1_000;
     UnixSecs(if clock.is_certain { clock_s } else { clock_s.max(cluster_s).max(EARLIEST_S) })

@@ -7,7 +7,8 @@ use replica::state::AccessKey;
 use super::{authority, session_token::SessionToken};
 use crate::{Error, Node};
 
-/// The link to the page at `host:port`.
+/// Returns a link that logs a browser in with `key` at `address`, which is `host:port`. It uses https, unless
+/// the key allows plain http or the address is a loopback one.
 pub async fn link(node: &Arc<Node>, key: &AccessKey, address: &str) -> Result<String, Error> {
     let now_s = authority::time(node).await?.0;
     let scheme = if key.allow_http || is_loopback(address) { "http" } else { "https" };

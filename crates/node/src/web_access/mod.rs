@@ -1,4 +1,4 @@
-//! What clients need before they can use a node over HTTP, and can ask for over gRPC.
+//! The certificates and tokens that clients need to use a node over HTTP, and can ask for over gRPC.
 //!
 //! - [`authority`]: certificates for https;
 //! - [`session_token`]: browser authentication;

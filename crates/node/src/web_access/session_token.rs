@@ -20,7 +20,8 @@ const RENEW_AFTER_S: u64 = 3_600;
 pub const LINK_S: u64 = 3_600;
 /// Domain separation from anything else derived from a secret.
 const CONTEXT: &str = "rusty-kv 2026-12-20 14:02:11 pass for browsers";
-/// A browser sends the first one only over https, and accepts it from no other host.
+/// The cookie's name over https. Because of its prefix, a browser sends the cookie only over https, and
+/// accepts it from no other host.
 const HTTPS_COOKIE: &str = "__Host-rusty-kv";
 const PLAIN_COOKIE: &str = "rusty-kv";
 
@@ -29,32 +30,35 @@ pub struct SessionToken {
     pub key_id: String,
     /// The end of the session, in seconds since 1970.
     until_s: u64,
+    /// When this token stops being accepted. In a cookie this equals `until_s`; in a link it is usually
+    /// earlier.
     use_by_s: u64,
     mac: blake3::Hash,
 }
 
 impl SessionToken {
-    /// For a cookie.
+    /// Creates the cookie token for a new session.
     pub fn session(key: &AccessKey, now_s: u64) -> SessionToken {
         SessionToken::new(key, now_s + SESSION_S, now_s + SESSION_S)
     }
 
-    /// For a link that starts a full session.
+    /// Creates the token for a link that starts a full session.
     pub fn link(key: &AccessKey, now_s: u64) -> SessionToken {
         SessionToken::new(key, now_s + SESSION_S, now_s + LINK_S)
     }
 
-    /// For a link that continues the same session at another node.
+    /// Creates the token for a link that continues this session at another node, without extending it.
     pub fn onwards(&self, key: &AccessKey, now_s: u64) -> SessionToken {
         SessionToken::new(key, self.until_s, self.until_s.min(now_s + LINK_S))
     }
 
-    /// The cookie for a browser that has used a link.
+    /// Exchanges this link token for a cookie token of the same session.
     pub fn used(&self, key: &AccessKey) -> SessionToken {
         SessionToken::new(key, self.until_s, self.until_s)
     }
 
-    /// The cookie that replaces this one, if it is time. The caller must have verified this one.
+    /// Returns a token that extends the session; `None` if this one is younger than `RENEW_AFTER_S`. The
+    /// caller must have verified this token.
     pub fn renewed(&self, key: &AccessKey, now_s: u64) -> Option<SessionToken> {
         let left_s = self.until_s.saturating_sub(now_s);
         (left_s <= SESSION_S - RENEW_AFTER_S).then(|| SessionToken::session(key, now_s))
@@ -75,7 +79,7 @@ impl SessionToken {
         Some(SessionToken { key_id: parts.next()?.to_owned(), until_s, use_by_s, mac })
     }
 
-    /// Whether it was signed with the secret of this access key, and has not expired.
+    /// Returns whether the token was signed with the secret of this access key, and has not expired.
     pub fn is_good(&self, key: &AccessKey, now_s: u64) -> bool {
         let expected = mac(key, self.until_s, self.use_by_s);
         // Hashes are compared in constant time.
@@ -86,7 +90,7 @@ impl SessionToken {
         format!("{}.{}.{}.{}", self.key_id, self.until_s, self.use_by_s, self.mac)
     }
 
-    /// The session token among the cookies of a request.
+    /// Finds the session token among the cookies of a request, without verifying it.
     pub fn of(headers: &HeaderMap, is_encrypted: bool) -> Option<SessionToken> {
         let cookies = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
         let mut pairs = cookies.flat_map(|value| value.split(';')).filter_map(|pair| pair.split_once('='));
@@ -95,13 +99,13 @@ impl SessionToken {
             .and_then(|(_, text)| SessionToken::read(text.trim()))
     }
 
-    /// The header that makes a browser keep the session token.
+    /// Returns the `Set-Cookie` value that makes a browser keep the session token.
     pub fn cookie(&self, is_encrypted: bool, now_s: u64) -> HeaderValue {
         cookie(&self.text(), is_encrypted, self.until_s.saturating_sub(now_s))
     }
 }
 
-/// The header that makes a browser forget its session token.
+/// Returns the `Set-Cookie` value that makes a browser forget its session token.
 pub fn no_cookie(is_encrypted: bool) -> HeaderValue {
     cookie("", is_encrypted, 0)
 }
@@ -164,15 +168,18 @@ mod tests {
         let text = token.text();
         assert!(!is_good(&text, &key("RKPHONE", "new secret"), NOW_S), "the key was revoked and made again");
         assert!(!is_good(&text, &key("RKOTHER", "secret"), NOW_S));
+
         let renamed = text.replace("RKPHONE", "RKADMIN");
         assert!(!is_good(&renamed, &other, NOW_S) && !is_good(&renamed, &key("RKADMIN", "secret"), NOW_S));
         for (old, new) in [(token.until_s, token.until_s + 1), (token.until_s, u64::MAX)] {
             assert!(!is_good(&text.replace(&old.to_string(), &new.to_string()), &mine, NOW_S));
         }
+
         // A link does not become a session by itself.
         let link = SessionToken::link(&mine, NOW_S);
         let longer = link.text().replace(&link.use_by_s.to_string(), &link.until_s.to_string());
         assert!(!is_good(&longer, &mine, NOW_S));
+
         for wrong in ["", ".", "...", "RKPHONE", "RKPHONE.1.1.", "a.b.c.d", "RKPHONE.9.9.00", "\u{e9}.1.1.0"]
         {
             assert_eq!(SessionToken::read(wrong), None, "{wrong}");
@@ -197,6 +204,7 @@ mod tests {
             let cookie = token.cookie(is_encrypted, NOW_S).to_str().unwrap().to_owned();
             assert_eq!(cookie.contains("; Secure"), is_encrypted);
             assert!(cookie.contains("; HttpOnly; SameSite=Strict") && cookie.contains("Max-Age=7776000"));
+
             let (pair, _) = cookie.split_once(';').unwrap();
             let sent = format!("theme=dark; {pair}; other=1");
             let headers: HeaderMap = [(COOKIE, sent.parse().unwrap())].into_iter().collect();
@@ -207,6 +215,7 @@ mod tests {
                 "one that others can read is not for https"
             );
         }
+
         assert!(no_cookie(true).to_str().unwrap().contains("__Host-rusty-kv=; Path=/; Max-Age=0"));
         assert_eq!(SessionToken::of(&HeaderMap::new(), true), None);
     }

@@ -17,7 +17,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use serde::{Deserialize, Serialize};
 use trust::Credentials;
 
-/// A larger file was not written by this program.
+/// The size limit for reading. This program never writes a larger file.
 const FILE_MAX_BYTES: u64 = 64 << 10;
 const MODE: u32 = 0o600;
 /// Permission bits of the group and of all others.
@@ -25,7 +25,7 @@ const GROUP_AND_OTHERS: u32 = 0o077;
 const PREAMBLE: &str =
     "# This node's key and certificate. They never leave the board; whoever copies them is this node.\n";
 
-/// Begins the line with the copy.
+/// The start of the last line, which holds the copy.
 const COPY_PREFIX: &str = "# Copy:";
 
 /// The credentials that prove this node's identity.
@@ -36,10 +36,11 @@ pub struct NodeCredentials {
     pub formed_id: [u8; 16],
     /// Cluster time when these credentials were written.
     pub time_s: u64,
-    /// Only on the node that creates the cluster: data that still has to be written to the log.
+    /// The data that the cluster's founder still has to write to the log; `None` on all other nodes.
     pub founding: Option<FounderKeys>,
 }
 
+/// The authority's key and the wanted number of voters, with which a node has created a cluster.
 #[derive(Clone)]
 pub struct FounderKeys {
     /// The authority's key, PKCS#8.
@@ -61,6 +62,7 @@ pub enum CredentialsError {
     Trust(#[from] trust::Error),
 }
 
+/// The layout of the file. Binary values are in Base64.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct OnDisk {
@@ -93,6 +95,7 @@ impl NodeCredentials {
         if meta.len() > FILE_MAX_BYTES {
             return Err(damaged(path, "it is far too large"));
         }
+
         if meta.permissions().mode() & GROUP_AND_OTHERS != 0 {
             fs::set_permissions(path, fs::Permissions::from_mode(MODE))
                 .map_err(|error| file_error(path, error))?;
@@ -102,12 +105,14 @@ impl NodeCredentials {
                  read it: `rusty-kv ca rotate`, and its --finish at once"
             );
         }
+
         let stored = fs::read(path).map_err(|error| file_error(path, error))?;
         let text = recover_contents(&String::from_utf8_lossy(&stored), path);
         let disk: OnDisk = toml::from_str(&text).map_err(|error| damaged(path, error.message()))?;
         if disk.format != FORMAT {
             return Err(damaged(path, "it is of a later version of this program"));
         }
+
         let decode = |text: &String| BASE64.decode(text).map_err(|error| damaged(path, &error.to_string()));
         let founding = disk.founding.as_ref().map(|founding| {
             Ok::<_, CredentialsError>(FounderKeys {
@@ -129,6 +134,7 @@ impl NodeCredentials {
         }))
     }
 
+    /// Replaces the file atomically and durably.
     pub fn write(&self, path: &Path) -> Result<(), CredentialsError> {
         let encode = |bytes: &Vec<u8>| BASE64.encode(bytes);
         let disk = OnDisk {
@@ -143,6 +149,7 @@ impl NodeCredentials {
                 voters: founding.voters,
             }),
         };
+
         let body = toml::to_string(&disk).expect("credentials always serialize");
         replace(path, with_copy(&format!("{PREAMBLE}{body}")).as_bytes())
             .map_err(|error| file_error(path, error))
@@ -158,12 +165,14 @@ impl fmt::Debug for NodeCredentials {
     }
 }
 
+/// Appends a comment line with the hash of `text` and a copy of it, in Base64.
 fn with_copy(text: &str) -> String {
     let copy = [blake3::hash(text.as_bytes()).as_bytes(), text.as_bytes()].concat();
     format!("{text}{COPY_PREFIX} {}\n", BASE64.encode(copy))
 }
 
-/// The copy if it is intact, or else what precedes it. Repairs the file from an intact copy.
+/// Returns the TOML text of the stored file: the copy if that is intact, or else the text before the copy. A
+/// file that differs from its intact copy is rewritten.
 fn recover_contents(stored: &str, path: &Path) -> String {
     let copy = stored.split_whitespace().next_back().and_then(|copy| {
         let copy = BASE64.decode(copy).ok()?;
@@ -171,6 +180,7 @@ fn recover_contents(stored: &str, path: &Path) -> String {
         if blake3::hash(text) == *hash { String::from_utf8(text.to_vec()).ok() } else { None }
     });
     let Some(text) = copy else { return stored.split(COPY_PREFIX).next().unwrap_or(stored).to_owned() };
+
     let intact = with_copy(&text);
     if stored != intact {
         let is_repaired = replace(path, intact.as_bytes()).is_ok();
@@ -211,10 +221,12 @@ mod tests {
         NodeCredentials { tls, formed_id: [4; 16], time_s: 5, founding: None }.write(&path).unwrap();
         let intact = fs::read(&path).unwrap();
         assert!(toml::from_slice::<OnDisk>(&intact).is_ok(), "as older versions read it");
+
         for at in 0..intact.len() {
             let mut bytes = intact.clone();
             bytes[at] ^= 1 << (at % 8);
             fs::write(&path, bytes).unwrap();
+
             let read =
                 NodeCredentials::read(&path).unwrap_or_else(|error| panic!("byte {at}: {error}")).unwrap();
             let Credentials { leaf, key, authorities } = &read.tls;

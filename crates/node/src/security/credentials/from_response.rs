@@ -22,8 +22,8 @@ pub enum ResponseError {
     SomebodyElse,
 }
 
-/// The credentials that make `me` a member of the cluster whose authority has the hash `ca_hash`, and the
-/// addresses of the cluster's members.
+/// Returns the credentials in the response, and the addresses of the cluster's members. Fails unless the
+/// certificate is for node `me`, and one of its authorities has the token's hash `ca_hash`.
 pub fn admitted(
     response: wire::AdmitResponse,
     me: NodeId,
@@ -32,6 +32,7 @@ pub fn admitted(
 ) -> Result<(NodeCredentials, Vec<String>), ResponseError> {
     let formed_id = crate::convert::cluster_id(&response.formed_id)?;
     let credentials = credentials_of(response.certificate.unwrap_or_default(), key, formed_id)?;
+
     let expected =
         Subject { cluster_id: crate::convert::cluster_id(&response.cluster_id)?, who: Principal::Node(me.0) };
     let has_pinned_authority =
