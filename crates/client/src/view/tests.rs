@@ -158,6 +158,17 @@ fn a_full_disk_degrades_and_says_what_is_refused() {
 }
 
 #[test]
+fn no_deletes_are_promised_while_the_quorum_needs_a_full_voter_without_its_snapshot() {
+    let mut leader = node(2, 3, 2);
+    lose_contact(&mut leader, 1);
+    leader.members[2].snapshot_under_way = true;
+    let full = StatusResponse { room_low: true, ..node(3, 3, 2) };
+
+    let verdict = format!("{:?}", ClusterView::of(&survey(vec![leader, full])).verdict);
+    assert!(verdict.contains("writes and deletes fail"), "{verdict}");
+}
+
+#[test]
 fn hung_disks_do_not_count_towards_quorum() {
     let hanging = |ids: &[usize], ms: u64| {
         let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();

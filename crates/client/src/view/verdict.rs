@@ -199,8 +199,17 @@ fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<HealthFault>
         voters.iter().filter(|voter| is_present(voter, leader) && !voter.is_low_on_space()).count();
     let refuses_values = leader.is_low_on_space() || with_space < quorum(voters.len());
     let names = labels.join(", ");
-    let effect =
-        if refuses_values { "; new values are refused until space is freed (deletes work)" } else { "" };
+
+    // A voter that needs a snapshot takes no entries, not even deletions.
+    let taking_entries =
+        voters.iter().filter(|voter| is_present(voter, leader) && !voter.snapshot_under_way).count();
+    let effect = if !refuses_values {
+        ""
+    } else if taking_entries < quorum(voters.len()) {
+        "; writes and deletes fail until more boards have caught up, so switch all boards on"
+    } else {
+        "; new values are refused until space is freed (deletes work)"
+    };
     Some(HealthFault {
         condition: Condition::DiskFull,
         node_ids,
