@@ -36,7 +36,7 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
         let mut runs = 0;
         let mut detection = None;
         // Counts the runs that violate an unexpected property. `u64::MAX` means that the canary was missed.
-        let mut otherwise = 0;
+        let mut otherwise = 0_u64;
         let wants_all = mutant.bug == Bug::Canary;
         runner::run_many(
             0..seeds,
@@ -49,7 +49,7 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
                     Some(broken) if mutant.found_by.contains(&broken.property) => {
                         detection.get_or_insert((seed, broken.property));
                     }
-                    Some(_) => otherwise += 1,
+                    Some(_) => otherwise = otherwise.saturating_add(1),
                     // The canary must be detected in every run that has a read for it to falsify.
                     None if wants_all && outcome.report.answers.read > 0 => {
                         otherwise = u64::MAX;

@@ -64,7 +64,9 @@ fn inflight_bytes_per_peer_are_bounded() {
     leader.hear(2, term, accepted(last.unwrap()));
     let sent: usize = leader.appends_to(2).iter().map(|append| append.entries.len()).sum();
     assert_eq!(sent, 10);
-    assert_eq!(leader.appends_to(3), []);
+
+    leader.propose("x");
+    assert_eq!(leader.appends_to(3), [], "the other peer's window is still full");
 }
 
 #[test]

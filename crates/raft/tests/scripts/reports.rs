@@ -296,8 +296,8 @@ fn agreed_hash_is_sent_with_every_append() {
     leader.ticks(31);
     assert_eq!(leader.role(), RoleName::Follower);
     assert!(leader.elect() > term);
-    leader.propose("y");
-    assert!(leader.appends_to(2).iter().all(|append| append.agreed.is_none()), "the next compares again");
+    leader.ticks(5);
+    assert_eq!(leader.appends_to(2)[0].agreed, None, "the next leader compares again");
 }
 
 #[test]
