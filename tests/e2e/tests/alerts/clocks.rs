@@ -13,6 +13,7 @@ use crate::ftp::picture;
 
 const MONTH: Duration = Duration::from_secs(30 * 86_400);
 
+/// Waits until the webhook has a `camera-clock-wrong` message about the camera `porch`, in this state.
 async fn wait_for(hook: &Webhook, state: &str) {
     let message = format!("{state} camera-clock-wrong porch");
     eventually(180, &message, || ready(summaries(hook)), |all| all.contains(&message)).await;
@@ -28,6 +29,7 @@ async fn reset_clock_gets_a_warning_and_a_backlog_does_not() {
     add_camera(&cluster, "spool");
     let key = cluster.access_key("owner", &[]).await;
     let endpoint = &cluster.endpoints(&key)[1];
+
     let send = async |camera: &str, behind: Duration| {
         let name = format!("cams/{camera}/{}.jpg", utc(SystemTime::now() - behind));
         endpoint.put(&name, picture(1, 50)).await.unwrap().expect("200");
@@ -37,6 +39,7 @@ async fn reset_clock_gets_a_warning_and_a_backlog_does_not() {
         serde_json::from_slice(&request.send().await.unwrap().expect("200").body).unwrap()
     };
 
+    // Only `porch` starts with a current picture. All those of `spool` are old, as in a backlog.
     send("porch", Duration::ZERO).await;
     let cameras = async {
         loop {
@@ -49,6 +52,7 @@ async fn reset_clock_gets_a_warning_and_a_backlog_does_not() {
         () = cameras => unreachable!("the cameras go on"),
         () = wait_for(&hook, "firing") => {}
     }
+
     let listed = cluster.cli(&["camera", "list"], 0);
     let marked: Vec<&str> = listed.lines().filter(|line| line.contains("(wrong clock)")).collect();
     assert!(matches!(marked[..], [line] if line.starts_with("porch")), "{listed}");

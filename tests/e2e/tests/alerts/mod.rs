@@ -12,10 +12,11 @@ use serde_json::Value;
 
 use receivers::{Ntfy, SECRET, Webhook};
 
-/// Long enough that no election and no busy machine counts as an outage.
+/// The receivers' `--after` delay. It is so long that neither an election nor a busy machine counts as an
+/// outage.
 const AFTER: &str = "5s";
 
-/// Returns once the cluster has its feature level.
+/// Starts the cluster with slow timing, and waits until its feature level allows notifications.
 async fn formed(cluster: Cluster) -> Cluster {
     let cluster = cluster.with_slow_timing().formed().await;
     let list = || ready(cluster.command(&["notify", "list"]));
@@ -23,25 +24,26 @@ async fn formed(cluster: Cluster) -> Cluster {
     cluster
 }
 
+/// Returns the receivers, as `notify list` prints them.
 fn listed(cluster: &Cluster) -> Vec<Value> {
     let printed = cluster.cli(&["notify", "list", "-o", "json"], 0);
     printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// A leader that is killed before this may cause a repeat.
+/// Waits until no receiver has pending messages. If the leader is killed earlier, a message may be repeated.
 async fn drained(cluster: &Cluster) {
     let is_drained = |all: &Vec<Value>| all.iter().all(|receiver| receiver["pending"] == 0);
     eventually(40, "the outboxes are empty", || ready(listed(cluster)), is_drained).await;
 }
 
-/// `STATE ALERT SUBJECT` of each message.
+/// Returns `STATE ALERT SUBJECT` for each message that the webhook has accepted.
 fn summaries(hook: &Webhook) -> Vec<String> {
     let summary =
         |body: &Value| ["state", "alert", "subject"].map(|field| body[field].as_str().unwrap()).join(" ");
     hook.accepted().iter().map(summary).collect()
 }
 
-/// Waits for these further messages, in any order.
+/// Waits for exactly these messages, in any order, after the first `seen` ones. Advances `seen` past them.
 async fn expect(hook: &Webhook, seen: &mut usize, messages: &[&str]) {
     let end = *seen + messages.len();
     let all = eventually(60, messages[0], || ready(summaries(hook)), |all| all.len() >= end).await;
@@ -67,13 +69,15 @@ async fn ntfy_and_webhook_get_the_expected_messages() {
     let ntfy = Ntfy::start(cluster.path()).await;
     cluster.set("SSL_CERT_FILE", &ntfy.certificate.to_string_lossy());
     let mut cluster = formed(cluster).await;
+
     let (hook, name, seen) = (Webhook::start(Some(200)), cluster.name().to_owned(), &mut 0);
     cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
     cluster.cli(&["notify", "add", &ntfy.url, "--format", "ntfy", "--after", AFTER], 0);
     cluster.cli(&["notify", "test"], 0);
     expect(&hook, seen, &[&format!("firing test {name}")]).await;
 
-    // The leader dies. The one that announces this is replaced before the board returns.
+    // The leader dies. Its successor sends the alert, and hands over to the third board before the first
+    // returns.
     let first = cluster.settled().await;
     let board = cluster.nodes[first].name.clone();
     cluster.nodes[first].kill();
@@ -97,7 +101,7 @@ async fn ntfy_and_webhook_get_the_expected_messages() {
     expect(&hook, seen, &["resolved camera-silent front"]).await;
     drained(&cluster).await;
 
-    // The last board speaks for itself, and remembers that over a power cut.
+    // Without a quorum, the last board sends the alert itself, and remembers that across a power cut.
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
     expect(&hook, seen, &[&format!("firing no-quorum {name}")]).await;
@@ -112,6 +116,7 @@ async fn ntfy_and_webhook_get_the_expected_messages() {
     let bodies = hook.accepted();
     assert_eq!(bodies[1]["since"], bodies[2]["since"]);
     assert!(bodies[1]["message"].as_str().unwrap().contains("Check its power"), "{}", bodies[1]);
+
     let messages = eventually(20, "ntfy has all", || ready(ntfy.messages()), |all| all.len() >= *seen).await;
     let titles: Vec<_> = messages.iter().map(|message| message["title"].as_str().unwrap()).collect();
     let board = format!("board-down {board}");
@@ -139,6 +144,7 @@ async fn failed_deliveries_outlive_the_leader_and_write_nothing() {
     cluster.cli(&["notify", "add", &hanging.url, "--after", AFTER], 0);
     cluster.cli(&["notify", "heartbeat", &heartbeat.url], 0);
     cluster.cli(&["camera", "add", "front", "--silent-after", "1s"], 0);
+
     let have_failed = |all: &Vec<Value>| all[..2].iter().all(|receiver| receiver["error"].is_string());
     eventually(60, "the failures are shown", || ready(listed(&cluster)), have_failed).await;
     let table = cluster.cli(&["notify", "list"], 0);
@@ -150,6 +156,7 @@ async fn failed_deliveries_outlive_the_leader_and_write_nothing() {
 
     let (leader, beats) = (cluster.settled().await, heartbeat.attempts());
     assert!(beats > 0 && heartbeat.accepted().iter().all(Value::is_null));
+
     cluster.nodes[leader].kill();
     failing.respond(200);
     hanging.respond(200);
@@ -158,6 +165,7 @@ async fn failed_deliveries_outlive_the_leader_and_write_nothing() {
         let all = eventually(60, "both arrive", || ready(summaries(hook)), |all| all.len() >= 2).await;
         assert_eq!(all, ["firing camera-silent front", &down]);
     }
+
     eventually(20, "the new leader beats", || ready(heartbeat.attempts()), |count| *count > beats).await;
     drained(&cluster).await;
     assert!(listed(&cluster).iter().all(|receiver| receiver["error"].is_null()));
@@ -177,10 +185,12 @@ async fn restore_brings_back_all_but_removed_receivers() {
         0,
     );
     assert!(!old.cli(&["notify", "add", &format!("ftp://{SECRET}")], 5).contains(SECRET));
+
     old.cli(&["notify", "heartbeat", &removed.url], 0);
     old.cli(&["backup", &dir], 0);
     old.cli(&["notify", "remove", &removed.url], 0);
     old.cli(&["notify", "remove", "2"], 1);
+
     let restore = ["restore", &dir, "--number", "1", "--access-keys"];
     assert!(old.cli(&restore, 0).contains("receiver 2 of the backup was not restored"));
     old.cli(&["backup", &dir], 0);

@@ -1,4 +1,5 @@
-//! The owner hears that nothing is stored, also from a board that cannot write, and hears of the end.
+//! The owner is alerted when nothing can be stored, even by a board that cannot write, and again when that
+//! ends.
 
 use std::{future::ready, time::Duration};
 
@@ -6,7 +7,7 @@ use e2e::{Cluster, Discovery, SmallDisk, eventually, web::Request};
 
 use super::{AFTER, drained, expect, formed, receivers::Webhook, summaries};
 
-/// One board on a small disk, which reports to the webhook.
+/// Starts a cluster of one board on a small disk, which reports to the webhook.
 async fn single_board(test: &str, hook: &Webhook) -> (Cluster, SmallDisk) {
     let mut cluster = Cluster::new(test, 1, Discovery::Alone).serving_http();
     let disk = SmallDisk::mount(cluster.path(), "disk", 320 << 20);
@@ -33,6 +34,7 @@ async fn failing_uploads_stop_the_heartbeat_until_one_is_stored() {
         request.body(vec![7; 100_000]).with_password(&key).send().await.map(|response| response.verdict())
     };
     assert_eq!(post().await.unwrap(), "201");
+
     disk.fill_but(cluster.leader_status().await.low_mark_bytes / 2);
     let camera = async {
         loop {
@@ -48,9 +50,12 @@ async fn failing_uploads_stop_the_heartbeat_until_one_is_stored() {
             status.lines().any(|line| line.contains("keep failing") && line.contains("disk space")),
             "{status}"
         );
-        // Several rounds, each of which would call a new heartbeat URL.
+
+        // Wait for several of the notifier's rounds. In a healthy cluster, any of them would call the new
+        // URL.
         tokio::time::sleep(Duration::from_secs(8)).await;
         assert_eq!(heartbeat.attempts(), 0);
+
         disk.free_up();
         wait_for(&hook, "resolved uploads-failing").await;
         eventually(20, "the heartbeat", || ready(heartbeat.attempts()), |count| *count > 0).await;
@@ -70,9 +75,11 @@ async fn board_whose_disk_hangs_sends_that_alert() {
     cluster.cli(&["camera", "add", "front", "--silent-after", "1s"], 0);
     // This shows that the notifier has begun.
     wait_for(&hook, "firing camera-silent").await;
+
     let frozen = disk.freeze();
     cluster.cli(&["--timeout", "2s", "set", "key", "x"], 4);
     wait_for(&hook, "firing disk-slow").await;
+
     drop(frozen);
     wait_for(&hook, "resolved disk-slow").await;
 }
@@ -85,10 +92,12 @@ async fn lost_quorum_is_resolved_although_its_sender_has_died() {
     cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
     cluster.cli(&["notify", "test"], 0);
     expect(&hook, seen, &[&format!("firing test {name}")]).await;
+
     cluster.converged().await;
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
     expect(&hook, seen, &[&format!("firing no-quorum {name}")]).await;
+
     cluster.nodes[0].kill();
     cluster.nodes[1].start();
     cluster.nodes[2].start();
@@ -103,11 +112,13 @@ fn address_that_nobody_holds_is_reported() {
         // The address has to be in a subnet of the board.
         let mut ip = std::process::Command::new("ip");
         assert!(ip.args(["address", "add", "192.0.2.1/24", "dev", "lo"]).status().unwrap().success());
+
         let mut cluster = Cluster::new("alerts-address", 1, Discovery::Alone);
-        // Nothing assigns it, or connects to it.
+        // Nothing assigns this address to an interface, or connects to it.
         cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", "192.0.2.50");
         let (cluster, hook) = (formed(cluster).await, Webhook::start(Some(200)));
         cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
+
         let unable = format!("firing cannot-take-over {}", cluster.nodes[0].name);
         expect(&hook, &mut 0, &[&format!("firing address-unheld {}", cluster.name()), &unable]).await;
         assert!(cluster.cli(&["status", "--check"], 10).contains("no board holds the shared address"));
@@ -123,9 +134,11 @@ async fn removal_of_a_dead_board_resolves_no_quorum_only_for_webhooks() {
     cluster.cli(&["notify", "add", &chat.url, "--format", "slack", "--after", AFTER], 0);
     let dead = (cluster.settled().await + 1) % 3;
     let texts = || ready(serde_json::Value::from(chat.accepted()).to_string());
+
     cluster.nodes[dead].kill();
     wait_for(&hook, "firing board-down").await;
     eventually(60, "the alert", texts, |texts| texts.contains("board-down")).await;
+
     cluster.cli(&["member", "remove", "--yes", &cluster.nodes[dead].name], 0);
     wait_for(&hook, "resolved no-quorum").await;
     eventually(60, "its end", texts, |texts| texts.contains("resolved: board-down")).await;

@@ -10,10 +10,10 @@ use e2e::{eventually, free_ports, installed, output_text, target_dir};
 use serde_json::Value;
 use tokio::net::TcpStream as AsyncStream;
 
-/// Every URL contains it, and no log may.
+/// A secret in every receiver's URL, which must not appear in any log.
 pub const SECRET: &str = "s3cr3t";
 
-/// Serves one request at a time, until the test process ends.
+/// An HTTP server that records its requests. It serves one at a time, until the test process ends.
 pub struct Webhook {
     pub url: String,
     shared: Arc<Mutex<Shared>>,
@@ -21,13 +21,14 @@ pub struct Webhook {
 
 #[derive(Default)]
 struct Shared {
-    /// `None`: it does not respond.
+    /// The HTTP status of the next responses. With `None`, requests are left unanswered.
     status: Option<u16>,
     /// The bodies of all requests, with the status that each got. A GET has `null`.
     requests: Vec<(Option<u16>, Value)>,
 }
 
 impl Webhook {
+    /// Starts a webhook on loopback that responds with `status`, or not at all if that is `None`.
     pub fn start(status: Option<u16>) -> Webhook {
         Webhook::start_at(Ipv4Addr::LOCALHOST, status)
     }
@@ -36,6 +37,7 @@ impl Webhook {
         let listener = TcpListener::bind((address, 0)).unwrap();
         let url = format!("http://user:{SECRET}@{}/{SECRET}", listener.local_addr().unwrap());
         let shared = Arc::new(Mutex::new(Shared { status, requests: Vec::new() }));
+
         let server = shared.clone();
         std::thread::spawn(move || {
             let mut unanswered = Vec::new();
@@ -51,17 +53,21 @@ impl Webhook {
                 }
             }
         });
+
         Webhook { url, shared }
     }
 
+    /// Sets the status of all later responses.
     pub fn respond(&self, status: u16) {
         self.shared.lock().unwrap().status = Some(status);
     }
 
+    /// Returns the number of requests so far, whatever their responses were.
     pub fn attempts(&self) -> usize {
         self.shared.lock().unwrap().requests.len()
     }
 
+    /// Returns the bodies of the requests that got status 200.
     pub fn accepted(&self) -> Vec<Value> {
         let shared = self.shared.lock().unwrap();
         shared
@@ -73,9 +79,12 @@ impl Webhook {
     }
 }
 
+/// Reads one HTTP request and returns its body, or `null` if that is not JSON. Returns `None` if the request
+/// cannot be read completely.
 fn read_request(stream: &TcpStream) -> Option<Value> {
     // A board that loses power does not close its connection.
     stream.set_read_timeout(Some(std::time::Duration::from_secs(3))).ok()?;
+
     let (mut reader, mut length) = (BufReader::new(stream), 0);
     loop {
         let mut line = String::new();
@@ -87,14 +96,15 @@ fn read_request(stream: &TcpStream) -> Option<Value> {
             }
         }
     }
+
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
     Some(serde_json::from_slice(&body).unwrap_or_default())
 }
 
-/// Has a self-signed certificate for 127.0.0.1.
+/// A running ntfy server with a self-signed certificate for 127.0.0.1. It is killed when dropped.
 pub struct Ntfy {
-    /// Of a topic, over https.
+    /// The HTTPS URL of a topic.
     pub url: String,
     pub certificate: PathBuf,
     http_port: u16,
@@ -103,7 +113,7 @@ pub struct Ntfy {
 
 impl Ntfy {
     pub async fn start(dir: &Path) -> Ntfy {
-        // Other programs have this name, too.
+        // Other programs are called `ntfy`, too.
         let is_server = |program: &PathBuf| {
             let help = Command::new(program).args(["serve", "--help"]).output();
             help.is_ok_and(|help| output_text(&help).contains("--listen-https"))
@@ -111,22 +121,26 @@ impl Ntfy {
         let program =
             [target_dir().join("ntfy/bin/ntfy")].into_iter().chain(installed("ntfy")).find(is_server);
         let program = program.expect("the ntfy server is missing; run `cargo xtask test alerts`");
+
         let request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=ntfy \
                        -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE \
                        -keyout ntfy.key -out ntfy.pem";
         let made = Command::new("openssl").args(request.split(' ')).current_dir(dir).output().unwrap();
         assert!(made.status.success(), "{}", output_text(&made));
+
         let [http_port, https_port] = free_ports();
         let config = format!(
             "listen-http: 127.0.0.1:{http_port}\nlisten-https: 127.0.0.1:{https_port}\n\
              key-file: ntfy.key\ncert-file: ntfy.pem\nvisitor-request-limit-exempt-hosts: 127.0.0.1\n"
         );
         std::fs::write(dir.join("ntfy.yml"), config).unwrap();
+
         let mut command = Command::new(program);
         command.args(["serve", "--config", "ntfy.yml"]).current_dir(dir).env_clear().stderr(Stdio::null());
         let url = format!("https://127.0.0.1:{https_port}/{SECRET}");
         let ntfy =
             Ntfy { url, certificate: dir.join("ntfy.pem"), http_port, process: command.spawn().unwrap() };
+
         for port in [http_port, https_port] {
             eventually(20, "ntfy listens", || AsyncStream::connect(("127.0.0.1", port)), Result::is_ok)
                 .await
@@ -135,12 +149,13 @@ impl Ntfy {
         ntfy
     }
 
-    /// What a subscriber of the topic gets.
+    /// Returns the messages that have been published to the topic.
     pub fn messages(&self) -> Vec<Value> {
         let (mut stream, mut response) =
             (TcpStream::connect(("127.0.0.1", self.http_port)).unwrap(), String::new());
         write!(stream, "GET /{SECRET}/json?poll=1 HTTP/1.0\r\n\r\n").unwrap();
         stream.read_to_string(&mut response).unwrap();
+
         response
             .split_once("\r\n\r\n")
             .unwrap()

@@ -48,11 +48,13 @@ async fn refused_camera_gets_a_warning_until_it_stores_a_picture() {
         formed(Cluster::new("alerts-refused", 3, Discovery::Peers).serving_http().serving_ftp()).await;
     let [hook, heartbeat] = [Some(200); 2].map(Webhook::start);
     cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
+
     let keys = REFUSED.map(|(name, _)| add_camera(&cluster, name));
     let [ftp, deleting, _, _, http, s3] = &keys;
     let working = add_camera(&cluster, "working");
     let guessed = AccessKey { secret: "wrong".into(), ..add_camera(&cluster, "guessed") };
     cluster.cli(&["bucket", "set", "cams", "--max", "32KiB", "--yes"], 0);
+
     let put = |board: usize, path: &str| {
         Request::new(&cluster.nodes[board].http_address(), "PUT", path).body(picture(1, 50))
     };
@@ -61,7 +63,8 @@ async fn refused_camera_gets_a_warning_until_it_stores_a_picture() {
 
     let cameras = async {
         for round in 0.. {
-            // These two come first, so that a false alert about them would too.
+            // `working` and `guessed` must raise no alert. They send first, so that a false alert would
+            // arrive before the expected ones.
             send(put(1, "cams/elsewhere/1.jpg").with_password(&working), 403).await;
             send(put(2, &format!("cams/working/{round}.jpg")).with_password(&working), 200).await;
             send(put(1, "cams/guessed/1.jpg").signed(&guessed), 403).await;
@@ -81,11 +84,13 @@ async fn refused_camera_gets_a_warning_until_it_stores_a_picture() {
         () = cameras => unreachable!("the cameras go on"),
         () = wait_for_all(&hook, "firing") => {}
     }
+
     for (name, cause) in REFUSED {
         let body = hook.accepted().into_iter().find(|body| body["subject"] == name).unwrap();
         println!("{body}");
         assert!(body["severity"] == "warning" && body["message"].as_str().unwrap().contains(cause));
     }
+
     cluster.cli(&["notify", "heartbeat", &heartbeat.url], 0);
     eventually(30, "the heartbeat", || ready(heartbeat.attempts()), |count| *count > 0).await;
 

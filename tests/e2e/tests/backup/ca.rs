@@ -46,6 +46,7 @@ async fn logins_survive_restore() {
         let is_up = async || std::os::unix::net::UnixStream::connect(board.socket()).is_ok();
         eventually(60, "a new board is up", is_up, |up| *up).await;
     }
+
     let create = ["cluster", "create", "--authority", file];
     let made = expect_exit(&boards[0].local_cli(&create), 0);
     assert!(expect_exit(&boards[0].local_cli(&create), 0).contains("already"));
@@ -69,7 +70,8 @@ async fn logins_survive_restore() {
     assert_eq!(ask(&["ca", "export"], 0), https);
     let status: serde_json::Value = serde_json::from_str(&ask(&["-o", "json", "status"], 0)).unwrap();
     assert_eq!(status["members"].as_array().unwrap().len(), 2, "{status}");
-    // It is another cluster all the same: its backups do not replace those of the old one.
+
+    // The new cluster is still a different one: its backups do not replace those of the old one.
     assert!(ask(&["backup", "--keep", "1", dir], 0).contains("of another cluster"));
 
     ask(&["backup", "--verify", dir], 0);
@@ -91,6 +93,7 @@ async fn revocations_survive_restore() {
         expect_exit(&client(&home, &["--addr", &old.addresses(), "login", &token]), 0);
         home
     });
+
     let dir = old.path().join("disk");
     let dir = dir.to_str().unwrap();
     old.cli(&["set", "greeting", "hello"], 0);
@@ -106,6 +109,7 @@ async fn revocations_survive_restore() {
     board.start();
     let is_up = async || std::os::unix::net::UnixStream::connect(board.socket()).is_ok();
     eventually(60, "the new board is up", is_up, |up| *up).await;
+
     let file = fs::read_dir(old.path().join("disk/authorities")).unwrap().next().unwrap().unwrap().path();
     let root = |args: &[&str]| expect_exit(&board.local_cli(args), 0);
     let made = root(&["cluster", "create", "--authority", file.to_str().unwrap()]);
@@ -113,10 +117,12 @@ async fn revocations_survive_restore() {
     let codes =
         || users.each_ref().map(|home| client(home, &["--addr", &board.address(), "list"]).status.code());
     assert_eq!(codes(), [5, 0, 0].map(Some));
-    // The older backup is restored, and the newer one adds what it knows.
+
+    // Restoring the older backup also applies the revocations that the newer one has recorded.
     let restored = root(&["restore", dir, "--number", "1"]);
     assert!(restored.contains("2 revocations restored") && restored.contains("are unknown"), "{restored}");
     assert_eq!(codes(), [5, 5, 0].map(Some));
+
     root(&["login", "revoke", "unsaved"]);
     assert_eq!(codes(), [5, 5, 5].map(Some));
 }

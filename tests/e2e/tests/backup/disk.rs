@@ -11,7 +11,8 @@ use crate::keys::LIMIT_S;
 
 const CARD_BYTES: u64 = 96 << 20;
 
-/// Runs the command line after the words in `enter`, checks its exit code, and returns its output.
+/// Runs the command line under the wrapper command `enter`, such as `nsenter`. Checks the exit code, and
+/// returns the output.
 #[track_caller]
 fn run(cluster: &Cluster, enter: &[String], args: &[&str], code: i32) -> String {
     let inner = client_command(cluster.path(), &[&["--addr", &cluster.addresses()], args].concat());
@@ -33,6 +34,7 @@ async fn full_disk_recovers() {
     let dir = card.path().join("home").to_str().unwrap().to_owned();
     let backup =
         |args: &[&str], code| run(&cluster, &card.enter(), &[&["backup", &dir], args].concat(), code);
+
     let disk = rustix::fs::statvfs(card.seen_from_outside()).unwrap();
     let free_bytes = disk.f_bavail * disk.f_frsize;
     // Replaces all pictures by new ones, which take this share of the disk.
@@ -43,10 +45,12 @@ async fn full_disk_recovers() {
                 .await;
         }
     };
+
     for number in 1..=3 {
         night(number, 28).await;
         backup(&[], 0);
     }
+
     night(4, 28).await;
     let printed = backup(&[], 7);
     assert!(printed.contains("--keep 3") && !printed.contains("deleted"), "seven are wanted: {printed}");
@@ -54,7 +58,7 @@ async fn full_disk_recovers() {
     night(5, 28).await;
     assert!(backup(&[], 0).contains("deleted backup 2 from"), "the next night needs no help");
 
-    // This would only fit without the last complete backup.
+    // These pictures would fit only if the last complete backup were deleted.
     night(6, 90).await;
     let printed = backup(&["--keep", "1"], 7);
     assert!(printed.contains("No --keep would") && !printed.contains("deleted"), "{printed}");
@@ -80,6 +84,7 @@ async fn verify_reads_the_disk() {
     fs::write(&file, picture).unwrap();
     cluster.cli(&["upload", "cams/a", file.to_str().unwrap()], 0);
     client.set(b"small", "the value", None).await.unwrap();
+
     let dir = card.path().join("home").to_str().unwrap().to_owned();
     run(&cluster, &card.enter(), &["backup", &dir], 0);
     run(&cluster, &card.enter(), &["backup", "--verify", &dir], 0);
@@ -97,6 +102,7 @@ async fn verify_reads_the_disk() {
     // The damaged keys have hidden the damaged picture from the last check.
     assert!(run(&cluster, &card.enter(), &["backup", &dir], 0).contains("found damaged or missing"));
     eventually(LIMIT_S, "the owner is told", &alerts, |alerts| alerts.contains("backup-damaged")).await;
+
     run(&cluster, &card.enter(), &["backup", "--verify", &dir], 0);
     run(&cluster, &card.enter(), &["backup", &dir], 0);
     eventually(LIMIT_S, "the alert ends", &alerts, |alerts| !alerts.contains("backup-damaged")).await;
@@ -109,16 +115,19 @@ async fn unmounted_disk_is_refused() {
     let (usb, fstab) = (cluster.path().join("usb"), cluster.path().join("fstab"));
     fs::create_dir(&usb).unwrap();
     fs::write(&fstab, format!("LABEL=backup {} ext4 nofail 0 2\n", usb.display())).unwrap();
+
     // Only the command sees these mounts.
     let after = |mounts: &str| {
         let script = format!("mount --bind '{}' /etc/fstab && {mounts} && exec \"$@\"", fstab.display());
         ["unshare", "--mount", "sh", "-c", &script, "sh"].map(String::from)
     };
     require_root();
+
     let dir = usb.join("home").to_str().unwrap().to_owned();
     for command in ["backup", "restore"] {
         assert!(run(&cluster, &after("true"), &[command, &dir], 7).contains("is not mounted"));
     }
+
     let other = cluster.path().join("other").to_str().unwrap().to_owned();
     cluster.cli(&["set", "cams/a", "picture"], 0);
     cluster.cli(&["backup", &other], 0);
@@ -126,6 +135,7 @@ async fn unmounted_disk_is_refused() {
         assert!(run(&cluster, &after("true"), command, 7).contains("is not mounted"));
     }
     assert_eq!(fs::read_dir(&usb).unwrap().count(), 0);
+
     run(&cluster, &after(&format!("mount -t tmpfs usb '{}'", usb.display())), &["backup", &dir], 0);
 }
 
@@ -143,20 +153,24 @@ async fn a_protected_backup_gives_up_the_cameras_on_a_full_disk() {
     let night = async |night: u64, percent: u64| {
         Noise::new(night, free_bytes * percent / 100).store(&client, "cams/video").await;
     };
+
     cluster.cli(&["bucket", "create", "cams", "--keep", "30d"], 0);
     Noise::new(9, 100_000).store(&client, "test/picture").await;
     night(1, 40).await;
     backup(&["--keep", "1"], 0);
+
     cluster.cli(&["rm", "test/picture"], 0);
     night(2, 40).await;
     assert!(!backup(&[], 0).contains("gave up"), "there is space");
     night(3, 70).await;
     assert!(!backup(&[], 7).contains("gave up"), "it would not help");
+
     night(4, 40).await;
     assert!(backup(&[], 0).contains("gave up its buckets with deletion rules: cams"));
     backup(&[], 0);
     assert!(backup(&["--list"], 0).contains("protected, without cams/"));
     backup(&["--verify"], 0);
+
     run(&cluster, &card.enter(), &["restore", &dir, "--number", "1"], 0);
     cluster.cli(&["stat", "test/picture"], 0);
 }
@@ -176,6 +190,7 @@ async fn a_release_ends_the_alert_on_a_full_disk() {
         let alerts = client.list_alerts(&survey, timeout).await.unwrap().unwrap().alerts;
         alerts.iter().any(|alert| alert.alert == "backup-protected" && alert.message.contains("in photos/"))
     };
+
     for file in 0..20 {
         client.set(format!("photos/{file}").as_bytes(), format!("photo {file}"), None).await.unwrap();
     }
@@ -189,6 +204,7 @@ async fn a_release_ends_the_alert_on_a_full_disk() {
     Noise::new(1, CARD_BYTES / 4).store(&client, "video").await;
     assert!(backup(&[], 7).contains("delete other files"));
     eventually(LIMIT_S, "the alert is raised", &is_raised, |is_raised| *is_raised).await;
+
     backup(&["--release", "1"], 7);
     eventually(LIMIT_S, "the alert ends", &is_raised, |is_raised| !is_raised).await;
 }
@@ -201,6 +217,7 @@ async fn another_users_backup_is_not_reported_as_absent() {
     let dir = cluster.path().join("home").to_str().unwrap().to_owned();
     cluster.cli(&["backup", &dir], 0);
     chown(&dir, Some(NOBODY), None).expect("changing the owner needs root");
+
     let unprivileged =
         ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"].map(String::from);
     for command in [&["backup", "--list", &dir][..], &["backup", "--verify", &dir], &["restore", &dir]] {
@@ -219,10 +236,13 @@ fn damage_is_noted_on_a_full_disk_and_repaired_in_the_space_of_one_file() {
         for number in 0..8 {
             Noise::new(number, 2_000_000).store(&client, &format!("photos/{number}")).await;
         }
+
         shell("mkdir /run/usb; mount -t tmpfs -o size=19000000 usb /run/usb");
         cluster.cli(&["backup", "/run/usb/home"], 0);
+
         shell("cd /run/usb; shred -xn1 home/images/*/*; ! cp /dev/urandom filler");
         cluster.cli(&["backup", "--verify", "/run/usb/home"], 6);
+
         shell("rm /run/usb/filler");
         cluster.cli(&["backup", "/run/usb/home"], 0);
         cluster.cli(&["backup", "--verify", "/run/usb/home"], 0);

@@ -26,6 +26,7 @@ async fn put_blob(client: &Client, key: &str, seed: u64) {
     Noise::new(seed, BLOB_BYTES).store(client, key).await;
 }
 
+/// Reads the key's value as a decimal number. Returns `None` if the key does not exist.
 async fn number(client: &Client, key: &str) -> Option<u64> {
     match client.get(key.as_bytes()).await.unwrap()? {
         Value::Inline(_, bytes) => Some(std::str::from_utf8(&bytes).unwrap().parse().unwrap()),
@@ -33,7 +34,8 @@ async fn number(client: &Client, key: &str) -> Option<u64> {
     }
 }
 
-/// Increments two keys in turn, so that the second is never ahead of the first.
+/// Increments two keys in turn, so that the second is never ahead of the first. Returns their last value once
+/// `stop` is set.
 async fn count(client: Client, stop: Arc<AtomicBool>) -> u64 {
     for turn in 1.. {
         for key in ["count/first", "count/second"] {
@@ -52,7 +54,7 @@ fn command(cluster: &Cluster, args: &[&str]) -> Command {
     client_command(cluster.path(), &[&["--addr", &cluster.addresses()], args].concat())
 }
 
-/// Runs the command with JSON, and returns its last object.
+/// Runs the command with `-o json`, checks its exit code, and returns the last object printed, or `null`.
 #[track_caller]
 fn json(cluster: &Cluster, args: &[&str], code: i32) -> Json {
     let output = cluster.command(&[&["-o", "json"], args].concat());
@@ -81,6 +83,7 @@ async fn backup_under_load_is_consistent() {
     for seed in 0..SMALL {
         client.set(format!("small/{seed}").as_bytes(), seed.to_string(), None).await.unwrap();
     }
+
     let stop = Arc::new(AtomicBool::new(false));
     let counting = tokio::spawn(count(client.clone(), stop.clone()));
     eventually(10, "the count begins", async || number(&client, "count/second").await, Option::is_some).await;
@@ -94,12 +97,13 @@ async fn backup_under_load_is_consistent() {
     old.nodes[leader].kill();
     let ended = tokio::task::spawn_blocking(move || (backup.wait().unwrap(), backup)).await.unwrap().0;
     assert!(ended.success(), "{ended}");
+
     old.nodes[leader].start();
     client.set(b"later", "x", None).await.unwrap();
     stop.store(true, Ordering::Relaxed);
     let last = counting.await.unwrap();
 
-    // The second one has the few keys that have changed, and no blob.
+    // The second backup adds the few keys that have changed, and no blob.
     let second = json(&old, &["backup", &dir], 0);
     assert!(second["new_files"].as_u64().unwrap() <= 8, "{second}");
     assert!(second["new_bytes"].as_u64().unwrap() < BLOB_BYTES, "{second}");
@@ -116,6 +120,7 @@ async fn backup_under_load_is_consistent() {
     let restored = json(&new, &["restore", "--number", "1", &dir], 0);
     println!("{restored}");
     assert!(restored["set_up_again"].to_string().contains("rusty-kv-mirror@"));
+
     for seed in 0..BLOBS {
         let expected = Some((BLOB_BYTES, Noise::new(seed, BLOB_BYTES).hash()));
         assert_eq!(new.kv(0).digest(format!("cams/{seed}").as_bytes()).await.unwrap(), expected, "{seed}");
@@ -161,6 +166,7 @@ async fn unplugged_disk_keeps_earlier_backup() {
     for seed in 0..8 {
         put_blob(&client, &format!("first/{seed}"), seed).await;
     }
+
     let dir = card.path().join("home").to_str().unwrap().to_owned();
     let on_card = |card: &Card, args: &[&str]| {
         let enter = card.enter();
@@ -170,6 +176,7 @@ async fn unplugged_disk_keeps_earlier_backup() {
         command.env_clear().env("HOME", cluster.path()).env("PATH", "/usr/bin:/bin").stdin(Stdio::null());
         command
     };
+
     // Starts a backup and waits until it has written some blobs.
     let begun = async |card: &Card| {
         let backup = on_card(card, &["backup", &dir]).stderr(Stdio::null()).spawn().unwrap();
@@ -179,15 +186,18 @@ async fn unplugged_disk_keeps_earlier_backup() {
         backup
     };
     let code = |command: &mut Command| command.output().unwrap().status.code();
+
     assert_eq!(code(&mut on_card(&card, &["backup", &dir])), Some(0));
 
     for seed in 100..120 {
         put_blob(&client, &format!("second/{seed}"), seed).await;
     }
+
     let mut backup = begun(&card).await;
     card.cut();
     let ended = tokio::task::spawn_blocking(move || backup.wait().unwrap()).await.unwrap();
     assert_eq!(ended.code(), Some(7));
+
     card.restore();
     let verified = on_card(&card, &["-o", "json", "backup", "--verify", &dir]).output().unwrap();
     let printed: Json = serde_json::from_slice(&verified.stdout).unwrap();
@@ -235,6 +245,7 @@ async fn backup_pins_deleted_blobs() {
     for seed in 0..2 {
         put_blob(&client, &format!("image/{seed}"), seed).await;
     }
+
     let snapshot = client.freeze().await.unwrap();
     let records = snapshot.keys(b"image/", &Default::default()).await.unwrap();
     client.delete(b"image/0", None).await.unwrap();
@@ -244,10 +255,12 @@ async fn backup_pins_deleted_blobs() {
         held
     };
     eventually(40, "all other nodes have deleted it", held, |held| held == &[1, 1, 2]).await;
+
     let path = cluster.path().join("copy");
     let mut sink = Sink::file(&path).await.unwrap();
     snapshot.download(&records[0], &mut sink, &mut |_, _| {}).await.unwrap();
     assert_eq!(*blake3::hash(&fs::read(&path).unwrap()).as_bytes(), Noise::new(0, BLOB_BYTES).hash());
+
     drop(snapshot);
     eventually(40, "it is deleted when the snapshot ends", held, |held| held == &[1, 1, 1]).await;
     cluster.assert_no_panics();
@@ -268,6 +281,7 @@ async fn low_disk_ends_backup_snapshot() {
     for seed in 0..2 {
         put_blob(&client, &format!("image/{seed}"), seed).await;
     }
+
     let snapshot = client.freeze().await.unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(
@@ -275,6 +289,7 @@ async fn low_disk_ends_backup_snapshot() {
         2,
         "the snapshot pins no deleted blob yet"
     );
+
     client.delete(b"image/0", None).await.unwrap();
     let held = async || cluster.nodes.iter().map(|node| node.blobs().len()).collect::<Vec<_>>();
     eventually(40, "all nodes have deleted it", held, |held| held == &[1, 1, 1]).await;
@@ -295,8 +310,9 @@ async fn restore_repairs_lost_blob() {
     for node in &cluster.nodes {
         eventually(20, "it has its copies", async || node.blobs().len(), |held| *held == 4).await;
     }
+
     let dir = cluster.path().join("disk").to_str().unwrap().to_owned();
-    // Wherever it is interrupted, the next one succeeds.
+    // Wherever a backup is interrupted, the next one succeeds.
     for _ in 0..3 {
         let mut backup = command(&cluster, &["backup", &dir]).stderr(Stdio::null()).spawn().unwrap();
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -313,6 +329,7 @@ async fn restore_repairs_lost_blob() {
     let hash = |seed| Noise::new(seed, BLOB_BYTES).hash();
     cluster.nodes.iter().for_each(|node| damage(&node.blob_file(&hash(0))));
     assert!(cluster.cli(&["scrub"], 6).contains("image/0"));
+
     let restored = json(&cluster, &["restore", &dir, "--prefix", "image/0"], 0);
     assert_eq!((&restored["keys"], &restored["unchanged"]), (&1.into(), &0.into()), "{restored}");
     assert_eq!(cluster.kv(0).digest(b"image/0").await.unwrap(), Some((BLOB_BYTES, hash(0))));
@@ -346,17 +363,20 @@ async fn fences_grow_and_revoked_keys_stay_revoked() {
             .parse()
             .unwrap()
     };
+
     let mut old = Cluster::new("generation-0", 1, Discovery::Alone).formed().await;
     let key = old.access_key("camera", &[]).await;
     for generation in 1..=3 {
         let dir = old.path().join("disk").to_str().unwrap().to_owned();
         old.cli(&["backup", &dir], 0);
         let before = fence(&old);
+
         let new = Cluster::new(&format!("generation-{generation}"), 1, Discovery::Alone).formed().await;
         let printed = new.cli(&["restore", "--access-keys", &dir], 0);
         assert!(printed.contains("1 access key valid again"), "{printed}");
         let after = fence(&new);
         assert!(before + 1_000_000_000 < after && after < 1 << 53, "{before} {after}");
+
         if generation == 3 {
             new.cli(&["key", "revoke", &key.id], 0);
             assert!(new.cli(&["restore", "--access-keys", &dir], 0).contains("stays revoked"));
@@ -372,6 +392,7 @@ async fn a_large_protected_loss_raises_an_alert_until_it_is_released() {
     let cluster = Cluster::new("protected", 1, Discovery::Alone).formed().await;
     let client = cluster.client(Duration::from_secs(30)).await;
     let dir = cluster.path().join("usb").to_str().unwrap().to_owned();
+
     let write = async |folder: &str, files: u32, contents: &str| {
         for file in 0..files {
             client
@@ -394,18 +415,22 @@ async fn a_large_protected_loss_raises_an_alert_until_it_is_released() {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     };
+
     write("few", 19, "note").await;
     write("photos", 20, "good").await;
     cluster.cli(&["backup", &dir], 0);
+
     // Neither 19 deleted files nor 20 renamed ones are worth an alert.
     write("album", 20, "good").await;
     for folder in ["few/", "photos/"] {
         cluster.cli(&["rm", "--prefix", folder, "--yes"], 0);
     }
     cluster.cli(&["backup", &dir], 0);
+
     write("album", 20, "evil").await;
     cluster.cli(&["backup", &dir], 0);
     expect_alerts(&["backup-2"]).await;
+
     cluster.cli(&["backup", &format!("{dir}/"), "--release", "2"], 0);
     expect_alerts(&[]).await;
     assert!(!cluster.cli(&["restore", &dir], 0).contains("set up again"), "these are the same boards");
@@ -423,9 +448,10 @@ async fn a_repeated_restore_gives_a_blank_bucket_its_rules() {
     for name in ["blank", "cleared", "filled"] {
         old.bucket(name).await;
         old.cli(&["bucket", "set", name, "--keep", "90d", "--trash", "30d"], 0);
-        // This is what an interrupted restore leaves.
+        // An interrupted restore leaves such a bucket: created, but without its rules.
         new.bucket(name).await;
     }
+
     old.cli(&["set", "blank/a", "picture"], 0);
     let dir = old.path().join("usb").to_str().unwrap().to_owned();
     old.cli(&["backup", &dir], 0);
@@ -437,6 +463,7 @@ async fn a_repeated_restore_gives_a_blank_bucket_its_rules() {
         let printed = new.cli(&["restore", &dir, flag], 0);
         assert!(printed.contains(&format!("{verb} those of the backup: --keep 90d")), "{printed}");
     }
+
     let buckets = new.client(Duration::from_secs(30)).await.list_buckets().await.unwrap();
     let days = buckets
         .iter()

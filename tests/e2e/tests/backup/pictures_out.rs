@@ -15,6 +15,7 @@ async fn each_way_gives_the_files_with_their_times() {
     let mut cluster = Cluster::closed_of_three("out").await;
     let home = cluster.path().to_owned();
     let card = cluster.nodes[0].data_dir().to_str().unwrap().to_owned();
+
     let page = PAGE
         .replace("sudo ", "env ")
         .replace("/mnt/usb/home", "usb")
@@ -23,6 +24,7 @@ async fn each_way_gives_the_files_with_their_times() {
     let [from_cluster, from_backup, start_node, from_card, all_from_card] = blocks[..] else {
         panic!("{blocks:?}")
     };
+
     fs::create_dir(home.join("bin")).unwrap();
     symlink(binary("client"), home.join("bin/rusty-kv")).unwrap();
     symlink(binary("server"), home.join("bin/rusty-kvd")).unwrap();
@@ -43,6 +45,7 @@ async fn each_way_gives_the_files_with_their_times() {
         }
         fs::remove_dir_all(home.join("pictures")).unwrap();
     };
+
     on_board.run_ok(&["-ec", "rusty-kv upload small.jpg large.jpg --to cams/; rusty-kv backup usb"]);
     on_board.run_ok(&["-ec", from_cluster]);
     take_pictures_from("pictures");
@@ -60,6 +63,7 @@ async fn each_way_gives_the_files_with_their_times() {
     let until_started = "for _ in $(seq 60); do sh -ec \"$0\" && exit; sleep 1; done; exit 1";
     shell().run_ok(&["-c", until_started, from_card]);
     take_pictures_from("pictures");
+
     shell().run_ok(&["-ec", all_from_card]);
     take_pictures_from("pictures/cams");
 }

@@ -9,10 +9,11 @@ use serde_json::Value as Json;
 
 use crate::keys::{LIMIT_S, ready_client};
 
-/// Odd, so that the deleted file is no blob: collecting one flushes the state.
+/// The number of files that `fill` keeps. It is odd, so that the deleted file is not a blob: collecting a
+/// blob would flush the state.
 const FILES: u64 = 11;
 
-/// Every other file is a blob.
+/// Returns a file's contents. The files with an even seed are large enough to be blobs.
 fn contents(seed: u64) -> Noise {
     Noise::new(seed, if seed.is_multiple_of(2) { 300_000 } else { 9_000 })
 }
@@ -53,11 +54,13 @@ async fn rebooted_survivor_gives_everything_back() {
     let dir = disk.to_str().unwrap();
     ready_client(&cluster).await;
     run(&cluster.nodes[0], &["backup", dir, "--keep", "1"], 0);
+
     let mtime = UNIX_EPOCH + Duration::from_secs(1_700_000_000);
     fs::File::create(&dated).unwrap().set_modified(mtime).unwrap();
     run(&cluster.nodes[0], &["upload", "cams/dated", dated.to_str().unwrap()], 0);
     let begun_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     fill(&cluster).await;
+
     let survivor = cluster.followers(cluster.settled().await)[0];
     let revision = cluster.leader_status().await.applied_index;
     kill_all_but(&mut cluster, survivor);
@@ -85,12 +88,14 @@ async fn rebooted_survivor_gives_everything_back() {
     assert_eq!((&saved["number"], &saved["stale"]), (&2.into(), &true.into()), "{saved}");
     assert_eq!(saved["pruned"], Json::Array(Vec::new()));
     assert!(run(node, &["backup", "--list", dir], 0).contains("complete, stale"));
+
     let manifests = fs::read_dir(disk.join("moments")).unwrap().map(|file| file.unwrap().path());
     let manifest: Json = serde_json::from_slice(&fs::read(manifests.max().unwrap()).unwrap()).unwrap();
     assert_eq!(manifest["format"], 3, "released versions must refuse it");
     assert!(manifest["time_ms"].as_u64().unwrap() / 1_000 >= begun_s, "{manifest}");
     let committed = manifest["stale"]["committed_revision"].as_u64().unwrap();
     assert!((before.applied_index..=before.last_index).contains(&committed), "{manifest}");
+
     let after = node.kv().status().await.unwrap();
     assert_eq!((after.applied_index, after.last_index), (before.applied_index, before.last_index));
 
@@ -120,7 +125,7 @@ async fn survivor_names_what_it_lacks() {
     fill(&cluster).await;
     let survivor = cluster.settled().await;
 
-    // Even with a quorum, the cluster does not count it as a backup.
+    // Even with a quorum, the cluster does not count a stale backup as its latest backup.
     let before = cluster.leader_status().await;
     run(&cluster.nodes[survivor], &["backup", "--stale", cluster.path().join("early").to_str().unwrap()], 0);
     assert_eq!((before.backup_age_s, cluster.leader_status().await.backup_age_s), (None, None));
@@ -129,12 +134,14 @@ async fn survivor_names_what_it_lacks() {
     let node = &cluster.nodes[survivor];
     fs::remove_file(node.blob_file(&contents(2).hash())).unwrap();
     fs::write(node.blob_file(&contents(4).hash()), contents(6).into_bytes()).unwrap();
+
     let printed = run(node, &["download", "--stale", "cams/", folder.to_str().unwrap()], 3);
     assert!(
         printed.contains("cams/2 is not fetched") && printed.contains("cams/4 is not fetched"),
         "{printed}"
     );
     assert_eq!(fs::read_dir(&folder).unwrap().count() as u64, FILES - 2);
+
     let saved = last_json(node, &["backup", "--stale", dir], 6);
     assert_eq!(saved["result"], "incomplete");
     assert_eq!(saved["missing"], serde_json::json!(["cams/2", "cams/4"]));

@@ -1,4 +1,5 @@
-//! A synced folder is overwritten with noise, as by ransomware, and every byte comes back. A restore says what does not.
+//! A synced folder is overwritten with noise, as by ransomware, and every byte can be restored. A restore
+//! reports anything that it cannot bring back.
 
 use std::fs;
 use std::future::ready;
@@ -21,14 +22,15 @@ fn name_of(file: u64) -> String {
     format!("{}/{file}.txt", file % 7)
 }
 
-/// All versions of a file have the same size, so only the contents show the damage. A few files are blobs.
+/// Returns one version of a file; version 0 is the good one. All versions have the same size, so only the
+/// contents show the damage. A few files are blobs.
 fn contents(file: u64, version: u64) -> bytes::Bytes {
     let bytes = if file.is_multiple_of(101) { 70_000 } else { 100 + file };
     Noise::new(version * FILES + file, bytes).into_bytes()
 }
 
 impl Laptop {
-    /// The cluster has the good files.
+    /// Starts a cluster, and syncs the good files to it.
     async fn synced(test: &str) -> Laptop {
         let cluster = Cluster::new(test, 1, Discovery::Alone).formed().await;
         crate::keys::ready_client(&cluster).await;
@@ -47,7 +49,7 @@ impl Laptop {
         assert_eq!(self.download("ruined"), (FILES - FILES / 10, 0));
     }
 
-    /// The bucket has the good files, and no others.
+    /// Checks that the bucket has the good files, and no others.
     fn assert_recovered(&self) {
         assert_eq!(self.download("recovered"), (FILES, FILES));
         self.cluster.assert_no_panics();
@@ -65,7 +67,7 @@ impl Laptop {
         self.cluster.cli(&["-q", "sync", "--delete", self.folder.to_str().unwrap(), PREFIX], 0);
     }
 
-    /// How many files the bucket has, and how many of them are good.
+    /// Downloads the bucket into `folder`. Returns the number of files, and how many of them are good.
     fn download(&self, folder: &str) -> (u64, u64) {
         let folder = self.cluster.path().join(folder);
         self.cluster.cli(&["-q", "download", PREFIX, folder.to_str().unwrap()], 0);
@@ -82,17 +84,20 @@ async fn backups_of_eight_nights_have_every_byte() {
     let (cluster, dir) = (&laptop.cluster, laptop.cluster.path().join("usb"));
     let dir = dir.to_str().unwrap();
     cluster.cli(&["backup", dir], 0);
+
     laptop.ruin();
     for _ in 0..8 {
         let said = cluster.cli(&["-q", "backup", dir], 0);
         assert!(said.contains("laptop/ had other contents in 900 of 1000 files"), "{said}");
     }
-    // The first night after the damage has been pruned.
+
+    // The first backup after the damage has been pruned.
     cluster.cli(&["restore", dir, "--number", "2"], 7);
     let restore = ["restore", dir, "--number", "1", "--prefix", PREFIX, "--overwrite"];
     let said = cluster.cli(&[&restore[..], &["--dry-run"]].concat(), 0);
     let count = |words: &str| said.matches(words).count();
     assert_eq!((count("would replace laptop/"), count("would restore laptop/")), (900, 100));
+
     let said = cluster.cli(&restore, 0);
     assert!(said.contains(": 1000 keys ("), "the dry run has restored some");
     assert!(
@@ -109,10 +114,12 @@ async fn trash_has_every_byte() {
     let cluster = &laptop.cluster;
     laptop.ruin();
     assert_eq!(cluster.cli(&["trash", "list", BUCKET], 0).lines().count() as u64, FILES);
+
     let restore = || cluster.cli(&["trash", "restore", PREFIX, "--since", "2h", "--overwrite"], 0);
     assert!(restore().contains("restored 1000 files"));
     assert!(restore().contains("restored 0 files; 1000 had these contents already"));
     laptop.assert_recovered();
+
     assert!(cluster.cli(&["trash", "empty", "--yes"], 0).contains("deleted 900 files"), "the noise");
     assert!(cluster.cli(&["trash", "list", "--all"], 0).contains("nothing is in"));
     laptop.assert_recovered();
@@ -133,9 +140,11 @@ async fn files_that_would_be_evicted_stay_in_the_trash() {
         cluster.cli(&["-q", "sync", folder.to_str().unwrap(), &format!("ring/{name}/")], 0);
     };
     let count = |command: &[&str]| cluster.cli(command, 0).matches("ring/").count();
+
     upload("old", 0..9);
     cluster.cli(&["delete", "--prefix", "ring/old/", "--yes"], 0);
     upload("new", 9..16);
+
     let said = cluster.cli(&["trash", "restore", "ring/old/", "--dry-run"], 0);
     assert!(said.contains("would restore 3 files") && said.contains("6 files would not fit"), "{said}");
     let said = cluster.cli(&["trash", "restore", "ring/old/"], 5);
@@ -144,6 +153,7 @@ async fn files_that_would_be_evicted_stay_in_the_trash() {
     let refused =
         Vec::from_iter((0..9).filter(|number| said.contains(&format!("cannot restore ring/old/{number}"))));
     assert_eq!(refused, [3, 4, 5, 6, 7, 8], "the first ones fit, as in the dry run");
+
     cluster.cli(&["bucket", "set", "ring", "--max", "2MiB"], 0);
     assert!(cluster.cli(&["trash", "restore", "ring/old/"], 0).contains("restored 6 files"));
     assert_eq!(count(&["list", "ring/"]), 16);
@@ -161,6 +171,7 @@ async fn restore_names_the_rules_of_a_deleted_bucket() {
     run("mv cams/1.tmp cams/1.jpg");
     run("rm cams/1.jpg");
     run("bucket delete cams");
+
     let line = format!("rusty-kv bucket set cams {rules}\n");
     let said = run("trash restore cams/ --dry-run");
     assert!(said.contains(&line) && said.contains("would restore 1 file"), "{said}");
@@ -179,11 +190,13 @@ async fn restore_says_what_a_full_card_has_purged() {
     cluster.settled().await;
     crate::keys::ready_client(&cluster).await;
     let low_mark_bytes = cluster.leader_status().await.low_mark_bytes;
+
     let file = cluster.path().join("file");
     let upload = |key: &str, seed| {
         fs::write(&file, Noise::new(seed, 4 * MIB).into_bytes()).unwrap();
         cluster.cli(&["upload", key, file.to_str().unwrap()], 0);
     };
+
     cluster.cli(&["bucket", "create", "site"], 0);
     (0..2).for_each(|seed| upload("site/now", seed));
     // The time in a listing has whole seconds.

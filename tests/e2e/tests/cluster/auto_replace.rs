@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use e2e::{Cluster, Discovery, eventually};
 
-/// Longer than it takes until a node is shown as silent, and longer than a slow machine keeps a running node
-/// silent.
+/// The delay before a silent node is replaced. It exceeds both the time until a node is shown as silent, and
+/// the longest silence of a running node on a slow machine.
 const REPLACE_AFTER_S: u64 = 10;
 const RETURN_LIMIT_S: u64 = 90;
 
@@ -22,6 +22,7 @@ async fn only_same_board_is_auto_replaced() {
     cluster.start();
     let leader = cluster.settled().await;
     cluster.cli(&["set", "key", "value"], 0);
+
     let victim = cluster.followers(leader)[0];
     let old = cluster.kv(victim).status().await.unwrap().node_id;
     cluster.nodes[victim].kill();
@@ -31,7 +32,7 @@ async fn only_same_board_is_auto_replaced() {
     other.start();
     cluster.nodes[victim].start();
 
-    // Users do not have to wait for the replacement to see this: the leader already knows which node it was.
+    // Even before the replacement, the leader shows which member the pending node used to be.
     let new = cluster.wait_pending(victim).await;
     let earlier = async || {
         cluster
@@ -61,6 +62,7 @@ async fn only_same_board_is_auto_replaced() {
     assert_ne!(new, old);
     assert!(cluster.leader_status().await.members.iter().any(|member| member.node_id == new && member.voter));
     cluster.cli(&["wait", "--healthy"], 0);
+
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(cluster.leader_status().await.members.len(), 3, "the other board is still pending");
     other.kill();

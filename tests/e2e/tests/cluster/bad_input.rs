@@ -35,6 +35,7 @@ async fn invalid_requests() {
 
     assert_appends_nothing(&kv, async || send_invalid_requests(&kv).await).await;
     assert_eq!(kv.get(b"key").await.unwrap().as_deref(), Some(&b"value"[..]));
+
     // The largest permitted keys and values work, with any bytes.
     let longest: Vec<u8> = (0..KEY_MAX_BYTES).map(|byte| byte as u8).collect();
     for key in [&b"\0"[..], &longest] {
@@ -79,6 +80,7 @@ async fn send_invalid_requests(kv: &Kv) {
             "{path}: {error:?}"
         );
     }
+
     let error =
         call_raw(kv.channel(), "/rustykv.v1.Kv/Dance", Bytes::new()).await.expect_err("no such method");
     assert_eq!(error.code(), Code::Unimplemented);
@@ -172,6 +174,7 @@ async fn invalid_batched_calls() {
         assert!(!std::mem::replace(&mut seen[tag as usize], true), "{tag} was answered twice");
     }
     sender.await.unwrap();
+
     // The client has closed its side of the stream, so the node closes its side, too.
     assert!(answers.answers.message().await.unwrap().is_none());
     cluster.converged().await;
@@ -185,6 +188,7 @@ async fn clients_that_never_read() {
     /// An upper limit for the calls that a node accepts from one stream, plus those that flow control holds
     /// in transit.
     const TAKEN_MAX: u64 = 30_000;
+
     let cluster = Cluster::of_three("bad-readers").await;
     let leader = cluster.settled().await;
     let kv = cluster.kv(leader);
@@ -209,6 +213,7 @@ async fn clients_that_never_read() {
         });
         deaf.push((calls, sender, sent));
     }
+
     // The clients are blocked one after the other, because they do not read their answers.
     let total = || deaf.iter().map(|(_, _, sent)| sent.load(Ordering::Relaxed)).sum::<u64>();
     let mut counted = u64::MAX;
@@ -231,6 +236,7 @@ async fn clients_that_never_read() {
     let grown = cluster.nodes[leader].memory().peak - before;
     println!("the leader grew by {} MiB", grown / MIB);
     assert!(grown < STREAMS * 3 * MIB, "{} MiB for {STREAMS} streams", grown / MIB);
+
     for (calls, sender, _) in deaf {
         sender.abort();
         drop(calls);
@@ -258,6 +264,7 @@ async fn calls_without_quorum() {
     for pid in &followers {
         suspend(*pid).await;
     }
+
     calls.send(1, Some(set(b"key", "other"))).await.unwrap();
     calls.send(2, Some(get(b"key"))).await.unwrap();
     // The read times out first.
@@ -284,8 +291,8 @@ async fn calls_without_quorum() {
     cluster.assert_no_panics();
 }
 
-/// One thread receives the signal and then stops the others. On a busy machine they continue and answer until
-/// that thread is scheduled.
+/// Sends SIGSTOP, and waits until every thread has stopped. One thread receives the signal and then stops the
+/// others, which on a busy machine keep answering until that thread is scheduled.
 async fn suspend(pid: Pid) {
     kill_process(pid, Signal::STOP).unwrap();
     let halted = async || {
@@ -335,6 +342,7 @@ async fn invalid_peers() {
         Reason::Malformed,
     );
     rejected(converse(&kv, vec![hello(), hello()]).await, Reason::Malformed);
+
     let corrupt = v1::LogEntry {
         term: 1,
         index: 1,
@@ -362,6 +370,7 @@ async fn invalid_peers() {
     let header = |cluster_id| v1::RelayRequest { cluster_id, from: other, ..Default::default() };
     let refused = kv.raft().relay(tokio_stream::once(header(vec![9; 16].into()))).await;
     assert_eq!(Failure::from(refused.expect_err("of another cluster")).reason, Reason::OtherCluster);
+
     // A malformed write does not end the stream that it shares with others.
     let write = |tag| v1::RelayRequest { tag, command: "x".into(), ..Default::default() };
     let writes = tokio_stream::iter([header(status.cluster_id.clone()), write(1), write(2)]);
@@ -387,6 +396,7 @@ async fn silent_connections_are_closed() {
     }
     cluster.start();
     let leader = cluster.settled().await;
+
     let address = cluster.nodes[leader].address();
     let silent: Vec<TcpStream> =
         (0..2 * CONNECTIONS_MAX).map(|_| TcpStream::connect(&address).expect("the node listens")).collect();
@@ -406,6 +416,7 @@ async fn silent_connections_are_closed() {
         }
     });
     within(60, "the node hangs up", hung_up).await.unwrap();
+
     eventually(
         20,
         "a fresh client is served",
@@ -439,6 +450,7 @@ async fn broken_invariant_exits() {
         ..Default::default()
     };
     let message = v1::PeerMessage { term, kind: Some(v1::peer_message::Kind::Append(append)) };
+
     let hello = Hello {
         protocol_version: 1,
         cluster_id: before.cluster_id.clone(),
@@ -453,6 +465,7 @@ async fn broken_invariant_exits() {
         frame(peer_frame::Part::Hello(hello)),
         frame(peer_frame::Part::Messages(v1::PeerMessages { messages: vec![message] })),
     ];
+
     converse(&kv, frames).await.expect_err("the node has exited");
     let status = cluster.nodes[follower].wait_for_end(20);
     assert_eq!(status.code(), Some(1), "{status}");
@@ -520,6 +533,7 @@ async fn full_disks() {
     }
     cluster.start();
     let leader = cluster.settled().await;
+
     let client = cluster.client(Duration::from_secs(20)).await;
     let mut written = Vec::new();
     let large = Bytes::from(vec![3; 300_000]);
@@ -547,6 +561,7 @@ async fn full_disks() {
         client.delete(&key(written.pop().unwrap()), None).await.expect("deletes are still accepted");
     assert_eq!(deleted, client::Deleted::Done);
     assert!(client.get(&key(0)).await.unwrap().is_some());
+
     disks[leader].free_up();
     disks[follower].free_up();
     wait_for_disk_state(&cluster, leader, false).await;
@@ -585,6 +600,7 @@ async fn full_disks() {
             (acknowledged, failed)
         }
     });
+
     tokio::time::sleep(Duration::from_millis(500)).await;
     disks[leader].fill();
     tokio::time::sleep(Duration::from_secs(4)).await;
@@ -592,6 +608,7 @@ async fn full_disks() {
     revive(&mut cluster.nodes[leader]);
     cluster.settled().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
+
     stop.store(true, Ordering::Relaxed);
     let (acknowledged, failed) = within(60, "the writer", writer).await.unwrap();
     println!(
@@ -599,6 +616,7 @@ async fn full_disks() {
         acknowledged.len()
     );
     written.extend(acknowledged);
+
     cluster.settled().await;
     cluster.converged().await;
     for node in &cluster.nodes {
@@ -730,6 +748,7 @@ fn swap(one: &Path, two: &Path) {
     fs::rename(&aside, two).unwrap();
 }
 
+/// Waits until the node's status shows low disk space, or no longer shows it if `low` is false.
 async fn wait_for_disk_state(cluster: &Cluster, index: usize, low: bool) {
     let kv = cluster.kv(index);
     // A node whose disk was completely full may have ended. It then counts as having no free space.

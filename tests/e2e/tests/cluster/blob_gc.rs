@@ -20,12 +20,14 @@ async fn unreferenced_blobs_are_collected() {
     cluster.start();
     let leader = cluster.settled().await;
     let client = cluster.client(Duration::from_secs(30)).await;
+
     for number in 0..KEPT + DELETED {
         put(&client, &format!("image/{number}"), number).await;
     }
-    // A second key that refers to the same content keeps it.
+    // A second key with the same content keeps the blob alive when `image/0` is deleted.
     put(&client, "second name", 0).await;
     wait_for_blobs(&cluster, KEPT + DELETED).await;
+
     client.delete(b"image/0", None).await.unwrap();
     for number in KEPT..KEPT + DELETED {
         client.delete(format!("image/{number}").as_bytes(), None).await.unwrap();
@@ -40,7 +42,7 @@ async fn unreferenced_blobs_are_collected() {
         put(&client, "again", 100).await;
         client.delete(b"again", None).await.unwrap();
         if turn % 2 == 0 {
-            // In the other turns, it is uploaded again earlier.
+            // Even turns wait for the collection. Odd turns upload the content again earlier.
             eventually(
                 40,
                 "a disk has dropped it",
@@ -52,12 +54,14 @@ async fn unreferenced_blobs_are_collected() {
         } else {
             tokio::time::sleep(Duration::from_millis(170 * turn)).await;
         }
+
         put(&client, "again", 100).await;
         let expected = Some((BLOB_BYTES, Noise::new(100, BLOB_BYTES).hash()));
         for node in &cluster.nodes {
             assert_eq!(node.kv().digest(b"again").await.unwrap(), expected, "{} in turn {turn}", node.name);
         }
     }
+
     wait_for_blobs(&cluster, KEPT + 1).await;
     // The blob then stays.
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -68,6 +72,7 @@ async fn unreferenced_blobs_are_collected() {
         "{collected} collections on three disks; a content came back {TURNS} times, {waited} of them just \
          after it had gone"
     );
+
     for node in &cluster.nodes {
         for (key, number) in [("image/1", 1), ("second name", 0), ("again", 100)] {
             let expected = Some((BLOB_BYTES, Noise::new(number, BLOB_BYTES).hash()));

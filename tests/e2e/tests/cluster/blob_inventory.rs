@@ -45,6 +45,7 @@ async fn a_clean_stop_remembers_the_deleted_blobs() {
     let mut cluster = Cluster::new("released", 1, Discovery::Alone).formed().await;
     let files = store(&cluster, 0..2).await;
     checked_folders(&cluster.nodes[0], 1).await;
+
     delete_between_collections(&cluster, "image/0").await;
     // A node that stops before it has checked an upload lists that folder at its next start.
     wait_until_complete(&cluster, 0, 3).await;
@@ -65,6 +66,7 @@ async fn a_clean_stop_hides_neither_a_removed_folder_nor_a_damaged_list() {
     let mut cluster = Cluster::new("inventory", 1, Discovery::Alone).formed().await;
     let files = store(&cluster, 0..2).await;
     checked_folders(&cluster.nodes[0], 1).await;
+
     fs::remove_dir_all(files[1].parent().unwrap()).unwrap();
     cluster.nodes[0].stop(Signal::TERM);
     cluster.start();
@@ -89,6 +91,7 @@ async fn a_returning_node_fetches_from_all_peers_what_it_missed_or_lost() {
     let absent = cluster.followers(leader)[0];
     store(&cluster, 0..1).await;
     wait_until_complete(&cluster, absent, 1).await;
+
     cluster.nodes[absent].stop(Signal::TERM);
     store(&cluster, 1..1 + MISSED).await;
     fs::remove_file(cluster.nodes[absent].blob_file(&Noise::new(0, BLOB_BYTES).hash())).unwrap();
@@ -98,6 +101,7 @@ async fn a_returning_node_fetches_from_all_peers_what_it_missed_or_lost() {
     cluster.nodes[absent].start();
     assert_eq!(checked_folders(&cluster.nodes[absent], 2).await, 1, "only the folder that was changed");
     wait_until_complete(&cluster, absent, 1 + MISSED).await;
+
     for (peer, before) in peers.into_iter().zip(before) {
         let blobs = (read_bytes(&cluster.nodes[peer]) - before) / BLOB_BYTES;
         assert!(blobs >= MISSED / 4, "{} has sent only {blobs} blobs", cluster.nodes[peer].name);
@@ -105,7 +109,7 @@ async fn a_returning_node_fetches_from_all_peers_what_it_missed_or_lost() {
     cluster.assert_no_panics();
 }
 
-/// Returns their files on the first node.
+/// Stores a blob as `image/N` for each number, and returns the paths of their files on the first node.
 async fn store(cluster: &Cluster, numbers: std::ops::Range<u64>) -> Vec<PathBuf> {
     let client = cluster.client(TIMEOUT).await;
     let mut files = Vec::new();
@@ -116,7 +120,8 @@ async fn store(cluster: &Cluster, numbers: std::ops::Range<u64>) -> Vec<PathBuf>
     files
 }
 
-/// A node's first collection comes at once, and the next one ten minutes later.
+/// Deletes `key` so that its blob stays on disk. A node's first collection comes at once, and the next one
+/// ten minutes later, so this uses up the first on `image/9`. It also stores `image/10`.
 async fn delete_between_collections(cluster: &Cluster, key: &str) {
     let first = store(cluster, 9..10).await;
     cluster.cli(&["delete", "image/9"], 0);
@@ -125,7 +130,7 @@ async fn delete_between_collections(cluster: &Cluster, key: &str) {
     store(cluster, 10..11).await;
 }
 
-/// A blob that the node knows nothing about.
+/// Writes a blob file that the node knows nothing about, and returns its path.
 fn leave_orphan(node: &Node) -> PathBuf {
     let file = node.blob_file(blake3::hash(b"orphan").as_bytes());
     fs::create_dir_all(file.parent().unwrap()).unwrap();
@@ -138,7 +143,7 @@ async fn wait_until_gone(file: &Path) {
         .await;
 }
 
-/// Waits until a node reports that it is complete, and checks that it is.
+/// Waits until a node reports that it has every referenced blob, and checks their number on its disk.
 async fn wait_until_complete(cluster: &Cluster, node: usize, blobs: u64) {
     let last = cluster.statuses().await.iter().flatten().map(|status| status.last_index).max();
     let complete = async || {
@@ -158,6 +163,7 @@ async fn checked_folders(node: &Node, start: usize) -> u64 {
     line.split_whitespace().find_map(|word| word.strip_prefix("folders=")?.parse().ok()).expect(&line)
 }
 
+/// Returns how many bytes the node's process has read, as a measure of the blobs that it has sent.
 fn read_bytes(node: &Node) -> u64 {
     let io = fs::read_to_string(format!("/proc/{}/io", node.pid())).unwrap();
     io.lines().find_map(|line| line.strip_prefix("rchar: ")?.parse().ok()).unwrap()

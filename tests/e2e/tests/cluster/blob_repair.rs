@@ -23,6 +23,7 @@ async fn damaged_blob_is_fetched_again() {
     let hash = *blake3::hash(&content).as_bytes();
     let client = cluster.client(Duration::from_secs(30)).await;
     client.put(b"photo", Source::Bytes(content.clone()), None, &mut |_, _| {}).await.unwrap();
+
     for damaged in [leader, cluster.followers(leader)[0]] {
         let node = &cluster.nodes[damaged];
         let file = eventually(20, "it has the blob", || async { blob_of(node.data_dir()) }, Option::is_some)
@@ -52,6 +53,7 @@ async fn damaged_blob_is_fetched_again() {
         assert_eq!(node.kv().digest(b"photo").await.unwrap(), Some((SIZE_BYTES as u64, hash)));
         repaired().await;
     }
+
     cluster.converged().await;
     cluster.assert_no_panics();
 }
@@ -64,18 +66,21 @@ async fn upload_replaces_damaged_blob() {
     let client = cluster.client(Duration::from_secs(30)).await;
     client.put(b"one", Source::Bytes(content.clone()), None, &mut |_, _| {}).await.unwrap();
     cluster.converged().await;
+
     for node in &cluster.nodes {
         let file = eventually(20, "it has the blob", || async { blob_of(node.data_dir()) }, Option::is_some)
             .await
             .unwrap();
         fs::File::options().write(true).open(&file).unwrap().write_all_at(&[!content[0]], 0).unwrap();
     }
+
     // The damaged files have not been read yet, so the damage is still unknown. An acknowledged upload must
     // not depend on them.
     client.put(b"two", Source::Bytes(content.clone()), None, &mut |_, _| {}).await.unwrap();
     let leader = cluster.settled().await;
     cluster.nodes[leader].kill();
     cluster.settled().await;
+
     let restored = cluster.path().join("restored");
     let node = cluster.followers(leader)[0];
     client_ok(
@@ -100,6 +105,7 @@ fn blob_of(data: &Path) -> Option<PathBuf> {
         .next()
 }
 
+/// Downloads a range of the key `photo`.
 async fn part(kv: &Kv, offset: u64, length: u64) -> Bytes {
     let request = DownloadRequest { key: Bytes::from_static(b"photo"), offset, length, ..Default::default() };
     let mut stream = kv.service().download(request).await.unwrap().into_inner();

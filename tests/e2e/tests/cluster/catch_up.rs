@@ -22,6 +22,7 @@ async fn missed_entries_are_sent_once() {
     cluster.start();
     let leader = cluster.settled().await;
     cluster.converged().await;
+
     let absent = cluster.followers(leader)[0];
     let absent_status = status(&cluster, absent).await;
     cluster.nodes[absent].kill();
@@ -47,6 +48,7 @@ async fn missed_entries_are_sent_once() {
     });
     cluster.nodes[absent].start();
     meanwhile.await.expect("writes continue");
+
     let caught_up = eventually(
         60,
         "the follower has all entries",
@@ -54,6 +56,7 @@ async fn missed_entries_are_sent_once() {
         |(follower, leader)| follower.applied_index == leader.last_index,
     );
     let (_, of_leader) = caught_up.await;
+
     assert_eq!(of_leader.term, at_return.term, "the leader stayed, so its counters did too");
     let sent = sent_to(&of_leader, absent_status.node_id) - sent_before;
     let written_meanwhile = of_leader.last_index - at_return.last_index;
@@ -63,6 +66,7 @@ async fn missed_entries_are_sent_once() {
         "{sent} entries were sent for {missed} missed and {written_meanwhile} written meanwhile"
     );
     println!("{missed} entries missed, {written_meanwhile} written meanwhile, {sent} sent");
+
     cluster.converged().await;
     cluster.assert_no_panics();
 }
@@ -81,6 +85,7 @@ async fn write_many(cluster: &Cluster) {
             }
         });
     }
+
     while let Some(done) = writers.join_next().await {
         done.expect("every write is acknowledged");
     }

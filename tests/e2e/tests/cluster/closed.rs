@@ -17,7 +17,7 @@ use rustix::process::Signal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// So long that no board is replaced on a slow machine.
+/// The delay before a silent board is replaced. It is so long that a slow machine causes no replacement.
 const REPLACE_AFTER_S: u64 = 10;
 /// Enough time for many requests to a node that cannot be reached.
 const GO_ON_TIME: Duration = Duration::from_secs(8);
@@ -78,9 +78,11 @@ impl Boards {
                 0,
             );
         }
+
         let admin =
             token_in(&expect_exit(&self.by_root(&["token", "new", "--client", "--role", "admin"]), 0));
         expect_exit(&self.ask("admin", 1, &["login", &admin]), 0);
+
         let members = async || expect_exit(&self.ask("admin", 0, &["member", "list"]), 0);
         let settled =
             |list: &String| list.matches("  voter").count() == 3 && !list.contains("change in progress");
@@ -92,7 +94,8 @@ impl Boards {
         eventually(10, "the boards are up", are_up, |up| *up).await;
     }
 
-    /// Commands without a flag for the socket read its path from the environment.
+    /// Runs the command line as root on the first board. Passes the socket in the environment, for commands
+    /// that have no `--socket` flag.
     fn by_root(&self, args: &[&str]) -> Output {
         let socket = self.nodes[0].data_dir().join("control.sock");
         let mut command = std::process::Command::new(e2e::binary("client"));
@@ -112,6 +115,7 @@ async fn create_waits_for_a_slow_first_election() {
     node.start();
     let boards = Boards { scratch, nodes: vec![node] };
     boards.all_are_up().await;
+
     let printed = expect_exit(&boards.on_board(0, &["cluster", "create"]), 0);
     assert!(printed.contains("cluster join rkv1."), "{printed}");
 }
@@ -171,6 +175,7 @@ async fn tokens_and_logins_control_access() {
         token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0));
     expect_exit(&boards.ask("friend", 0, &["login", &once]), 0);
     assert!(expect_exit(&boards.ask("anonymous", 0, &["login", &once]), 5).contains("used up"));
+
     // The answer may get lost, so repeating the same request does not count as a second use.
     let once =
         token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0))
@@ -186,6 +191,7 @@ async fn tokens_and_logins_control_access() {
     assert!(
         admission.admit(somebody()).await.expect_err("another one has not").message().contains("used up")
     );
+
     let gone = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
     let shown = expect_exit(&boards.ask("admin", 0, &["token", "show"]), 0);
     for id in shown.lines().filter_map(|line| line.split_whitespace().next()) {
@@ -206,6 +212,7 @@ async fn tokens_and_logins_control_access() {
     expect_exit(&at_other(&["get", "gate"]), 1);
     assert_eq!(expect_exit(&boards.ask("friend", 1, &["get", "gate"]), 0), "open");
     drop(other);
+
     // A client with any login does not use an open cluster either, because anybody could run it.
     let [port] = free_ports();
     let mut open = Node::new(boards.scratch.path(), "open", port);
@@ -248,6 +255,7 @@ async fn ca_rotation() {
         expect_exit(&boards.ask(friend, 0, &["login", &token]), 0);
     }
     let before = login_text(&boards.home("present"));
+
     // Restarting the nodes stores their current state on disk. Later changes are only in the log.
     for node in &mut boards.nodes {
         assert!(node.stop(Signal::TERM).status.success());
@@ -266,8 +274,8 @@ async fn ca_rotation() {
     let received =
         async || expect_exit(&boards.ask("admin", 0, &["ca", "show"]), 0).matches("trusts these").count();
     eventually(20, "every board trusts both authorities", received, |boards| *boards == 3).await;
-    // Boards issue certificates of the new authority only after the time that all of them need to learn of
-    // it.
+
+    // Boards issue certificates of the new authority only after a delay, in which all can learn of it.
     tokio::time::sleep(Duration::from_secs(7)).await;
     for number in 0..3 {
         assert_eq!(expect_exit(&boards.ask("present", number, &["get", "gate"]), 0), "open");
@@ -277,11 +285,12 @@ async fn ca_rotation() {
         before,
         "the login has a certificate of the new authority"
     );
+
     // The old token is still valid, because boards still present the authority that it names.
     expect_exit(&boards.ask("late", 2, &["login", &token]), 0);
     assert_eq!(expect_exit(&boards.ask("late", 1, &["get", "gate"]), 0), "open");
 
-    // The rotation cannot be completed while a board is down that does not know the new authority.
+    // The rotation cannot be finished while a board is down.
     boards.nodes[2].kill();
     let stopped = expect_exit(&boards.ask("admin", 0, &["ca", "rotate", "--finish", "--timeout", "4s"]), 3);
     assert!(stopped.contains("board3"), "{stopped}");
@@ -298,6 +307,7 @@ async fn ca_rotation() {
         trusted.iter().all(|trusted| trusted.len() == 1)
     })
     .await;
+
     let trusted = trusted_by(&boards.nodes[2]);
     boards.nodes.iter_mut().for_each(Node::kill);
     boards.nodes[2].start();
@@ -307,6 +317,7 @@ async fn ca_rotation() {
         trusted,
         "its state knows the old authority alone, and it waits for better news"
     );
+
     boards.nodes[..2].iter_mut().for_each(Node::start);
     let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
     eventually(30, "they believe each other", healthy, |code| *code == Some(0)).await;
@@ -315,6 +326,7 @@ async fn ca_rotation() {
     }
     let locked_out = expect_exit(&boards.ask("absent", 0, &["--timeout", "2s", "get", "gate"]), 5);
     assert!(locked_out.contains("rusty-kv login"), "{locked_out}");
+
     // Waiting longer does not help, whichever other nodes are down.
     boards.nodes[2].kill();
     let all = boards.nodes.iter().map(Node::address).collect::<Vec<_>>().join(",");
@@ -330,6 +342,7 @@ async fn ca_rotation() {
             begun.elapsed()
         );
     }
+
     assert!(
         expect_exit(&boards.ask("anonymous", 0, &["--timeout", "2s", "login", &token]), 5).contains("token"),
         "the old authority is what it names"
@@ -363,6 +376,7 @@ async fn wiped_board_rejoins_as_voter() {
     let socket = boards.nodes[2].data_dir().join("control.sock");
     eventually(10, "the board is up", async || socket.exists(), |up| *up).await;
     expect_exit(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
+
     let members = async || {
         let text = expect_exit(&boards.ask("admin", 0, &["member", "list"]), 0);
         (text.matches("board3").count(), text.matches("  voter").count(), text)
@@ -385,6 +399,7 @@ async fn local_status_without_quorum() {
     let mut boards = Boards::up::<3>("alone");
     within(90, "the boards come together", boards.close()).await;
     let token = token_in(&expect_exit(&boards.by_root(&["token", "new"]), 0));
+
     // A power failure. The credentials on one card are readable by other users, and those on another card are
     // damaged.
     boards.nodes.iter_mut().for_each(Node::kill);
@@ -403,6 +418,7 @@ async fn local_status_without_quorum() {
     {
         assert!(status.contains(part), "{part}: {status}");
     }
+
     expect_exit(&boards.by_root(&["status", "--check"]), 11);
     assert!(expect_exit(&boards.by_root(&["--timeout", "2s", "get", "gate"]), 3).contains("quorum"));
     let joined = expect_exit(&boards.on_board(0, &["cluster", "join", &token]), 3);
@@ -431,6 +447,7 @@ async fn local_status_without_quorum() {
 async fn removed_board_must_be_wiped() {
     let mut boards = Boards::up::<3>("out");
     within(90, "the boards come together", boards.close()).await;
+
     let noted =
         async || fs::read_to_string(boards.nodes[2].data_dir().join("peers.toml")).unwrap_or_default();
     let others = [0, 1].map(|number| boards.nodes[number].port.to_string());
@@ -466,11 +483,13 @@ async fn removed_board_must_be_wiped() {
         removed.contains("card of board3") && removed.contains("rusty-kv ca rotate --finish"),
         "{removed}"
     );
+
     // The removed node continues to run but has no authority. A client that contacts it first goes on to the
     // other nodes.
     let friend = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
     let both = [2, 0].map(|number| boards.nodes[number].address()).join(",");
     expect_exit(&client(&boards.home("friend"), &["--addr", &both, "login", &friend]), 0);
+
     // The old id is never accepted again, and the message says how to join again.
     let token = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new"]), 0));
     let out = expect_exit(
@@ -478,6 +497,7 @@ async fn removed_board_must_be_wiped() {
         5,
     );
     assert!(out.contains("was removed") && out.contains(&format!("move {data_dir} away")), "{out}");
+
     boards.nodes[2].stop(Signal::TERM);
     let refused = expect_exit(&client(&boards.home("root"), &recover), 5);
     assert!(refused.contains("removed"), "{refused}");
@@ -485,6 +505,7 @@ async fn removed_board_must_be_wiped() {
     boards.nodes[2].start();
     let socket = boards.nodes[2].socket();
     eventually(10, "the board is up", async || socket.exists(), |up| *up).await;
+
     // Without a token, the cluster would wait for the node in vain.
     let id = expect_exit(&boards.nodes[2].local_cli(&["-o", "json", "status"]), 0);
     let id = id.split("\"node_id\":\"").nth(1).expect("it says who it is")[..16].to_owned();
@@ -501,6 +522,7 @@ async fn removed_board_must_be_wiped() {
 async fn quorum_ignores_recovered_board() {
     let mut boards = Boards::up::<3>("recovered");
     within(90, "the boards come together", boards.close()).await;
+
     boards.nodes.iter_mut().for_each(Node::kill);
     let data_dir = boards.nodes[0].data_dir().to_str().unwrap().to_owned();
     let recover = [
@@ -524,9 +546,11 @@ async fn quorum_ignores_recovered_board() {
         boards.nodes[0].count_logged("refused a caller")
     };
     eventually(60, "it refuses the stranger", stray, |count| *count > earlier).await;
+
     boards.nodes[1..].iter_mut().for_each(Node::start);
     let refused = async || boards.nodes[0].log_text();
     eventually(60, "it rejects the others as removed", refused, |log| log.contains("a removed node")).await;
+
     let write = || boards.ask("admin", 1, &["--timeout", "5s", "set", "gate", "open"]).status.code();
     eventually(30, "the others keep serving", async || write(), |code| *code == Some(0)).await;
     let end = Instant::now() + GO_ON_TIME;
@@ -543,6 +567,7 @@ async fn cluster_name_must_match() {
     let socket = boards.nodes[0].socket();
     let up = async || UnixStream::connect(&socket).is_ok();
     eventually(10, "the first board is up", up, |up| *up).await;
+
     let create = ["cluster", "create", "--cluster", "attic"];
     let refused = expect_exit(&boards.on_board(0, &create), 2);
     assert!(refused.contains("\"rusty-kv\", not to \"attic\"") && refused.contains("[cluster]"), "{refused}");
@@ -558,6 +583,7 @@ async fn cluster_name_must_match() {
         expect_exit(&boards.on_board(0, &["cluster", "create", "--cluster", "barn"]), 2)
             .contains("keeps its name")
     );
+
     let other = expect_exit(
         &boards.on_board(1, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]),
         5,

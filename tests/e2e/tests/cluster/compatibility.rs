@@ -91,6 +91,7 @@ fn check_release(release: Release) {
     });
 }
 
+/// A running open cluster of three nodes, started on the data in a release's archive.
 struct OpenCluster<'a> {
     home: &'a Path,
     /// The name of its folder in the archive, and of the files that describe it.
@@ -110,6 +111,7 @@ impl<'a> OpenCluster<'a> {
 
     fn check(&self, release: Release) {
         self.check_keys();
+
         if release.version >= (0, 2) {
             self.check_objects();
             self.check_list(
@@ -120,15 +122,18 @@ impl<'a> OpenCluster<'a> {
             self.check_fence();
             self.post_picture("door", "cams/front/");
         }
+
         if release.version >= (0, 3) {
             self.check_camera();
             self.check_list("receivers", &["notify", "list"], &["id", "url", "format", "after_s"]);
             assert!(self.curl(&self.nodes[0], "key", "photos?cors", &[]).contains("app.example"));
         }
+
         if release.version >= (0, 4) {
             self.check_trash();
             self.check_list("mirrors", &["mirror", "list"], &["name", "prefix", "to"]);
         }
+
         if release.version >= (0, 5) {
             self.check_shared_value();
             self.check_list("settings", &["cluster", "set"], &["shared_name", "router_id"]);
@@ -145,7 +150,8 @@ impl<'a> OpenCluster<'a> {
         }
     }
 
-    /// Each recorded line has a key, the start of its SHA-256, and the sorted headers without quotes.
+    /// Compares every node's HTTP responses with the recorded ones. Each recorded line has a key, the start
+    /// of its value's SHA-256, and the sorted headers without quotes.
     fn check_objects(&self) {
         const HEADERS: [&str; 6] =
             ["HTTP/", "etag", "content-type", "content-length", "last-modified", "x-amz-meta"];
@@ -188,7 +194,8 @@ impl<'a> OpenCluster<'a> {
         assert!(self.cli(&["get", "album/old/large.png"]) == picture(), "{}", self.set);
     }
 
-    /// A small value was moved and copied. Its entry in the trash must outlive the last key that has it.
+    /// Checks a small value that the release has moved and copied: its entry in the trash must outlive the
+    /// last key that shares the value.
     fn check_shared_value(&self) {
         self.cli(&["rm", "album/c.bin"]);
         self.cli(&["trash", "restore", "album/b.bin"]);
@@ -221,6 +228,7 @@ impl<'a> OpenCluster<'a> {
         cli(self.home, &self.nodes[0], args)
     }
 
+    /// Reads output that was recorded with the release, from the archive's file `SET.EXTENSION`.
     fn recorded(&self, extension: &str) -> String {
         fs::read_to_string(self.home.join(self.set).with_extension(extension)).unwrap()
     }
@@ -258,7 +266,8 @@ fn install_logins(folder: &Path, home: &Path) {
     fs::rename(folder, config.join("logins")).unwrap();
 }
 
-/// The login is in constant use, and the leader changes before and after its revocation.
+/// Revokes a login of the first release while it is in use. The leader changes before and after the
+/// revocation.
 async fn revoke_login() {
     let scratch = unpacked(FIRST_RELEASE);
     let nodes = start_closed(&scratch);
@@ -267,10 +276,12 @@ async fn revoke_login() {
     };
     nodes.iter().for_each(|node| drop(expect_exit(&get(node), 0)));
     let root = |args: &[&str]| nodes[0].local_cli(&[&["--timeout", FORM_LIMIT], args].concat());
+
     let seen = scratch.path().join("seen");
     let mut watch =
         client_command(scratch.path(), &["--addr", &nodes[1].address(), "watch", "--from", "0", "cam/"]);
     let mut watch = Background(watch.stdout(fs::File::create(&seen).unwrap()).spawn().unwrap());
+
     let list = async || objects(&root(&["-o", "json", "login", "list"]));
     let listed = eventually(30, "the login is listed", list, |logins| !logins.is_empty()).await;
     let [login] = &listed[..] else { panic!("{listed:?}") };
@@ -284,11 +295,13 @@ async fn revoke_login() {
     expect_exit(&root(&["set", "cam/before", "1"]), 0);
     let printed = async || fs::read_to_string(&seen).unwrap();
     eventually(30, "the watch works", &printed, |text| text.contains("cam/before")).await;
+
     expect_exit(&root(&["login", "revoke", login["name"].as_str().unwrap()]), 0);
     change_leader();
     expect_exit(&root(&["set", "cam/after", "1"]), 0);
     assert_eq!(watch.exit_code().await, Some(5));
     assert!(!printed().await.contains("cam/after"));
+
     for node in &nodes {
         assert!(expect_exit(&get(node), 5).contains("this login was revoked"));
     }
@@ -300,6 +313,7 @@ fn check_closed_cluster(scratch: &Scratch, release: Release) {
         // The login may only use keys that begin with "cam/".
         assert_eq!(cli(scratch.path(), node, &["get", "cam/1"]).trim_ascii(), b"one", "{}", node.name);
     }
+
     let root = nodes[0].local_cli(&["list", "-o", "json"]);
     let expected = listing(&fs::read(scratch.path().join("closed.ls")).unwrap(), KEY_FIELDS);
     assert_eq!(listing(&root.stdout, KEY_FIELDS), expected, "{root:?}");
@@ -321,6 +335,7 @@ fn unpacked(release: Release) -> Scratch {
     let scratch = Scratch::new(release.commit);
     let archive = tests().join(format!("released/{}.tar.xz", release.commit));
     assert!(archive.is_file(), "{} is missing", archive.display());
+
     let tar = Command::new("tar")
         .arg("--extract")
         .arg("--file")
@@ -350,7 +365,7 @@ fn cli(home: &Path, node: &Node, args: &[&str]) -> Vec<u8> {
     client_ok(home, &[&["--addr", &node.address(), "--timeout", FORM_LIMIT], args].concat())
 }
 
-/// These fields of each line of JSON.
+/// Extracts these fields from each line of JSON.
 fn listing(lines: &[u8], fields: &[&str]) -> Vec<Vec<Value>> {
     let line = |line: &[u8]| {
         let entry: Value = serde_json::from_slice(line).expect("each line is an object");

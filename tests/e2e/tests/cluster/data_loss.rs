@@ -21,7 +21,7 @@ const PLAN: Plan = Plan {
 };
 const BLOB_BYTES: u64 = 300_000;
 const BLOBS: u64 = 3;
-/// More entries than an anchor may lag.
+/// The number of writes that a stale log lacks. It exceeds the number of entries by which an anchor may lag.
 const FORGOTTEN: u64 = 1_500;
 const ACKNOWLEDGED: u64 = 40;
 /// The time limit of a write that must not be acknowledged.
@@ -33,6 +33,7 @@ async fn stale_log_makes_a_new_node() {
     let mut cluster = Cluster::of_three("suspect-older").await;
     put_blobs(&cluster).await;
     cluster.converged().await;
+
     let leader = cluster.settled().await;
     let [victim, other] = [cluster.followers(leader)[0], cluster.followers(leader)[1]];
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
@@ -40,6 +41,7 @@ async fn stale_log_makes_a_new_node() {
     let older = cluster.path().join("older");
     copy_dir(&raft, &older);
     cluster.nodes[victim].start();
+
     let load = Load::start(&cluster, PLAN).await;
     load.wait_for_progress(FORGOTTEN).await;
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
@@ -48,7 +50,7 @@ async fn stale_log_makes_a_new_node() {
 
     let [old, new] = comes_back_as_a_new_node(&mut cluster, victim).await;
 
-    // This node and one of three voters are not a quorum.
+    // The new node and one of the three voters are not a quorum.
     cluster.nodes[other].kill();
     let kv = cluster.kv(leader);
     let written = timeout(PROBE_LIMIT, kv.set(b"probe", "x")).await;
@@ -68,6 +70,7 @@ async fn stale_log_makes_a_new_node() {
 
     cluster.cli(&["member", "replace", &old, &new], 0);
     cluster.cli(&["wait", "--healthy"], 0);
+
     // Now the node counts for a quorum.
     cluster.nodes[other].kill();
     load.wait_for_progress(ACKNOWLEDGED).await;
@@ -79,14 +82,15 @@ async fn stale_log_makes_a_new_node() {
     );
 }
 
-/// Such a directory is consistent in itself. Only the leader, which has received later messages from this
-/// node, can detect that it is old.
+/// An old copy of a whole data directory is consistent in itself. Only the leader, which has received later
+/// messages from this node, can detect that it is old.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn leader_detects_stale_directory() {
     let mut cluster = Cluster::of_three("suspect-copy").await;
     put_blobs(&cluster).await;
     cluster.converged().await;
+
     let leader = cluster.settled().await;
     let victim = cluster.followers(leader)[0];
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
@@ -94,6 +98,7 @@ async fn leader_detects_stale_directory() {
     let older = cluster.path().join("older");
     copy_dir(&data, &older);
     cluster.nodes[victim].start();
+
     let load = Load::start(&cluster, PLAN).await;
     load.wait_for_progress(FORGOTTEN / 10).await;
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
@@ -103,6 +108,7 @@ async fn leader_detects_stale_directory() {
     cluster.nodes[victim].start();
     let status = cluster.nodes[victim].wait_for_end(20);
     assert_eq!(status.code(), Some(1), "it ends, so that nothing counts on it: {status}");
+
     let [old, new] = comes_back_as_a_new_node(&mut cluster, victim).await;
     cluster.cli(&["member", "replace", &old, &new], 0);
     cluster.cli(&["wait", "--healthy"], 0);
@@ -117,6 +123,7 @@ async fn lost_tail_or_anchor_makes_a_new_node() {
     put_blobs(&cluster).await;
     cluster.converged().await;
     let load = Load::start(&cluster, PLAN).await;
+
     type Harm = fn(&Path);
     let harm: [(&str, Harm); 2] = [
         ("half of the newest segment is gone", |data| {
@@ -128,6 +135,7 @@ async fn lost_tail_or_anchor_makes_a_new_node() {
         }),
         ("the anchor is gone", |data| fs::remove_file(data.join("anchor")).unwrap()),
     ];
+
     for (what, harm) in harm {
         let leader = cluster.settled().await;
         let victim = cluster.followers(leader)[0];
@@ -151,6 +159,7 @@ async fn total_loss_forms_no_empty_cluster() {
     cluster.settled().await;
     put_blobs(&cluster).await;
     cluster.kv(0).set(b"key", "x").await.unwrap();
+
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
     let data = cluster.nodes[0].data_dir().to_owned();
     let blobs = cluster.nodes[0].blobs();
@@ -168,7 +177,7 @@ async fn total_loss_forms_no_empty_cluster() {
     assert!(says_why(&kv.status().await));
     assert_eq!(cluster.nodes[0].blobs(), blobs, "what is left stays");
 
-    // The steps that the README describes.
+    // Move the old files back and recover, as `docs/recovery.md` describes.
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
     let back = "rm -r raft anchor state* && mv aside.1/* . && rmdir aside.1";
     assert!(Command::new("sh").args(["-c", back]).current_dir(&data).status().unwrap().success());
@@ -187,6 +196,7 @@ async fn total_loss_forms_no_empty_cluster() {
         ],
         0,
     );
+
     cluster.nodes[0].start();
     eventually(
         30,
@@ -213,6 +223,7 @@ async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [Stri
     let name = cluster.nodes[victim].name.clone();
     let is_victim = |member: &&proto::v1::Member| member.name == name;
     let old = before.members.iter().find(is_victim).expect("it is a member").node_id;
+
     cluster.nodes[victim].start();
     let new = cluster.wait_pending(victim).await;
     let node = &cluster.nodes[victim];
@@ -223,6 +234,7 @@ async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [Stri
     );
     assert_eq!(node.blobs(), blobs, "images do not lie; they stay");
     assert_ne!(old, new);
+
     let after = cluster.leader_status().await;
     let voters = |status: &proto::v1::StatusResponse| -> BTreeMap<u64, bool> {
         status.members.iter().map(|member| (member.node_id, member.voter)).collect()

@@ -21,10 +21,12 @@ async fn error_details_are_readable() {
     let mut cluster = Cluster::new("details", 1, Discovery::Alone);
     cluster.start();
     cluster.settled().await;
+
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.nodes[0].address())).unwrap();
     let ours = KvClient::new(dial::plain(endpoint).await.unwrap());
     // The programs of the first release identify themselves only by the name of the library.
     let old = KvClient::new(dial::checked(cluster.kv(0).channel()));
+
     for (service, is_standard) in [(ours, true), (old, false)] {
         for status in refusals(service).await {
             let detail = details::read(status.details()).expect("each error of a node has its detail");

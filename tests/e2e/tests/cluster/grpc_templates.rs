@@ -59,6 +59,7 @@ async fn uploads_copies_and_moves(kv: &Kv, seed: u64, bytes: u64) {
     kv.service().copy(copy("docs/file", "docs/copy")).await.unwrap();
     let rename = v1::CopyRequest { is_move: true, ..copy("docs/file", "docs/moved") };
     assert!(kv.service().copy(rename.clone()).await.unwrap().into_inner().moved);
+
     // The source is gone now, which must leave the targets as they are.
     for request in [rename, copy("docs/file", "copy")] {
         assert_eq!(Failure::from(kv.service().copy(request).await.unwrap_err()).reason, Reason::Changed);
@@ -77,6 +78,7 @@ async fn uploads_copies_and_moves(kv: &Kv, seed: u64, bytes: u64) {
 async fn errors_name_the_field() {
     let cluster = Cluster::new("template-errors", 1, Discovery::Alone).formed().await;
     let kv = cluster.kv(0);
+
     let empty_condition = v1::CopyRequest { condition: Some(v1::Condition::default()), ..copy("a", "b") };
     for (request, field) in
         [(copy("", "b"), "`from`"), (copy("a", ""), "`to`"), (empty_condition, "`condition`")]
@@ -84,6 +86,7 @@ async fn errors_name_the_field() {
         let status = kv.service().copy(request).await.unwrap_err();
         assert!(status.message().contains(field), "{status}");
     }
+
     let failure = upload(&kv, "1".into(), Some(End { hash: "short".into() })).await.unwrap_err();
     assert!(failure.message.contains("`hash`"), "{failure:?}");
 }

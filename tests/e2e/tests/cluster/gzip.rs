@@ -18,6 +18,7 @@ async fn compressed_requests_are_accepted_within_the_limits() {
         |bytes| SetRequest { key: "a".into(), value: vec![b'x'; bytes].into(), ..SetRequest::default() };
 
     kv.set(set(60_000)).await.unwrap();
+
     // On the wire, this is far below the limit of a message.
     let error = kv.set(set(1 << 20)).await.unwrap_err();
     assert_eq!(error.code(), Code::ResourceExhausted, "{error:?}");

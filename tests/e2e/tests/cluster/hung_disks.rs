@@ -19,6 +19,7 @@ async fn hung_disk_is_reported_and_not_counted() {
         disks.push(SmallDisk::mount(cluster.path(), &format!("disk{index}"), DISK_BYTES));
         cluster.nodes[index].set_data_dir(&disks[index].path().join("data"));
     }
+
     cluster.start();
     let leader = cluster.settled().await;
     cluster.cli(&["set", "before", "x"], 0);
@@ -30,6 +31,7 @@ async fn hung_disk_is_reported_and_not_counted() {
     let refused = cluster.cli(&["member", "remove", &cluster.nodes[other].name, "--yes"], 5);
     assert!(refused.contains(&cluster.nodes[one].name), "{refused}");
     cluster.cli(&["set", "with one", "x"], 0);
+
     let status = eventually(
         30,
         "status reports the hung disk",
@@ -64,9 +66,11 @@ async fn hung_disk_is_reported_and_not_counted() {
         |code| *code == Some(11),
     )
     .await;
+
     // If the request were accepted now, it would be executed later, once the disks work again.
     let refused = cluster.cli(&["member", "remove", &cluster.nodes[other].name, "--yes"], 5);
     assert!(refused.contains("fewer than a quorum"), "{refused}");
+
     drop((frozen, frozen_too));
     cluster.settled().await;
     cluster.cli(&["wait", "--healthy"], 0);

@@ -26,6 +26,7 @@ fn plan() -> Plan {
 async fn random_node_kills() {
     let mut cluster = Cluster::of_three("kills-one").await;
     let load = Load::start(&cluster, plan()).await;
+
     let start = Instant::now();
     let mut kills = 0;
     let mut victim = 0;
@@ -36,6 +37,7 @@ async fn random_node_kills() {
             load.acknowledged(),
             start.elapsed()
         );
+
         tokio::time::sleep(KILL_PERIOD).await;
         // A sequence of victims that does not repeat after three steps, so that leaders and followers are
         // killed equally often.
@@ -44,6 +46,7 @@ async fn random_node_kills() {
         cluster.nodes[victim].start();
         kills += 1;
     }
+
     load.verify(&cluster).await;
 }
 
@@ -52,6 +55,7 @@ async fn random_node_kills() {
 async fn all_nodes_killed_at_once() {
     let mut cluster = Cluster::of_three("kills-all").await;
     let load = Load::start(&cluster, plan()).await;
+
     for _ in 0..4 {
         // Without new writes, nothing could be lost.
         load.wait_for_progress(1).await;
@@ -62,5 +66,6 @@ async fn all_nodes_killed_at_once() {
         cluster.start();
         cluster.settled().await;
     }
+
     load.verify(&cluster).await;
 }

@@ -1,4 +1,4 @@
-//! Large requests wait for their turn, and nothing else waits with them.
+//! Large requests wait for their turn at the node's memory budget, without delaying other requests.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use e2e::http2::{DATA, END_HEADERS, HEADERS, Http2Connection, PING, frame, heade
 use e2e::{Cluster, Discovery, Noise, SlowSync, is_overloaded, large_transactions, within};
 use tokio::time::timeout;
 
-/// Their bytes are more than a leader leaves uncommitted, and they fill the queues of two connections.
+/// The size of a burst. Together, these transactions exceed the bytes that a leader leaves uncommitted, and
+/// fill the queues of two connections.
 const TRANSACTIONS: usize = 32;
 /// A flush of the database takes about 40 syncs, and writes wait for it. That must stay below their timeout.
 const SYNC_MS: u64 = 150;
@@ -21,10 +22,12 @@ async fn a_burst_of_transactions_waits_for_a_slow_disk() {
     cluster.nodes[0].env.extend(slow.env());
     let cluster = cluster.formed().await;
     let address = cluster.nodes[0].address();
+
     slow.begin();
     let errors = within(120, "all are answered", large_transactions(&address, TRANSACTIONS, 2)).await;
     assert!(errors.is_empty(), "{errors:?}");
-    // They do not all fit into the queue of one connection.
+
+    // The same burst does not fit into the queue of a single connection.
     let errors = within(120, "all are answered", large_transactions(&address, TRANSACTIONS, 1)).await;
     assert!(!errors.is_empty() && errors.iter().all(is_overloaded), "{errors:?}");
     cluster.assert_no_panics();
@@ -62,12 +65,12 @@ async fn many_refusals_do_not_end_the_connection() {
     let address = cluster.nodes[0].address();
     let errors = within(300, "all are answered", large_transactions(&address, 250, 1)).await;
     assert!(!errors.is_empty(), "the queue never filled");
-    // Refused requests must not use up the memory that uploads need either, which has another message.
+    // Refused requests must not use up the memory that uploads need. That would cause a different error.
     let failure = errors.iter().find(|error| !error.message().contains("too many large requests"));
     assert!(failure.is_none(), "{failure:?}");
 }
 
-/// A client that begins many transactions, and sends only their lengths.
+/// Opens a connection that begins many transactions, and sends only their length prefixes.
 async fn stall(address: &str) -> Http2Connection {
     let mut frames = Http2Connection::open(address).await.unwrap();
     let head = headers("/rustykv.v1.Keys/Transact", None);
@@ -78,6 +81,7 @@ async fn stall(address: &str) -> Http2Connection {
             .await
             .unwrap();
     }
+
     frames.send(&[frame(PING, 0, 0, b"12345678")]).await.unwrap();
     frames.next_of(&[PING]).await.expect("the node has read them");
     frames

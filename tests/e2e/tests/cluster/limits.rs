@@ -29,7 +29,9 @@ const KIB: usize = 1 << 10;
 const HEADER_LIST_BYTES: usize = 16 * KIB;
 const FRAME_BYTES: usize = 16 * KIB;
 const FRAME_MAX_BYTES: usize = 64 * KIB;
+/// How many streams a client may cancel before the node has accepted them.
 const RESETS: u32 = 20;
+/// How many streams the node resets for protocol errors before it ends the connection.
 const ERROR_RESETS: u32 = 128;
 const STREAM_WINDOW_BYTES: usize = 256 * KIB;
 const STREAMS: u32 = 4;
@@ -63,6 +65,7 @@ async fn up(mut cluster: Cluster) -> Cluster {
     cluster
 }
 
+/// Returns the HEADERS frame that begins a gRPC call.
 fn call(stream: u32, path: &str) -> Frame {
     frame(HEADERS, END_HEADERS, stream, &headers(path, None))
 }
@@ -76,6 +79,7 @@ async fn fill(frames: &mut Http2Connection, stream: u32) -> usize {
             frames.send(&[frame(DATA, 0, stream, &vec![0; bytes])]).await.unwrap();
         }
         (sent, window) = (sent + window, 0);
+
         tokio::time::sleep(Duration::from_millis(100)).await;
         frames.send(&[frame(PING, 0, 0, b"12345678")]).await.unwrap();
         loop {
@@ -150,6 +154,7 @@ async fn http2_limits() {
         assert_eq!(answer.is_ok(), number < STREAMS, "{answer:?}");
         assert!(answer.is_ok() || answer.reason() == REFUSED_STREAM);
     }
+
     let after = 2 * STREAMS + 3;
     frames.send(&[frame(RST_STREAM, 0, 1, &[0, 0, 0, 8]), call(after, CALLS)]).await.unwrap();
     let again = answer(&mut frames, after).await;
@@ -253,6 +258,7 @@ async fn message_and_connection_limits() {
     let closed = timeout(AT_ONCE, beyond.read(&mut [0; 1])).await.expect("it is closed at once");
     assert!(!matches!(closed, Ok(1..)), "{closed:?}");
     kv.set(b"key", "value").await.expect("established connections are still served");
+
     held.pop();
     let again = async || match Http2Connection::open(&node.address()).await {
         Ok(mut frames) => frames.next_of(&[SETTINGS]).await.is_some(),
@@ -273,6 +279,7 @@ async fn message_and_connection_limits() {
             count.fetch_add(WRITE_BYTES, Ordering::Relaxed);
         }
     });
+
     tokio::time::sleep(Duration::from_millis(SYNC_MS / 2)).await;
     let waiting = taken.load(Ordering::Relaxed);
     // In addition to the limit, this includes the write that exceeds it, the data in the stream's window, and
@@ -282,6 +289,7 @@ async fn message_and_connection_limits() {
         (WAITING_WRITES_BYTES..most).contains(&waiting),
         "{waiting} bytes were taken while none could be committed"
     );
+
     calls.next().await.unwrap().1.expect("a slow disk is no fault");
     eventually(10, "it is read on", async || taken.load(Ordering::Relaxed), |now| *now > most).await;
     sender.abort();
@@ -303,6 +311,7 @@ async fn peer_connection_limits() {
         tokio::time::sleep(Duration::from_millis(20)).await;
         (!wire.is_ended().await).then_some(wire)
     };
+
     let mut held = Vec::new();
     while let Some(wire) = enter().await {
         held.push(wire);
@@ -310,11 +319,12 @@ async fn peer_connection_limits() {
     }
     assert!(held.len() > NODE_CONNECTIONS - 8, "only {} came in", held.len());
     cluster.kv(1).status().await.expect("clients do not use the slots of peers");
+
     held.pop();
     eventually(5, "a slot is free again", async || enter().await.is_some(), |is_in| *is_in).await;
     drop(held);
 
-    // Handshakes that are never completed, from an address at which other nodes are.
+    // Handshakes that are never completed, from the same address as the other nodes.
     let mut silent = Vec::new();
     for _ in 0..NODE_HANDSHAKES {
         silent.push(TcpStream::connect(&address).await.unwrap());
@@ -323,6 +333,7 @@ async fn peer_connection_limits() {
     let _beyond = TcpStream::connect(&address).await.unwrap();
     let closed = timeout(AT_ONCE, silent.remove(0).read(&mut [0; 1])).await.expect("it is closed at once");
     assert!(!matches!(closed, Ok(1..)), "{closed:?}");
+
     let all_end = async {
         for socket in &mut silent {
             let _reset = socket.read_to_end(&mut Vec::new()).await;
@@ -352,6 +363,7 @@ async fn stalled_clients_time_out() {
     let large = Noise::new(3, 8 << 20).into_bytes();
     let client = cluster.client(Duration::from_secs(30)).await;
     client.put(b"large", Source::Bytes(large), None, &mut |_, _| {}).await.expect("a large value is stored");
+
     // The keys are so long that a list of them needs several messages.
     let mut calls = Calls::open(&kv).await.unwrap();
     for number in 0..300 {
@@ -361,6 +373,7 @@ async fn stalled_clients_time_out() {
         calls.next().await.unwrap().1.expect("it is stored");
     }
     drop(calls);
+
     long_answers(
         &address,
         "/rustykv.v1.Kv/Download",
@@ -376,6 +389,7 @@ async fn stalled_clients_time_out() {
         let mut socket = TcpStream::connect(&address).await.unwrap();
         ends_within(socket.read_to_end(&mut Vec::new()), 4..9, "a caller who says nothing").await;
     };
+
     // The incomplete header is not a complete frame, so the client cannot answer a ping either.
     let endless_header = async {
         let mut frames = Http2Connection::open(&address).await.unwrap();
@@ -386,10 +400,12 @@ async fn stalled_clients_time_out() {
             .unwrap();
         ends_within(last_frame(&mut frames), 10..29, "a header without an end").await;
     };
+
     let dead = async {
         let mut frames = Http2Connection::open(&address).await.unwrap();
         ends_within(last_frame(&mut frames), 10..29, "a caller who answers no ping").await;
     };
+
     let quiet = async {
         let mut frames = Http2Connection::open(&address).await.unwrap();
         let begun = Instant::now();
@@ -401,6 +417,7 @@ async fn stalled_clients_time_out() {
             }
         }
     };
+
     let uploads = async {
         let mut slow =
             [(b"trickle" as &[u8], upload(&kv, b"trickle").await), (b"camera", upload(&kv, b"camera").await)];
@@ -420,9 +437,11 @@ async fn stalled_clients_time_out() {
             }
         })
         .await;
+
         let [(_, (trickling, trickle)), (_, (filming, camera))] = slow;
         let begun = Instant::now();
         assert_eq!(refused.reason, Reason::Overloaded, "{}", refused.message);
+
         let sent = tokio::spawn(async move {
             let mut picture = Vec::new();
             while begun.elapsed() < Duration::from_secs(36) {
@@ -438,6 +457,7 @@ async fn stalled_clients_time_out() {
             filming.send(part(Part::End(End { hash }))).await.unwrap();
             picture.len()
         });
+
         let given_up =
             within(60, "the trickling upload ends", trickle).await.unwrap().expect_err("it was too slow");
         let after = begun.elapsed().as_secs();
@@ -445,12 +465,14 @@ async fn stalled_clients_time_out() {
         assert!((20..36).contains(&after), "{after} s");
         small_upload(&third).await.expect("its permit is released");
         assert!(kv.get(b"trickle").await.unwrap().is_none());
+
         within(60, "the slow upload ends", camera).await.unwrap().expect("the slow upload succeeds");
         assert_eq!(
             kv.digest(b"camera").await.unwrap().map(|(size, _)| size),
             Some(sent.await.unwrap() as u64)
         );
     };
+
     let unread = async {
         let lazy = Kv::new(&address);
         let answer =
@@ -466,12 +488,13 @@ async fn stalled_clients_time_out() {
         };
         assert_eq!(failure.reason, Reason::TooSlow, "{}", failure.message);
     };
+
     tokio::join!(silent, endless_header, dead, quiet, uploads, unread);
     cluster.assert_no_panics();
 }
 
-/// This many answers that the client does not read may be in progress. Another one is accepted when one of
-/// them ends.
+/// Checks that exactly `limit` unread responses of this method may be in progress, and that another call is
+/// accepted when one of them ends.
 async fn long_answers(address: &str, path: &str, request: &impl Message, limit: u32) {
     let mut frames = Http2Connection::open(address).await.unwrap();
     frames.send(&[deaf()]).await.unwrap();
@@ -483,9 +506,11 @@ async fn long_answers(address: &str, path: &str, request: &impl Message, limit: 
         // A refusal consists only of the first headers.
         answer(frames, stream).await.flags & END_STREAM == 0
     };
+
     for number in 0..=limit {
         assert_eq!(is_taken(&mut frames, number).await, number < limit, "{path} number {number}");
     }
+
     frames.send(&[frame(RST_STREAM, 0, 1, &[0, 0, 0, 8])]).await.unwrap();
     let mut number = limit;
     let again = async {
@@ -502,6 +527,7 @@ async fn last_frame(frames: &mut Http2Connection) {
     while frames.next().await.is_some() {}
 }
 
+/// Checks that `end` takes at least `seconds.start`, and at most twice `seconds.end`.
 async fn ends_within<T>(end: impl Future<Output = T>, seconds: std::ops::Range<u64>, what: &str) {
     let begun = Instant::now();
     timeout(Duration::from_secs(2 * seconds.end), end).await.unwrap_or_else(|_| panic!("{what}: no end"));
@@ -514,8 +540,7 @@ fn part(part: Part) -> UploadRequest {
 
 type Parts = mpsc::Sender<UploadRequest>;
 
-/// Begins an upload over its own connection. Returns a sender for further parts, and the task that yields the
-/// result.
+/// Begins an upload. Returns a sender for further parts, and the task that yields the result.
 async fn upload(kv: &Kv, key: &[u8]) -> (Parts, tokio::task::JoinHandle<Result<(), Failure>>) {
     let (parts, stream) = mpsc::channel(1);
     parts

@@ -23,7 +23,8 @@ async fn renewed_days(cluster: &Cluster, login: &Login) -> u64 {
 #[ignore = "end-to-end"]
 async fn recorded_login_lasts_a_century_and_that_of_root_a_day() {
     let cluster = Cluster::new("login-life", 1, Discovery::Mdns).closed().await;
-    // It was made right after `cluster create`.
+
+    // This login was issued right after `cluster create`.
     let login = cluster.login().unwrap();
     let expires = login.export(ExportLoginRequest::new(cluster.path().join("tls"))).unwrap().expires;
     let expires_s = expires.duration_since(std::time::UNIX_EPOCH).unwrap().as_secs();
@@ -51,6 +52,7 @@ async fn full_table_still_revokes_and_a_rotation_makes_room() {
         run_as(name, &["login", &token])
     };
     expect_exit(&log_in("laptop"), 0);
+
     let admin = cluster.client(TIMEOUT).await;
     let real = admin.list_logins().await.unwrap();
     let unused: Vec<_> = (real.len() as u64..LOGINS_MAX)
@@ -70,6 +72,7 @@ async fn full_table_still_revokes_and_a_rotation_makes_room() {
         async || cluster.command(&["list"]).status.success() && stored.load()[0].is_signed_by(&newest);
     eventually(60, "the administrator's login is renewed", use_login, |is_renewed| *is_renewed).await;
     cluster.cli(&["ca", "rotate", "--finish"], 0);
+
     expect_exit(&log_in("desk"), 0);
     expect_exit(&run_as("desk", &["list"]), 0);
     assert!(!cluster.cli(&["login", "list", "--all"], 0).contains("laptop"));

@@ -21,7 +21,7 @@ impl User {
         User { home, addresses: cluster.addresses() }
     }
 
-    /// Returns the user and the token.
+    /// Creates a user, and logs them in with a new token. Returns the user and the token.
     fn logged_in(cluster: &Cluster, name: &str, role: &str) -> (User, String) {
         let token = token_in(&cluster.cli(&["token", "new", "--client", "--name", name, "--role", role], 0));
         let user = User::new(cluster, name);
@@ -37,6 +37,7 @@ impl User {
         client(&self.home, &[&["--addr", address], args].concat())
     }
 
+    /// Starts a command in the background. Its stdout goes to a file named `args[0]` in the user's home.
     fn start(&self, args: &[&str]) -> Background {
         let mut command = client_command(&self.home, &[&["--addr", &self.addresses], args].concat());
         let output = fs::File::create(self.home.join(args[0])).unwrap();
@@ -50,7 +51,7 @@ impl User {
     }
 }
 
-/// Killed when dropped.
+/// A background process that is killed when dropped.
 pub struct Background(pub Child);
 
 impl Background {
@@ -67,6 +68,7 @@ impl Drop for Background {
     }
 }
 
+/// Parses a command's stdout as a sequence of JSON values.
 pub fn objects(output: &Output) -> Vec<Value> {
     serde_json::Deserializer::from_slice(&output.stdout).into_iter().map(Result::unwrap).collect()
 }
@@ -90,6 +92,7 @@ async fn lost_laptop_is_locked_out() {
     let mut cluster = closed_cluster("lost-laptop").await;
     let (laptop, token) = User::logged_in(&cluster, "laptop", "admin");
     let (desk, _) = User::logged_in(&cluster, "desk", "write");
+
     assert!(expect_exit(&laptop.run(&["whoami"]), 0).starts_with("laptop (login "));
     assert!(expect_exit(&cluster.nodes[0].local_cli(&["whoami"]), 0).starts_with("root on this board"));
     expect_exit(&desk.run(&["login", "list"]), 5);
@@ -102,6 +105,7 @@ async fn lost_laptop_is_locked_out() {
     let renewed =
         async || laptop.run(&["ca", "show"]).status.success() && desk.run(&["list"]).status.success();
     eventually(30, "both still work", renewed, |works| *works).await;
+
     let mut watch = laptop.start(&["watch", "--from", "0", "seen/"]);
     let mut lock = laptop.start(&["lock", "job", "--", "/bin/sh", "-c", "echo held; exec /bin/sleep 600"]);
     let printed = |command: &str| fs::read_to_string(laptop.home.join(command)).unwrap();
@@ -110,7 +114,7 @@ async fn lost_laptop_is_locked_out() {
     let used = async || listed(&cluster, "laptop");
     eventually(30, "its use is listed", used, |login| login.as_ref().unwrap()["last_use_ms"].is_u64()).await;
 
-    // The leader misses the revocation, which the next leader makes.
+    // The old leader is down while its successor revokes the login.
     let leader = cluster.settled().await;
     cluster.nodes[leader].kill();
     let said = cluster.cli(&["--timeout", "60s", "login", "revoke", "laptop"], 0);
@@ -121,11 +125,12 @@ async fn lost_laptop_is_locked_out() {
     assert!(!printed("watch").contains("seen/2"));
     expect_exit(&desk.run(&["--timeout", "60s", "lock", "job", "--", "/bin/true"]), 0);
     assert!(expect_exit(&User::new(&cluster, "thief").run(&["login", &token]), 5).contains("revoked"));
+
     cluster.nodes[leader].start();
     cluster.converged().await;
     cluster.nodes.iter().for_each(|node| laptop.assert_revoked_at(&node.address()));
 
-    // Neither a restore nor a power cut brings it back, even at a board that starts alone.
+    // Neither a restore nor a power cut brings the login back, even at a board that starts alone.
     cluster.cli(&["restore", "disk"], 0);
     cluster.nodes.iter_mut().for_each(e2e::Node::kill);
     cluster.nodes[leader].start();
@@ -133,6 +138,7 @@ async fn lost_laptop_is_locked_out() {
     let answers = async || laptop.run_at(&address, &["status"]).status.code();
     eventually(30, "the board answers", answers, |code| *code != Some(3)).await;
     laptop.assert_revoked_at(&address);
+
     cluster.followers(leader).into_iter().for_each(|index| cluster.nodes[index].start());
     cluster.settled().await;
     assert_eq!(listed(&cluster, "laptop"), None);
@@ -148,6 +154,7 @@ async fn logout_revokes_and_token_revoke_does_not() {
     let (first, token) = User::logged_in(&cluster, "shared", "read");
     let second = User::new(&cluster, "second");
     expect_exit(&second.run(&["login", &token]), 0);
+
     assert!(cluster.cli(&["login", "revoke", "shared"], 2).contains("--all"));
     cluster.cli(&["login", "revoke", "nobody"], 1);
     let token_id = listed(&cluster, "shared").unwrap()["token_id"].as_str().unwrap().to_owned();
@@ -168,6 +175,7 @@ async fn logout_revokes_and_token_revoke_does_not() {
     fs::create_dir_all(&to).unwrap();
     let file = fs::read_dir(&from).unwrap().next().unwrap().unwrap();
     fs::copy(file.path(), to.join(file.file_name())).unwrap();
+
     assert!(expect_exit(&first.run(&["logout"]), 0).contains("the login is revoked"));
     assert!(!file.path().exists());
     expect_exit(&first.run(&["logout"]), 1);
@@ -188,10 +196,12 @@ async fn logout_revokes_and_token_revoke_does_not() {
 async fn revocation_arrives_with_a_snapshot() {
     let mut cluster = closed_cluster("revoked-snapshot").await;
     let (laptop, _) = User::logged_in(&cluster, "laptop", "write");
+
     let absent = cluster.followers(cluster.settled().await)[0];
     cluster.nodes[absent].kill();
     cluster.cli(&["login", "revoke", "laptop"], 0);
     let revoked = cluster.leader_status().await.applied_index;
+
     for present in cluster.followers(absent) {
         let compact = async || {
             cluster.command(&["compact", "--node", &cluster.nodes[present].name]);
@@ -199,6 +209,7 @@ async fn revocation_arrives_with_a_snapshot() {
         };
         eventually(30, "the revocation has left the log", compact, |mark| *mark >= revoked).await;
     }
+
     let before = cluster.nodes[absent].count_logged("a snapshot is installed");
     cluster.nodes[absent].start();
     cluster.converged().await;
@@ -213,6 +224,7 @@ async fn lost_phone_is_locked_out() {
     cluster.bucket("photos").await;
     let app = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(1);
     app.put("photos/1", "picture").await.unwrap().expect("200");
+
     let new_link = || {
         let made = objects(&cluster.command(&["-o", "json", "page"])).remove(0);
         format!("Bearer {}", made["links"][0].as_str().unwrap().split_once("#pass=").unwrap().1)
@@ -221,6 +233,7 @@ async fn lost_phone_is_locked_out() {
         let request = Request::new(&app.address, method, path).header("sec-fetch-site", "same-origin");
         request.header(header, value).send().await.unwrap()
     };
+
     let link = new_link();
     let session = send("POST", "-/login", "authorization", &link).await.expect("200");
     let cookie = session.header("set-cookie").unwrap().split(';').next().unwrap();
@@ -250,18 +263,21 @@ async fn lost_phone_is_locked_out() {
 #[ignore = "end-to-end"]
 async fn stolen_card_is_locked_out() {
     let mut cluster = closed_cluster("stolen-card").await;
-    // It stands for any certificate that the key on the card can sign.
+    // This login stands for any certificate that the key on the stolen card can sign.
     let (forged, _) = User::logged_in(&cluster, "forged", "admin");
     let stolen = cluster.nodes[2].name.clone();
     cluster.nodes[2].kill();
+
     let root =
         |args: &[&str]| expect_exit(&cluster.nodes[0].local_cli(&[&["--timeout", "60s"], args].concat()), 0);
     root(&["member", "remove", &stolen, "--yes"]);
     root(&["ca", "rotate"]);
     root(&["ca", "rotate", "--finish"]);
     root(&["ca", "rotate", "--https", "--yes"]);
+
     expect_exit(&forged.run(&["list"]), 5);
     assert!(!root(&["login", "list"]).contains("forged"));
+
     let token = token_in(&root(&["token", "new", "--client", "--name", "desk"]));
     let desk = User::new(&cluster, "desk");
     expect_exit(&desk.run(&["login", &token]), 0);

@@ -19,6 +19,7 @@ const WATCH_TIME: Duration = Duration::from_secs(5);
 async fn two_clusters_stay_apart() {
     let mut first = Cluster::new("mdns-first", 3, Discovery::Mdns);
     let mut second = Cluster::new("mdns-second", 3, Discovery::Mdns);
+
     let start = Instant::now();
     // The nodes start alternately, so that each cluster sees nodes of the other before its own are complete.
     for (one, other) in first.nodes.iter_mut().zip(&mut second.nodes) {
@@ -31,6 +32,7 @@ async fn two_clusters_stay_apart() {
     }
     println!("both formed within {:?}", start.elapsed());
     assert!(start.elapsed() < FORM_LIMIT, "took {:?}", start.elapsed());
+
     let ids = |statuses: Vec<Option<StatusResponse>>| -> BTreeSet<u64> {
         statuses
             .iter()
@@ -59,6 +61,7 @@ async fn extra_nodes_stay_pending() {
     cluster.nodes[wiped].start();
     let mut fourth = cluster.outsider("fourth");
     fourth.start();
+
     for outsider in [&cluster.nodes[wiped], &fourth] {
         let kv = outsider.kv();
         let status = eventually(
@@ -69,6 +72,7 @@ async fn extra_nodes_stay_pending() {
         );
         let status = status.await.unwrap();
         assert!(status.cluster_id.is_empty() && !members.contains(&status.node_id), "{status:?}");
+
         let own_id = status.node_id;
         let shown = |status: &Result<StatusResponse, tonic::Status>| {
             status.as_ref().is_ok_and(|status| status.pending.iter().any(|pending| pending.node_id == own_id))
@@ -105,6 +109,7 @@ async fn survives_port_changes() {
         node.port = port;
         node.start();
     }
+
     cluster.settled().await;
     assert_eq!(member_ids(&cluster).await, members, "a node is who it is, wherever it is");
     for index in 0..3 {

@@ -20,6 +20,7 @@ const PLAN: Plan = Plan {
 };
 /// The number of writes that must be acknowledged between two changes.
 const BETWEEN: u64 = 40;
+/// The number of nodes in the largest cluster.
 const MOST: usize = 5;
 const HAND_OVERS: usize = 10;
 /// How long the test waits for a node that should not answer.
@@ -33,6 +34,7 @@ async fn grow_and_shrink() {
     cluster.settled().await;
     cluster.cli(&["can-stop", "node1"], 10);
     let load = Load::start(&cluster, PLAN).await;
+
     for index in 1..MOST {
         cluster.nodes[index].start();
         cluster.wait_pending(index).await;
@@ -69,6 +71,7 @@ async fn grow_and_shrink() {
         "the longest time without an acknowledged write: {growth:.2?} while it grew, {shrinking:.2?} while \
          it shrank"
     );
+
     cluster.cli(&["member", "remove", &cluster.nodes[0].name, "--yes"], 5);
     let term = cluster.leader_status().await.term;
     for node in &gone {
@@ -92,7 +95,9 @@ async fn concurrent_removals_keep_quorum() {
     let leader = cluster.settled().await;
     let followers = cluster.followers(leader);
     cluster.nodes[followers[0]].kill();
-    // Any two of them can be removed. Without the third, the leader would be left with only the dead one.
+
+    // Any two of the three live followers can be removed. Removing the third would leave the leader with only
+    // the dead one.
     let remove = |index: &usize| {
         let args = ["--timeout", "20s", "member", "remove", &cluster.nodes[*index].name, "--yes"];
         cluster.command(&args).status.code().expect("it ends by itself")
@@ -105,6 +110,7 @@ async fn concurrent_removals_keep_quorum() {
     codes.sort_unstable();
     assert_eq!(codes, [0, 0, 5]);
     cluster.cli(&["set", "after", "x"], 0);
+
     // A removed node that still runs refers readers to other nodes and does not let them wait.
     let members = cluster.leader_status().await.members;
     let is_out = |index: &&usize| members.iter().all(|member| member.name != cluster.nodes[**index].name);
@@ -123,6 +129,7 @@ async fn replace_wiped_node() {
     cluster.settled().await;
     let load = Load::start(&cluster, PLAN).await;
     load.wait_for_progress(BETWEEN).await;
+
     let leader = cluster.settled().await;
     let wiped = cluster.followers(leader)[0];
     let before = voters(&cluster.leader_status().await);
@@ -131,6 +138,7 @@ async fn replace_wiped_node() {
     let copy = cluster.path().join("copy");
     copy_dir(cluster.nodes[wiped].data_dir(), &copy);
     fs::remove_dir_all(cluster.nodes[wiped].data_dir()).unwrap();
+
     verdict(&cluster, 10).await;
     cluster.cli(&["can-stop", &cluster.nodes[leader].name], 10);
     cluster.cli(&["wait", "--healthy", "--timeout", "1s"], 3);
@@ -140,6 +148,7 @@ async fn replace_wiped_node() {
     let new = cluster.wait_pending(wiped).await;
     assert!(new != old && !before.contains(&new));
     assert_eq!(voters(&cluster.leader_status().await), before, "no node is added without a request");
+
     cluster.cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}")], 0);
     let expected: BTreeSet<u64> = before.iter().copied().filter(|id| *id != old).chain([new]).collect();
     assert_eq!(voters(&cluster.leader_status().await), expected);
@@ -162,12 +171,14 @@ async fn replace_wiped_node() {
     )
     .await
     .unwrap();
+
     load.wait_for_progress(BETWEEN).await;
     let served = async { kv.set(b"key", "x").await.is_ok() || kv.get(b"load/0").await.is_ok() };
     assert!(
         !tokio::time::timeout(REFUSED_LIMIT, served).await.unwrap_or(false),
         "a node that was replaced serves"
     );
+
     let after = cluster.leader_status().await;
     assert_eq!(
         (after.term, after.node_id, voters(&after)),
@@ -186,7 +197,9 @@ async fn leader_transfer_under_load() {
     let mut cluster = Cluster::of_three("hand-over").await;
     let load = Load::start(&cluster, PLAN).await;
     load.wait_for_progress(BETWEEN).await;
+    // This call resets the measurement.
     load.longest_gap();
+
     let mut longest = Duration::ZERO;
     for number in 0..HAND_OVERS {
         let leader = cluster.settled().await;
@@ -207,6 +220,7 @@ async fn leader_transfer_under_load() {
          unknown outcome",
         load.unknown()
     );
+
     let leader = cluster.settled().await;
     cluster.cli(&["can-stop", &cluster.nodes[leader].name], 0);
     load.longest_gap();
@@ -217,7 +231,7 @@ async fn leader_transfer_under_load() {
     load.verify(&cluster).await;
 }
 
-/// It applies the entries of the pictures before it receives the one that names the members.
+/// The new node applies the entries of the pictures before it receives the entry that names the members.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn a_new_node_reports_no_loss_before_it_knows_the_voters() {
@@ -226,6 +240,7 @@ async fn a_new_node_reports_no_loss_before_it_knows_the_voters() {
     cluster.settled().await;
     let client = cluster.client(PLAN.timeout).await;
     let kv = cluster.kv(0);
+
     for number in 0..8 {
         let picture = Source::Bytes(vec![number; 70_000].into());
         client.put(format!("pictures/{number}").as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
@@ -241,6 +256,7 @@ async fn a_new_node_reports_no_loss_before_it_knows_the_voters() {
     cluster.nodes[1].start();
     cluster.wait_pending(1).await;
     slow.begin();
+
     cluster.cli(&["member", "add", &cluster.nodes[1].name], 0);
     cluster.blobs_replicated(60).await;
     assert_eq!(cluster.nodes[1].blobs().len(), 8);
@@ -260,6 +276,7 @@ async fn removed_name_can_be_reused() {
         cluster.wait_pending(index).await;
         cluster.cli(&["member", "add", &cluster.nodes[index].name.clone()], 0);
     }
+
     let name = cluster.nodes[2].name.clone();
     let old = cluster.kv(2).status().await.unwrap().node_id;
     cluster.cli(&["member", "remove", "node9", "--yes"], 1);
@@ -274,6 +291,7 @@ async fn removed_name_can_be_reused() {
     .await;
     assert!(!printed.contains("member add"), "{printed}");
     assert!(cluster.cli(&["member", "add", &name], 5).contains("its id cannot be used again"));
+
     assert!(cluster.nodes[2].stop(Signal::TERM).status.success());
     fs::remove_dir_all(cluster.nodes[2].data_dir()).unwrap();
     cluster.nodes[2].start();
@@ -292,6 +310,7 @@ async fn health_check_exit_codes() {
     let leader = cluster.settled().await;
     let [first, second] = [cluster.followers(leader)[0], cluster.followers(leader)[1]];
     let name = |index: usize| format!("node{}", index + 1);
+
     cluster.cli(&["wait", "--healthy"], 0);
     for index in 0..3 {
         cluster.cli(&["can-stop", &name(index)], 0);

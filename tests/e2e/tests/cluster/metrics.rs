@@ -20,7 +20,7 @@ const MIB: usize = 1 << 20;
 const CONNECTIONS: usize = 8;
 const CONNECTION_S: u64 = 5;
 const HEAD_BYTES: usize = 8 << 10;
-/// Absent until the node has seen its disk fill for a while.
+/// A metric that is absent until the node has seen its disk fill for a while.
 const FORECAST: &str = "rusty_kv_disk_full_seconds";
 
 /// A node and its port for metrics.
@@ -42,6 +42,7 @@ impl Response {
         Some(value.parse().expect("a number"))
     }
 
+    /// Like `value`, but panics if the series is missing.
     #[track_caller]
     fn has(&self, series: &str) -> f64 {
         self.value(series).unwrap_or_else(|| panic!("{series} is missing in\n{}", self.body))
@@ -57,7 +58,7 @@ impl Response {
 }
 
 impl Monitored {
-    /// Takes effect at the node's next start.
+    /// Configures the node to serve metrics on `port`, from its next start on.
     fn new(node: &mut Node, port: u16) -> Monitored {
         node.env.push(("RUSTY_KV_NETWORK_METRICS".into(), format!("127.0.0.1:{port}")));
         Monitored { name: node.name.clone(), port }
@@ -77,6 +78,7 @@ impl Monitored {
         };
         let text =
             within(30, "an answer", asking).await.unwrap_or_else(|error| panic!("{}: {error}", self.name));
+
         let (head, body) = text.split_once("\r\n\r\n").expect("a head and a body");
         Response { status: head[9..12].parse().expect("a status"), body: body.into() }
     }
@@ -100,6 +102,7 @@ async fn metrics_track_events() {
         monitored.push(Monitored::new(node, port));
     }
     let leader = cluster.close(3).await;
+
     for node in &monitored {
         assert_eq!(node.request("GET /livez").await.status, 200);
         eventually(20, "it serves", || node.request("GET /readyz"), |response| response.status == 200).await;
@@ -114,6 +117,7 @@ async fn metrics_track_events() {
         .expect("the cluster serves");
     client.get(b"small").await.expect("the cluster serves");
     cluster.converged().await;
+
     let after = monitored[leader].metrics().await;
     for (series, least) in [
         ("rusty_kv_request_duration_seconds_count{request=\"write\"}", 2.0),
@@ -126,6 +130,7 @@ async fn metrics_track_events() {
         let grown = after.has(series) - before.has(series);
         assert!(grown >= least, "{series} has grown by {grown}");
     }
+
     let mut reads = 0.0;
     for node in &monitored {
         reads += node.metrics().await.has("rusty_kv_request_duration_seconds_count{request=\"read\"}");
@@ -154,6 +159,7 @@ async fn metrics_track_events() {
     };
     client.start_mirror(mirror).await.expect("the cluster serves");
     cluster.cli(&["backup", &cluster.path().join("backup").to_string_lossy()], 0);
+
     let unconditional = |mut families: BTreeSet<String>| {
         families.remove(FORECAST);
         // A healthy cluster has no alerts.
@@ -208,6 +214,7 @@ async fn metrics_listener_limits() {
     cluster.nodes[0].args.truncate(2);
     cluster.start();
     cluster.nodes[0].logged("serving metrics", 60).await;
+
     assert_eq!(node.metrics().await.has("rusty_kv_member"), 0.0);
     assert_eq!(node.request("GET /livez").await.status, 200);
     let outside = node.request("GET /readyz").await;
@@ -244,6 +251,7 @@ fn alert_rules() {
         let printed = output_text(&output);
         assert!(output.status.success(), "{args:?} {}: {printed}", file.display());
     };
+
     run(&["check", "rules"], &root().join("packaging/prometheus/rusty-kv.rules.yml"));
     run(&["test", "rules"], &root().join("tests/e2e/rules/rusty-kv.test.yml"));
 
@@ -261,6 +269,7 @@ fn alert_rules() {
         .map(|(number, expr)| json!({ "record": format!("query{number}"), "expr": expr }))
         .collect();
     assert!(rules.len() > 5);
+
     let file = scratch.path().join("dashboard.yml");
     fs::write(&file, json!({ "groups": [{ "name": "dashboard", "rules": rules }] }).to_string())
         .expect("the scratch directory is writable");
@@ -278,6 +287,7 @@ fn lint(metrics: &str) {
         .stderr(Stdio::piped());
     let mut process = process.spawn().expect("promtool starts");
     process.stdin.take().expect("piped").write_all(metrics.as_bytes()).expect("promtool reads");
+
     let output = process.wait_with_output().expect("promtool ends");
     let printed = String::from_utf8_lossy(&output.stderr);
     assert!(

@@ -45,11 +45,13 @@ async fn node_waits_for_busy_ports() {
     let manager = ServiceManager::of(&mut cluster.nodes[0], WATCHDOG);
     let (port, watched) = (cluster.nodes[0].port, Held::new(metrics));
     let held = Held::new(port);
+
     let start = Instant::now();
     cluster.start();
     manager.wait_for(start, &format!("STATUS=waiting for port {port}"), NOTIFY_LIMIT_S).await;
     manager.wait_for(start, "EXTEND_TIMEOUT_USEC=", NOTIFY_LIMIT_S).await;
     assert!(!manager.messages(start).contains(&"READY=1".into()), "it does not listen yet");
+
     drop(held);
     cluster.settled().await;
     assert!(manager.messages(start).contains(&"READY=1".into()));

@@ -38,10 +38,12 @@ fn examples_can_be_pasted_again() {
     let examples: Vec<&str> = blocks.filter(|block| block.contains("target/debug/server ")).collect();
     assert_eq!(examples.len(), 4);
     let there_and_back: String = examples.iter().chain(examples.iter().rev()).copied().collect();
+
     // /tmp may be in memory, where a node raises a critical alert. Here it is missing, so that using it fails.
     let there_and_back = there_and_back.replace("/var/tmp", "$HOME");
     let tmp = home.join("missing");
     let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{there_and_back}");
+
     let mut shell = Command::new("bash");
     shell.args(["-ec", &script]).current_dir(home).env_clear().env("HOME", home).env("TMPDIR", tmp);
     expect_exit(&network.run(|| shell.output()).unwrap(), 0);
@@ -83,7 +85,8 @@ fn sigterm_stops_cleanly() {
     });
 }
 
-/// Any program on the board may have opened the connection while the node was down.
+/// An outgoing connection occupies the node's port. Any program on the board may have opened it while the
+/// node was down.
 #[tokio::test]
 #[ignore = "end-to-end"]
 async fn waits_for_busy_port() {
@@ -94,9 +97,11 @@ async fn waits_for_busy_port() {
     socket.bind((Ipv4Addr::LOCALHOST, port).into()).unwrap();
     let outgoing = socket.connect(elsewhere.local_addr().unwrap()).await.unwrap();
     let (incoming, _) = elsewhere.accept().unwrap();
+
     let mut node = Node::new(scratch.path(), "node", port);
     node.start();
     node.logged("waiting for it to close", 30).await;
+
     // The side that closes a connection first keeps its port for a minute.
     drop(incoming);
     drop(outgoing);
@@ -108,6 +113,7 @@ fn with_documented_ports(scenario: impl FnOnce() + Send) {
     with_fixed_ports(PORTS[0]..=PORTS[2], scenario);
 }
 
+/// Stores a key and a picture, stops all nodes with `end`, restarts them, and reads both at each follower.
 fn scenario(test: &str, end: impl Fn(&mut Node)) {
     let scratch = Scratch::new(&format!("verbatim-{test}"));
     let home = scratch.path();
@@ -137,7 +143,7 @@ fn scenario(test: &str, end: impl Fn(&mut Node)) {
     nodes.iter().for_each(Node::assert_no_panic);
 }
 
-/// Gives only `--port` and `--peers`. The default data directory depends on the port.
+/// Starts three nodes with only `--port` and `--peers`. The default data directory depends on the port.
 fn start(scratch: &Scratch) -> Vec<Node> {
     PORTS.map(|port| started(Node::new(scratch.path(), &format!("port{port}"), port))).into()
 }

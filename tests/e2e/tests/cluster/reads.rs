@@ -14,6 +14,7 @@ async fn follower_read_sees_latest_write() {
     let leader = cluster.settled().await;
     let writer = cluster.client_at_node(leader, Duration::from_secs(15)).await;
     let mut reader = Calls::open(&cluster.kv(cluster.followers(leader)[0])).await.unwrap();
+
     for number in 0..WRITES {
         let value = number.to_string();
         writer.set(b"counter", value.clone(), None).await.unwrap();

@@ -21,6 +21,7 @@ async fn recover_from_one_survivor() {
     let mut cluster = Cluster::new("recovery", 3, Discovery::Mdns);
     cluster.start();
     cluster.settled().await;
+
     let client = cluster.client(Duration::from_secs(20)).await;
     for number in 0..VALUES {
         client.set(format!("key{number}").as_bytes(), format!("value{number}"), None).await.unwrap();
@@ -32,6 +33,7 @@ async fn recover_from_one_survivor() {
 
     let refused = recover(&cluster, &cluster.nodes[survivor]);
     assert_eq!(refused.status.code(), Some(5), "a majority answers: {}", output_text(&refused));
+
     // A wrong address, or stopping the node first, does not lead to a second cluster either: the data
     // directory contains the addresses of the others soon after the node has learned them.
     let noted = async || {
@@ -42,6 +44,7 @@ async fn recover_from_one_survivor() {
         others.iter().all(|port| text.contains(port))
     })
     .await;
+
     cluster.nodes[survivor].stop(Signal::TERM);
     let refused = recover_with(&cluster, &cluster.nodes[survivor], "127.0.0.1:1", cluster.name());
     assert_eq!(
@@ -67,6 +70,7 @@ async fn recover_from_one_survivor() {
         "{}",
         output_text(&running)
     );
+
     assert!(cluster.nodes[survivor].stop(Signal::TERM).status.success());
     let wrong = recover_with(&cluster, &cluster.nodes[survivor], "127.0.0.1:1", "another");
     assert_eq!(wrong.status.code(), Some(2), "{}", output_text(&wrong));
@@ -87,6 +91,7 @@ async fn recover_from_one_survivor() {
         "{}",
         output_text(&wrong)
     );
+
     let recovered = recover(&cluster, &cluster.nodes[survivor]);
     assert_eq!(recovered.status.code(), Some(0), "{}", output_text(&recovered));
 
@@ -103,6 +108,7 @@ async fn recover_from_one_survivor() {
         let value = kv.get(format!("key{number}").as_bytes()).await.unwrap();
         assert_eq!(value.as_deref(), Some(format!("value{number}").as_bytes()));
     }
+
     cluster.nodes[lost].start();
     tokio::time::sleep(Duration::from_secs(2)).await;
     let alone = kv.status().await.unwrap();
@@ -125,7 +131,7 @@ async fn recover_from_one_survivor() {
     cluster.assert_no_panics();
 }
 
-/// As on a board where the service runs under its own user.
+/// Root recovers files that belong to another user, as on a board where the service has its own user.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn recovery_keeps_file_owner() {
@@ -134,6 +140,7 @@ async fn recovery_keeps_file_owner() {
     cluster.start();
     cluster.settled().await;
     cluster.nodes[0].kill();
+
     let data = cluster.nodes[0].data_dir().to_owned();
     each_below(&data, &mut |path| lchown(path, Some(NOBODY), Some(NOBODY)).unwrap());
     let recovered = recover(&cluster, &cluster.nodes[0]);
@@ -158,9 +165,11 @@ async fn removed_node_is_not_among_the_lost() {
     let file = cluster.nodes[0].data_dir().join("peers.toml");
     let remembered = async || fs::read_to_string(&file).unwrap_or_default();
     eventually(30, "it is remembered", remembered, |text| text.contains(&removed)).await;
+
     cluster.nodes[2].kill();
     cluster.cli(&["member", "remove", &removed, "--yes"], 0);
     eventually(30, "it is forgotten", remembered, |text| !text.contains(&removed)).await;
+
     cluster.nodes[..2].iter_mut().for_each(Node::kill);
     let printed = output_text(&recover(&cluster, &cluster.nodes[0]));
     assert!(printed.contains(&format!("acknowledged or not: {kept}\n")), "{printed}");

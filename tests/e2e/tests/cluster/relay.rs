@@ -1,4 +1,4 @@
-//! What a follower does with the writes of a plain gRPC client.
+//! A follower relays plain gRPC writes, which are those without a session, to the leader.
 
 mod elections;
 mod expiry;
@@ -67,6 +67,7 @@ async fn follower_relays_for_its_caller_and_redirects_a_session() {
     let leader = cluster.settled().await;
     let follower = cluster.kv(cluster.followers(leader)[0]);
     eventually(60, "it relays", || follower.set(b"docs/a", "1"), Result::is_ok).await.unwrap();
+
     for bytes in [900, 200_000] {
         let hash = Noise::new(1, bytes).hash();
         assert_eq!(upload(&follower, bytes, [0; 32]).await.unwrap_err().reason, Reason::HashMismatch);
@@ -97,9 +98,11 @@ async fn many_callers_evict_no_session_and_are_bounded() {
     let follower = cluster.followers(leader)[0];
     let connections = Vec::from_iter((0..10).map(|_| cluster.kv(follower)));
     eventually(60, "it relays", || connections[0].set(b"a", "1"), Result::is_ok).await.unwrap();
+
     let session = Some(v1::Session { id: 1, opened: 1, serial: 1 });
     let stamped = v1::SetRequest { key: "once".into(), session, ..Default::default() };
     let first = cluster.kv(leader).service().set(stamped.clone()).await.unwrap().into_inner();
+
     let burst = |callers| {
         let write = async |(number, kv): (usize, Kv)| {
             let key = number.to_string();
@@ -110,6 +113,7 @@ async fn many_callers_evict_no_session_and_are_bounded() {
         JoinSet::from_iter(connections.iter().cloned().cycle().take(callers).enumerate().map(write))
             .join_all()
     };
+
     // These are more writes than the state has sessions.
     for _ in 0..25 {
         burst(500).await.into_iter().for_each(Result::unwrap);
@@ -120,6 +124,7 @@ async fn many_callers_evict_no_session_and_are_bounded() {
     cluster.followers(follower).into_iter().for_each(|other| cluster.nodes[other].kill());
     let leader_id = async || connections[0].status().await.map_or(1, |status| status.leader_id);
     eventually(60, "it has no leader", leader_id, |id| *id == 0).await;
+
     let mut request = tonic::Request::new(v1::SetRequest { key: "late".into(), ..Default::default() });
     request.set_timeout(Duration::from_secs(5));
     assert_eq!(

@@ -1,10 +1,12 @@
-//! What the cluster and its backups keep of the settings that cameras rely on. Nothing here takes or probes an address.
+//! The cluster and its backups keep the settings that cameras rely on, such as the shared name. No test here
+//! takes or probes an address.
 
 use e2e::{Cluster, Discovery, client, eventually, expect_exit, output_text, token_in};
 
 const LIMIT_S: u64 = 90;
 const COMMAND: &str = "rusty-kv cluster set --shared-name cams";
 
+/// Waits until the cluster has recorded the locally configured values of exactly this many boards.
 async fn remembers(cluster: &Cluster, boards: usize) {
     let remembered = async || cluster.leader_status().await.shared.unwrap().settings.unwrap().remembered;
     eventually(LIMIT_S, "own values are recorded", remembered, |all| all.len() == boards).await;
@@ -19,11 +21,13 @@ async fn own_value_outlives_its_board_and_is_not_restored() {
     }
     let mut cluster = cluster.formed().await;
     remembers(&cluster, 2).await;
+
     let shown = cluster.cli(&["cluster", "set", "--router-id", "off"], 0);
     assert!(shown.contains("cams.local (only in the boards' files)"), "{shown}");
     assert!(shown.find(COMMAND).unwrap() < shown.find("overrides").unwrap(), "{shown}");
     assert!(!cluster.cli(&["cluster", "set", "--shared-name", "off"], 0).contains(COMMAND));
     remembers(&cluster, 2).await;
+
     cluster.nodes[1].kill();
     cluster.nodes[1].args.pop();
     cluster.nodes[1].start();
@@ -34,6 +38,7 @@ async fn own_value_outlives_its_board_and_is_not_restored() {
     cluster.cli(&["member", "remove", &cluster.nodes[2].name, "--yes"], 0);
     let alerts = async || output_text(&cluster.command(&["alerts"]));
     eventually(LIMIT_S, "an alert has the command", alerts, |text| text.contains(COMMAND)).await;
+
     let backup = cluster.path().join("backup").to_string_lossy().into_owned();
     cluster.cli(&["set", "key", "value"], 0);
     cluster.cli(&["backup", &backup], 0);
@@ -64,6 +69,7 @@ async fn new_board_gets_them_with_a_snapshot() {
     let mut cluster = Cluster::new("settings-snapshot", 2, Discovery::Alone);
     cluster.start();
     cluster.wait_pending(1).await;
+
     cluster.cli(&["cluster", "set", "--shared-name", "cams.local"], 0);
     cluster.cli(&["compact", "--node", &cluster.nodes[0].name], 0);
     cluster.cli(&["member", "add", &cluster.nodes[1].name], 0);

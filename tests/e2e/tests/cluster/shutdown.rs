@@ -7,8 +7,8 @@ use rustix::process::Signal;
 
 const MIB: u64 = 1 << 20;
 const DISK_BYTES: u64 = 300 * MIB;
-/// Many stops, because the threads that end with the process race with each other. This used to abort the
-/// process in about one of ten stops.
+/// The number of stops. It is high because the threads that end with the process race with each other, and
+/// such a race may abort only one stop in ten.
 const STOPS: u64 = 25;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -19,13 +19,16 @@ async fn clean_shutdown_on_full_disk() {
     cluster.nodes[0].set_data_dir(&disk.path().join("data"));
     cluster.start();
     let client = cluster.client(Duration::from_secs(20)).await;
+
     for stop in 0..STOPS {
         cluster.settled().await;
         within(20, "a write", client.set(b"key", stop.to_string(), None)).await.expect("all have free space");
+
         disk.fill();
         // This node now has data that is not on its disk yet. The others are a quorum. If this node is the
         // leader, it refuses the write.
         let _ = within(30, "a write", client.set(b"key", "more", None)).await;
+
         // A node that has noticed its full disk ends by itself and gives the reason.
         let ended = cluster.nodes[0].ended().unwrap_or_else(|| cluster.nodes[0].stop(Signal::TERM).status);
         assert!(
@@ -33,9 +36,11 @@ async fn clean_shutdown_on_full_disk() {
             "stop {stop}: {ended}; see {}",
             cluster.nodes[0].log_path().display()
         );
+
         disk.free_up();
         cluster.nodes[0].start();
     }
+
     cluster.settled().await;
     cluster.assert_no_panics();
 }

@@ -41,6 +41,7 @@ async fn slow_syncs_keep_the_leader() {
         slowest > Duration::from_millis(SYNC_MS),
         "no write waited for a slow sync: the library is not in the way"
     );
+
     let statuses = cluster.statuses().await;
     for status in statuses.iter().map(|status| status.as_ref().expect("it answers")) {
         assert_eq!(
@@ -51,6 +52,7 @@ async fn slow_syncs_keep_the_leader() {
         );
     }
     println!("{writes} writes, the slowest took {slowest:?}; one leader in term {}", before.term);
+
     let applied = |statuses: &Vec<Option<proto::v1::StatusResponse>>| {
         statuses.iter().flatten().all(|s| s.applied_index == s.last_index)
     };

@@ -27,7 +27,7 @@ const BLOB_BYTES: u64 = 1 << 20;
 const ACKNOWLEDGED: u64 = 100;
 /// A quarter of this size is too small for the state.
 const DISK_BYTES: u64 = 400 << 20;
-/// The node that is on such a disk.
+/// The index of the node on the small disk.
 const SMALL: usize = 2;
 /// Enough time for many attempts, if there were no pause between them.
 const TRIES_END_TIME: Duration = Duration::from_secs(20);
@@ -40,6 +40,7 @@ async fn snapshot_survives_leader_kill() {
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
     cluster.start();
     let leader = cluster.settled().await;
+
     put_blobs(&cluster, 0..BLOBS_BEFORE).await;
     cluster.converged().await;
     let absent = cluster.followers(leader)[0];
@@ -50,12 +51,14 @@ async fn snapshot_survives_leader_kill() {
         |blobs| blobs.len() as u64 == BLOBS_BEFORE,
     )
     .await;
+
     let last = cluster.kv(absent).status().await.unwrap().last_index;
     cluster.nodes[absent].kill();
     let writing = Instant::now();
     write_large_values(&cluster).await;
     put_blobs(&cluster, BLOBS_BEFORE..BLOBS_BEFORE + BLOBS_MEANWHILE).await;
     println!("{LARGE_WRITES} values of {LARGE_BYTES} bytes written in {:.1?}", writing.elapsed());
+
     for present in cluster.followers(absent) {
         let kv = cluster.kv(present);
         let cut = |status: &Result<proto::v1::StatusResponse, _>| {
@@ -76,7 +79,8 @@ async fn snapshot_survives_leader_kill() {
         assert!(start.elapsed() < Duration::from_secs(60), "it does not fetch what it cannot be sent");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
-    // Otherwise the transfer could end while the test looks for the leader.
+
+    // Suspend the receiver, or the transfer could end while the test looks for the leader.
     cluster.nodes[absent].signal(Signal::STOP);
     let leading = async || {
         for node in cluster.followers(absent) {
@@ -89,12 +93,14 @@ async fn snapshot_survives_leader_kill() {
     let sender = eventually(30, "a node leads", leading, Option::is_some).await.expect("just seen");
     cluster.nodes[sender].kill();
     cluster.nodes[absent].signal(Signal::CONT);
+
     cluster.nodes[absent].logged("a snapshot could not be fetched yet", 30).await;
     cluster.nodes[absent].logged("a snapshot is installed", 60).await;
     println!(
         "the snapshot was installed {:.1?} after the start, although its sender was killed",
         start.elapsed()
     );
+
     load.wait_for_progress(ACKNOWLEDGED).await;
     cluster.nodes[sender].start();
     load.verify(&cluster).await;
@@ -107,6 +113,7 @@ async fn snapshot_survives_leader_kill() {
         "what it had was fetched again: {had:?}, {has:?}"
     );
     assert!(node.count_logged("fetched a blob that was missing here") as u64 <= BLOBS_MEANWHILE);
+
     for number in 0..BLOBS_BEFORE + BLOBS_MEANWHILE {
         let expected = Some((BLOB_BYTES, Noise::new(number, BLOB_BYTES).hash()));
         assert_eq!(node.kv().digest(format!("image/{number}").as_bytes()).await.unwrap(), expected);
@@ -123,7 +130,7 @@ async fn snapshot_survives_leader_kill() {
     );
 }
 
-/// The node lags. It neither ends nor wears out its card by trying again and again.
+/// A node without space for the snapshot keeps lagging. It neither exits nor wears out its card with retries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn snapshot_waits_for_free_space() {
@@ -133,10 +140,12 @@ async fn snapshot_waits_for_free_space() {
     cluster.nodes[SMALL].logged("does not fit", 90).await;
     tokio::time::sleep(TRIES_END_TIME).await;
     assert!(cluster.nodes[SMALL].is_running());
+
     // The leader may first offer a small snapshot from just after the kill, which fits.
     let installed = || cluster.nodes[SMALL].count_logged("a snapshot is installed");
     let before = installed();
     assert_eq!(cluster.nodes[SMALL].count_logged("fetching a snapshot"), before + 1);
+
     disk.free_up();
     eventually(90, "the large snapshot is installed", async || installed(), |now| *now > before).await;
     cluster.converged().await;
@@ -154,10 +163,12 @@ async fn snapshot_is_fetched_again_after_a_briefly_full_disk() {
         assert!(start.elapsed() < Duration::from_secs(60), "it fetches no snapshot");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
+
     node.signal(Signal::STOP);
     disk.fill_but(DISK_BYTES / 8);
     node.signal(Signal::CONT);
     node.logged("does not fit", 90).await;
+
     disk.free_up();
     node.logged("a snapshot is installed", 90).await;
     cluster.converged().await;
@@ -181,7 +192,8 @@ async fn snapshot_takes_the_place_of_the_old_state() {
     cluster.nodes[SMALL].start();
     let node = std::cell::RefCell::new(&mut cluster.nodes[SMALL]);
     eventually(120, "it exits", async || node.borrow_mut().ended(), Option::is_some).await;
-    // The service manager does this on a board.
+
+    // On a board, the service manager restarts the node.
     cluster.nodes[SMALL].start();
     cluster.nodes[SMALL].logged("deleted the old database", 90).await;
     cluster.nodes[SMALL].logged("fetched a new copy of the state", 90).await;
@@ -195,9 +207,11 @@ async fn snapshot_takes_the_place_of_the_old_state() {
 async fn snapshot_takes_the_place_of_a_suspect_nodes_state() {
     let (mut cluster, disk) = large_state_on_a_small_disk("snapshot-aside").await;
     let old = cluster.kv(SMALL).status().await.unwrap().node_id;
+
     cluster.nodes[SMALL].kill();
     std::fs::write(cluster.nodes[SMALL].data_dir().join("raft/formation"), "rot").unwrap();
     disk.fill_but(DISK_BYTES / 10);
+
     cluster.nodes[SMALL].start();
     cluster.wait_pending(SMALL).await;
     let new = cluster.kv(SMALL).status().await.unwrap().node_id;
@@ -216,9 +230,11 @@ async fn new_node_joins_after_compaction() {
     cluster.settled().await;
     let load = Load::start(&cluster, PLAN).await;
     load.wait_for_progress(ACKNOWLEDGED).await;
+
     cluster.cli(&["compact"], 0);
     eventually(10, "the log is cut", async || cluster.leader_status().await.mark_index, |mark| *mark > 0)
         .await;
+
     cluster.nodes[1].start();
     cluster.wait_pending(1).await;
     cluster.cli(&["member", "add", "node2"], 0);
@@ -226,6 +242,7 @@ async fn new_node_joins_after_compaction() {
         cluster.nodes[1].count_logged("a snapshot is installed") > 0,
         "there is no other way to what is gone from the log"
     );
+
     // A snapshot remains after the process that fetched it has ended.
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
@@ -233,7 +250,7 @@ async fn new_node_joins_after_compaction() {
     load.verify(&cluster).await;
 }
 
-/// The node on that disk is off, and needs a snapshot.
+/// Starts a cluster in which the node `SMALL` is on a small disk, is off, and needs a snapshot to catch up.
 async fn far_behind_on_a_small_disk(test: &str) -> (Cluster, SmallDisk) {
     let mut cluster = Cluster::new(test, 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "1000");
@@ -242,9 +259,11 @@ async fn far_behind_on_a_small_disk(test: &str) -> (Cluster, SmallDisk) {
     cluster.nodes[SMALL].set_data_dir(&disk.path().join("data"));
     cluster.start();
     cluster.settled().await;
+
     let last = cluster.kv(SMALL).status().await.unwrap().last_index;
     cluster.nodes[SMALL].kill();
     write_large_values(&cluster).await;
+
     let leader = cluster.kv(cluster.settled().await);
     let cut = |status: &Result<proto::v1::StatusResponse, _>| {
         status.as_ref().is_ok_and(|status| status.mark_index > last)
@@ -280,6 +299,7 @@ async fn write_large_values(cluster: &Cluster) {
             }
         });
     }
+
     while let Some(done) = writers.join_next().await {
         done.expect("every write is acknowledged");
     }

@@ -15,7 +15,7 @@ const TRANSFERS: usize = 3;
 /// A new leader refuses writes until the others have synced its first entry. Several writes must arrive meanwhile.
 const SYNC_MS: u64 = 100;
 const WRITE_PERIOD: Duration = Duration::from_millis(20);
-/// At each node, during each transfer. It is below the limit on relayed writes.
+/// The most writes that each node gets during one transfer. It is below the limit on relayed writes.
 const WRITES_MAX: usize = 200;
 
 async fn create(kv: Kv, key: String) -> Result<(), Failure> {
@@ -26,7 +26,8 @@ async fn create(kv: Kv, key: String) -> Result<(), Failure> {
     Ok(())
 }
 
-/// No write waits for the one before it, so that new ones arrive at every step of an election.
+/// Creates keys at every node until `end` completes, and returns the failures. No write waits for the one
+/// before it, so that new ones arrive at every step of an election.
 async fn write_until(nodes: &[Kv], prefix: usize, end: impl Future<Output = ()>) -> Vec<Failure> {
     let mut writes = JoinSet::new();
     let write_steadily = async {
@@ -38,6 +39,7 @@ async fn write_until(nodes: &[Kv], prefix: usize, end: impl Future<Output = ()>)
         }
         pending().await
     };
+
     tokio::select! {
         () = write_steadily => {}
         () = end => {}
@@ -53,6 +55,7 @@ async fn plain_writes_get_no_error_across_transfers() {
     cluster.nodes.iter_mut().for_each(|node| node.env.extend(slow.env()));
     let cluster = cluster.closed().await;
     await_level(&cluster).await;
+
     slow.begin();
     let nodes = [0, 1, 2].map(|index| cluster.kv(index));
     for transfer in 0..TRANSFERS {
@@ -65,7 +68,7 @@ async fn plain_writes_get_no_error_across_transfers() {
         assert!(failures.is_empty(), "transfer {transfer}: {failures:?}");
     }
 
-    // These also wait until a leader has started its expiry clock.
+    // Writes with a time to live also wait until the new leader has started its expiry clock.
     let heir = (cluster.settled().await + 1) % nodes.len();
     let expiring = nodes.clone().map(async |kv| transact(&kv, "expiring", 600).await);
     let ((), results) = tokio::join!(make_leader(&nodes, heir), JoinSet::from_iter(expiring).join_all());

@@ -37,6 +37,7 @@ async fn key_and_its_copies_expire() {
         let copy = v1::CopyRequest { from: "source".into(), revision, to: to.into(), ..Default::default() };
         assert_eq!(follower.service().copy(copy).await.unwrap().into_inner().result(), WriteResult::Done);
     }
+
     let lifetime = async |key| expiry_of(&follower, key).await - begun;
     let lifetimes: [Duration; 3] =
         tokio::join!(lifetime("source"), lifetime("copy"), lifetime("docs/copy")).into();
@@ -53,7 +54,8 @@ async fn waiting_for_a_leader_does_not_shorten_a_time_to_live() {
     cluster.cli(&["set", "lasting", "1", "--ttl", &format!("{LONG_TTL_S}s")], 0);
     let index = cluster.followers(cluster.settled().await)[0];
     let follower = cluster.kv(index);
-    // Unlike a restart, this lets their expiry clocks run on.
+
+    // Suspend the other nodes. Unlike a restart, this lets their expiry clocks run on.
     let signal_others =
         |signal| cluster.followers(index).into_iter().for_each(|other| cluster.nodes[other].signal(signal));
     signal_others(Signal::STOP);
@@ -69,6 +71,7 @@ async fn waiting_for_a_leader_does_not_shorten_a_time_to_live() {
     let write = within(20, "the write ends", transact(&follower, "late", TTL.as_secs()));
     let (written, resumed) = tokio::join!(write, resume);
     written.unwrap();
+
     let lifetime = expiry_of(&follower, "late").await - resumed;
     assert!(lifetime >= TTL, "{lifetime:?}");
 }

@@ -14,17 +14,19 @@ const LAGGING: usize = 0;
 const LEADER: usize = 1;
 const FTP_COMMANDS: [&str; 4] = ["STOR docs/ftp", "RETR docs/kept", "LIST docs", "DELE docs/kept"];
 
-/// Reads and writes over plain HTTP, over S3, and in a session of the page.
+/// Builds read and write requests for plain HTTP, for S3, and for a session of the page, which it logs in to.
 async fn http_requests(address: &str, key: &AccessKey) -> Vec<Request> {
     let from_page = |request: Request| request.header("sec-fetch-site", "same-origin");
     let login = from_page(Request::new(address, "POST", "-/login")).with_password(key);
     let session = login.send().await.unwrap().expect("200");
     let cookie = session.header("set-cookie").unwrap().split(';').next().unwrap();
+
     let read = Request::new(address, "GET", "docs/kept");
     let small = Request::new(address, "PUT", "docs/small").body("1");
     let large = Request::new(address, "PUT", "docs/large").body(vec![7; 70_000]);
     let upload = Request::new(address, "POST", "-/upload").query("key", "docs/page").body("1");
     let details = Request::new(address, "GET", "-/file").query("key", "docs/kept");
+
     let mut requests = Vec::new();
     for request in [read.clone(), small, large] {
         requests.push(request.clone().with_password(key));
@@ -63,6 +65,7 @@ async fn lagging_follower_serves_no_protocol() {
     let cluster = cluster.formed().await;
     await_level(&cluster).await;
     make_leader(&[0, 1, 2].map(|index| cluster.kv(index)), LEADER).await;
+
     let leader = cluster.nodes[LEADER].address();
     let at_leader = |args: &[&str]| client_ok(cluster.path(), &[&["--addr", &leader], args].concat());
     cluster.bucket("docs").await;
@@ -77,6 +80,7 @@ async fn lagging_follower_serves_no_protocol() {
     log.begin();
     at_leader(&["key", "revoke", "phone"]);
     let (sessions, ()) = tokio::join!(assert_replies(sessions, 451), assert_statuses(&requests, &[503]));
+
     log.end();
     tokio::join!(assert_replies(sessions, 550), assert_statuses(&requests, &[401, 403]));
     assert_eq!(at_leader(&["-o", "json", "list"]), before);

@@ -21,7 +21,7 @@ use super::{await_level, make_leader, transact, upload};
 const LAGGING: usize = 2;
 const SMALL_BYTES: u64 = 900;
 const LARGE_BYTES: u64 = 200_000;
-/// Lets requests arrive before the board catches up. Those that are later must have the same result.
+/// The time that requests get to arrive before the board catches up. Later ones must have the same result.
 const HEAD_START: Duration = Duration::from_millis(500);
 /// Longer than a read barrier waits, and than a client retries at a busy node.
 const LONG_WAIT: Duration = Duration::from_secs(7);
@@ -59,7 +59,7 @@ impl Requests {
     }
 }
 
-/// What the requests refer to.
+/// The existing items that `other_requests` copies, restores or revokes.
 struct Targets {
     source_revision: u64,
     trash_entry: u64,
@@ -85,7 +85,7 @@ impl Targets {
     }
 }
 
-/// The writes that a board relays however far it lags.
+/// Starts the writes that a board relays however far it lags.
 fn blind_writes(kv: &Kv) -> Requests {
     let mut requests = Requests::at(kv);
     requests.start("Set", |kv| async move { kv.set(b"set", "1").await });
@@ -96,7 +96,8 @@ fn blind_writes(kv: &Kv) -> Requests {
     requests
 }
 
-/// Most of these wait until the board has caught up. None depends on another.
+/// Starts requests of the other kinds. Most of them wait until the board has caught up, and none depends on
+/// another.
 fn other_requests(kv: &Kv, targets: &Targets) -> Requests {
     let mut requests = Requests::at(kv);
     requests.start("Get", |kv| async move { kv.get(b"source").await });
@@ -140,7 +141,8 @@ async fn set_in_calls(kv: Kv) -> Result<(), Failure> {
     stream.next().await?.1.map(drop)
 }
 
-/// A closed cluster, in which the syncs in this folder of the follower [`LAGGING`] can hang.
+/// Starts a closed cluster that node 0 leads. Syncs in `folder` of the follower [`LAGGING`] can be made to
+/// hang.
 async fn cluster_with_hung(test: &str, folder: &str) -> (Cluster, HungSync) {
     let mut cluster = Cluster::new(test, 3, Discovery::Mdns).with_slow_timing();
     let disk = HungSync::new(cluster.path(), folder);
@@ -151,7 +153,7 @@ async fn cluster_with_hung(test: &str, folder: &str) -> (Cluster, HungSync) {
     (cluster, disk)
 }
 
-/// Makes another administrator.
+/// Logs in a new administrator, and returns the login.
 fn log_in(cluster: &Cluster, name: &str) -> Login {
     let token = token_in(&cluster.cli(&["token", "new", "--client", "--name", name, "--role", "admin"], 0));
     let home = cluster.path().join(name);
@@ -169,7 +171,7 @@ fn cli_at_first_node(cluster: &Cluster, args: &[&str]) -> String {
     String::from_utf8(printed).unwrap()
 }
 
-/// What the requests would change.
+/// Lists the keys, buckets, access keys and settings, which the requests would change.
 fn contents(cluster: &Cluster) -> [String; 4] {
     let lists: [&[&str]; 4] = [&["list"], &["bucket", "list"], &["key", "list"], &["cluster", "set"]];
     lists.map(|list| cli_at_first_node(cluster, &[&["-o", "json"], list].concat()))
@@ -190,6 +192,7 @@ async fn lagging_follower_serves_only_other_logins() {
     let targets = Targets::create(&cluster).await;
     let laptop = connect_to_lagging(&cluster, &log_in(&cluster, "laptop"));
     laptop.get(b"source").await.unwrap();
+
     log.begin();
     cli_at_first_node(&cluster, &["login", "revoke", "laptop"]);
 
@@ -211,7 +214,7 @@ async fn lagging_follower_serves_only_other_logins() {
     assert_eq!(contents(&cluster), before);
     assert!(cluster.cli(&["login", "list"], 0).contains("desk"));
 
-    // Nothing but the login was wrong with them.
+    // The same requests succeed with a valid login.
     other_requests(&cluster.kv(cluster.settled().await), &targets).assert_all(Result::is_ok).await;
     cluster.assert_no_panics();
 }
@@ -240,10 +243,12 @@ async fn new_leader_applies_its_log_before_it_accepts_a_login() {
     revoked.start("Set in Calls", set_in_calls);
     let mut allowed = Requests::at(&nodes[LAGGING]);
     allowed.start("Set", |kv| async move { kv.set(b"owner", "1").await });
+
     sleep(HEAD_START).await;
     state.end();
     revoked.assert_all(Result::is_err).await;
     allowed.assert_all(Result::is_ok).await;
+
     cluster.converged().await;
     assert_eq!(cli_at_first_node(&cluster, &["list"]), "kept\nowner\n");
     cluster.assert_no_panics();
