@@ -19,17 +19,17 @@ type Statuses = BTreeMap<NodeId, StatusResponse>;
 /// Returns the message for each problem.
 pub fn failover_problems(statuses: &Statuses) -> BTreeMap<FailoverProblemId, String> {
     let failover = Failover::of(statuses.values());
-    let mut found = BTreeMap::new();
+    let mut problems = BTreeMap::new();
     let bad_values = failover.bad_values();
     // A board gets one warning for one cause.
     for board in failover.unable().iter().filter(|board| !bad_values.contains(board)) {
         let message =
             format!("{} could not take the cameras over: {}; {}", board.name, board.why, board.advice);
-        found.insert((Condition::CannotTakeOver, Some(NodeId(board.node_id))), message);
+        problems.insert((Condition::CannotTakeOver, Some(NodeId(board.node_id))), message);
     }
     for board in bad_values {
         let message = format!("{} cannot use a setting: {}", board.name, board.why);
-        found.insert((Condition::SettingUnusable, Some(NodeId(board.node_id))), message);
+        problems.insert((Condition::SettingUnusable, Some(NodeId(board.node_id))), message);
     }
     for (condition, message) in [
         (Condition::SettingsForgotten, failover.forgotten().map(|forgotten| forgotten.message)),
@@ -37,9 +37,9 @@ pub fn failover_problems(statuses: &Statuses) -> BTreeMap<FailoverProblemId, Str
         (Condition::AddressContested, failover.address().and_then(|address| contested(statuses, address))),
         (Condition::NameUnannounced, unannounced(statuses)),
     ] {
-        found.extend(message.map(|message| ((condition, None), message)));
+        problems.extend(message.map(|message| ((condition, None), message)));
     }
-    found
+    problems
 }
 
 /// The name and the report of each board that is new enough to have one.

@@ -57,15 +57,15 @@ struct MonitorState {
     /// The applied index at that read; `None` if a later read has failed or hangs.
     state_read_at: Option<Index>,
     /// A read that hangs is awaited again, so that it blocks only one thread.
-    reading: Option<(Index, JoinHandle<Result<StateFacts, replica::Error>>)>,
+    pending_read: Option<(Index, JoinHandle<Result<StateFacts, replica::Error>>)>,
     report: Arc<Report>,
-    reported: Option<Instant>,
+    reported_at: Option<Instant>,
     /// The best clock at that time.
     reported_ms: u64,
     /// The leader that the report saw, or 0 for none, as in a status.
     reported_leader_id: u64,
     /// When a report last had an alert that explains why cameras are refused.
-    outage_reported: Option<Instant>,
+    outage_reported_at: Option<Instant>,
     /// The alerts of the report that are not in the state.
     unrecorded: Vec<Alert>,
     /// What the file had at the start, until it is confirmed or refuted.
@@ -79,16 +79,15 @@ impl Monitor {
 
     /// The alerts now, for a caller who may see everything. This needs no quorum.
     pub async fn current(&self) -> Arc<Report> {
-        let member = match self.node.member() {
-            None => return Arc::new(Report::unable("this node belongs to no cluster")),
-            Some(_) if self.node.is_removed() => {
-                self.node.alerts().publish(Default::default());
-                return Arc::new(Report::unable("this node was removed from its cluster"));
-            }
-            Some(member) => member,
+        let Some(member) = self.node.member() else {
+            return Arc::new(Report::unable("this node belongs to no cluster"));
         };
+        if self.node.is_removed() {
+            self.node.alerts().publish(Default::default());
+            return Arc::new(Report::unable("this node was removed from its cluster"));
+        }
         let mut inner = self.inner.lock().await;
-        let is_old = inner.reported.is_none_or(|reported| reported.elapsed() >= REPORT_MAX_AGE);
+        let is_old = inner.reported_at.is_none_or(|reported_at| reported_at.elapsed() >= REPORT_MAX_AGE);
         let leader_id = member.engine.status().leader.map_or(0, |id| id.0);
         if is_old || inner.reported_leader_id != leader_id {
             inner.refresh(&self.node, member).await;
@@ -135,7 +134,7 @@ impl Monitor {
         let are_all_up = inner.observe_members(&self.node, member, |_| false);
         let is_follower = member.engine.status().leader.is_some_and(|leader| leader != self.node.id());
         let has_alerts = !inner.report.alerts.is_empty()
-            || inner.state_facts.incidents.iter().any(|known| known.is_open());
+            || inner.state_facts.incidents.iter().any(|incident| incident.is_open());
         !is_follower || !are_all_up || has_alerts || !inner.saved_outages.is_empty()
     }
 
@@ -165,7 +164,7 @@ impl Monitor {
             let has_quorum = inner.report.has_quorum;
             // With a quorum the file follows the state, whose changes are rate-limited.
             let is_due = |alert: &&Alert| !has_quorum || saved.iter().any(|saved| saved.is_same(alert));
-            let recorded = inner.state_facts.incidents.iter().filter_map(Alert::of);
+            let recorded = inner.state_facts.incidents.iter().filter_map(Alert::from_incident);
             let others = inner.unrecorded.iter().chain(&inner.saved_outages).filter(is_due).cloned();
             recorded.chain(others).collect()
         };
@@ -208,27 +207,27 @@ impl MonitorState {
             leaderless: self.history.leaderless(now),
             serving: self.history.serving(now),
             problem_ages: self.trends.problem_ages(now),
-            since_outage: self.outage_reported.map(|at| now - at),
+            since_outage: self.outage_reported_at.map(|at| now - at),
             behind: self.trends.behind(now),
             data: self.state_read_at.map(|_| self.history.data(&self.state_facts, now)),
-            recorded: self.state_facts.incidents.iter().filter_map(Alert::of).collect(),
+            recorded: self.state_facts.incidents.iter().filter_map(Alert::from_incident).collect(),
             returned_ms: self.state_facts.returned_ms(),
             previous: std::mem::take(&mut self.unrecorded),
             saved_outages: self.saved_outages.clone(),
         };
         let report = evaluate(&facts);
         if report.alerts.iter().any(is_outage) {
-            self.outage_reported = Some(now);
+            self.outage_reported_at = Some(now);
         }
         let is_unrecorded = |alert: &&Alert| !facts.recorded.iter().any(|recorded| recorded.is_same(alert));
         self.unrecorded = report.alerts.iter().filter(is_unrecorded).cloned().collect();
         self.saved_outages
             .retain(|saved_outage| report.is_unknown(saved_outage.condition, &saved_outage.subject));
-        node.alerts().publish(report.published());
+        node.alerts().publish(report.summary());
         self.reported_ms = facts.now().unwrap_or_else(clock::now).ms;
         self.reported_leader_id = facts.own_status().leader_id;
         self.report = Arc::new(report);
-        self.reported = Some(now);
+        self.reported_at = Some(now);
     }
 
     /// Returns whether all members seem to be up.
@@ -255,20 +254,20 @@ impl MonitorState {
             return;
         }
         self.state_read_at = None;
-        let (at, reading) = self.reading.get_or_insert_with(|| {
+        let (read_at, pending_read) = self.pending_read.get_or_insert_with(|| {
             let state = node.state();
-            let oldest = self.state_facts.oldest();
+            let oldest = self.state_facts.oldest_revisions();
             (applied, spawn_blocking(move || StateFacts::read(&*state, &oldest)))
         });
-        let at = *at;
-        let Ok(read) = timeout(READ_TIMEOUT, reading).await else { return };
-        self.reading = None;
+        let read_at = *read_at;
+        let Ok(read) = timeout(READ_TIMEOUT, pending_read).await else { return };
+        self.pending_read = None;
         // Other readers of the state report its errors.
         if let Ok(Ok(state_facts)) = read {
             self.history.observe_state(&state_facts, Instant::now());
             node.alerts().set_mirrors(state_facts.mirrors.clone());
             self.state_facts = state_facts;
-            self.state_read_at = Some(at);
+            self.state_read_at = Some(read_at);
         }
     }
 }

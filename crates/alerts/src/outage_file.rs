@@ -13,7 +13,11 @@ const FILE: &str = "outages";
 
 pub fn load(data_dir: &Path) -> Vec<Alert> {
     let bytes = fs::read(data_dir.join(FILE)).unwrap_or_default();
-    serde_json::from_slice::<Vec<Incident>>(&bytes).unwrap_or_default().iter().filter_map(Alert::of).collect()
+    serde_json::from_slice::<Vec<Incident>>(&bytes)
+        .unwrap_or_default()
+        .iter()
+        .filter_map(Alert::from_incident)
+        .collect()
 }
 
 pub fn save(data_dir: &Path, alerts: &[Alert]) -> io::Result<()> {

@@ -22,7 +22,7 @@ const CHANGES_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub struct IncidentRecorder {
     /// When each alert has its full burst again.
-    refilled: BTreeMap<(Condition, String), Instant>,
+    burst_refilled_at: BTreeMap<(Condition, String), Instant>,
     /// When the alerts ended whose ends are not recorded yet.
     ended_ms: BTreeMap<(Condition, String), u64>,
 }
@@ -35,23 +35,23 @@ impl IncidentRecorder {
         now: Instant,
         now_ms: u64,
     ) -> Vec<IncidentChange> {
-        self.refilled.retain(|_, refilled| *refilled > now);
-        let open: Vec<Alert> = incidents.iter().filter_map(Alert::of).collect();
+        self.burst_refilled_at.retain(|_, burst_refilled_at| *burst_refilled_at > now);
+        let open: Vec<Alert> = incidents.iter().filter_map(Alert::from_incident).collect();
         let mut changes = Vec::new();
         let ended_before = std::mem::take(&mut self.ended_ms);
-        for ended in open.iter().filter(|open| !report.alerts.iter().any(|alert| alert.is_same(open))) {
-            if report.is_unknown(ended.condition, &ended.subject) {
+        for ended_alert in open.iter().filter(|open| !report.alerts.iter().any(|alert| alert.is_same(open))) {
+            if report.is_unknown(ended_alert.condition, &ended_alert.subject) {
                 continue;
             }
-            let key = (ended.condition, ended.subject.clone());
+            let key = (ended_alert.condition, ended_alert.subject.clone());
             let at_ms = ended_before.get(&key).copied().unwrap_or(now_ms);
             self.ended_ms.insert(key.clone(), at_ms);
-            let refilled = self.refilled.entry(key).or_insert(now);
-            if *refilled - now <= END_PERIOD * (ENDS_BURST - 1) && changes.len() < CHANGES_MAX {
-                *refilled += END_PERIOD;
+            let burst_refilled_at = self.burst_refilled_at.entry(key).or_insert(now);
+            if *burst_refilled_at - now <= END_PERIOD * (ENDS_BURST - 1) && changes.len() < CHANGES_MAX {
+                *burst_refilled_at += END_PERIOD;
                 changes.push(IncidentChange::End {
-                    alert: ended.name().into(),
-                    subject: ended.subject.clone(),
+                    alert: ended_alert.name().into(),
+                    subject: ended_alert.subject.clone(),
                     at_ms,
                 });
             }
@@ -62,9 +62,13 @@ impl IncidentRecorder {
             None => alert.condition != Condition::NoQuorum,
         };
         // An entry that apply ignores would be repeated forever.
-        let free = INCIDENTS_MAX.saturating_sub(incidents.iter().filter(|known| known.is_open()).count());
-        let begun = report.alerts.iter().filter(is_missing).map(Alert::incident).filter(Incident::fits);
-        changes.extend(begun.take(free.min(CHANGES_MAX - changes.len())).map(IncidentChange::Begin));
+        let free_slots =
+            INCIDENTS_MAX.saturating_sub(incidents.iter().filter(|incident| incident.is_open()).count());
+        let new_incidents =
+            report.alerts.iter().filter(is_missing).map(Alert::incident).filter(Incident::fits);
+        changes.extend(
+            new_incidents.take(free_slots.min(CHANGES_MAX - changes.len())).map(IncidentChange::Begin),
+        );
         changes
     }
 }

@@ -54,8 +54,11 @@ impl Alert {
     }
 
     /// Returns `None` if the incident has ended, or if only a later version knows its condition.
-    pub(crate) fn of(incident: &Incident) -> Option<Alert> {
-        let condition = Condition::from_name(&incident.alert).filter(|_| incident.is_open())?;
+    pub(crate) fn from_incident(incident: &Incident) -> Option<Alert> {
+        if !incident.is_open() {
+            return None;
+        }
+        let condition = Condition::from_name(&incident.alert)?;
         Some(Alert {
             condition,
             subject: incident.subject.clone(),
@@ -118,15 +121,15 @@ impl Report {
         Report { alerts, ..self.clone() }
     }
 
-    pub(crate) fn published(&self) -> AlertSummary {
+    pub(crate) fn summary(&self) -> AlertSummary {
         let is_down = |alert: &&Alert| alert.condition == Condition::BoardDown;
         let mut gauges = BTreeMap::new();
         // To a board that is cut off, all others seem down.
         for alert in self.alerts.iter().filter(|alert| self.has_quorum || !is_down(alert)) {
             // Metrics need no login, and a camera's name is part of its keys.
             let subject = if alert.condition.spec().scope == Scope::Camera { "" } else { &alert.subject };
-            *gauges.entry([alert.name(), subject, alert.severity().name()].map(String::from)).or_insert(0) +=
-                1;
+            let labels = [alert.name(), subject, alert.severity().name()].map(String::from);
+            *gauges.entry(labels).or_insert(0) += 1;
         }
         let down = self.alerts.iter().filter(is_down);
         AlertSummary {
@@ -200,7 +203,7 @@ mod tests {
             .map(|condition| Alert::sample(condition, "secret", None, 1));
         let report = Report { alerts: alerts.into(), ..report() };
         assert_eq!(report.visible_to(&Principal::Key(access_key(AccessRole::Read, "docs/"))).alerts, []);
-        assert_eq!(report.published().gauges[0].0, ["camera-refused", "", "warning"]);
+        assert_eq!(report.summary().gauges[0].0, ["camera-refused", "", "warning"]);
     }
 
     #[test]
@@ -216,11 +219,11 @@ mod tests {
 
     #[test]
     fn metrics_count_cameras_without_naming_them() {
-        let AlertSummary { down_since_ms, gauges } = report().published();
+        let AlertSummary { down_since_ms, gauges } = report().summary();
         assert_eq!(down_since_ms, [(NodeId(2), 7)]);
         assert_eq!(gauges[0], (["board-down", "pi2", "warning"].map(String::from), 1));
         assert_eq!(gauges[1], (["camera-silent", "", "warning"].map(String::from), 2));
-        let cut_off = Report { has_quorum: false, ..report() }.published();
+        let cut_off = Report { has_quorum: false, ..report() }.summary();
         assert_eq!(cut_off.gauges, gauges[1..]);
     }
 }

@@ -80,12 +80,15 @@ impl StateFacts {
             }
         }
         for bucket in state::buckets(state)? {
-            let Some(usage) = bucket.usage.filter(|_| bucket.rules.when_full == WhenFull::DeleteOldest)
-            else {
+            if bucket.rules.when_full != WhenFull::DeleteOldest {
                 continue;
-            };
+            }
+            let Some(usage) = bucket.usage else { continue };
             state_facts.evictable_bytes = state_facts.evictable_bytes.saturating_add(usage.bytes);
-            let Some(keep_s) = bucket.rules.keep_s.filter(|_| !bucket.is_being_indexed) else { continue };
+            if bucket.is_being_indexed {
+                continue;
+            }
+            let Some(keep_s) = bucket.rules.keep_s else { continue };
             let after = oldest.get(&bucket.name).map_or(0, |revision| revision.saturating_sub(1));
             if let Some(first) = state::age_entries(state, &bucket.name, after, 1)?.first() {
                 state_facts.buckets.push(StoredBucket {
@@ -103,14 +106,14 @@ impl StateFacts {
 
     /// When the last outage of each board ended.
     pub fn returned_ms(&self) -> BTreeMap<NodeId, u64> {
-        let outages = self.incidents.iter().filter(|known| known.alert == Condition::BoardDown.name());
+        let outages = self.incidents.iter().filter(|incident| incident.alert == Condition::BoardDown.name());
         let mut ends: Vec<_> = outages.filter_map(|outage| outage.node().zip(outage.ended_ms)).collect();
         // A board that was renamed has an incident under each name.
         ends.sort_unstable();
         ends.into_iter().collect()
     }
 
-    pub fn oldest(&self) -> BTreeMap<String, Index> {
+    pub fn oldest_revisions(&self) -> BTreeMap<String, Index> {
         self.buckets.iter().map(|bucket| (bucket.name.clone(), bucket.oldest_revision)).collect()
     }
 }

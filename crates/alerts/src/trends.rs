@@ -16,9 +16,9 @@ const POLL_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub struct Trends {
-    polled: Option<Instant>,
+    polled_at: Option<Instant>,
     problems_since: BTreeMap<FailoverProblemId, Instant>,
-    goals: BTreeMap<NodeId, CatchUpTarget>,
+    targets: BTreeMap<NodeId, CatchUpTarget>,
 }
 
 /// An entry that the cluster had committed at some time. So a member that is stuck shows at any rate of writes.
@@ -31,22 +31,22 @@ struct CatchUpTarget {
 
 impl Trends {
     pub fn observe(&mut self, statuses: &BTreeMap<NodeId, StatusResponse>, now: Instant) {
-        if self.polled.is_some_and(|polled| now - polled > POLL_PAUSE_MAX) {
+        if self.polled_at.is_some_and(|polled_at| now - polled_at > POLL_PAUSE_MAX) {
             *self = Trends::default();
         }
-        self.polled = Some(now);
+        self.polled_at = Some(now);
         let with_start = |id| (id, self.problems_since.get(&id).copied().unwrap_or(now));
         self.problems_since = failover_problems(statuses).into_keys().map(with_start).collect();
         let commit = statuses.values().map(|status| status.commit_index).max().unwrap_or(0);
-        let goal = |(id, status): (&NodeId, &StatusResponse)| {
+        let next_target = |(id, status): (&NodeId, &StatusResponse)| {
             let new = CatchUpTarget { index: commit, since: now, has_caught_up: false };
-            let known = self.goals.get(id).copied().unwrap_or(new);
+            let current = self.targets.get(id).copied().unwrap_or(new);
             let is_near = !is_far_behind(commit.saturating_sub(status.applied_index));
             let has_caught_up =
-                is_near && status.applied_index >= known.index && !stays_behind(statuses, *id);
-            (*id, CatchUpTarget { has_caught_up, ..if has_caught_up { new } else { known } })
+                is_near && status.applied_index >= current.index && !stays_behind(statuses, *id);
+            (*id, CatchUpTarget { has_caught_up, ..if has_caught_up { new } else { current } })
         };
-        self.goals = statuses.iter().map(goal).collect();
+        self.targets = statuses.iter().map(next_target).collect();
     }
 
     pub fn problem_ages(&self, now: Instant) -> BTreeMap<FailoverProblemId, Duration> {
@@ -54,8 +54,8 @@ impl Trends {
     }
 
     pub fn behind(&self, now: Instant) -> BTreeMap<NodeId, Duration> {
-        let behind = self.goals.iter().filter(|(_, goal)| !goal.has_caught_up);
-        behind.map(|(id, goal)| (*id, now - goal.since)).collect()
+        let behind = self.targets.iter().filter(|(_, target)| !target.has_caught_up);
+        behind.map(|(id, target)| (*id, now - target.since)).collect()
     }
 }
 

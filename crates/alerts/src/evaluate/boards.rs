@@ -42,7 +42,7 @@ pub enum Liveness {
 
 pub fn evaluate(verdicts: &mut Verdicts<'_>) -> Vec<MemberLiveness> {
     let facts = verdicts.facts;
-    let board = |id| MemberLiveness { id, name: name(facts, id), state: state(facts, id) };
+    let board = |id| MemberLiveness { id, name: board_name(facts, id), state: liveness(facts, id) };
     let boards: Vec<MemberLiveness> = facts.membership.members().map(board).collect();
     for MemberLiveness { id, name, state } in &boards {
         let subject = AlertSubject { name, node: Some(*id) };
@@ -74,21 +74,21 @@ fn views(facts: &ClusterFacts, id: NodeId) -> impl Iterator<Item = (&StatusRespo
     })
 }
 
-fn name(facts: &ClusterFacts, id: NodeId) -> String {
-    let known = views(facts, id).map(|(_, member)| &member.name).find(|name| !name.is_empty());
-    known.cloned().unwrap_or_else(|| id.to_string())
+fn board_name(facts: &ClusterFacts, id: NodeId) -> String {
+    let name = views(facts, id).map(|(_, member)| &member.name).find(|name| !name.is_empty());
+    name.cloned().unwrap_or_else(|| id.to_string())
 }
 
-fn state(facts: &ClusterFacts, id: NodeId) -> Liveness {
+fn liveness(facts: &ClusterFacts, id: NodeId) -> Liveness {
     if facts.statuses.contains_key(&id) {
         return Liveness::Up;
     }
     let contact = |member: &Member| member.last_contact_ms.map(Duration::from_millis);
     let contacts = views(facts, id).filter_map(|(_, member)| contact(member));
-    let heard = contacts.chain(facts.last_up.get(&id).copied()).min();
+    let since_contact = contacts.chain(facts.last_up.get(&id).copied()).min();
     let uptimes = facts.statuses.values().filter_map(|status| status.health.as_ref());
-    let silence =
-        heard.unwrap_or(Duration::from_secs(uptimes.map(|health| health.uptime_s).max().unwrap_or(0)));
+    let silence = since_contact
+        .unwrap_or(Duration::from_secs(uptimes.map(|health| health.uptime_s).max().unwrap_or(0)));
     // The leader exchanges heartbeats with every member, so it is the first to know.
     let leader = views(facts, id).filter(|(status, _)| status.role() == Role::Leader);
     let by_leader = leader.max_by_key(|(status, _)| status.term).and_then(|(_, member)| contact(member));
@@ -97,14 +97,15 @@ fn state(facts: &ClusterFacts, id: NodeId) -> Liveness {
     }
     // Boards remember an outage across their restarts. If one has heard the member since, that was an earlier outage.
     let silent_since_ms = facts.ago_ms(silence);
-    let floor_ms = heard.and(silent_since_ms).map_or(0, |ms| ms.saturating_sub(CONTACT_SLACK_MS));
+    let floor_ms = since_contact.and(silent_since_ms).map_or(0, |ms| ms.saturating_sub(CONTACT_SLACK_MS));
     let saved_outage =
         AlertSubject { name: "", node: Some(id) }.find(Condition::BoardDown, &facts.saved_outages);
     let others = views(facts, id).filter(|(status, _)| status.node_id != facts.me.0);
-    let remembered = others
+    let remembered_starts = others
         .filter_map(|(_, member)| member.down_since_ms)
         .chain(saved_outage.and_then(|saved_outage| saved_outage.since_ms));
-    let since_ms = remembered.filter(|ms| is_plausible(*ms) && *ms >= floor_ms).chain(silent_since_ms).min();
+    let since_ms =
+        remembered_starts.filter(|ms| is_plausible(*ms) && *ms >= floor_ms).chain(silent_since_ms).min();
     Liveness::Down { since_ms }
 }
 
@@ -121,8 +122,10 @@ fn suspect(facts: &ClusterFacts, id: NodeId, name: &str) -> AlertCheck {
 
 /// A learner is expected to be behind, and nothing relies on it.
 fn behind(facts: &ClusterFacts, id: NodeId, name: &str) -> AlertCheck {
+    if !facts.membership.is_voter(id) {
+        return AlertCheck::Clear;
+    }
     match facts.behind.get(&id) {
-        _ if !facts.membership.is_voter(id) => AlertCheck::Clear,
         Some(time) if *time >= BEHIND && facts.own_status().leader_id != 0 => AlertCheck::Holds {
             message: format!("{name} stays behind the other boards"),
             since_ms: facts.ago_ms(*time),
@@ -170,7 +173,7 @@ impl RespondingBoard<'_> {
         if self.is_open && !is_reviewed { AlertCheck::Unknown } else { AlertCheck::Clear }
     }
 
-    fn has_less_than(&self, bytes: u64) -> bool {
+    fn has_less_free_than(&self, bytes: u64) -> bool {
         let margin = if self.is_open { bytes / SPACE_HYSTERESIS_DIVISOR } else { 0 };
         self.status.free_bytes < bytes.saturating_add(margin)
     }
@@ -183,12 +186,12 @@ fn snapshot_no_space(board: &RespondingBoard<'_>) -> AlertCheck {
     // Below the floor, a node does not even try. Another attempt does not end the alert.
     let is_below_floor = status.free_bytes < status.low_mark_bytes / FLOOR_DIVISOR;
     AlertCheck::when(has_failed || needs_snapshot && (is_below_floor || is_open), || {
-        let found = format!("{name} cannot catch up, because it has no space for a snapshot");
+        let finding = format!("{name} cannot catch up, because it has no space for a snapshot");
         if status.applied_index == 0 {
-            return found;
+            return finding;
         }
         format!(
-            "{found}; it still holds the files that were deleted while it was away, which only that snapshot releases"
+            "{finding}; it still holds the files that were deleted while it was away, which only that snapshot releases"
         )
     })
 }
@@ -234,7 +237,7 @@ fn history_shortened(board: &RespondingBoard<'_>) -> AlertCheck {
 }
 
 fn disk_full(board: &RespondingBoard<'_>) -> AlertCheck {
-    AlertCheck::when(board.status.room_low || board.has_less_than(board.status.low_mark_bytes), || {
+    AlertCheck::when(board.status.room_low || board.has_less_free_than(board.status.low_mark_bytes), || {
         format!("the disk of {} is full, and accepts no new data", board.name)
     })
 }
@@ -252,7 +255,7 @@ fn disk_nearly_full(board: &RespondingBoard<'_>) -> AlertCheck {
     let least_bytes =
         status.low_mark_bytes / if is_open { ALLOWANCE_MIN_DIVISOR / 2 } else { ALLOWANCE_MIN_DIVISOR };
     if status.allowance_bytes.is_some_and(|bytes| bytes < least_bytes.cast_signed())
-        && board.has_less_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR + 1))
+        && board.has_less_free_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR + 1))
         && !status.room_low
     {
         return AlertCheck::holds(format!(
@@ -261,7 +264,7 @@ fn disk_nearly_full(board: &RespondingBoard<'_>) -> AlertCheck {
     }
     // Buckets with `delete-oldest` keep a disk nearly full on purpose.
     let is_managed = data.evictable_bytes >= status.low_mark_bytes;
-    let is_low = board.has_less_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR));
+    let is_low = board.has_less_free_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR));
     // A full disk has its own alert, but must not look like the end of this one.
     AlertCheck::when(is_low && !is_managed && (is_open || !status.room_low), || {
         format!("the disk of {name} is nearly full: {} MiB are free", status.free_bytes >> 20)
@@ -285,11 +288,11 @@ fn disk_damaged(board: &RespondingBoard<'_>) -> AlertCheck {
     if status.database_damaged {
         return AlertCheck::holds(format!("the disk of {name} has damaged its database"));
     }
-    let found = status
+    let past_damage = status
         .health
         .as_ref()
         .map_or(0, |health| health.blobs_damaged.saturating_add(health.values_repaired));
-    let damaged = found.saturating_add(status.values_damaged);
+    let damaged = past_damage.saturating_add(status.values_damaged);
     AlertCheck::when(damaged > DAMAGED_VALUES_MAX, || {
         format!("the disk of {name} has damaged {damaged} values")
     })

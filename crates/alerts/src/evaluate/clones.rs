@@ -33,16 +33,16 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, id: NodeId, name: &str) {
 }
 
 fn describe(facts: &ClusterFacts, copy: &StatusResponse, clone: &ClonedCard) -> String {
-    let found =
+    let finding =
         format!("the boards at {} and {} run copies of one card", clone.own_address, clone.other_address);
     let mut voters = facts.membership.members().filter(|id| facts.membership.is_voter(*id));
     if voters.all(|id| id.0 == copy.node_id) {
         // The other board may have gained voters since the card was copied.
-        return format!("{found}, and store separately; choose one if the alert says so on both");
+        return format!("{finding}, and store separately; choose one if the alert says so on both");
     }
     match idle_address(facts, copy, clone) {
-        Some(idle) => format!("{found}; the one at {idle} is idle, so stop only that one"),
-        None => format!("{found}; {STOP_NEITHER}"),
+        Some(idle) => format!("{finding}; the one at {idle} is idle, so stop only that one"),
+        None => format!("{finding}; {STOP_NEITHER}"),
     }
 }
 

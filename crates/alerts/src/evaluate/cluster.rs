@@ -22,7 +22,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, boards: &[MemberLiveness]) {
 }
 
 fn no_quorum(facts: &ClusterFacts, boards: &[MemberLiveness], saved_since_ms: Option<u64>) -> AlertCheck {
-    let own = &facts.own_status().name;
+    let own_name = &facts.own_status().name;
     let mut down: Vec<(Option<u64>, &MemberLiveness)> = Vec::new();
     for board in boards.iter().filter(|board| facts.membership.is_voter(board.id)) {
         if let Liveness::Down { since_ms } = board.state {
@@ -37,7 +37,7 @@ fn no_quorum(facts: &ClusterFacts, boards: &[MemberLiveness], saved_since_ms: Op
         let mut names: Vec<&str> = down.iter().map(|(_, board)| board.name.as_str()).collect();
         names.sort_unstable();
         let message = format!(
-            "no quorum: {own} cannot reach {}, so it cannot store or read anything",
+            "no quorum: {own_name} cannot reach {}, so it cannot store or read anything",
             names.join(", ")
         );
         return AlertCheck::Holds { message, since_ms: down[last].0 };
@@ -48,7 +48,7 @@ fn no_quorum(facts: &ClusterFacts, boards: &[MemberLiveness], saved_since_ms: Op
     if facts.leaderless < ELECTION_MAX {
         return AlertCheck::Unknown;
     }
-    let message = format!("no quorum: {own} reaches enough boards, but they elect no leader");
+    let message = format!("no quorum: {own_name} reaches enough boards, but they elect no leader");
     AlertCheck::Holds { message, since_ms: saved_since_ms.or(facts.ago_ms(facts.leaderless)) }
 }
 

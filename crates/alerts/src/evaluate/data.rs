@@ -92,17 +92,21 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) {
 
 fn camera_silent(facts: &ClusterFacts, camera: &CameraFacts, open: Option<&Alert>) -> AlertCheck {
     let Some(limit_s) = camera.limit_s else { return AlertCheck::Clear };
-    let last = camera.last_write.map_or(camera.added, |write| write.max(camera.added));
+    let last_file = camera.last_write.map_or(camera.added, |write| write.max(camera.added));
     // Wall clocks are needed only for the time before this node began to watch.
-    let now = facts.now().filter(|now| now.is_certain && last.is_certain && !camera.saw_arrival);
-    let by_clock = Duration::from_millis(now.map_or(0, |now| now.ms.saturating_sub(last.ms)));
+    let now = if last_file.is_certain && !camera.saw_arrival {
+        facts.now().filter(|now| now.is_certain)
+    } else {
+        None
+    };
+    let by_clock = Duration::from_millis(now.map_or(0, |now| now.ms.saturating_sub(last_file.ms)));
     let silence = camera.quiet.max(by_clock);
-    let is_past = facts.now().is_some_and(|now| last.ms <= now.ms);
+    let is_past = facts.now().is_some_and(|now| last_file.ms <= now.ms);
     if silence.as_secs() >= limit_s && facts.serving.as_secs() >= limit_s.min(CAMERA_GRACE_MAX_S) {
         let message =
             format!("the camera {} has sent nothing for more than {}", camera.name, format_duration(limit_s));
         // The silence began no earlier than the last file, unless that is dated ahead of the clocks.
-        let since_ms = facts.ago_ms(silence).map(|ms| if is_past { ms.max(last.ms) } else { ms });
+        let since_ms = facts.ago_ms(silence).map(|ms| if is_past { ms.max(last_file.ms) } else { ms });
         return AlertCheck::Holds { message, since_ms };
     }
     // Only a new file or the owner ends the alert. A restart does not, nor does retention that deletes its last files.
@@ -111,11 +115,11 @@ fn camera_silent(facts: &ClusterFacts, camera: &CameraFacts, open: Option<&Alert
         let lasted_ms = facts.now().and_then(|now| now.ms.checked_sub(since_ms));
         let is_allowed = camera.is_limit_set && lasted_ms.is_some_and(|ms| ms / 1_000 < limit_s);
         // A file that is dated ahead of the clocks may be the one with which the silence began.
-        if last.ms > since_ms {
+        if last_file.ms > since_ms {
             return is_allowed || is_past || is_sending;
         }
         // A node that catches up sees the camera's last file arrive late.
-        is_allowed || is_sending && since_ms - last.ms > SAME_FILE_MS
+        is_allowed || is_sending && since_ms - last_file.ms > SAME_FILE_MS
     };
     match open {
         Some(open) if !open.since_ms.map_or(is_sending, has_ended) => AlertCheck::Unknown,
@@ -127,9 +131,9 @@ fn camera_clock_wrong(CameraFacts { name, clock, .. }: &CameraFacts) -> AlertChe
     match clock {
         CameraClock::Plausible => AlertCheck::Clear,
         CameraClock::Unknown => AlertCheck::Unknown,
-        CameraClock::Wrong(date) => AlertCheck::when(true, || {
-            format!("the clock of the camera {name} is wrong: its new pictures are listed under {date}")
-        }),
+        CameraClock::Wrong(date) => AlertCheck::holds(format!(
+            "the clock of the camera {name} is wrong: its new pictures are listed under {date}"
+        )),
     }
 }
 
@@ -190,9 +194,12 @@ fn mirror_broken(MirrorFacts { name, proof, .. }: &MirrorFacts) -> AlertCheck {
 fn mirror_behind(facts: &ClusterFacts, mirror: &MirrorFacts, is_open: bool) -> AlertCheck {
     let is_due =
         mirror.stuck.min(facts.serving).as_secs() >= mirror.limit_s || is_open && !mirror.saw_progress;
-    AlertCheck::when(is_due && (mirror.is_waiting || !mirror.has_worker), || match mirror.has_worker {
-        true => format!("the mirror {} is more than {} behind", mirror.name, format_duration(mirror.limit_s)),
-        false => format!("no board runs the mirror {}: it is stopped, or its remote fails", mirror.name),
+    AlertCheck::when(is_due && (mirror.is_waiting || !mirror.has_worker), || {
+        if mirror.has_worker {
+            format!("the mirror {} is more than {} behind", mirror.name, format_duration(mirror.limit_s))
+        } else {
+            format!("no board runs the mirror {}: it is stopped, or its remote fails", mirror.name)
+        }
     })
 }
 

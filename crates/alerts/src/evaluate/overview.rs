@@ -15,7 +15,7 @@ use crate::{
 pub fn describe(facts: &ClusterFacts, report: &Report, members: Vec<boards::MemberLiveness>) -> Vec<Board> {
     // A deposed leader may not know that yet.
     let newest = facts.statuses.values().max_by_key(|status| (status.term, status.leader_id));
-    let leader = newest.filter(|_| report.has_quorum).map(|status| NodeId(status.leader_id));
+    let leader = if report.has_quorum { newest.map(|status| NodeId(status.leader_id)) } else { None };
     let board = |boards::MemberLiveness { id, name, .. }| {
         let status = facts.statuses.get(&id);
         let outage = AlertSubject { name: &name, node: Some(id) }.find(Condition::BoardDown, &report.alerts);
@@ -24,10 +24,12 @@ pub fn describe(facts: &ClusterFacts, report: &Report, members: Vec<boards::Memb
             (None, Some(outage)) => (BoardState::Down, outage.since_ms),
             (None, None) => (BoardState::Unresponsive, None),
         };
-        let role = match facts.membership.is_voter(id) {
-            true if leader == Some(id) && state != BoardState::Down => BoardRole::Leader,
-            true => BoardRole::Voter,
-            false => BoardRole::Learner,
+        let role = if !facts.membership.is_voter(id) {
+            BoardRole::Learner
+        } else if leader == Some(id) && state != BoardState::Down {
+            BoardRole::Leader
+        } else {
+            BoardRole::Voter
         };
         Board { id, name, role, state, since_ms, readings: status.map(readings) }
     };
@@ -39,9 +41,9 @@ pub fn describe(facts: &ClusterFacts, report: &Report, members: Vec<boards::Memb
 /// A short restart leaves no incident, and a network outage does not reset the uptime. So the later one counts.
 fn up_since_ms(facts: &ClusterFacts, status: &StatusResponse) -> Option<u64> {
     let now_ms = facts.now()?.ms;
-    let started = status.health.map(|health| now_ms.saturating_sub(health.uptime_s.saturating_mul(1_000)));
-    let returned = facts.returned_ms.get(&NodeId(status.node_id)).copied().filter(|ms| *ms <= now_ms);
-    started.max(returned)
+    let started_ms = status.health.map(|health| now_ms.saturating_sub(health.uptime_s.saturating_mul(1_000)));
+    let returned_ms = facts.returned_ms.get(&NodeId(status.node_id)).copied().filter(|ms| *ms <= now_ms);
+    started_ms.max(returned_ms)
 }
 
 fn readings(status: &StatusResponse) -> BoardReadings {

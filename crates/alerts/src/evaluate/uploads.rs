@@ -33,7 +33,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, boards: &[MemberLiveness]) {
         (Condition::AddressContested, CONTESTED),
         (Condition::NameUnannounced, UNANNOUNCED),
     ] {
-        let check = lasting(facts, &problems, (condition, None), limit);
+        let check = check_lasting(facts, &problems, (condition, None), limit);
         verdicts.add(condition, cluster, if_known(facts, is_complete, check));
     }
     for board in boards {
@@ -41,7 +41,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, boards: &[MemberLiveness]) {
         for (condition, limit) in
             [(Condition::CannotTakeOver, UNABLE), (Condition::SettingUnusable, UNUSABLE)]
         {
-            let check = lasting(facts, &problems, (condition, subject.node), limit);
+            let check = check_lasting(facts, &problems, (condition, subject.node), limit);
             verdicts.add(condition, subject, if_known(facts, board.state == Liveness::Up, check));
         }
     }
@@ -49,26 +49,32 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, boards: &[MemberLiveness]) {
 
 /// Without a leader nothing is stored anyway, which has its own alert. `is_complete`: no board's report is awaited.
 fn if_known(facts: &ClusterFacts, is_complete: bool, check: AlertCheck) -> AlertCheck {
-    let is_led = facts.statuses.values().any(|status| status.leader_id != 0);
+    let has_leader = facts.statuses.values().any(|status| status.leader_id != 0);
     match check {
-        AlertCheck::Holds { .. } if is_led => check,
-        AlertCheck::Clear if is_led && is_complete => check,
+        AlertCheck::Holds { .. } if has_leader => check,
+        AlertCheck::Clear if has_leader && is_complete => check,
         _ => AlertCheck::Unknown,
     }
 }
 
 fn uploads_failing(facts: &ClusterFacts) -> AlertCheck {
-    let all = || facts.statuses.values().flat_map(|status| status.uploads.iter().map(move |of| (status, of)));
+    let all_outcomes = || {
+        facts
+            .statuses
+            .values()
+            .flat_map(|status| status.uploads.iter().map(move |outcomes| (status, outcomes)))
+    };
     let is_failing = |(_, failing): &(&StatusResponse, &UploadOutcomes)| {
         let Some(failed_ms_ago) = failing.failed_ms_ago else { return false };
-        let mut stored_ms_ago = all()
+        let mut stored_ms_ago = all_outcomes()
             .filter(|(_, other)| other.large == failing.large)
             .filter_map(|(_, other)| other.stored_ms_ago);
         let has_moved =
             failed_ms_ago >= UPLOAD_FAILURE_RECENT_MS && stored_ms_ago.any(|ms| ms < failed_ms_ago);
         failing.failing_ms >= UPLOADS_FAILING_MS && !has_moved
     };
-    let Some((status, last)) = all().filter(is_failing).min_by_key(|(_, failing)| failing.failed_ms_ago)
+    let Some((status, last)) =
+        all_outcomes().filter(is_failing).min_by_key(|(_, failing)| failing.failed_ms_ago)
     else {
         return AlertCheck::Clear;
     };
@@ -90,7 +96,7 @@ fn unreachable_leader(status: &StatusResponse, within_ms: u64) -> Option<&Member
     (leader.connect_failed_ms_ago? <= within_ms).then_some(leader)
 }
 
-fn lasting(
+fn check_lasting(
     facts: &ClusterFacts,
     problems: &BTreeMap<FailoverProblemId, String>,
     id: FailoverProblemId,

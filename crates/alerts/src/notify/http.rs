@@ -102,21 +102,24 @@ impl ReceiverUrl {
         };
         let malformed =
             || DeliveryError::Url("check its host and port, and percent-encode special characters");
-        let uri = url.parse::<Uri>().ok().filter(|_| url.is_ascii()).ok_or_else(malformed)?;
+        if !url.is_ascii() {
+            return Err(malformed());
+        }
+        let uri = url.parse::<Uri>().map_err(|_| malformed())?;
         // `http://me:12#34@host` would go to the host "me".
         if url.split_once('#').is_some_and(|(_, fragment)| fragment.contains('@')) {
             return Err(malformed());
         }
-        let full = uri.authority().ok_or_else(malformed)?;
-        let (login, authority) = match full.as_str().rsplit_once('@') {
+        let full_authority = uri.authority().ok_or_else(malformed)?;
+        let (login, authority) = match full_authority.as_str().rsplit_once('@') {
             Some((login, authority)) => (Some(login), authority),
-            None => (None, full.as_str()),
+            None => (None, full_authority.as_str()),
         };
-        let port = match authority.strip_prefix(full.host()).ok_or_else(malformed)? {
+        let port = match authority.strip_prefix(full_authority.host()).ok_or_else(malformed)? {
             "" => default_port,
-            _ => full.port_u16().filter(|port| *port != 0).ok_or_else(malformed)?,
+            _ => full_authority.port_u16().filter(|port| *port != 0).ok_or_else(malformed)?,
         };
-        let host = full.host().trim_matches(['[', ']']).to_owned();
+        let host = full_authority.host().trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host.clone()).map_err(|_| malformed())?;
         let authorization = login.map(|login| {
             let mut pair: Vec<u8> = percent_decode_str(login).collect();
@@ -153,7 +156,7 @@ impl ReceiverUrl {
     }
 
     pub fn parameter(&self, name: &str) -> Option<String> {
-        self.query().find(|(known, _)| *known == name).map(|(_, value)| decoded(value))
+        self.query().find(|(key, _)| *key == name).map(|(_, value)| percent_decode(value))
     }
 
     /// Whatever may be secret, as it is sent and as the receiver may decode it.
@@ -165,7 +168,7 @@ impl ReceiverUrl {
             self.host.rsplit('.').skip(2).filter(|_| self.host.parse::<std::net::IpAddr>().is_err());
         let values = self.query().map(|(_, value)| value);
         let parts = self.segments().chain(values).chain(login).chain(basic).chain(subdomains);
-        parts.flat_map(|part| [part.to_owned(), decoded(part)]).collect()
+        parts.flat_map(|part| [part.to_owned(), percent_decode(part)]).collect()
     }
 
     fn request(&self, payload: Option<PostContent>) -> Result<Request<Full<Bytes>>, DeliveryError> {
@@ -186,7 +189,7 @@ impl ReceiverUrl {
     async fn connect(&self) -> Result<TcpStream, DeliveryError> {
         let mut failure = DeliveryError::Dns;
         let addresses = lookup_host((self.host.as_str(), self.port)).await.map_err(|_| DeliveryError::Dns)?;
-        for address in alternating(addresses) {
+        for address in interleave_families(addresses) {
             failure = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) => DeliveryError::Connect(error.kind()),
@@ -197,12 +200,12 @@ impl ReceiverUrl {
     }
 }
 
-fn decoded(text: &str) -> String {
+fn percent_decode(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 /// The resolver lists all addresses of one family first, which would use up the time if that family is broken.
-fn alternating(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
+fn interleave_families(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
     let mut counts = [0, 0];
     let rank = |address: SocketAddr| {
         let count = &mut counts[usize::from(address.is_ipv6())];
@@ -277,8 +280,8 @@ async fn tls_config() -> Result<Arc<ClientConfig>, DeliveryError> {
         return Ok(config);
     }
     let mut roots = RootCertStore::empty();
-    let found = spawn_blocking(|| rustls_native_certs::load_native_certs().certs).await;
-    roots.add_parsable_certificates(found.unwrap_or_default());
+    let certificates = spawn_blocking(|| rustls_native_certs::load_native_certs().certs).await;
+    roots.add_parsable_certificates(certificates.unwrap_or_default());
     if roots.is_empty() {
         return Err(DeliveryError::Tls("this board has no root certificates; install ca-certificates"));
     }
@@ -339,7 +342,7 @@ mod tests {
     #[test]
     fn address_families_alternate() {
         let found = ["[::1]:1", "[::1]:2", "[::1]:3", "127.0.0.1:4", "127.0.0.1:5"];
-        let order = alternating(found.into_iter().map(|address| address.parse().unwrap()));
+        let order = interleave_families(found.into_iter().map(|address| address.parse().unwrap()));
         assert_eq!(order.iter().map(SocketAddr::port).collect::<Vec<_>>(), [1, 4, 2, 5, 3]);
     }
 

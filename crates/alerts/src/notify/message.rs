@@ -73,7 +73,7 @@ pub fn payload(
 ) -> Option<PostContent> {
     let Notification { alert, subject, is_firing, message, since_ms, .. } = notification;
     let state = if *is_firing { "firing" } else { "resolved" };
-    let (severity, priority, tag) = match Condition::from_name(alert).map(|known| known.severity()) {
+    let (severity, priority, tag) = match Condition::from_name(alert).map(|condition| condition.severity()) {
         Some(Severity::Critical) => ("critical", "high", "rotating_light"),
         _ if alert == TEST => ("info", "default", "bell"),
         _ => ("warning", "default", "warning"),
@@ -85,7 +85,7 @@ pub fn payload(
     // A message may wait for hours. The time comes first, so that it is never cut off.
     let began = readable_time(*since_ms).map(|time| format!("Began {time}.\n")).unwrap_or_default();
     let text = began + &printable(message);
-    let titled = format!("{}\n{text}", printable(&title));
+    let chat_text = format!("{}\n{text}", printable(&title));
     let body: Value = match chat::format_for(&settings.url, settings.format) {
         ReceiverFormat::Heartbeat => return None,
         ReceiverFormat::Ntfy => {
@@ -101,16 +101,19 @@ pub fn payload(
             "alert": alert, "state": state, "subject": subject, "message": message,
             "since": timestamp(*since_ms), "severity": severity, "cluster": cluster,
         }),
-        ReceiverFormat::Slack => chat::slack(&titled),
-        ReceiverFormat::Discord => chat::discord(&titled),
-        ReceiverFormat::Telegram => chat::telegram(&settings.url, &titled),
+        ReceiverFormat::Slack => chat::slack(&chat_text),
+        ReceiverFormat::Discord => chat::discord(&chat_text),
+        ReceiverFormat::Telegram => chat::telegram(&settings.url, &chat_text),
     };
     Some(PostContent { headers: vec![("content-type", "application/json".into())], body: body.to_string() })
 }
 
 /// `None` for the time of a clock that was never set.
 fn readable_time(ms: u64) -> Option<String> {
-    let time = UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).ok().filter(|_| is_plausible(ms))?;
+    if !is_plausible(ms) {
+        return None;
+    }
+    let time = UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).ok()?;
     time.format(format_description!("[year]-[month]-[day] [hour]:[minute] UTC")).ok()
 }
 
@@ -127,9 +130,10 @@ fn printable(text: &str) -> String {
 /// ntfy decodes RFC 2047, so text that only looks like it is encoded, too.
 fn header_text(text: &str) -> String {
     let text = printable(text);
-    match text.is_ascii() && !text.contains("=?") {
-        true => text,
-        false => format!("=?UTF-8?B?{}?=", STANDARD.encode(text)),
+    if text.is_ascii() && !text.contains("=?") {
+        text
+    } else {
+        format!("=?UTF-8?B?{}?=", STANDARD.encode(text))
     }
 }
 

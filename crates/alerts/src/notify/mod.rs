@@ -49,11 +49,11 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub fn check_url(url: &str, format: ReceiverFormat) -> Result<(), DeliveryError> {
     // Telegram's other methods would accept a message too, and show it to nobody.
-    let sends = http::ReceiverUrl::parse(url)?
+    let is_send_message = http::ReceiverUrl::parse(url)?
         .segments()
         .last()
         .is_some_and(|last| last.eq_ignore_ascii_case("sendMessage"));
-    if format == ReceiverFormat::Telegram && !(sends && chat::chat_id(url).is_some()) {
+    if format == ReceiverFormat::Telegram && !(is_send_message && chat::chat_id(url).is_some()) {
         return Err(DeliveryError::Url("for Telegram it must end with /sendMessage?chat_id=ID"));
     }
     Ok(())
@@ -71,18 +71,18 @@ pub async fn run(node: Arc<Node>, monitor: Arc<Monitor>) {
     let mut notifier = Notifier {
         node: node.clone(),
         monitor,
-        started: Instant::now(),
-        leaderless: Instant::now(),
+        started_at: Instant::now(),
+        leaderless_at: Instant::now(),
         serving: None,
         receivers: Vec::new(),
-        reading: None,
+        pending_read: None,
         rounds: BTreeMap::new(),
         workers: JoinSet::new(),
     };
     let rounds = async {
         loop {
             // The node is not a member, which it reports elsewhere.
-            sleep(notifier.round().await.unwrap_or(PERIOD_MAX)).await;
+            sleep(notifier.run_round().await.unwrap_or(PERIOD_MAX)).await;
         }
     };
     tokio::select! {
@@ -94,13 +94,13 @@ pub async fn run(node: Arc<Node>, monitor: Arc<Monitor>) {
 struct Notifier {
     node: Arc<Node>,
     monitor: Arc<Monitor>,
-    started: Instant,
+    started_at: Instant,
     /// The last round without a leader.
-    leaderless: Instant,
+    leaderless_at: Instant,
     serving: Option<ServingPeriod>,
     receivers: Vec<Receiver>,
     /// A read that hangs is awaited again, so that it blocks only one thread.
-    reading: Option<JoinHandle<Result<Vec<Receiver>, replica::Error>>>,
+    pending_read: Option<JoinHandle<Result<Vec<Receiver>, replica::Error>>>,
     /// To the worker of each receiver.
     rounds: BTreeMap<u64, watch::Sender<Option<(NotifyRound, Receiver)>>>,
     workers: JoinSet<()>,
@@ -118,16 +118,16 @@ struct ServingPeriod {
 
 impl Notifier {
     /// Returns the pause until the next round.
-    async fn round(&mut self) -> Result<Duration, Error> {
+    async fn run_round(&mut self) -> Result<Duration, Error> {
         let node = self.node.clone();
         let status = member(&node)?.engine.status();
         let now = Instant::now();
         if status.leader.is_some() {
-            let new = ServingPeriod { outage: self.leaderless, first: now, last: now };
+            let new = ServingPeriod { outage: self.leaderless_at, first: now, last: now };
             let serving = self.serving.filter(|serving| now - serving.last < OUTAGE).unwrap_or(new);
             self.serving = Some(ServingPeriod { last: now, ..serving });
         } else {
-            self.leaderless = now;
+            self.leaderless_at = now;
         }
         let serving_since = self.serving.map(|serving| serving.first);
         node.alerts().set_outage_end(status.leader.and(serving_since).map(Instant::into_std));
@@ -150,7 +150,7 @@ impl Notifier {
             at: Instant::now(),
             wall_ms: clock::now().ms,
             has_leader: status.leader.is_some(),
-            leads: status.settled_leader.then_some(status.term),
+            leader_term: status.settled_leader.then_some(status.term),
             serving_since,
             unheard: status.membership.members().filter(is_unheard).collect(),
             report,
@@ -163,7 +163,7 @@ impl Notifier {
             }
             let sender = self.rounds.entry(receiver.id).or_insert_with(|| {
                 let (sender, rounds) = watch::channel(None);
-                self.workers.spawn(worker::work(node.clone(), receiver.clone(), self.started, rounds));
+                self.workers.spawn(worker::work(node.clone(), receiver.clone(), self.started_at, rounds));
                 sender
             });
             sender.send_replace(Some((round.clone(), receiver)));
@@ -174,20 +174,20 @@ impl Notifier {
     /// Flushes the state when they have changed. A board that boots without a quorum cannot apply its log, and
     /// would otherwise not know whom to notify.
     async fn read_receivers(&mut self) {
-        let reading = self.reading.get_or_insert_with(|| {
+        let pending_read = self.pending_read.get_or_insert_with(|| {
             let state = self.node.state();
-            let known = settings_of(&self.receivers);
+            let known_settings = settings_of(&self.receivers);
             spawn_blocking(move || {
                 let receivers = state::receivers(&*state)?;
-                if settings_of(&receivers) != known {
+                if settings_of(&receivers) != known_settings {
                     // A failed flush ends the node.
                     let _ = state.flush();
                 }
                 Ok(receivers)
             })
         });
-        let Ok(read) = timeout(READ_TIMEOUT, reading).await else { return };
-        self.reading = None;
+        let Ok(read) = timeout(READ_TIMEOUT, pending_read).await else { return };
+        self.pending_read = None;
         // Other readers of the state report its errors.
         if let Ok(Ok(receivers)) = read {
             self.receivers = receivers;

@@ -73,9 +73,9 @@ mod tests {
             for (alert, is_firing) in
                 [(quorum, false), (quorum, true), ("disk-slow", true), (quorum, false), (quorum, true)]
             {
-                let metadata =
+                let announced =
                     SentAlert { alert: alert.into(), subject: "home".into(), since_ms: 0, hold_s: 0 };
-                enqueue(&mut progress, &metadata, is_firing, String::new());
+                enqueue(&mut progress, &announced, is_firing, String::new());
             }
             let_others_pass(&mut progress);
             let end = unsent_end(&progress).unwrap();

@@ -65,7 +65,7 @@ pub struct NotificationPlanner {
 /// The recent history of one alert.
 #[derive(Default)]
 struct Episode {
-    is_on: bool,
+    is_active: bool,
     /// While it is on, the last observation; otherwise, since when it is known to be over.
     at: Duration,
     /// How long it was on since it was last resolved.
@@ -78,14 +78,15 @@ impl NotificationPlanner {
     /// Adds the notifications that are due to `progress`. If the caller cannot store that, the next call adds them
     /// again.
     pub fn plan(&mut self, progress: &mut Progress, after: Duration, now: &Observation) {
-        let window = after.saturating_mul(10).clamp(FLAP_WINDOW_MIN, FLAP_WINDOW_MAX);
-        self.observe(progress, window, now);
-        let hold = |episode: &Episode| episode.hold.max((after / 2).clamp(HOLD_MIN, HOLD_MAX)).min(window);
+        let flap_window = after.saturating_mul(10).clamp(FLAP_WINDOW_MIN, FLAP_WINDOW_MAX);
+        self.observe(progress, flap_window, now);
+        let hold =
+            |episode: &Episode| episode.hold.max((after / 2).clamp(HOLD_MIN, HOLD_MAX)).min(flap_window);
 
         for announced in progress.announced.clone() {
             let SentAlert { alert, subject, .. } = &announced;
             let Some(episode) = self.episodes.get_mut(&(alert.clone(), subject.clone())) else { continue };
-            let is_over = !episode.is_on && now.at - episode.at >= hold(episode);
+            let is_over = !episode.is_active && now.at - episode.at >= hold(episode);
             let ended_ms = now.wall_ms.saturating_sub((now.at - episode.at).as_millis() as u64);
             if is_over && enqueue(progress, &announced, false, resolved_text(alert, subject, ended_ms)) {
                 progress.announced.retain(|other| *other != announced);
@@ -113,43 +114,44 @@ impl NotificationPlanner {
         }
     }
 
-    fn observe(&mut self, progress: &Progress, window: Duration, now: &Observation) {
+    fn observe(&mut self, progress: &Progress, flap_window: Duration, now: &Observation) {
         let holds = |key: &(String, String)| {
-            now.active_alerts.iter().any(|found| (&found.alert, &found.subject) == (&key.0, &key.1))
+            now.active_alerts.iter().any(|active| (&active.alert, &active.subject) == (&key.0, &key.1))
         };
         for (key, episode) in &mut self.episodes {
             let elapsed = now.at - episode.at;
-            let is_on = holds(key);
-            if episode.is_on {
+            let is_active = holds(key);
+            if episode.is_active {
                 episode.lasted += elapsed.min(INTERVAL_MAX);
-            } else if is_on {
+            } else if is_active {
                 episode.hold = episode.hold.max(2 * elapsed);
             }
-            if episode.is_on || is_on || (now.is_unknown)(&key.0, &key.1) {
+            if episode.is_active || is_active || (now.is_unknown)(&key.0, &key.1) {
                 episode.at = now.at;
             }
-            episode.is_on = is_on;
+            episode.is_active = is_active;
         }
         for SentAlert { alert, subject, since_ms, hold_s } in &progress.announced {
             let key = (alert.clone(), subject.clone());
-            let is_on = holds(&key);
+            let is_active = holds(&key);
             let hold = Duration::from_secs(*hold_s);
-            let inherited = Episode { is_on, at: now.at, since_ms: *since_ms, hold, ..Episode::default() };
+            let inherited =
+                Episode { is_active, at: now.at, since_ms: *since_ms, hold, ..Episode::default() };
             self.episodes.entry(key).or_insert(inherited);
         }
-        for found in now.active_alerts {
-            let since_ms = found.since_ms.unwrap_or(now.wall_ms);
+        for active in now.active_alerts {
+            let since_ms = active.since_ms.unwrap_or(now.wall_ms);
             // A new leader does not wait all over again. Later on, the wall clock decides nothing: it may jump.
             let lasted = if self.has_observed { 0 } else { now.wall_ms.saturating_sub(since_ms) };
             let lasted = Duration::from_millis(lasted);
-            let new = Episode { is_on: true, at: now.at, lasted, since_ms, hold: Duration::ZERO };
-            let episode = self.episodes.entry((found.alert.clone(), found.subject.clone())).or_insert(new);
+            let new = Episode { is_active: true, at: now.at, lasted, since_ms, hold: Duration::ZERO };
+            let episode = self.episodes.entry((active.alert.clone(), active.subject.clone())).or_insert(new);
             if episode.lasted.is_zero() {
                 episode.since_ms = since_ms;
             }
         }
         self.episodes.retain(|(alert, subject), episode| {
-            now.at - episode.at <= window || is_announced(progress, alert, subject)
+            now.at - episode.at <= flap_window || is_announced(progress, alert, subject)
         });
         self.has_observed = true;
     }
@@ -160,7 +162,7 @@ pub fn boot_grace(after: Duration) -> Duration {
 }
 
 pub fn is_announced(progress: &Progress, alert: &str, subject: &str) -> bool {
-    progress.announced.iter().any(|known| known.alert == alert && known.subject == subject)
+    progress.announced.iter().any(|sent| sent.alert == alert && sent.subject == subject)
 }
 
 /// Returns false if the outbox stays full.

@@ -49,22 +49,17 @@ impl ProgressStore for ReplicatedProgress<'_> {
         read_barrier(self.node).await?;
         let state = self.node.state();
         let id = self.id;
-        let receiver = blocking(move || state::receiver(&*state, id)).await?.ok_or_else(changed)?;
+        let receiver = blocking(move || state::receiver(&*state, id)).await?.ok_or_else(receiver_changed)?;
         let status = member(self.node)?.engine.status();
         (status.settled_leader && status.term == self.term).then_some(receiver).ok_or_else(leader_changed)
     }
 
     async fn store(&mut self, loaded: &Receiver, progress: Progress) -> Result<(), Error> {
         let change = NotifyChange::Advance { id: self.id, version: loaded.version, progress };
-        match write(
-            self.node,
-            Command { session: None, operation: Operation::Notify(change), origin: None },
-            None,
-        )
-        .await?
-        {
+        let command = Command { session: None, operation: Operation::Notify(change), origin: None };
+        match write(self.node, command, None).await? {
             Outcome::Object(ObjectOutcome::Changed) => Ok(()),
-            _ => Err(changed()),
+            _ => Err(receiver_changed()),
         }
     }
 }
@@ -116,7 +111,7 @@ impl LocalProgress {
         let path = self.path.clone();
         self.is_saved = true;
         let saving = self.saving.insert(spawn_blocking(move || {
-            if let Err(error) = replace(&path, bytes) {
+            if let Err(error) = replace_or_remove(&path, bytes) {
                 log::warn!(receiver = id, error:%; "cannot record a notification that this board sends by itself");
             }
         }));
@@ -135,12 +130,12 @@ impl ProgressStore for LocalProgress {
     }
 }
 
-fn changed() -> Error {
+fn receiver_changed() -> Error {
     node::error::not_executed(proto::v1::Reason::Changed, "the receiver was changed or removed")
 }
 
 /// Atomic and synced, because the next event may well be a power cut. `None` removes the file.
-fn replace(path: &Path, bytes: Option<Vec<u8>>) -> io::Result<()> {
+fn replace_or_remove(path: &Path, bytes: Option<Vec<u8>>) -> io::Result<()> {
     match bytes {
         None if !path.exists() => Ok(()),
         None => {

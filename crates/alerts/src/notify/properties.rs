@@ -45,7 +45,7 @@ impl World {
         world
     }
 
-    fn set(&mut self, board: &str, is_down: bool) {
+    fn set_down(&mut self, board: &str, is_down: bool) {
         if is_down {
             self.down.entry(board.into()).or_insert(self.now_s);
         } else {
@@ -111,17 +111,17 @@ impl World {
 
     fn flap(&mut self, down_s: u64, up_s: u64, total_s: u64) {
         for _ in 0..total_s / (down_s + up_s) {
-            self.set("pi", true);
+            self.set_down("pi", true);
             self.run(down_s);
-            self.set("pi", false);
+            self.set_down("pi", false);
             self.run(up_s);
         }
     }
 
     /// The hours since the first step at which messages about this board arrived.
     fn hours(&self, board: &str) -> Vec<u64> {
-        let metadata = self.received.iter().filter(|(_, notification)| notification.subject == board);
-        metadata.map(|(at_s, _)| at_s / HOUR_S - 1).collect()
+        let messages = self.received.iter().filter(|(_, notification)| notification.subject == board);
+        messages.map(|(at_s, _)| at_s / HOUR_S - 1).collect()
     }
 
     fn states(&self) -> Vec<bool> {
@@ -143,7 +143,7 @@ fn outage_is_reported_on_time_and_a_restart_is_not() {
 #[test]
 fn urgent_alert_is_sent_before_the_watchdog_strikes() {
     let mut world = World::new();
-    world.set("hung", true);
+    world.set_down("hung", true);
     world.run(20);
     assert!(world.received.is_empty());
     world.run(STEP_S);
@@ -163,7 +163,7 @@ fn flapping_is_reported_without_a_flood() {
 #[test]
 fn unchecked_alert_is_not_resolved() {
     let mut world = World::new();
-    world.set("pi", true);
+    world.set_down("pi", true);
     world.run(300);
     world.is_unknown = true;
     world.run(HOUR_S);
@@ -175,7 +175,7 @@ fn unchecked_alert_is_not_resolved() {
 #[test]
 fn new_leaders_do_not_restart_the_wait() {
     let mut world = World::new();
-    world.set("pi", true);
+    world.set_down("pi", true);
     for _ in 0..3 {
         world.change_leader();
         world.run(50);
@@ -186,13 +186,13 @@ fn new_leaders_do_not_restart_the_wait() {
 #[test]
 fn slow_boot_is_no_outage() {
     let mut world = World::new();
-    world.set("late", true);
-    world.set("dead", true);
+    world.set_down("late", true);
+    world.set_down("dead", true);
     world.now_s += HOUR_S;
     world.up_since_s = world.now_s;
     world.change_leader();
     world.run(280);
-    world.set("late", false);
+    world.set_down("late", false);
     world.run(HOUR_S);
     assert_eq!((world.states(), &world.received[0].1.subject[..]), (vec![true], "dead"));
 }
@@ -202,7 +202,7 @@ fn failure_soon_after_the_boot_is_reported_on_time() {
     let mut world = World::new();
     world.up_since_s = world.now_s;
     world.run(30);
-    world.set("pi", true);
+    world.set_down("pi", true);
     world.run(130);
     assert_eq!(world.states(), [true]);
 }
@@ -212,14 +212,14 @@ fn only_critical_alerts_are_repeated_daily_whoever_leads() {
     for term_h in [1, 25, 50] {
         let mut world = World::new();
         for board in ["full", "full too", "pi"] {
-            world.set(board, true);
+            world.set_down(board, true);
         }
         world.run(600);
         for _ in 0..50 / term_h {
             world.change_leader();
             world.run(term_h * HOUR_S);
         }
-        world.set("full", false);
+        world.set_down("full", false);
         world.run(24 * HOUR_S);
         assert_eq!(world.hours("full"), [0, 24, 48, 50]);
         assert_eq!(world.hours("full too"), [0, 24, 48, 72]);
@@ -237,7 +237,7 @@ fn missed_reminders_are_made_up_for_once() {
     for obstacle in obstacles {
         for has_new_leader in [false, true] {
             let mut world = World::new();
-            world.set("full", true);
+            world.set_down("full", true);
             world.run(HOUR_S);
             obstacle(&mut world);
             world.run(49 * HOUR_S);
@@ -254,7 +254,7 @@ fn missed_reminders_are_made_up_for_once() {
 #[test]
 fn delivery_dated_in_the_future_skips_no_reminder() {
     let mut world = World::new();
-    world.set("full", true);
+    world.set_down("full", true);
     world.run(HOUR_S);
     world.is_unknown = true;
     world.run(49 * HOUR_S);
@@ -276,12 +276,12 @@ fn status(status: u16, retry_after_s: u64) -> DeliveryError {
 #[test]
 fn nothing_is_sent_during_a_pause() {
     let mut world = World { failure: Some(status(429, HOUR_S)), ..World::new() };
-    world.set("pi", true);
+    world.set_down("pi", true);
     // The sixth pause drops the message, and holds up the next one.
     world.run(5 * HOUR_S + 200);
     assert_eq!(world.progress.dropped, 1);
     world.failure = None;
-    world.set("pi", false);
+    world.set_down("pi", false);
     world.run(HOUR_S - 200);
     assert!(world.received.is_empty());
     let mut other = DeliveryAttempts::default();
@@ -297,12 +297,12 @@ fn retries_write_nothing_and_rejected_messages_do_not_block() {
         [(DeliveryError::Timeout, 24 * HOUR_S, 0), (status(400, 0), 200, 1), (status(500, 0), 7 * HOUR_S, 1)]
     {
         let mut world = World { failure: Some(failure), ..World::new() };
-        world.set("pi", true);
+        world.set_down("pi", true);
         world.run(seconds);
         assert_eq!((world.progress.dropped, world.entries as u64), (dropped, 2 + dropped));
         assert!(world.progress.failure.is_some());
         world.failure = None;
-        world.set("pi", false);
+        world.set_down("pi", false);
         world.run(300);
         assert_eq!(world.states(), [true, false][dropped as usize..]);
         assert!(world.progress.failure.is_none());
@@ -330,7 +330,7 @@ fn receiver_ends_up_with_the_truth() {
                 3 => world.is_unknown = random.u64(..4) == 0,
                 _ => {
                     let board = random.u64(..if is_crowded { 30 } else { 3 }).to_string();
-                    world.set(&board, !world.down.contains_key(&board));
+                    world.set_down(&board, !world.down.contains_key(&board));
                 }
             }
             world.run(STEP_S << random.u64(..6));

@@ -40,7 +40,7 @@ impl Reminders {
             return;
         }
         let critical: Vec<SentAlert> =
-            progress.announced.iter().filter(|known| is_critical(known)).cloned().collect();
+            progress.announced.iter().filter(|sent| is_critical(sent)).cloned().collect();
         for announced in &critical {
             let key = (announced.alert.clone(), announced.subject.clone());
             let reminder = self.next.entry(key).or_insert_with(|| Reminder::first(announced, progress, now));
@@ -52,9 +52,9 @@ impl Reminders {
             }
             if reminder.due <= now.at
                 && progress.outbox.is_empty()
-                && let Some(found) =
-                    now.active_alerts.iter().find(|found| is_same(&found.alert, &found.subject))
-                && enqueue(progress, announced, true, reminder_text(&found.message))
+                && let Some(active) =
+                    now.active_alerts.iter().find(|active| is_same(&active.alert, &active.subject))
+                && enqueue(progress, announced, true, reminder_text(&active.message))
             {
                 reminder.number = Some(progress.enqueued);
             }

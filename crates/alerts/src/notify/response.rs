@@ -46,7 +46,7 @@ impl ErrorResponse {
         let seconds = [retry_after_s(headers, now), in_body].into_iter().flatten().fold(0.0, f64::max);
         ErrorResponse {
             status,
-            reason: clean(text.unwrap_or_default(), secrets),
+            reason: sanitize(text.unwrap_or_default(), secrets),
             retry_after: Duration::from_secs_f64(seconds.min(RETRY_AFTER_MAX.as_secs_f64())),
         }
     }
@@ -77,7 +77,7 @@ fn retry_after_s(headers: &HeaderMap, now: SystemTime) -> Option<f64> {
     }
 }
 
-fn clean(text: &str, secrets: &[String]) -> String {
+fn sanitize(text: &str, secrets: &[String]) -> String {
     // `escape_debug` also knows the invisible characters, such as those that reverse the direction of text.
     let is_printable = |c: &char| c.is_ascii_graphic() || c.escape_debug().len() == 1;
     let mut line = String::new();

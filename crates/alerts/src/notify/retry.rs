@@ -34,14 +34,16 @@ pub struct DeliveryAttempts {
     due: Duration,
     /// Applies to all notifications.
     paused_until: Duration,
-    last: Option<(Result<(), DeliveryError>, WallTime)>,
+    last_result: Option<(Result<(), DeliveryError>, WallTime)>,
 }
 
 impl DeliveryAttempts {
     /// What to send now. Call [`DeliveryAttempts::settle`] and store its changes first.
     pub fn due<'a>(&self, progress: &'a Progress, now: Duration) -> Option<&'a Notification> {
-        let first = progress.outbox.first().filter(|_| now >= self.paused_until);
-        first.filter(|first| first.number != self.number || now >= self.due)
+        if now < self.paused_until {
+            return None;
+        }
+        progress.outbox.first().filter(|first| first.number != self.number || now >= self.due)
     }
 
     /// Respects the pause of another outbox of the same receiver.
@@ -72,20 +74,23 @@ impl DeliveryAttempts {
         }
         self.due = now + BACKOFF_MIN.saturating_mul(2u32.saturating_pow(self.count)).min(BACKOFF_MAX);
         self.count = self.count.saturating_add(1);
-        self.last = Some((result, wall));
+        self.last_result = Some((result, wall));
     }
 
     /// Applies the last result, unless `progress` has it already.
     pub fn settle(&self, progress: &mut Progress) {
         let is_first = progress.outbox.first().is_some_and(|first| first.number == self.number);
-        let Some((result, at)) = self.last.as_ref().filter(|_| is_first) else { return };
+        if !is_first {
+            return;
+        }
+        let Some((result, at)) = &self.last_result else { return };
         let Err(failure) = result else {
             progress.outbox.remove(0);
             progress.last_success = Some(*at);
             progress.failure = None;
             return;
         };
-        let since = progress.failure.as_ref().map(|known| known.since);
+        let since = progress.failure.as_ref().map(|recorded| recorded.since);
         if since.is_none() || self.count.is_power_of_two() {
             progress.failure =
                 Some(DeliveryFailure { error: failure.to_string(), since: since.unwrap_or(*at) });

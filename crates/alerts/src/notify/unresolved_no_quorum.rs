@@ -46,7 +46,7 @@ impl UnresolvedNoQuorum {
         let LeaderObservation { report, uptime, after, .. } = *now;
         let down = || report.boards.iter().filter(|board| board.state == BoardState::Down);
         let is_removed = |known: &&Board| report.boards.iter().all(|board| board.id != known.id);
-        let mut silent_sender = self.down.iter().find(is_removed).cloned();
+        let mut absent_board = self.down.iter().find(is_removed).cloned();
 
         let is_shared = |ms: u64| Duration::from_millis(ms) <= uptime + SAME_OUTAGE;
         let is_outage_open =
@@ -54,9 +54,10 @@ impl UnresolvedNoQuorum {
         let has_left_in_outage = |board: &&Board| is_outage_open && now.unheard.contains(&board.id);
         if uptime >= boot_grace(after)
             && let Some(missing) = down().find(has_left_in_outage)
-            && !std::mem::replace(&mut self.has_covered_outage, true)
+            && !self.has_covered_outage
         {
-            silent_sender = Some(missing.clone());
+            self.has_covered_outage = true;
+            absent_board = Some(missing.clone());
         }
 
         let has_lasted = |board: &&Board| {
@@ -65,7 +66,7 @@ impl UnresolvedNoQuorum {
         let needs_end =
             |board: &&Board| !now.is_for_people || has_left_in_outage(board) && !self.has_covered_outage;
         self.down = down().filter(has_lasted).filter(needs_end).cloned().collect();
-        self.due = self.due.take().or(silent_sender);
+        self.due = self.due.take().or(absent_board);
     }
 }
 

@@ -37,7 +37,7 @@ pub struct NotifyRound {
     pub wall_ms: u64,
     pub has_leader: bool,
     /// The term in which this node leads.
-    pub leads: Option<Term>,
+    pub leader_term: Option<Term>,
     /// Since when the cluster has had a leader, short elections aside.
     pub serving_since: Option<Instant>,
     /// The members that this node has not heard in that time.
@@ -52,28 +52,28 @@ pub struct NotifyRound {
 pub async fn work(
     node: Arc<Node>,
     receiver: Receiver,
-    started: Instant,
+    started_at: Instant,
     mut rounds: watch::Receiver<Option<(NotifyRound, Receiver)>>,
 ) {
     let id = receiver.id;
     let mut local = LocalProgress::open(&node, receiver).await;
-    let new = || OutboxSender {
+    let new_sender = || OutboxSender {
         node: node.clone(),
-        started,
+        started_at,
         planner: NotificationPlanner::default(),
         reminders: Reminders::default(),
         attempts: DeliveryAttempts::default(),
         connectivity: Connectivity::default(),
     };
-    let mut local_sender = new();
-    let mut leader_sender = new();
+    let mut local_sender = new_sender();
+    let mut leader_sender = new_sender();
     let mut heartbeat = Heartbeat::default();
     let mut last_term = None;
     let mut unresolved = UnresolvedNoQuorum::default();
     let mut failing_since = None::<Instant>;
     while rounds.changed().await.is_ok() {
         let Some((round, receiver)) = rounds.borrow_and_update().clone() else { continue };
-        let is_log_stuck = match (round.leads, &round.report) {
+        let is_log_stuck = match (round.leader_term, &round.report) {
             (Some(_), Some(report)) => {
                 report.hung.contains(&node.id()) || failing_since.is_some_and(|at| at.elapsed() >= LOG_STUCK)
             }
@@ -85,18 +85,18 @@ pub async fn work(
             local_sender.report_alone(&mut local, &round, &receiver.progress, is_log_stuck).await;
         leader_sender.attempts.pause_like(&local_sender.attempts);
         let mut has_failed = false;
-        if let (Some(term), Some(report)) = (round.leads, &round.report) {
+        if let (Some(term), Some(report)) = (round.leader_term, &round.report) {
             // Other leaders have seen what this node has missed.
             if last_term.replace(term) != Some(term) {
                 (leader_sender.planner, leader_sender.reminders, unresolved) = Default::default();
             }
             let mut progress_store = ReplicatedProgress { node: &node, id, term };
-            let reported = async {
+            let report_as_leader = async {
                 resolve_for_absent_board(&mut unresolved, &mut progress_store, &round, report, &receiver)
                     .await?;
                 leader_sender.report_alerts(&mut progress_store, &round, report).await
             };
-            result = result.and(reported.await);
+            result = result.and(report_as_leader.await);
             has_failed = result.is_err();
             if !report.alerts.iter().any(|alert| alert.condition.stops_uploads()) {
                 result = result.and(heartbeat.beat(&mut progress_store).await);
@@ -113,7 +113,7 @@ pub async fn work(
 /// Feeds and drains one outbox.
 struct OutboxSender {
     node: Arc<Node>,
-    started: Instant,
+    started_at: Instant,
     planner: NotificationPlanner,
     reminders: Reminders,
     attempts: DeliveryAttempts,
@@ -129,11 +129,11 @@ impl OutboxSender {
         replicated: &Progress,
         is_log_stuck: bool,
     ) -> Result<(), Error> {
-        if progress_store.progress().announced.iter().any(|known| known.alert == Condition::NoQuorum.name()) {
+        if progress_store.progress().announced.iter().any(|sent| sent.alert == Condition::NoQuorum.name()) {
             self.node.alerts().record_outage_reported(Instant::now().into_std());
         }
         let hangs = |id| round.report.as_ref().is_some_and(|report| report.hung.contains(&id));
-        let found = |alert: &Alert| match alert.condition {
+        let select_alert = |alert: &Alert| match alert.condition {
             Condition::NoQuorum => round.reports_lost_quorum.then(|| active_alert(alert)),
             Condition::DiskSlow if is_log_stuck && alert.node.is_some_and(hangs) => {
                 Some(ActiveAlert { is_urgent: true, ..active_alert(alert) })
@@ -142,13 +142,13 @@ impl OutboxSender {
             _ => None,
         };
         let alerts = round.report.iter().flat_map(|report| &report.alerts);
-        let mut active_alerts: Vec<_> = alerts.filter_map(found).collect();
-        active_alerts.retain(|found| !is_announced(replicated, &found.alert, &found.subject));
+        let mut active_alerts: Vec<_> = alerts.filter_map(select_alert).collect();
+        active_alerts.retain(|active| !is_announced(replicated, &active.alert, &active.subject));
         // An alert is also absent during the first seconds without a leader, as after a restart.
         let is_unknown = is_log_stuck
             || !round.has_leader
             || round.report.as_ref().is_some_and(|report| !report.has_quorum);
-        self.advance(progress_store, round, self.started, &active_alerts, move |_, _| is_unknown).await
+        self.advance(progress_store, round, self.started_at, &active_alerts, move |_, _| is_unknown).await
     }
 
     async fn report_alerts(
@@ -157,7 +157,10 @@ impl OutboxSender {
         round: &NotifyRound,
         report: &Report,
     ) -> Result<(), Error> {
-        let Some(serving_since) = round.serving_since.filter(|_| report.has_quorum) else { return Ok(()) };
+        let Some(serving_since) = round.serving_since else { return Ok(()) };
+        if !report.has_quorum {
+            return Ok(());
+        }
         let alerts = report.alerts.iter().filter(|alert| alert.condition != Condition::NoQuorum);
         let active_alerts: Vec<_> = alerts.map(active_alert).collect();
         // A leader of a later version may have announced an alert that this one does not know.
@@ -185,8 +188,9 @@ impl OutboxSender {
                 return Ok(());
             }
             self.attempts.settle(&mut progress);
-            if !std::mem::replace(&mut is_planned, true) {
-                let at = round.at - self.started;
+            if !is_planned {
+                is_planned = true;
+                let at = round.at - self.started_at;
                 let uptime = round.at - up_since;
                 let now = Observation {
                     at,
@@ -206,13 +210,13 @@ impl OutboxSender {
                 store(progress_store, &receiver, progress).await?;
                 continue;
             }
-            let Some(next) = self.attempts.due(&progress, self.started.elapsed()) else { return Ok(()) };
+            let Some(next) = self.attempts.due(&progress, self.started_at.elapsed()) else { return Ok(()) };
             if past_outage::is_alarm(next) && !self.may_send_alarm(&settings.url, round).await {
                 return Ok(());
             }
             let content = payload(settings, self.node.config().cluster_name.as_str(), next);
             let result = send(&settings.url, content).await;
-            self.attempts.record_result(next.number, result, self.started.elapsed(), clock::now());
+            self.attempts.record_result(next.number, result, self.started_at.elapsed(), clock::now());
         }
     }
 
@@ -238,20 +242,20 @@ impl OutboxSender {
         if round.has_leader {
             return false;
         }
-        let began = Instant::now();
+        let probe_started_at = Instant::now();
         if let Connectivity::BackSince(_) = self.connectivity {
             // A connection that keeps failing must not postpone the alarm for ever.
-            return self.connectivity.allows_alarm(self.started.elapsed());
+            return self.connectivity.allows_alarm(self.started_at.elapsed());
         }
         if !is_reachable(url).await {
             if self.connectivity != Connectivity::Lost {
                 log::warn!("cannot connect to a receiver to report the lost quorum; retrying");
             }
             self.connectivity = Connectivity::Lost;
-        } else if self.connectivity == Connectivity::Lost || began.elapsed() >= CONNECT_SLOW {
-            self.connectivity = Connectivity::BackSince(self.started.elapsed());
+        } else if self.connectivity == Connectivity::Lost || probe_started_at.elapsed() >= CONNECT_SLOW {
+            self.connectivity = Connectivity::BackSince(self.started_at.elapsed());
         }
-        self.connectivity.allows_alarm(self.started.elapsed()) && !self.node.has_leader()
+        self.connectivity.allows_alarm(self.started_at.elapsed()) && !self.node.has_leader()
     }
 }
 
@@ -295,7 +299,7 @@ async fn resolve_for_absent_board(
 #[derive(Default)]
 struct Heartbeat {
     due: Option<Instant>,
-    failure_recorded: Option<Instant>,
+    failure_recorded_at: Option<Instant>,
 }
 
 impl Heartbeat {
@@ -313,7 +317,7 @@ impl Heartbeat {
         if receiver.settings.format != ReceiverFormat::Heartbeat {
             return Ok(());
         }
-        let is_recent = self.failure_recorded.is_some_and(|at| now - at < HEARTBEAT_FAILURE_PERIOD);
+        let is_recent = self.failure_recorded_at.is_some_and(|at| now - at < HEARTBEAT_FAILURE_PERIOD);
         let result = send(&receiver.settings.url, None).await;
         if let Err(failure) = &result {
             self.due = self.due.max(Some(Instant::now() + failure.retry_after()));
@@ -321,7 +325,7 @@ impl Heartbeat {
         let failure = match (result, &receiver.progress.failure) {
             (Ok(()), Some(_)) => None,
             (Err(error), None) if !is_recent => {
-                self.failure_recorded = Some(now);
+                self.failure_recorded_at = Some(now);
                 Some(DeliveryFailure { error: error.to_string(), since: clock::now() })
             }
             _ => return Ok(()),
