@@ -73,7 +73,7 @@ pub struct Account {
     /// Nothing can be deleted, so the stale shards can wait.
     is_empty: bool,
     /// The last shard that was counted. Taking turns lets none of them stay stale.
-    last: Option<Shard>,
+    last_counted: Option<Shard>,
     /// With the nominal sizes at the time at which they were counted.
     crowded: BTreeMap<Shard, StoredBytes>,
 }
@@ -123,15 +123,17 @@ impl Account {
             self.evicting = Some(evicting.clone());
         }
         self.stale.extend(dirty_shards.into_iter().filter(|shard| !self.crowded.contains_key(shard)));
-        let drifted =
-            self.crowded.iter().filter(|(_, then)| nominal.distance(**then) >= CROWDED_TOLERANCE_BYTES);
+        let drifted = self
+            .crowded
+            .iter()
+            .filter(|(_, when_counted)| nominal.distance(**when_counted) >= CROWDED_TOLERANCE_BYTES);
         self.stale.extend(drifted.map(|(shard, _)| *shard));
 
         let mut holders = 0;
         while holders < UPDATE_HOLDERS_MAX
             && let Some((first, last)) = self.next_run()
         {
-            holders += self.count(state, &evicting, first, last, nominal)?;
+            holders += self.recount_shards(state, &evicting, first, last, nominal)?;
         }
         let file_bytes = self.corrections.values().map(|correction| correction.file_bytes).sum();
         let trash_bytes = self.corrections.values().map(|correction| correction.trash_bytes).sum();
@@ -148,14 +150,14 @@ impl Account {
     }
 
     fn next_run(&self) -> Option<(Shard, Shard)> {
-        let next = self.last.and_then(|last| self.stale.range(Shard(last.0 + 1)..).next());
+        let next = self.last_counted.and_then(|last| self.stale.range(Shard(last.0 + 1)..).next());
         let first = *next.or(self.stale.first())?;
         let run = (first.0..first.0 + RUN_SHARDS_MAX).map(Shard);
         Some((first, run.take_while(|shard| self.stale.contains(shard)).last()?))
     }
 
     /// Returns how many holders these shards have.
-    fn count(
+    fn recount_shards(
         &mut self,
         state: &dyn StateStore,
         evicting: &EvictingBuckets,
@@ -177,7 +179,7 @@ impl Account {
             self.corrections.remove(&shard);
             self.crowded.remove(&shard);
         }
-        self.last = Some(last);
+        self.last_counted = Some(last);
         for (content, tally) in &tallies {
             let files = i64::from(tally.strongest == Claim::Evictable) - tally.files;
             let entries = i64::from(tally.strongest == Claim::Trash) - tally.entries;

@@ -39,7 +39,7 @@ const PAGES_MAX: usize = 4;
 /// Chooses the next deletion. It remembers its position in each list, so that lists need not be read again.
 #[derive(Debug, Default)]
 pub struct Chooser {
-    buckets: BTreeMap<String, ListCursor>,
+    cursors: BTreeMap<String, ListCursor>,
     trashes: TrashExpiry,
     order: EvictionOrder,
 }
@@ -63,28 +63,30 @@ impl Chooser {
         clock: &ExpiryClock,
         quota: Quota,
     ) -> Result<Option<Choice>, Error> {
-        let listed = || view.buckets.iter().filter(|bucket| !bucket.is_being_indexed && holds_values(bucket));
-        self.buckets.retain(|name, _| listed().any(|bucket| bucket.name == *name));
+        let indexed_buckets =
+            || view.buckets.iter().filter(|bucket| !bucket.is_being_indexed && holds_values(bucket));
+        self.cursors.retain(|name, _| indexed_buckets().any(|bucket| bucket.name == *name));
         if let Some(choice) = self.trashes.next_due(state, view, clock)? {
             return Ok(Some(choice));
         }
-        for bucket in listed() {
+        for bucket in indexed_buckets() {
             if let Some(choice) = self.next_due(state, view, bucket, clock)? {
                 return Ok(Some(choice));
             }
         }
         self.order.rewind_if_due();
         if quota.wanted_bytes > 0 {
-            let evictable = listed().filter(|bucket| evicts_oldest(bucket) && quota.above_limit_bytes > 0);
+            let evictable =
+                indexed_buckets().filter(|bucket| evicts_oldest(bucket) && quota.above_limit_bytes > 0);
             let oldest = self.oldest_files(state, evictable.collect())?;
             if let Some(choice) = self.order.next(state, view, oldest, quota)? {
                 return Ok(Some(choice));
             }
         }
-        let Some(unlisted) = view.buckets.iter().find(|bucket| bucket.is_being_indexed) else {
+        let Some(unindexed) = view.buckets.iter().find(|bucket| bucket.is_being_indexed) else {
             return Ok(None);
         };
-        let changes = vec![BucketChange::ListOlder { name: unlisted.name.clone() }];
+        let changes = vec![BucketChange::ListOlder { name: unindexed.name.clone() }];
         Ok(Some(Choice { changes, ..Choice::default() }))
     }
 
@@ -108,14 +110,14 @@ impl Chooser {
         };
         let newest = newest_revision(bucket, &page);
         let mut deletion = Deletion::new(state, &view.buckets, PurgeCause::Due);
-        let mut bytes = 0;
+        let mut chosen_bytes = 0;
         for value in &page {
-            let is_excess = bytes < excess && value.revision < newest;
+            let is_excess = chosen_bytes < excess && value.revision < newest;
             if !is_excess && !is_too_old(value) {
                 break;
             }
             deletion.add_file(bucket, value)?;
-            bytes += value.size;
+            chosen_bytes += value.size;
         }
         let choice = deletion.finish();
         if choice.is_none() {
@@ -135,26 +137,27 @@ impl Chooser {
     ) -> Result<OldestFiles<'a>, Error> {
         let page_size = (PAGES_MAX * DELETED_MAX / buckets.len().max(1)).clamp(1, DELETED_MAX);
         let mut files = Vec::new();
-        let mut ends = Vec::new();
+        let mut page_ends = Vec::new();
         for bucket in buckets {
             let page = self.cursor(bucket).read_oldest(state, &bucket.name, page_size)?;
             let newest = newest_revision(bucket, &page);
             // Beyond a full page, its bucket may have values older than those of the others.
             if page.len() >= page_size && newest == Index::MAX {
-                ends.extend(page.last().map(|last| last.revision));
+                page_ends.extend(page.last().map(|last| last.revision));
             }
             files.extend(page.into_iter().filter(|file| file.revision < newest).map(|file| (bucket, file)));
         }
         files.sort_by_key(|(_, file)| file.revision);
-        Ok(OldestFiles { files: files.into(), end: ends.into_iter().min() })
+        Ok(OldestFiles { files: files.into(), end: page_ends.into_iter().min() })
     }
 
     fn cursor(&mut self, bucket: &Bucket) -> &mut ListCursor {
         let restores = bucket.trash.as_ref().map_or(0, |trash| trash.restores);
-        let new = || ListCursor { rules: bucket.rules, restores, deleted_through: 0, next_due_at: i64::MIN };
-        let cursor = self.buckets.entry(bucket.name.clone()).or_insert_with(new);
+        let new_cursor =
+            || ListCursor { rules: bucket.rules, restores, deleted_through: 0, next_due_at: i64::MIN };
+        let cursor = self.cursors.entry(bucket.name.clone()).or_insert_with(new_cursor);
         if cursor.restores != restores {
-            *cursor = new();
+            *cursor = new_cursor();
         }
         if cursor.rules != bucket.rules {
             cursor.rules = bucket.rules;
@@ -184,9 +187,10 @@ impl ListCursor {
 /// The revision of the bucket's newest value if the first page of its list has it, and otherwise a later one.
 fn newest_revision(bucket: &Bucket, page: &[AgeEntry]) -> Index {
     let is_whole_list = bucket.usage.is_none_or(|usage| usage.values <= page.len() as u64);
-    page.last()
-        .filter(|_| is_whole_list && !is_planted(Bug::NewestEvicted))
-        .map_or(Index::MAX, |last| last.revision)
+    if !is_whole_list || is_planted(Bug::NewestEvicted) {
+        return Index::MAX;
+    }
+    page.last().map_or(Index::MAX, |last| last.revision)
 }
 
 /// Bytes to delete to bring the bucket back within its size.

@@ -27,7 +27,7 @@ const REST_FACTOR: u32 = 3;
 struct ClockState {
     applied: Index,
     time: u64,
-    leads: Option<Term>,
+    leader_term: Option<Term>,
 }
 
 /// Follows the expiry clock, and advances it while this node is the leader. Runs as long as the node.
@@ -50,39 +50,43 @@ async fn run_pass(node: &Arc<Node>, member: &Member, last_read: &mut ClockState)
         return Ok(STARTUP_PERIOD);
     }
     let status = member.engine.status();
-    let leads = status.settled_leader.then_some(status.term);
-    if leads.is_some() && leads != last_read.leads {
+    let leader_term = status.settled_leader.then_some(status.term);
+    if leader_term.is_some() && leader_term != last_read.leader_term {
         // A new leader may not have applied everything that the previous one wrote and timestamped.
         read_barrier(node).await?;
     }
     // Avoid rereading the state of an idle cluster.
     let is_stale = std::mem::take(&mut node.timekeeper.state().is_stale);
-    if is_stale || last_read.applied == 0 || leads != last_read.leads || status.applied != last_read.applied {
+    if is_stale
+        || last_read.applied == 0
+        || leader_term != last_read.leader_term
+        || status.applied != last_read.applied
+    {
         read_clock_state(node, last_read).await?;
-        last_read.leads = leads;
+        last_read.leader_term = leader_term;
     }
-    let (due, view) = {
+    let (due, input) = {
         let mut expiry = node.timekeeper.state();
-        let view = ClockInput {
+        let input = ClockInput {
             time: last_read.time,
             pause_s: expiry.pause_s,
             next_expiry: expiry.next_expiry,
-            leads,
+            leads: leader_term,
         };
-        (expiry.clock.observe(&view, Instant::now()), view)
+        (expiry.clock.observe(&input, Instant::now()), input)
     };
-    if let (Some(due), Some(term)) = (due, leads) {
-        let started = Instant::now();
+    if let (Some(due), Some(term)) = (due, leader_term) {
+        let started_at = Instant::now();
         let operation = Operation::Clock { at: due.at };
         write(node, Command { session: None, operation, origin: None }, None).await?;
         read_clock_state(node, last_read).await?;
         node.timekeeper.state().clock.record_written(due, term, last_read.time);
         // More keys may have expired than one entry deletes.
-        return Ok(started.elapsed() * REST_FACTOR);
+        return Ok(started_at.elapsed() * REST_FACTOR);
     }
-    let Some(next_expiry) = view.next_expiry else { return Ok(PERIOD) };
-    let left = node.timekeeper.state().clock.until(next_expiry, Instant::now());
-    Ok(if leads.is_some() { left.min(FAST_PERIOD) } else { FAST_PERIOD })
+    let Some(next_expiry) = input.next_expiry else { return Ok(PERIOD) };
+    let until_expiry = node.timekeeper.state().clock.until(next_expiry, Instant::now());
+    Ok(if leader_term.is_some() { until_expiry.min(FAST_PERIOD) } else { FAST_PERIOD })
 }
 
 async fn read_clock_state(node: &Node, last_read: &mut ClockState) -> Result<(), Error> {

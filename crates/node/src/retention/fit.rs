@@ -75,28 +75,29 @@ pub struct Classification {
 pub fn classify(disks: &[CandidateDisk], minimum: SpareMinimum, quorum: usize) -> Classification {
     let mut fits: Vec<DiskFit> = disks.iter().map(|disk| fit_alone(disk, minimum)).collect();
     // The voters from which a quorum can come. Until it is full, that includes one which will not fit.
-    let mut voters: Vec<usize> = (0..disks.len()).filter(|at| disks[*at].role == DiskRole::Voter).collect();
-    voters.retain(|at| fits[*at] != DiskFit::TooSmall || disks[*at].has_space);
-    let can_get_space = |at: usize| fits[at] == DiskFit::Counts && !disks[at].awaits_snapshot;
-    let usable = voters.iter().filter(|at| disks[**at].has_space || can_get_space(**at));
+    let mut voters: Vec<usize> =
+        (0..disks.len()).filter(|index| disks[*index].role == DiskRole::Voter).collect();
+    voters.retain(|index| fits[*index] != DiskFit::TooSmall || disks[*index].has_space);
+    let can_get_space = |index: usize| fits[index] == DiskFit::Counts && !disks[index].awaits_snapshot;
+    let usable = voters.iter().filter(|index| disks[**index].has_space || can_get_space(**index));
     let has_quorum = usable.count() >= quorum;
 
     let complete_use = |disk: &CandidateDisk| match disk.complete {
         Some(complete) if !is_planted(Bug::CrowdedByCurrentUse) => complete.used_bytes,
         _ => disk.current.used_bytes,
     };
-    for at in outliers(disks, &voters, quorum, complete_use) {
-        if fits[at] == DiskFit::Counts {
-            fits[at] = DiskFit::Crowded;
+    for index in outliers(disks, &voters, quorum, complete_use) {
+        if fits[index] == DiskFit::Counts {
+            fits[index] = DiskFit::Crowded;
         }
     }
     // What one disk lacks must not excuse the other files on another.
-    voters.retain(|at| fits[*at] != DiskFit::Crowded || disks[*at].has_space);
+    voters.retain(|index| fits[*index] != DiskFit::Crowded || disks[*index].has_space);
     let fuller_now = outliers(disks, &voters, quorum, |disk| disk.current.used_bytes);
-    let fetching = (0..disks.len()).filter(|at| disks[*at].awaits_snapshot);
-    for at in fetching.chain(fuller_now) {
-        if fits[at] == DiskFit::Counts {
-            fits[at] = DiskFit::Waiting;
+    let fetching = (0..disks.len()).filter(|index| disks[*index].awaits_snapshot);
+    for index in fetching.chain(fuller_now) {
+        if fits[index] == DiskFit::Counts {
+            fits[index] = DiskFit::Waiting;
         }
     }
     Classification { fits, has_quorum }
@@ -121,10 +122,11 @@ fn outliers(
     quorum: usize,
     used_bytes: impl Fn(&CandidateDisk) -> u64,
 ) -> Vec<usize> {
-    let mut used: Vec<u64> = voters.iter().map(|at| used_bytes(&disks[*at])).collect();
-    used.sort_unstable();
-    let Some(usual) = used.get(quorum - 1) else { return Vec::new() };
-    let is_outlier =
-        |disk: &CandidateDisk| used_bytes(disk).saturating_sub(*usual) > disk.size_bytes / EXTRA_USE_DIVISOR;
-    voters.iter().copied().filter(|at| is_outlier(&disks[*at])).collect()
+    let mut sorted_use: Vec<u64> = voters.iter().map(|index| used_bytes(&disks[*index])).collect();
+    sorted_use.sort_unstable();
+    let Some(usual_bytes) = sorted_use.get(quorum - 1) else { return Vec::new() };
+    let is_outlier = |disk: &CandidateDisk| {
+        used_bytes(disk).saturating_sub(*usual_bytes) > disk.size_bytes / EXTRA_USE_DIVISOR
+    };
+    voters.iter().copied().filter(|index| is_outlier(&disks[*index])).collect()
 }

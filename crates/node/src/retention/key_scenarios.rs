@@ -21,7 +21,7 @@ struct Key {
 
 /// How long a key lived, and how long it should have.
 #[derive(Clone, Copy, Debug)]
-struct Ended {
+struct Lifetime {
     age_ms: u64,
     ttl_ms: u64,
 }
@@ -41,10 +41,10 @@ struct Scenario {
     /// Entries whose outcome their leader does not know. They may still take effect, before any later one.
     pending: Vec<u64>,
     /// The interval between time entries that bucket rules need.
-    rules_s: Option<u64>,
+    rules_pause_s: Option<u64>,
     /// By expiry time.
     keys: BTreeMap<u64, Vec<Key>>,
-    ended: Vec<Ended>,
+    lifetimes: Vec<Lifetime>,
 }
 
 impl Scenario {
@@ -60,11 +60,11 @@ impl Scenario {
             time: 0,
             entries: 0,
             pending: Vec::new(),
-            rules_s: None,
+            rules_pause_s: None,
             keys: BTreeMap::new(),
-            ended: Vec::new(),
+            lifetimes: Vec::new(),
         };
-        scenario.lead();
+        scenario.run_leader_pass();
         scenario
     }
 
@@ -75,9 +75,9 @@ impl Scenario {
     fn check_clock(&mut self, node: usize) -> Option<DueTime> {
         let leads = (node == self.leader).then_some(self.term);
         let next_expiry = self.keys.keys().next().copied();
-        let view = ClockInput { time: self.time, pause_s: self.rules_s, next_expiry, leads };
+        let input = ClockInput { time: self.time, pause_s: self.rules_pause_s, next_expiry, leads };
         let now = self.now();
-        self.nodes[node].observe(&view, now)
+        self.nodes[node].observe(&input, now)
     }
 
     fn apply(&mut self, at: u64) {
@@ -85,20 +85,20 @@ impl Scenario {
         self.time = self.time.max(at);
         let later = self.keys.split_off(&(self.time + 1));
         for key in std::mem::replace(&mut self.keys, later).into_values().flatten() {
-            let ended = Ended { age_ms: self.now_ms - key.written_ms, ttl_ms: key.ttl_ms };
-            assert!(ended.age_ms >= ended.ttl_ms, "too early: {ended:?}");
-            self.ended.push(ended);
+            let lifetime = Lifetime { age_ms: self.now_ms - key.written_ms, ttl_ms: key.ttl_ms };
+            assert!(lifetime.age_ms >= lifetime.ttl_ms, "too early: {lifetime:?}");
+            self.lifetimes.push(lifetime);
         }
     }
 
-    fn settle(&mut self) {
+    fn apply_pending(&mut self) {
         std::mem::take(&mut self.pending).into_iter().for_each(|at| self.apply(at));
     }
 
     /// One check by the leader.
-    fn lead(&mut self) {
+    fn run_leader_pass(&mut self) {
         while let Some(due) = self.check_clock(self.leader) {
-            self.settle();
+            self.apply_pending();
             self.apply(due.at);
             self.nodes[self.leader].record_written(due, self.term, self.time);
         }
@@ -112,7 +112,7 @@ impl Scenario {
             for follower in (0..NODES).filter(|node| *node != self.leader).collect::<Vec<_>>() {
                 assert_eq!(self.check_clock(follower), None);
             }
-            self.lead();
+            self.run_leader_pass();
         }
     }
 
@@ -127,7 +127,7 @@ impl Scenario {
                 return;
             }
             self.now_ms += 10;
-            self.lead();
+            self.run_leader_pass();
         }
     }
 
@@ -152,19 +152,19 @@ fn a_key_ends_within_two_seconds_of_its_time_and_never_early_under_one_leader() 
     let idle = scenario.entries;
     assert!(idle <= 1, "an idle cluster writes nothing");
     // A bucket has a rule by now, whose entries are rare.
-    for rules_s in [None, pause_s(Some(30 * 86_400), false)] {
-        scenario.rules_s = rules_s;
+    for rules_pause_s in [None, pause_s(Some(30 * 86_400), false)] {
+        scenario.rules_pause_s = rules_pause_s;
         for ttl_ms in [1, 59, 600, 86_400, 3, 2, 700].map(|seconds| seconds * SECOND_MS) {
             scenario.set(ttl_ms);
             scenario.pass(1_000_333);
         }
     }
     scenario.pass(DAY_MS);
-    assert_eq!(scenario.ended.len(), 14);
+    assert_eq!(scenario.lifetimes.len(), 14);
     assert!(
-        scenario.ended.iter().all(|ended| ended.age_ms <= ended.ttl_ms + 2 * SECOND_MS),
+        scenario.lifetimes.iter().all(|lifetime| lifetime.age_ms <= lifetime.ttl_ms + 2 * SECOND_MS),
         "{:?}",
-        scenario.ended
+        scenario.lifetimes
     );
 }
 
@@ -180,8 +180,8 @@ fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
     scenario.elect(1);
     scenario.pass(21 * DAY_MS);
     assert!(scenario.entries < 1_000, "{}", scenario.entries);
-    let [ended] = scenario.ended[..] else { panic!("{:?}", scenario.ended) };
-    assert!(ended.age_ms <= 30 * DAY_MS + HOUR_MS + 2 * scenario.check_period_ms, "{ended:?}");
+    let [lifetime] = scenario.lifetimes[..] else { panic!("{:?}", scenario.lifetimes) };
+    assert!(lifetime.age_ms <= 30 * DAY_MS + HOUR_MS + 2 * scenario.check_period_ms, "{lifetime:?}");
     scenario.check_period_ms = SECOND_MS;
     // The others continue from the leader's time, because they have followed it. A key that is written long after
     // the last entry is no exception.
@@ -193,8 +193,8 @@ fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
         scenario.elect(node);
     }
     scenario.pass(HOUR_MS);
-    let ended = scenario.ended[1];
-    assert!(ended.age_ms <= ended.ttl_ms + 10 * SECOND_MS, "{ended:?}");
+    let lifetime = scenario.lifetimes[1];
+    assert!(lifetime.age_ms <= lifetime.ttl_ms + 10 * SECOND_MS, "{lifetime:?}");
 }
 
 #[test]
@@ -208,18 +208,18 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
                 0 => {
                     // The next leader commits what it has of the previous leader's entries, or drops them.
                     if node.is_multiple_of(2) {
-                        scenario.settle();
+                        scenario.apply_pending();
                     }
                     scenario.pending.clear();
                     scenario.elect(node);
                 }
                 1 => {
-                    scenario.settle();
+                    scenario.apply_pending();
                     scenario.restart(node);
                 }
                 // Nobody can write for up to a day.
                 2 => scenario.now_ms += random.u64(..DAY_MS),
-                3 => scenario.rules_s = [None, Some(60), Some(3_600)][random.usize(..3)],
+                3 => scenario.rules_pause_s = [None, Some(60), Some(3_600)][random.usize(..3)],
                 4 | 5 => scenario.set([1, 5, 90, 4_000, 500_000][random.usize(..5)] * SECOND_MS),
                 // A node is too busy to check as often as it should.
                 6 if node != scenario.leader => assert_eq!(scenario.check_clock(node), None),
@@ -227,11 +227,11 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
                     let due = scenario.check_clock(scenario.leader);
                     scenario.pending.extend(due.map(|due| due.at));
                 }
-                8 => scenario.settle(),
+                8 => scenario.apply_pending(),
                 9 => scenario.pass(random.u64(..400_000)),
                 _ => scenario.pass(random.u64(..5_000)),
             }
         }
-        assert!(!scenario.ended.is_empty());
+        assert!(!scenario.lifetimes.is_empty());
     }
 }

@@ -112,9 +112,10 @@ impl SizeLimit {
     /// Fails if the `bytes` received so far exceed the allowance. Small values pass: the leader checks them
     /// before they reach a disk.
     pub fn check_allowance(&self, node: &Node, bytes: u64) -> Result<(), Error> {
-        let Some(allowed) = self.allowed_bytes.filter(|_| bytes > INLINE_VALUE_MAX_BYTES as u64) else {
+        let Some(allowed) = self.allowed_bytes else { return Ok(()) };
+        if bytes <= INLINE_VALUE_MAX_BYTES as u64 {
             return Ok(());
-        };
+        }
         // Other uploads may have used it up meanwhile.
         let is_used_up = node.disk.allowance.left_bytes().is_some_and(|left| left < 0);
         if is_used_up || allowed.saturating_sub_unsigned(bytes) < 0 {

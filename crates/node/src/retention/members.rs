@@ -92,9 +92,9 @@ impl DiskReports {
     pub async fn poll_disks(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, Disk> {
         let status = member.engine.status();
         let membership = &status.membership;
-        let counts =
+        let is_polled =
             |id: &NodeId| *id != node.id && (membership.is_voter(*id) || is_newcomer(membership, *id));
-        self.poll(node, member, membership.members().filter(counts).collect()).await;
+        self.poll(node, member, membership.members().filter(is_polled).collect()).await;
 
         // The poll may have taken a second.
         let status = member.engine.status();
@@ -112,16 +112,17 @@ impl DiskReports {
         }
         self.to_measure =
             to_measure.into_iter().map(|id| (id, disks[&id].fits_backlog(low_mark_bytes))).collect();
-        if self.has_a_disk_come_to_fit() {
+        let has_disk_come_to_fit = self.update_too_small();
+        if has_disk_come_to_fit {
             member.engine.inbox().complete([Input::CheckpointUnusable]);
         }
         let reserve_bytes = node.disk.transfers.reserve_bytes.load(Ordering::Relaxed);
-        let own = disks.get_mut(&node.id).expect("every report has a disk");
-        own.spare_bytes = own.spare_bytes.saturating_sub_unsigned(reserve_bytes);
+        let own_disk = disks.get_mut(&node.id).expect("every report has a disk");
+        own_disk.spare_bytes = own_disk.spare_bytes.saturating_sub_unsigned(reserve_bytes);
         disks
     }
 
-    fn has_a_disk_come_to_fit(&mut self) -> bool {
+    fn update_too_small(&mut self) -> bool {
         let fits = |id: &NodeId| self.to_measure.get(id).copied().flatten();
         let has_come_to_fit = self.too_small.iter().any(|id| fits(id) == Some(true));
         let is_too_small = |id: &&NodeId| fits(id).map_or(self.too_small.contains(id), |fits| !fits);
@@ -166,7 +167,8 @@ impl DiskReports {
                 self.reports.insert(id, (Instant::now(), report));
             }
         }
-        self.reports.retain(|id, (reported, _)| ids.contains(id) && reported.elapsed() < REPORT_LIFETIME);
+        self.reports
+            .retain(|id, (reported_at, _)| ids.contains(id) && reported_at.elapsed() < REPORT_LIFETIME);
     }
 }
 

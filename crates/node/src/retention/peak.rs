@@ -112,9 +112,9 @@ impl Peak {
         }
         self.apply_user_changes(Reading::of(view));
         let held = view.held.file_bytes;
-        let allowed =
+        let max_sizes =
             evicting_buckets(&view.buckets).map(|bucket| bucket.rules.max_bytes.unwrap_or(u64::MAX));
-        let ceiling_bytes = allowed.fold(0, u64::saturating_add);
+        let ceiling_bytes = max_sizes.fold(0, u64::saturating_add);
         self.bytes = self.bytes.min(ceiling_bytes).max(held);
         if !is_planted(Bug::ProtectsMoreThanHeld) {
             self.bytes = self.bytes.min(held.saturating_add(self.overshoot_bytes).saturating_mul(2));
@@ -125,29 +125,30 @@ impl Peak {
         self.overshoot_bytes = self.overshoot_bytes.min(self.persistent_limit_bytes().saturating_sub(held));
         let has_changed = self.bytes.abs_diff(self.saved.bytes) > self.bytes / STEP_DIVISOR
             || self.overshoot_bytes > self.saved.overshoot_bytes;
-        (has_changed && !is_planted(Bug::PeakNotSaved)).then(|| {
-            self.saved = SavedPeak {
-                bytes: self.bytes,
-                overshoot_bytes: self.overshoot_bytes,
-                former_bytes: self.former_bytes,
-            };
-            self.saved
-        })
+        if !has_changed || is_planted(Bug::PeakNotSaved) {
+            return None;
+        }
+        self.saved = SavedPeak {
+            bytes: self.bytes,
+            overshoot_bytes: self.overshoot_bytes,
+            former_bytes: self.former_bytes,
+        };
+        Some(self.saved)
     }
 
     /// Lowers the peak by what users have deleted, and raises it again for what they have restored.
     fn apply_user_changes(&mut self, now: Reading) {
         if let Some(last) = self.last.replace(now).filter(|last| last.restores != now.restores) {
             // At the limit, each deleted byte has lowered the peak by two.
-            let regained = 2 * now.held_bytes.saturating_sub(last.held_bytes);
-            self.bytes += regained.min(self.former_bytes.saturating_sub(self.bytes));
+            let regained_bytes = 2 * now.held_bytes.saturating_sub(last.held_bytes);
+            self.bytes += regained_bytes.min(self.former_bytes.saturating_sub(self.bytes));
         }
         self.former_bytes = if now.trashed_files > 0 { self.former_bytes.max(self.bytes) } else { 0 };
-        let deleted = self.highest.net_written_bytes.saturating_sub(now.net_written_bytes);
-        if deleted == 0 || deleted >= self.bytes / STEP_DIVISOR {
+        let deleted_bytes = self.highest.net_written_bytes.saturating_sub(now.net_written_bytes);
+        if deleted_bytes == 0 || deleted_bytes >= self.bytes / STEP_DIVISOR {
             // Deleting a file whose copy stays, as a move by an S3 client does, takes nothing from the buckets.
-            let lost = deleted.min(self.highest.held_bytes.saturating_sub(now.held_bytes));
-            self.bytes = self.bytes.saturating_sub(lost);
+            let lost_bytes = deleted_bytes.min(self.highest.held_bytes.saturating_sub(now.held_bytes));
+            self.bytes = self.bytes.saturating_sub(lost_bytes);
             self.highest = now;
         }
     }
@@ -157,10 +158,11 @@ impl Peak {
 pub fn save(data_dir: &Path, saved: SavedPeak) -> std::io::Result<()> {
     // Earlier versions read the file as long as its second line is blank.
     let SavedPeak { bytes, overshoot_bytes, former_bytes } = saved;
-    let has_more = overshoot_bytes > 0 || former_bytes > bytes;
-    let more = if has_more { format!("{overshoot_bytes} {former_bytes}") } else { String::new() };
+    let needs_second_line = overshoot_bytes > 0 || former_bytes > bytes;
+    let second_line =
+        if needs_second_line { format!("{overshoot_bytes} {former_bytes}") } else { String::new() };
     let file = File::options().create(true).truncate(false).write(true).open(data_dir.join(FILE))?;
-    file.write_all_at(format!("{bytes:020}\n{more:41}\n").as_bytes(), 0)
+    file.write_all_at(format!("{bytes:020}\n{second_line:41}\n").as_bytes(), 0)
 }
 
 #[cfg(test)]
@@ -172,7 +174,7 @@ mod tests {
 
     const PEAK: SavedPeak = SavedPeak { bytes: 1_000, overshoot_bytes: 0, former_bytes: 0 };
 
-    fn protected(peak: &mut Peak, bytes: u64, retired_bytes: u64, max_bytes: Option<u64>) -> u64 {
+    fn limit_after(peak: &mut Peak, bytes: u64, retired_bytes: u64, max_bytes: Option<u64>) -> u64 {
         let buckets = vec![Bucket {
             name: "cams".into(),
             made: Default::default(),
@@ -189,17 +191,17 @@ mod tests {
     #[test]
     fn only_users_lower_the_peak() {
         let peak = &mut Peak::default();
-        assert_eq!(protected(peak, 1_000, 0, None), 500);
-        assert_eq!(protected(peak, 600, 400, None), 500, "the rule has deleted");
-        assert_eq!(protected(peak, 400, 400, None), 400, "a user has deleted");
-        assert_eq!(protected(peak, 100, 700, Some(100)), 50, "a user has lowered the size");
+        assert_eq!(limit_after(peak, 1_000, 0, None), 500);
+        assert_eq!(limit_after(peak, 600, 400, None), 500, "the rule has deleted");
+        assert_eq!(limit_after(peak, 400, 400, None), 400, "a user has deleted");
+        assert_eq!(limit_after(peak, 100, 700, Some(100)), 50, "a user has lowered the size");
     }
 
     #[test]
     fn new_values_can_replace_old_ones_after_most_have_expired() {
         let peak = &mut Peak::resumed(PEAK);
-        assert_eq!(protected(peak, 100, 900, None), 100);
-        assert_eq!(protected(peak, 130, 900, None), 100);
+        assert_eq!(limit_after(peak, 100, 900, None), 100);
+        assert_eq!(limit_after(peak, 130, 900, None), 100);
     }
 
     #[test]
@@ -207,14 +209,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join(FILE), "00000000000000001000\n").unwrap();
         let peak = &mut Peak::load(dir.path());
-        assert_eq!(protected(peak, 510, 490, None), 500);
+        assert_eq!(limit_after(peak, 510, 490, None), 500);
         peak.record_eviction(300);
-        assert_eq!(protected(peak, 210, 790, None), 500);
+        assert_eq!(limit_after(peak, 210, 790, None), 500);
         save(dir.path(), peak.saved).unwrap();
         let peak = &mut Peak::load(dir.path());
-        assert_eq!(protected(peak, 300, 790, None), 500);
-        assert_eq!(protected(peak, 500, 790, None), 500);
-        assert_eq!(protected(peak, 400, 890, None), 400, "these have expired");
+        assert_eq!(limit_after(peak, 300, 790, None), 500);
+        assert_eq!(limit_after(peak, 500, 790, None), 500);
+        assert_eq!(limit_after(peak, 400, 890, None), 400, "these have expired");
     }
 
     #[test]
@@ -236,7 +238,7 @@ mod tests {
     fn overwrites_do_not_lower_the_peak() {
         let peak = &mut Peak::resumed(PEAK);
         for round in 0..1_000 {
-            assert_eq!(protected(peak, 600 + round % 2 * 10, 400, None), 500);
+            assert_eq!(limit_after(peak, 600 + round % 2 * 10, 400, None), 500);
         }
     }
 }

@@ -161,31 +161,34 @@ mod tests {
         project(&(1..).map(NodeId).zip(reports).collect(), NodeId(1), LOW_MARK_BYTES)
     }
 
-    fn measured(reports: [MemberReport; 3]) -> Vec<u64> {
+    fn ids_to_measure(reports: [MemberReport; 3]) -> Vec<u64> {
         projection_of(reports).to_measure.iter().map(|id| id.0).collect()
     }
 
     #[test]
     fn only_a_member_that_may_lack_much_is_measured_with_the_reference() {
         let complete = lacking(0);
-        assert!(measured([complete, complete, lacking(100)]).is_empty());
-        assert_eq!(measured([complete, complete, lacking(101)]), [1, 3]);
-        assert_eq!(measured([lacking(101), complete, complete]), [1, 2]);
-        assert_eq!(measured([complete, MemberReport { is_behind: true, ..complete }, complete]), [1, 2]);
+        assert!(ids_to_measure([complete, complete, lacking(100)]).is_empty());
+        assert_eq!(ids_to_measure([complete, complete, lacking(101)]), [1, 3]);
+        assert_eq!(ids_to_measure([lacking(101), complete, complete]), [1, 2]);
+        assert_eq!(
+            ids_to_measure([complete, MemberReport { is_behind: true, ..complete }, complete]),
+            [1, 2]
+        );
 
         let mut rebooted = complete;
         rebooted.space.is_checking_blobs = true;
-        assert!(measured([rebooted; 3]).is_empty());
+        assert!(ids_to_measure([rebooted; 3]).is_empty());
         rebooted.space.spare_bytes = 49;
-        assert_eq!(measured([complete, complete, rebooted]), [1, 3]);
+        assert_eq!(ids_to_measure([complete, complete, rebooted]), [1, 3]);
     }
 
     #[test]
     fn an_older_voter_is_projected_only_if_it_has_measured() {
         let mut older = MemberReport { is_behind: true, ..MemberReport::default() };
-        assert!(measured([lacking(0), lacking(0), older]).is_empty());
+        assert!(ids_to_measure([lacking(0), lacking(0), older]).is_empty());
         older.space.capacity_bytes = Some(1_000);
-        assert_eq!(measured([lacking(0), lacking(0), older]), [1, 3]);
+        assert_eq!(ids_to_measure([lacking(0), lacking(0), older]), [1, 3]);
     }
 
     #[test]

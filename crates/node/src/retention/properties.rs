@@ -35,7 +35,7 @@ const PICTURE_BYTES: (u64, u64) = (5_000, 20_000);
 const GAP_MAX_S: u64 = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Broken {
+enum Violation {
     OversizedStored,
     NotTheOldest,
     NewestGone,
@@ -68,9 +68,9 @@ struct World {
     random: Random,
     max_bytes: Option<u64>,
     has_album: bool,
-    has_foreign: bool,
+    has_other_files: bool,
     /// Space taken by other files on each disk.
-    foreign: Vec<i64>,
+    other_bytes: Vec<i64>,
     /// In the order of their arrival.
     pictures: VecDeque<File>,
     album: Vec<File>,
@@ -81,7 +81,7 @@ struct World {
     garbage: VecDeque<(u64, u64, u64)>,
     reclaimed_index: u64,
     /// The most that the bucket has held at any check, less what users deleted or copied.
-    most_held: u64,
+    most_held_bytes: u64,
     last_picture_s: u64,
     leader: Leader,
     counts: Counts,
@@ -93,15 +93,15 @@ impl World {
             random: Random::new(seed),
             max_bytes: seed.is_multiple_of(3).then_some(256_000 + seed * 5_000),
             has_album: seed % 5 >= 2,
-            has_foreign: seed % 5 <= 2,
-            foreign: vec![0; if seed.is_multiple_of(2) { 1 } else { 3 }],
+            has_other_files: seed % 5 <= 2,
+            other_bytes: vec![0; if seed.is_multiple_of(2) { 1 } else { 3 }],
             pictures: VecDeque::new(),
             album: Vec::new(),
             references: BTreeMap::new(),
             blob_bytes: 0,
             garbage: VecDeque::new(),
             reclaimed_index: 0,
-            most_held: 0,
+            most_held_bytes: 0,
             last_picture_s: 0,
             leader: Leader::new(LOW_MARK_BYTES),
             counts: Counts::default(),
@@ -127,7 +127,7 @@ impl World {
     }
 
     /// The pictures that are not in the album too.
-    fn held(&self) -> u64 {
+    fn held_bytes(&self) -> u64 {
         self.pictures.iter().filter(|file| self.references[&file.blob] == 1).map(|file| file.size).sum()
     }
 
@@ -146,20 +146,20 @@ impl World {
 
     fn disks(&self) -> Vec<Disk> {
         let own = (self.blob_bytes + self.garbage_bytes()) as i64;
-        let disk = |foreign: &i64| Disk {
-            spare_bytes: DISK_BYTES - own - foreign,
-            used_bytes: (own + foreign) as u64,
+        let disk = |other_bytes: &i64| Disk {
+            spare_bytes: DISK_BYTES - own - other_bytes,
+            used_bytes: (own + other_bytes) as u64,
             reclaimed_index: self.reclaimed_index,
             ..Disk::default()
         };
-        self.foreign.iter().map(disk).collect()
+        self.other_bytes.iter().map(disk).collect()
     }
 
     fn has_quorum(&self, counts: impl Fn(&Disk) -> bool) -> bool {
-        self.disks().iter().filter(|disk| counts(disk)).count() > self.foreign.len() / 2
+        self.disks().iter().filter(|disk| counts(disk)).count() > self.other_bytes.len() / 2
     }
 
-    fn discard(&mut self, index: u64, bytes: u64, second: u64) {
+    fn add_garbage(&mut self, index: u64, bytes: u64, second: u64) {
         let delay = 1 + self.below(8);
         self.garbage.push_back((index, bytes, second + delay));
     }
@@ -180,37 +180,39 @@ impl World {
             return None;
         }
         let (revision, is_stored) = self.leader.apply(store);
-        is_stored.then(|| {
-            self.references.insert(blob, 1);
-            self.blob_bytes += size;
-            File { key, revision, blob, size }
-        })
+        if !is_stored {
+            return None;
+        }
+        self.references.insert(blob, 1);
+        self.blob_bytes += size;
+        Some(File { key, revision, blob, size })
     }
 
     fn delete(&mut self, file: File, second: u64) {
         let freed = self.release(&file);
         let (index, _) = self.leader.apply(Operation::Delete { key: file.key, condition: Condition::Always });
-        self.discard(index, freed, second);
+        self.add_garbage(index, freed, second);
     }
 
-    fn camera_sends(&mut self, second: u64, now: Instant) -> Result<(), Broken> {
+    fn camera_sends(&mut self, second: u64, now: Instant) -> Result<(), Violation> {
         let size = match (self.below(100), self.max_bytes) {
             (0, Some(max)) if !self.has_album => max - 5 + self.below(10),
             _ => PICTURE_BYTES.0 + self.below(PICTURE_BYTES.1 - PICTURE_BYTES.0),
         };
         if let Some(file) = self.store("cams", size, now) {
             if self.max_bytes.is_some_and(|max| size > max) {
-                return Err(Broken::OversizedStored);
+                return Err(Violation::OversizedStored);
             }
             self.pictures.push_back(file);
             self.last_picture_s = second;
         }
-        let has_stopped = !self.has_foreign && second - self.last_picture_s > GAP_MAX_S;
-        if has_stopped { Err(Broken::CameraStopped) } else { Ok(()) }
+        let has_stopped = !self.has_other_files && second - self.last_picture_s > GAP_MAX_S;
+        if has_stopped { Err(Violation::CameraStopped) } else { Ok(()) }
     }
 
     fn album_changes(&mut self, second: u64, now: Instant) {
-        for _ in 0..if self.below(4) == 0 { 50 } else { 1 } {
+        let uploads = if self.below(4) == 0 { 50 } else { 1 };
+        for _ in 0..uploads {
             let size = PICTURE_BYTES.0 + self.below(PICTURE_BYTES.1);
             let Some(file) = self.store("album", size, now) else { break };
             self.album.push(file);
@@ -243,26 +245,28 @@ impl World {
                         });
                     }
                 }
-                self.most_held = self.most_held.min(2 * self.held());
+                self.most_held_bytes = self.most_held_bytes.min(2 * self.held_bytes());
             }
             _ => {}
         }
     }
 
-    fn something_happens(&mut self, second: u64) {
+    fn random_event(&mut self, second: u64) {
         // A log grows on each disk in the second half, and now and then much faster.
-        for disk in 0..self.foreign.len() {
-            let most = if self.below(300) == 0 { 2 * DISK_BYTES as u64 } else { 10_000 };
-            self.foreign[disk] +=
-                if self.has_foreign && second > SECONDS / 2 { self.below(most) as i64 } else { 0 };
+        for disk in 0..self.other_bytes.len() {
+            let growth_max = if self.below(300) == 0 { 2 * DISK_BYTES as u64 } else { 10_000 };
+            self.other_bytes[disk] +=
+                if self.has_other_files && second > SECONDS / 2 { self.below(growth_max) as i64 } else { 0 };
         }
         match self.below(100) {
-            0 => self.foreign.fill(0),
+            0 => self.other_bytes.fill(0),
             1..=4 => self.leader.restart(),
             5 => {
-                for _ in 0..if self.below(4) == 0 { self.pictures.len() * 9 / 10 } else { 1 } {
+                let deletions = if self.below(4) == 0 { self.pictures.len() * 9 / 10 } else { 1 };
+                for _ in 0..deletions {
                     let Some(file) = self.pictures.pop_front() else { break };
-                    self.most_held = self.most_held.saturating_sub(file.size).min(2 * self.held());
+                    self.most_held_bytes =
+                        self.most_held_bytes.saturating_sub(file.size).min(2 * self.held_bytes());
                     self.delete(file, second);
                 }
             }
@@ -280,7 +284,8 @@ impl World {
                     metadata,
                 });
                 self.counts.moves += u64::from(is_moved);
-                (self.pictures[at].key, self.pictures[at].revision) = (key, revision);
+                self.pictures[at].key = key;
+                self.pictures[at].revision = revision;
             }
             _ => {}
         }
@@ -290,53 +295,57 @@ impl World {
     }
 
     /// Does what the leader does, and checks each deletion against the true state of the model.
-    fn run_pass(&mut self, second: u64, now: Instant) -> Result<(), Broken> {
-        self.most_held = self.most_held.min(self.max_bytes.unwrap_or(u64::MAX)).max(self.held());
+    fn run_pass(&mut self, second: u64, now: Instant) -> Result<(), Violation> {
+        self.most_held_bytes =
+            self.most_held_bytes.min(self.max_bytes.unwrap_or(u64::MAX)).max(self.held_bytes());
         let disks = self.disks();
         let mut target = self.leader.plan(&disks, 12_500, now);
         let largest_file_bytes = self.max_bytes.unwrap_or(PICTURE_BYTES.1);
-        if self.leader.memory.peak.persistent_limit_bytes() > self.held() + largest_file_bytes {
-            return Err(Broken::ReservedInVain);
+        if self.leader.memory.peak.persistent_limit_bytes() > self.held_bytes() + largest_file_bytes {
+            return Err(Violation::ReservedInVain);
         }
         while self.evict(&mut target, second, now)? {}
         Ok(())
     }
 
     /// Returns whether something was deleted.
-    fn evict(&mut self, target: &mut EvictionTarget, second: u64, now: Instant) -> Result<bool, Broken> {
-        let held = self.held();
+    fn evict(&mut self, target: &mut EvictionTarget, second: u64, now: Instant) -> Result<bool, Violation> {
+        let held_bytes = self.held_bytes();
         let bucket_bytes: u64 = self.pictures.iter().map(|file| file.size).sum();
         let Some(choice) = self.leader.delete_next(target, now) else { return Ok(false) };
         let protected = self.leader.memory.peak.persistent_limit_bytes();
-        let freed_at_most = (held + self.garbage_bytes()) as i64;
+        let freed_at_most = (held_bytes + self.garbage_bytes()) as i64;
         let can_help = self.has_quorum(|disk| disk.spare_bytes + freed_at_most > 0);
 
-        let gone: Vec<File> = self.pictures.drain(..choice.values).collect();
-        let freed = gone.iter().map(|file| self.release(file)).sum();
-        self.discard(self.leader.applied(), freed, second);
-        if gone.iter().any(|file| state::head(&self.leader.state, file.key.as_bytes()).unwrap().is_some()) {
-            return Err(Broken::NotTheOldest);
+        let evicted_files: Vec<File> = self.pictures.drain(..choice.values).collect();
+        let freed = evicted_files.iter().map(|file| self.release(file)).sum();
+        self.add_garbage(self.leader.applied(), freed, second);
+        if evicted_files
+            .iter()
+            .any(|file| state::head(&self.leader.state, file.key.as_bytes()).unwrap().is_some())
+        {
+            return Err(Violation::NotTheOldest);
         } else if self.pictures.is_empty() {
-            return Err(Broken::NewestGone);
+            return Err(Violation::NewestGone);
         }
         // The last file goes whole.
-        let held_with_last = self.held() + gone.last().map_or(0, |file| file.size);
+        let held_with_last = self.held_bytes() + evicted_files.last().map_or(0, |file| file.size);
         if self.max_bytes.is_some_and(|max| bucket_bytes > max) {
-            self.most_held = self.most_held.min(2 * self.held());
+            self.most_held_bytes = self.most_held_bytes.min(2 * self.held_bytes());
             return Ok(true);
         } else if !can_help {
-            return Err(Broken::InVain);
+            return Err(Violation::InVain);
         } else if held_with_last <= protected {
-            return Err(Broken::MoreThanAccepted);
+            return Err(Violation::MoreThanAccepted);
         }
         self.counts.evicted_bytes += freed;
-        self.counts.evictions_at_limit += u64::from(self.held() < protected + PICTURE_BYTES.1);
+        self.counts.evictions_at_limit += u64::from(self.held_bytes() < protected + PICTURE_BYTES.1);
         // The saved peak may be a sixteenth behind.
-        if held_with_last < self.most_held * 7 / 16 { Err(Broken::BelowHalf) } else { Ok(true) }
+        if held_with_last < self.most_held_bytes * 7 / 16 { Err(Violation::BelowHalf) } else { Ok(true) }
     }
 }
 
-fn run(seed: u64) -> Result<Counts, Broken> {
+fn run(seed: u64) -> Result<Counts, Violation> {
     let mut world = World::new(seed);
     let start = Instant::now();
     for second in 0..SECONDS {
@@ -345,7 +354,7 @@ fn run(seed: u64) -> Result<Counts, Broken> {
         if world.has_album && second > SECONDS / 4 {
             world.album_changes(second, now);
         }
-        world.something_happens(second);
+        world.random_event(second);
         world.run_pass(second, now)?;
     }
     Ok(world.counts)
@@ -353,8 +362,9 @@ fn run(seed: u64) -> Result<Counts, Broken> {
 
 #[test]
 fn cameras_go_on_and_deletions_have_a_reason() {
-    let runs: Vec<Counts> =
-        (0..SEEDS).map(|seed| run(seed).unwrap_or_else(|broken| panic!("seed {seed}: {broken:?}"))).collect();
+    let runs: Vec<Counts> = (0..SEEDS)
+        .map(|seed| run(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation:?}")))
+        .collect();
     let mean = |count: fn(&Counts) -> u64| runs.iter().map(count).sum::<u64>() / SEEDS;
     assert!(mean(|run| run.evicted_bytes) > DISK_BYTES as u64, "the disks are filled several times over");
     let means = [mean(|run| run.evictions_at_limit), mean(|run| run.album_refusals), mean(|run| run.moves)];
@@ -364,14 +374,14 @@ fn cameras_go_on_and_deletions_have_a_reason() {
 #[test]
 fn planted_bugs_are_found() {
     for (bug, found_by) in [
-        (Bug::DeletesInVain, Broken::InVain),
-        (Bug::NewestEvicted, Broken::NewestGone),
-        (Bug::PeakFollowsDeletions, Broken::BelowHalf),
-        (Bug::OvershootForgotten, Broken::BelowHalf),
-        (Bug::PeakNotSaved, Broken::BelowHalf),
-        (Bug::ProtectsMoreThanHeld, Broken::ReservedInVain),
-        (Bug::NoWorkingSpace, Broken::CameraStopped),
-        (Bug::EvictsProtected, Broken::MoreThanAccepted),
+        (Bug::DeletesInVain, Violation::InVain),
+        (Bug::NewestEvicted, Violation::NewestGone),
+        (Bug::PeakFollowsDeletions, Violation::BelowHalf),
+        (Bug::OvershootForgotten, Violation::BelowHalf),
+        (Bug::PeakNotSaved, Violation::BelowHalf),
+        (Bug::ProtectsMoreThanHeld, Violation::ReservedInVain),
+        (Bug::NoWorkingSpace, Violation::CameraStopped),
+        (Bug::EvictsProtected, Violation::MoreThanAccepted),
     ] {
         PLANTED.set(Some(bug));
         assert!((0..SEEDS).any(|seed| run(seed).err() == Some(found_by)), "{bug:?}");

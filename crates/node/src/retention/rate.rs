@@ -33,9 +33,10 @@ impl Inflow {
     pub fn record(&mut self, totals: Totals, now: Instant) {
         let last = self.last.replace(totals).unwrap_or(totals);
         let growth = |count: fn(&Totals) -> u64| count(&totals).saturating_sub(count(&last));
-        let small = growth(|totals| totals.net_written_bytes).min(growth(|totals| totals.logged_bytes));
-        let small = if totals.restores == last.restores { small } else { 0 };
-        self.bytes += growth(|totals| totals.blob_bytes) + small;
+        let small_value_bytes =
+            growth(|totals| totals.net_written_bytes).min(growth(|totals| totals.logged_bytes));
+        let small_value_bytes = if totals.restores == last.restores { small_value_bytes } else { 0 };
+        self.bytes += growth(|totals| totals.blob_bytes) + small_value_bytes;
         self.rate.record(self.bytes, now);
     }
 

@@ -28,7 +28,7 @@ pub fn describe(needed_bytes: u64, load: Load, buckets: &[Bucket]) -> String {
 fn describe_sizes(needed_bytes: u64, load: Load, mut sizes: Vec<(&str, u64)>) -> String {
     sizes.sort_by_key(|(_, bytes)| *bytes);
     let mut text = match advised_max(needed_bytes, load, &sizes) {
-        Some(max_bytes) => commands(max_bytes, &sizes),
+        Some(max_bytes) => describe_commands(max_bytes, &sizes),
         None => {
             "or delete files, because no --max on the buckets with delete-oldest would make it fit".into()
         }
@@ -46,8 +46,8 @@ fn advised_max(needed_bytes: u64, load: Load, sizes: &[(&str, u64)]) -> Option<u
     if left_bytes < margin(load.low_mark_bytes) {
         return None;
     }
-    for (smaller, (_, bytes)) in sizes.iter().enumerate() {
-        let share_bytes = left_bytes / (sizes.len() - smaller) as u64;
+    for (smaller_buckets, (_, bytes)) in sizes.iter().enumerate() {
+        let share_bytes = left_bytes / (sizes.len() - smaller_buckets) as u64;
         if *bytes > share_bytes {
             let digits = share_bytes.checked_ilog10()? + 1;
             return Some(share_bytes - share_bytes % 10u64.pow(digits.saturating_sub(SIGNIFICANT_DIGITS)));
@@ -57,7 +57,7 @@ fn advised_max(needed_bytes: u64, load: Load, sizes: &[(&str, u64)]) -> Option<u
     None
 }
 
-fn commands(max_bytes: u64, sizes: &[(&str, u64)]) -> String {
+fn describe_commands(max_bytes: u64, sizes: &[(&str, u64)]) -> String {
     let options = Retention { keep_s: 0, max_bytes, deletes_oldest: false }.options();
     let larger: Vec<_> = sizes.iter().rev().filter(|(_, bytes)| *bytes > max_bytes).collect();
     let spelled_out = larger.iter().take(COMMANDS_MAX);

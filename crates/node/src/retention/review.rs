@@ -35,13 +35,18 @@ pub fn classified(
 }
 
 /// `named`: the voter that the previous review has named for shortening the history.
-pub fn review(disks: &[ClassifiedDisk], load: Load, buckets: &[Bucket], named: Option<NodeId>) -> DiskReview {
+pub fn review(
+    disks: &[ClassifiedDisk],
+    load: Load,
+    buckets: &[Bucket],
+    last_named: Option<NodeId>,
+) -> DiskReview {
     let measured = || disks.iter().filter_map(|member| Some((member, member.disk.complete?)));
     let voters = || measured().filter(|(member, _)| member.disk.role == DiskRole::Voter);
     let least_used_bytes = voters().map(|(_, complete)| complete.used_bytes).min().unwrap_or(0);
     let stalled = stalled_voters(disks, least_used_bytes, load);
     if load.is_estimate {
-        return DiskReview { stalled, shortened_by: named, ..DiskReview::default() };
+        return DiskReview { stalled, shortened_by: last_named, ..DiskReview::default() };
     }
 
     let counted = voters().filter(|(member, _)| member.fit == DiskFit::Counts);
@@ -69,11 +74,13 @@ pub fn review(disks: &[ClassifiedDisk], load: Load, buckets: &[Bucket], named: O
             review.crowded_voters.push(member.id);
         }
     }
-    let up = disks.iter().filter(|member| member.disk.role == DiskRole::Voter);
-    let usable = up.filter(|member| member.fit != DiskFit::TooSmall || member.disk.has_space);
+    let running_voters = disks.iter().filter(|member| member.disk.role == DiskRole::Voter);
+    let usable = running_voters.filter(|member| member.fit != DiskFit::TooSmall || member.disk.has_space);
     review.blocks_quorum = !review.unfit.is_empty() && usable.count() < load.quorum;
     review.shortened_by = fullest
-        .filter(|(member, disk)| shortens_history(*disk, least_used_bytes, load, named == Some(member.id)))
+        .filter(|(member, disk)| {
+            shortens_history(*disk, least_used_bytes, load, last_named == Some(member.id))
+        })
         .map(|(member, _)| member.id);
     review
 }

@@ -34,7 +34,7 @@ struct Scenario {
     account: Account,
     dirty_shards: DirtyShards,
     /// When each value was written.
-    written: BTreeMap<String, u64>,
+    written_at_s: BTreeMap<String, u64>,
 }
 
 impl Scenario {
@@ -51,7 +51,7 @@ impl Scenario {
             chooser,
             account: Account::default(),
             dirty_shards: DirtyShards::default(),
-            written: BTreeMap::new(),
+            written_at_s: BTreeMap::new(),
         }
     }
 
@@ -83,7 +83,7 @@ impl Scenario {
         let key = Key::new(name).unwrap();
         let value = Value::Inline(vec![7; bytes]);
         self.run(Operation::Store { key, value, condition: Condition::Always, metadata, in_bucket: true });
-        self.written.insert(name.into(), self.now_s);
+        self.written_at_s.insert(name.into(), self.now_s);
     }
 
     fn names(&self) -> Vec<String> {
@@ -96,20 +96,20 @@ impl Scenario {
         let pause = self.view().pause_s();
         let now = self.start + Duration::from_secs(self.now_s);
         let time = state::expiry_time(&self.state).unwrap();
-        let clock_view = ClockInput { time, pause_s: pause, next_expiry: None, leads: Some(Term(1)) };
-        if let Some(due) = self.clock.observe(&clock_view, now) {
+        let clock_input = ClockInput { time, pause_s: pause, next_expiry: None, leads: Some(Term(1)) };
+        if let Some(due) = self.clock.observe(&clock_input, now) {
             self.run(Operation::Clock { at: due.at });
             self.clock.record_written(due, Term(1), due.at);
         }
-        let mut made = Vec::new();
+        let mut choices = Vec::new();
         loop {
             let view = self.view();
             let quota = Quota { wanted_bytes: needed_bytes, urgent_bytes: 0, above_limit_bytes: u64::MAX };
             let next = self.chooser.next(&self.state, &view, &self.clock, quota).unwrap();
-            let Some(choice) = next else { return made };
+            let Some(choice) = next else { return choices };
             needed_bytes = needed_bytes.saturating_sub(choice.bytes);
             choice.changes.iter().for_each(|change| self.run(Operation::Bucket(change.clone())));
-            made.push(choice);
+            choices.push(choice);
         }
     }
 
@@ -122,10 +122,10 @@ impl Scenario {
             if !self.run_pass(0).is_empty() {
                 let left = self.names();
                 let now_s = self.now_s;
-                self.written.retain(|name, written| {
+                self.written_at_s.retain(|name, written_at_s| {
                     let stays = left.contains(name);
                     if !stays {
-                        ages.push(now_s - *written);
+                        ages.push(now_s - *written_at_s);
                     }
                     stays
                 });
@@ -273,8 +273,8 @@ fn a_thousand_old_values_go_in_steps_and_each_once() {
     for number in 0..1_000 {
         scenario.write(&format!("cams/{number:04}"), 10, 0);
     }
-    let made = scenario.run_pass(u64::MAX);
-    assert!(made.len() >= 4 && made.iter().all(|choice| choice.values <= 250), "{}", made.len());
+    let choices = scenario.run_pass(u64::MAX);
+    assert!(choices.len() >= 4 && choices.iter().all(|choice| choice.values <= 250), "{}", choices.len());
     let used = state::bucket(&scenario.state, "cams").unwrap().unwrap().usage.unwrap();
     assert_eq!((used.values, used.retired_values, used.retired_bytes), (1, 999, 9_990), "the newest stays");
     assert!(scenario.run_pass(u64::MAX).is_empty());

@@ -192,8 +192,8 @@ impl Disk {
     pub fn fits_backlog(&self, low_mark_bytes: u64) -> Option<bool> {
         let Backlog::Measured(complete) = &self.backlog else { return None };
         let spare_bytes = complete.spare_bytes.saturating_add_unsigned(complete.uncollected_bytes);
-        let close = 0..(margin(low_mark_bytes) / LEARNER_MARGIN_DIVISOR).cast_signed();
-        (!close.contains(&spare_bytes)).then_some(spare_bytes > 0)
+        let too_close = 0..(margin(low_mark_bytes) / LEARNER_MARGIN_DIVISOR).cast_signed();
+        (!too_close.contains(&spare_bytes)).then_some(spare_bytes > 0)
     }
 
     /// Without a reported size, this lacks the low mark.
@@ -304,7 +304,7 @@ impl EvictionPlanner {
             }
         }
 
-        let deletable = load.deletable_bytes();
+        let deletable_bytes = load.deletable_bytes();
         let Classification { fits, has_quorum } = self.classify(disks, load);
         let counted = disks.iter().zip(&fits).filter(|(_, fit)| **fit == DiskFit::Counts);
         let counted: Vec<&Disk> = counted.map(|(disk, _)| disk.for_eviction()).collect();
@@ -326,14 +326,15 @@ impl EvictionPlanner {
         let portion_min =
             (load.low_mark_bytes / PORTION_MIN_DIVISOR).min(projected_spare.max(0).unsigned_abs() / 2);
         let bytes = match u64::try_from(threshold - projected_spare) {
-            Ok(shortfall) if shortfall > 0 && deletable >= portion_min => {
-                (shortfall + portion).min(deletable)
+            Ok(shortfall) if shortfall > 0 && deletable_bytes >= portion_min => {
+                (shortfall + portion).min(deletable_bytes)
             }
             _ => 0,
         };
-        let uncollected = self.reclaims.pending_bytes_after(collect);
-        let is_worth_collecting = uncollected >= load.low_mark_bytes / COLLECTED_MIN_DIVISOR;
-        let has_garbage = uncollected > 0 || counted.iter().any(|disk| disk.collectable_bytes(load) > 0);
+        let uncollected_bytes = self.reclaims.pending_bytes_after(collect);
+        let is_worth_collecting = uncollected_bytes >= load.low_mark_bytes / COLLECTED_MIN_DIVISOR;
+        let has_garbage =
+            uncollected_bytes > 0 || counted.iter().any(|disk| disk.collectable_bytes(load) > 0);
         let is_collection_awaited = self.take_collection_for_missed(&counted, now);
         let collect = is_collection_awaited || (has_garbage && (spare < threshold || is_worth_collecting));
         EvictionTarget {
@@ -375,10 +376,10 @@ impl EvictionPlanner {
     fn threshold_and_portion(&self, load: Load, projected_spare: i64) -> (i64, u64) {
         let cycle_s = self.cycle.as_secs().max(1);
         let reaction_s = (self.cycle + self.cycle / 2 + REPORT_LAG).as_secs();
-        let expected =
+        let expected_bytes =
             load.rate.saturating_mul(reaction_s).min(load.recent_bytes.saturating_mul(BURST_FACTOR));
         let available = load.held.total_bytes().saturating_add(u64::try_from(projected_spare).unwrap_or(0));
-        let threshold = margin(load.low_mark_bytes).saturating_add(expected).min(available / 2);
+        let threshold = margin(load.low_mark_bytes).saturating_add(expected_bytes).min(available / 2);
         let portion = load.rate.saturating_mul(CYCLES_PER_PORTION * cycle_s).min(load.recent_bytes);
         let portion = portion.max(load.low_mark_bytes / PORTION_MIN_DIVISOR);
         let portion = portion.min(load.held.total_bytes() / PORTION_MAX_DIVISOR);

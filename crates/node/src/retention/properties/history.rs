@@ -39,7 +39,7 @@ const BUCKETS: [(&str, Bucket); 3] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Broken {
+enum Violation {
     MoveTookSpace,
     HistoryTooShort,
     CameraRefused,
@@ -120,7 +120,7 @@ impl World {
     }
 
     /// The distinct bytes that are live only in `cams`, and those that are only in trashes.
-    fn count(&self) -> (u64, u64) {
+    fn count_distinct_bytes(&self) -> (u64, u64) {
         let mut owners = BTreeMap::new();
         let entries = self.entries("").into_iter().map(|entry| ("trash", entry.head));
         let files =
@@ -144,7 +144,7 @@ impl World {
     }
 
     /// One check of the leader, a few seconds later. Garbage is collected only when the leader asks for that.
-    fn run_pass(&mut self) -> Result<(), Broken> {
+    fn run_pass(&mut self) -> Result<(), Violation> {
         let pause = Duration::from_secs(3);
         self.now += pause;
         self.model.pass(pause);
@@ -161,7 +161,7 @@ impl World {
             });
             let freed_bytes = stored_before - self.stored_bytes + purged.sum::<u64>() * ENTRY_BYTES;
             if self.checks_account && choice.bytes != freed_bytes {
-                return Err(Broken::WrongChoice);
+                return Err(Violation::WrongChoice);
             }
             self.evicted_bytes += choice.evicted_bytes;
         }
@@ -177,7 +177,7 @@ impl World {
     }
 
     /// Returns whether both stores have taken it. A write that begins above the low mark may end below it.
-    fn put(&mut self, name: &str, size: u64) -> Result<bool, Broken> {
+    fn put(&mut self, name: &str, size: u64) -> Result<bool, Violation> {
         let mut hash = [0; 32];
         self.random.0.fill(&mut hash);
         let value = if size > INLINE_VALUE_MAX_BYTES as u64 {
@@ -195,7 +195,7 @@ impl World {
         };
         if self.disk().spare_bytes < 0 {
             let would_fit = name.starts_with("cams/") && self.model.clone().put(name, SLACK_BYTES);
-            return if would_fit { Err(Broken::CameraRefused) } else { Ok(false) };
+            return if would_fit { Err(Violation::CameraRefused) } else { Ok(false) };
         }
         if !self.leader.memory.allowance.admits(&store, self.now.into_std()) || !self.model.put(name, size) {
             return Ok(false);
@@ -252,10 +252,10 @@ impl World {
     }
 
     /// Check A.
-    fn without_loss(
+    fn check_transfer(
         &mut self,
-        transfer: impl FnOnce(&mut World) -> Result<(), Broken>,
-    ) -> Result<(), Broken> {
+        transfer: impl FnOnce(&mut World) -> Result<(), Violation>,
+    ) -> Result<(), Violation> {
         // While space is short, any deletion lets the leader take more.
         let is_short = self.disk().spare_bytes < CARD.margin_bytes as i64;
         let evicted_before = self.evicted_bytes;
@@ -265,10 +265,10 @@ impl World {
         let has_grown = self.stored_bytes > stored_before;
         self.run_pass()?;
         let has_lost = self.evicted_bytes > evicted_before || self.stored_bytes < stored_before;
-        if has_grown || has_lost && !is_short { Err(Broken::MoveTookSpace) } else { Ok(()) }
+        if has_grown || has_lost && !is_short { Err(Violation::MoveTookSpace) } else { Ok(()) }
     }
 
-    fn move_half(&mut self, from: &str, to: &str) -> Result<(), Broken> {
+    fn move_half(&mut self, from: &str, to: &str) -> Result<(), Violation> {
         // An S3 client copies and deletes, also within a bucket.
         let is_one_write = from == to && self.random.below(2) == 0;
         let keeps_source = self.random.below(4) == 0;
@@ -284,7 +284,7 @@ impl World {
         Ok(())
     }
 
-    fn delete_and_restore_half(&mut self, bucket: &str) -> Result<(), Broken> {
+    fn delete_and_restore_half(&mut self, bucket: &str) -> Result<(), Violation> {
         let files = self.half_of(bucket);
         files.iter().for_each(|(name, _)| self.delete(name));
         self.run_pass()?;
@@ -303,16 +303,16 @@ impl World {
         Ok(())
     }
 
-    fn step(&mut self) -> Result<(), Broken> {
+    fn step(&mut self) -> Result<(), Violation> {
         let size = self.random.pick(&PICTURE_BYTES);
         let (bucket, _) = self.random.pick(&BUCKETS);
         let (with_trash, _) = self.random.pick(&BUCKETS[..2]);
         let picture = self.new_name("cams/door");
         match self.random.below(100) {
-            0..4 => self.without_loss(|world| world.move_half(with_trash, with_trash))?,
-            4..6 => self.without_loss(|world| world.move_half("album", "cams"))?,
-            6 => self.without_loss(|world| world.move_half(with_trash, bucket))?,
-            7..10 => self.without_loss(|world| world.delete_and_restore_half(with_trash))?,
+            0..4 => self.check_transfer(|world| world.move_half(with_trash, with_trash))?,
+            4..6 => self.check_transfer(|world| world.move_half("album", "cams"))?,
+            6 => self.check_transfer(|world| world.move_half(with_trash, bucket))?,
+            7..10 => self.check_transfer(|world| world.delete_and_restore_half(with_trash))?,
             10..12 => {
                 self.half_of(bucket).iter().for_each(|(name, _)| self.delete(name));
                 self.measure(0);
@@ -348,11 +348,11 @@ impl World {
         self.run_pass()
     }
 
-    fn check(&mut self) -> Result<(), Broken> {
-        let (history_bytes, trash_bytes) = self.count();
+    fn check(&mut self) -> Result<(), Violation> {
+        let (history_bytes, trash_bytes) = self.count_distinct_bytes();
         let held = self.leader.observe().held;
         if self.checks_account && (held.file_bytes, held.trash_bytes) != (history_bytes, trash_bytes) {
-            return Err(Broken::WrongAccount);
+            return Err(Violation::WrongAccount);
         }
         if history_bytes + SLACK_BYTES >= self.model.history_bytes() {
             return Ok(());
@@ -361,10 +361,10 @@ impl World {
             && self.files("").iter().all(|(_, head)| head.meta.size != VIDEO_BYTES);
         let is_explained =
             lacks_video && history_bytes + SLACK_BYTES + VIDEO_BYTES >= self.model.history_bytes();
-        if is_explained { Ok(()) } else { Err(Broken::HistoryTooShort) }
+        if is_explained { Ok(()) } else { Err(Violation::HistoryTooShort) }
     }
 
-    fn run(mut self) -> Result<World, Broken> {
+    fn run(mut self) -> Result<World, Violation> {
         let video_at = self.random.below(STEPS / 2);
         while self.evicted_bytes == 0 {
             let name = self.new_name("cams/door");
@@ -391,7 +391,8 @@ fn a_full_card_keeps_what_an_ideal_store_keeps() {
     let mut evicted_bytes = 0;
     let mut transferred_files = 0;
     for seed in 0..SEEDS {
-        let world = World::new(seed, LEVEL).run().unwrap_or_else(|broken| panic!("seed {seed}: {broken:?}"));
+        let world =
+            World::new(seed, LEVEL).run().unwrap_or_else(|violation| panic!("seed {seed}: {violation:?}"));
         evicted_bytes += world.evicted_bytes;
         transferred_files += world.transferred_files;
     }
@@ -402,14 +403,14 @@ fn a_full_card_keeps_what_an_ideal_store_keeps() {
 #[test]
 fn the_faults_of_an_earlier_version_are_found() {
     for (bug, level, found_by) in [
-        (None, levels::TRASH, Broken::MoveTookSpace),
-        (Some(Bug::OldFramesStay), LEVEL, Broken::HistoryTooShort),
-        (Some(Bug::EntryPassesForCopy), LEVEL, Broken::HistoryTooShort),
-        (Some(Bug::GarbageIgnored), LEVEL, Broken::HistoryTooShort),
-        (Some(Bug::SharedBytesCountTwice), LEVEL, Broken::WrongAccount),
+        (None, levels::TRASH, Violation::MoveTookSpace),
+        (Some(Bug::OldFramesStay), LEVEL, Violation::HistoryTooShort),
+        (Some(Bug::EntryPassesForCopy), LEVEL, Violation::HistoryTooShort),
+        (Some(Bug::GarbageIgnored), LEVEL, Violation::HistoryTooShort),
+        (Some(Bug::SharedBytesCountTwice), LEVEL, Violation::WrongAccount),
     ] {
         PLANTED.set(bug);
-        let checks_account = found_by == Broken::WrongAccount;
+        let checks_account = found_by == Violation::WrongAccount;
         let is_found =
             |seed| World { checks_account, ..World::new(seed, level) }.run().err() == Some(found_by);
         assert!((0..SEEDS).any(is_found), "{bug:?}");

@@ -112,7 +112,7 @@ impl World {
             world.pictures.push_back((world.passes, FILE_MAX_BYTES));
             world.passes += 1;
         }
-        world.record(FILLING_PASSES);
+        world.run_camera(FILLING_PASSES);
         world.idle(5);
         assert!(world.evicted_bytes > 0);
         world
@@ -128,7 +128,7 @@ impl World {
     }
 
     /// Runs passes in each of which the camera sends a picture.
-    fn record(&mut self, passes: u64) {
+    fn run_camera(&mut self, passes: u64) {
         for _ in 0..passes {
             let size = FILE_MAX_BYTES - self.random.below(FILE_MAX_BYTES / 2);
             if !self.is_refusing() {
@@ -260,7 +260,7 @@ fn stop_and_resume(seed: u64) -> Result<(), Violation> {
     for _ in 0..=random.below(4) {
         world.boards[1].leave_free(random.below(if needs_snapshot { LOW_MARK_BYTES } else { FLOOR_BYTES }));
         let passes = 1 + random.below(30);
-        let run = random.pick(&[World::record, World::record, World::idle]);
+        let run = random.pick(&[World::run_camera, World::run_camera, World::idle]);
         run(&mut world, passes);
         run(&mut control, passes);
         if world.evicted_bytes > control.evicted_bytes {

@@ -111,7 +111,7 @@ struct World {
     random: Random,
     now: Instant,
     boards: Vec<Board>,
-    leading: usize,
+    leader_index: usize,
     planner: EvictionPlanner,
     peak: Peak,
     saved_peak: SavedPeak,
@@ -135,7 +135,7 @@ impl World {
             random,
             now: Instant::now(),
             boards,
-            leading: 0,
+            leader_index: 0,
             planner: EvictionPlanner::default(),
             peak: Peak::default(),
             saved_peak: SavedPeak::default(),
@@ -222,10 +222,10 @@ impl World {
         }
     }
 
-    fn something_happens(&mut self) {
+    fn random_event(&mut self) {
         let at = self.random.below(self.boards.len() as u64) as usize;
         let voting = self.boards.iter().filter(|board| board.is_voting()).count();
-        let may_fail = at != self.leading && voting > self.quorum();
+        let may_fail = at != self.leader_index && voting > self.quorum();
         let board = &mut self.boards[at];
         match self.random.below(120) {
             0 | 1 if may_fail => board.is_off = true,
@@ -239,7 +239,7 @@ impl World {
                 board.is_measured = false;
             }
             11..=16 if board.is_voting() => {
-                self.leading = at;
+                self.leader_index = at;
                 self.planner = EvictionPlanner::default();
                 self.peak = Peak::resumed(self.saved_peak);
             }
@@ -272,7 +272,7 @@ impl World {
         let known = self.boards.iter().filter(|board| board.is_voting() && !board.is_checking);
         let least_missing = known.map(|board| self.missing_bytes(board)).min().unwrap_or(picture_bytes);
         let complete_spare = board.spare_with(self.live_bytes());
-        let leader_missing = self.missing_bytes(&self.boards[self.leading]);
+        let leader_missing = self.missing_bytes(&self.boards[self.leader_index]);
         let is_exact = board.is_learner && leader_missing == 0;
         let best_spare = complete_spare + if is_exact { 0 } else { working_bytes.max(least_missing) as i64 };
         let evictable_bytes = picture_bytes.saturating_sub(limit_bytes);
@@ -297,7 +297,7 @@ impl World {
         let view = self.observe();
         let up = || (0..).map(NodeId).zip(&self.boards).filter(|(_, board)| !board.is_off);
         let reports = up().map(|(id, board)| (id, self.report(board))).collect();
-        let projection = project(&reports, NodeId(self.leading as u64), LOW_MARK_BYTES);
+        let projection = project(&reports, NodeId(self.leader_index as u64), LOW_MARK_BYTES);
         let load = Load {
             held: view.held,
             protected_bytes: self.peak.protected_bytes(&view),
@@ -381,8 +381,8 @@ impl World {
         // One that counts lacks files only while the others leave no quorum.
         let mut left_out = (0..self.boards.len()).filter(|at| !self.counted.contains(&NodeId(*at as u64)));
         let Some(at) = left_out.find(|at| lacks_much(&self.boards[*at])) else { return Ok(()) };
-        let named = self.review.unfit.iter().find(|disk| disk.id == NodeId(at as u64));
-        let remedy = &named.ok_or(Violation::UnfitDiskNotNamed)?.remedy;
+        let unfit_disk = self.review.unfit.iter().find(|disk| disk.id == NodeId(at as u64));
+        let remedy = &unfit_disk.ok_or(Violation::UnfitDiskNotNamed)?.remedy;
         let Some((_, size)) = remedy.split_once("bucket set cams --max ") else { return Ok(()) };
         let (number, unit) = size.split_at(size.find(char::is_alphabetic).unwrap());
         let units = BTreeMap::from([("B`", 1), ("kB`", 1_000), ("KiB`", 1 << 10), ("MB`", 1_000_000)]);
@@ -406,8 +406,9 @@ fn run(seed: u64) -> Result<Counts, Violation> {
     if is_ordinary {
         world.boards.iter_mut().for_each(|board| board.size_bytes = CARD_BYTES);
     }
-    for _ in 0..if is_ordinary { 0 } else { EVENTFUL_PASSES } {
-        world.something_happens();
+    let eventful_passes = if is_ordinary { 0 } else { EVENTFUL_PASSES };
+    for _ in 0..eventful_passes {
+        world.random_event();
         world.run_pass()?;
     }
     world.check_settling()?;

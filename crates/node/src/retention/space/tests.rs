@@ -61,12 +61,12 @@ impl Boards {
         } else {
             self.refused += rate;
         }
-        for (deleted, (due, bytes)) in self.garbage.iter().enumerate() {
+        for (position, (due, bytes)) in self.garbage.iter().enumerate() {
             for (disk, due) in self.disks.iter_mut().zip(due) {
                 if *due == self.second {
                     disk.spare_bytes += *bytes as i64;
                     disk.used_bytes -= *bytes;
-                    disk.reclaimed_index = disk.reclaimed_index.max(deleted as u64 + 1);
+                    disk.reclaimed_index = disk.reclaimed_index.max(position as u64 + 1);
                 }
             }
         }
@@ -241,10 +241,10 @@ fn the_space_below_the_limit_stays_reserved() {
 
 #[test]
 fn garbage_is_collected_before_anything_is_evicted() {
-    let with =
+    let target_with =
         |uncollected_bytes| first_target(&[Disk { uncollected_bytes, ..disk(250, 0) }], idle(9_000 * MB));
-    assert!(with(32 * MB).bytes == 0 && with(32 * MB).collect);
-    assert!(with(31 * MB).bytes > 0, "too little to be worth a collection of its own");
+    assert!(target_with(32 * MB).bytes == 0 && target_with(32 * MB).collect);
+    assert!(target_with(31 * MB).bytes > 0, "too little to be worth a collection of its own");
 }
 
 #[test]
