@@ -1,8 +1,12 @@
-//! How many bytes could be freed in all: by evicting files, and by purging the trashes.
+//! Counts how many bytes could be freed in all, by evicting files and by purging the trashes.
 //!
-//! The state counts the sizes of the files in a bucket and of the entries in a trash, but these may share their bytes.
-//! Each node works out the difference for itself, by the rule in `deletion`, so this needs no feature level. It reads
-//! all holders once, and after that only the shards that apply has touched.
+//! The state sums up the sizes of the files in a bucket and of the entries in a trash. These are the
+//! *nominal* sizes, which ignore that several *holders* (keys, trash entries, uploads) may share one stored
+//! *content*. Each node works out the difference for itself, by the rule in `deletion`, so this needs no
+//! feature level.
+//!
+//! Contents are grouped into *shards* by their hashes. A node reads all shards once, and after that only
+//! those that apply has touched.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,28 +23,30 @@ use super::{
 };
 use crate::local_blobs::dirty_shards::DirtyShards;
 
-/// An update ends after this many holders, and the next one continues.
+/// An update stops once it has read this many holders, and the next one continues.
 pub const UPDATE_HOLDERS_MAX: usize = 20_000;
-/// Adjacent shards that are read together.
+/// The most adjacent shards that are read together.
 const RUN_SHARDS_MAX: u16 = 64;
-/// A covered camera stores one picture all night. A shard that has a content with more holders than this is read again
-/// only when the sizes in the state have changed by [`CROWDED_TOLERANCE_BYTES`].
+/// A shard is *crowded* if one of its contents has more holders than this, as when a covered camera stores
+/// the same picture all night.
 pub const CROWDED_HOLDERS: usize = 1_000;
+/// A crowded shard is slow to read, so it is not recounted for writes until the nominal sizes have changed by
+/// this much.
 pub const CROWDED_TOLERANCE_BYTES: u64 = 16 << 20;
 
-/// Bytes that deletions for space can reach.
+/// The bytes that eviction and the purging of trashes can reach.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredBytes {
-    /// Live in buckets with `delete-oldest`, and nowhere else. It includes the part below their limit.
+    /// Bytes that are live only in buckets with `delete-oldest`, including the part below their limit.
     pub file_bytes: u64,
-    /// In trashes, and live nowhere.
+    /// Bytes that only trashes hold.
     pub trash_bytes: u64,
-    /// The records of all entries.
+    /// The estimated size of the database records of all trash entries.
     pub record_bytes: u64,
 }
 
 impl StoredBytes {
-    /// As the state counts them, regardless of sharing.
+    /// Returns the sizes as the state counts them, regardless of sharing.
     pub fn nominal(buckets: &[Bucket], trashes: &[Trash]) -> StoredBytes {
         StoredBytes {
             file_bytes: evicting_bucket_bytes(buckets),
@@ -53,50 +59,56 @@ impl StoredBytes {
         self.file_bytes + self.trash_bytes + self.record_bytes
     }
 
-    /// All but the files below the limit.
+    /// Returns the total without the files below the limit.
     pub fn deletable_bytes(&self, protected_bytes: u64) -> u64 {
         self.total_bytes() - protected_bytes.min(self.file_bytes)
     }
 
+    /// Returns by how many bytes the files and the trashes differ, added together.
     fn distance(&self, other: StoredBytes) -> u64 {
         self.file_bytes.abs_diff(other.file_bytes) + self.trash_bytes.abs_diff(other.trash_bytes)
     }
 }
 
+/// Keeps the corrections, shard by shard, that turn the nominal sizes into distinct bytes.
 #[derive(Debug, Default)]
 pub struct Account {
     /// The buckets for which the shards were counted; `None` before the first update.
     evicting: Option<EvictingBuckets>,
-    /// Only of the shards that have one.
+    /// Shards that need no correction are left out.
     corrections: BTreeMap<Shard, Correction>,
+    /// The shards that have to be counted again.
     stale: BTreeSet<Shard>,
     /// Nothing can be deleted, so the stale shards can wait.
     is_empty: bool,
-    /// The last shard that was counted. Taking turns lets none of them stay stale.
+    /// Counting resumes after this shard, so that every stale shard gets its turn.
     last_counted: Option<Shard>,
-    /// With the nominal sizes at the time at which they were counted.
+    /// The crowded shards, each with the nominal sizes at the time at which it was counted.
     crowded: BTreeMap<Shard, StoredBytes>,
 }
 
-/// What has to be added to the nominal sizes.
+/// The bytes to add to the nominal sizes for one shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Correction {
     file_bytes: i64,
     trash_bytes: i64,
 }
 
-/// The holders of one content.
+/// A summary of the holders of one content.
 #[derive(Default)]
 struct Tally {
     strongest: Claim,
     holders: usize,
-    /// How often the nominal sizes include it.
+    /// How often the nominal `file_bytes` include the content.
     files: i64,
+    /// How often the nominal `trash_bytes` include the content.
     entries: i64,
 }
 
 impl Account {
-    /// The distinct bytes of these buckets and trashes, which were just read from the state.
+    /// Recounts stale shards, and returns the distinct bytes of `buckets` and `trashes`, which the caller
+    /// must just have read from `state`. The result is an estimate unless `is_complete` returns true
+    /// afterwards.
     pub fn update(
         &mut self,
         state: &dyn StateStore,
@@ -107,8 +119,9 @@ impl Account {
         let nominal = StoredBytes::nominal(buckets, trashes);
         let evicting = EvictingBuckets::among(buckets);
         let dirty_shards = dirty_shards.take();
+
         if nominal.total_bytes() == 0 {
-            // Only what was touched after these sizes were read can need a correction.
+            // Only shards that were touched after these sizes were read can need a correction.
             *self = Account {
                 evicting: Some(evicting),
                 stale: dirty_shards,
@@ -118,6 +131,8 @@ impl Account {
             return Ok(nominal);
         }
         self.is_empty = false;
+
+        // The claim of every key depends on which buckets evict.
         if self.evicting.as_ref() != Some(&evicting) {
             self.stale = (0..Shard::COUNT).map(Shard).collect();
             self.evicting = Some(evicting.clone());
@@ -135,6 +150,7 @@ impl Account {
         {
             holders += self.recount_shards(state, &evicting, first, last, nominal)?;
         }
+
         let file_bytes = self.corrections.values().map(|correction| correction.file_bytes).sum();
         let trash_bytes = self.corrections.values().map(|correction| correction.trash_bytes).sum();
         Ok(StoredBytes {
@@ -144,11 +160,12 @@ impl Account {
         })
     }
 
-    /// False if the last update has left shards for the next one, so that its result is an estimate.
+    /// Returns false if the last update has left shards for the next one, so that its result is an estimate.
     pub fn is_complete(&self) -> bool {
         self.is_empty || self.stale.is_empty()
     }
 
+    /// Returns the first and last shard of the next run of adjacent stale shards, or `None` if none is stale.
     fn next_run(&self) -> Option<(Shard, Shard)> {
         let next = self.last_counted.and_then(|last| self.stale.range(Shard(last.0 + 1)..).next());
         let first = *next.or(self.stale.first())?;
@@ -156,7 +173,7 @@ impl Account {
         Some((first, run.take_while(|shard| self.stale.contains(shard)).last()?))
     }
 
-    /// Returns how many holders these shards have.
+    /// Recomputes the corrections of the shards `first..=last`, and returns how many holders they have.
     fn recount_shards(
         &mut self,
         state: &dyn StateStore,
@@ -174,12 +191,15 @@ impl Account {
             tally.files += i64::from(claim == Claim::Evictable);
             tally.entries += i64::from(matches!(holder, Holder::Entry { is_counted: true, .. }));
         })?;
+
         for shard in (first.0..=last.0).map(Shard) {
             self.stale.remove(&shard);
             self.corrections.remove(&shard);
             self.crowded.remove(&shard);
         }
         self.last_counted = Some(last);
+
+        // A content should count only for its strongest claim, and only once.
         for (content, tally) in &tallies {
             let files = i64::from(tally.strongest == Claim::Evictable) - tally.files;
             let entries = i64::from(tally.strongest == Claim::Trash) - tally.entries;
@@ -192,6 +212,7 @@ impl Account {
                 self.crowded.insert(content.shard(), nominal);
             }
         }
+
         Ok(tallies.values().map(|tally| tally.holders).sum())
     }
 }

@@ -2,7 +2,7 @@
 
 use replica::state::{Bucket, WhenFull};
 
-/// The buckets that can currently evict values for disk space.
+/// Returns the buckets that can evict now: those with `delete-oldest` whose age index is complete.
 pub fn evicting_buckets(buckets: &[Bucket]) -> impl Iterator<Item = &Bucket> {
     buckets.iter().filter(|bucket| evicts_oldest(bucket) && !bucket.is_being_indexed)
 }
@@ -11,7 +11,7 @@ pub fn evicting_bucket_bytes(buckets: &[Bucket]) -> u64 {
     evicting_buckets(buckets).filter_map(|bucket| bucket.usage).map(|usage| usage.bytes).sum()
 }
 
-/// All bytes ever written to these buckets, less those that users deleted.
+/// Returns all bytes ever written to these buckets, less those that users deleted.
 pub fn net_bytes_written<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
     buckets
         .filter_map(|bucket| bucket.usage)
@@ -19,7 +19,7 @@ pub fn net_bytes_written<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
         .sum()
 }
 
-/// Whether a bucket evicts its oldest values when the disks are nearly full.
+/// Returns whether a bucket evicts its oldest values when the disks are nearly full.
 pub fn evicts_oldest(bucket: &Bucket) -> bool {
     bucket.rules.when_full == WhenFull::DeleteOldest
 }

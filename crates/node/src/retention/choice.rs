@@ -1,13 +1,15 @@
-//! Chooses what bucket rules delete next: values that are too old, exceed the bucket's size, or must be evicted
-//! because the disks are nearly full. `trash` and `order` say when the entries of trashes are deleted.
+//! Chooses what bucket rules delete next: values that are too old, exceed the bucket's size, or must be
+//! evicted because the disks are nearly full. `trash` and `order` say when the entries of trashes are
+//! deleted.
 //!
-//! The state lists the values of such buckets in write order, and deletion always starts at the head of a list.
-//! Dates do not affect the order: a value with an earlier date than its predecessors was still written after
-//! them.
+//! The state keeps a *list* of each such bucket's values in write order (the age index), and deletion always
+//! starts at its head. Dates do not affect the order: a value with an earlier date than its predecessors was
+//! still written after them.
 //!
 //! Invariants:
 //! - no value is deleted before it has been kept as long as the rules say, whatever any clock said;
-//! - nothing is deleted from a bucket while values that predate its rules are not on its list yet: they are older;
+//! - nothing is deleted from a bucket while values that predate its rules are not on its list yet: they are
+//!   older;
 //! - only buckets whose rules allow it are evicted from for disk space;
 //! - the newest value of a bucket is deleted only for its age;
 //! - a list is read only when something on it may be due for deletion.
@@ -32,30 +34,37 @@ use super::{
 };
 use crate::expiry_clock::ExpiryClock;
 
-/// When disks are full, up to this many buckets have a full page of their list read; with more buckets, the pages
-/// are shorter.
+/// When disks are full, up to this many buckets have a full page of their list read; with more buckets, the
+/// pages are shorter.
 const PAGES_MAX: usize = 4;
 
-/// Chooses the next deletion. It remembers its position in each list, so that lists need not be read again.
+/// Chooses the next deletion. Remembers its position in each list, so that lists need not be read again.
 #[derive(Debug, Default)]
 pub struct Chooser {
+    /// The position in each bucket's list, by the bucket's name.
     cursors: BTreeMap<String, ListCursor>,
     trashes: TrashExpiry,
     order: EvictionOrder,
 }
 
+/// The chooser's position in one bucket's list.
 #[derive(Debug)]
 struct ListCursor {
+    /// The rules for which `next_due_at` was computed.
     rules: BucketRules,
+    /// The trash's count of restores when this cursor was created.
     restores: u64,
     /// No value up to this revision is on the list any more.
     deleted_through: Index,
-    /// Before this time, nothing on the list is too old.
+    /// The time on the expiry clock before which no value on the list is too old.
     next_due_at: i64,
 }
 
 impl Chooser {
-    /// `quota`: what to evict for disk space.
+    /// Returns the next changes to propose, or `None` if there is nothing to do.
+    ///
+    /// Trash entries and values that are due come first, then evictions within `quota`, and last the indexing
+    /// of values that predate their bucket's rules.
     pub fn next(
         &mut self,
         state: &dyn StateStore,
@@ -66,6 +75,7 @@ impl Chooser {
         let indexed_buckets =
             || view.buckets.iter().filter(|bucket| !bucket.is_being_indexed && holds_values(bucket));
         self.cursors.retain(|name, _| indexed_buckets().any(|bucket| bucket.name == *name));
+
         if let Some(choice) = self.trashes.next_due(state, view, clock)? {
             return Ok(Some(choice));
         }
@@ -74,6 +84,7 @@ impl Chooser {
                 return Ok(Some(choice));
             }
         }
+
         self.order.rewind_if_due();
         if quota.wanted_bytes > 0 {
             let evictable =
@@ -83,6 +94,7 @@ impl Chooser {
                 return Ok(Some(choice));
             }
         }
+
         let Some(unindexed) = view.buckets.iter().find(|bucket| bucket.is_being_indexed) else {
             return Ok(None);
         };
@@ -90,6 +102,8 @@ impl Chooser {
         Ok(Some(Choice { changes, ..Choice::default() }))
     }
 
+    /// Chooses the oldest values of `bucket` that are too old or exceed its maximum size. `None` if there are
+    /// none.
     fn next_due(
         &mut self,
         state: &dyn StateStore,
@@ -103,12 +117,14 @@ impl Chooser {
         if excess == 0 && (keep_s.is_none() || clock.now() < cursor.next_due_at) {
             return Ok(None);
         }
+
         let page = cursor.read_oldest(state, &bucket.name, DELETED_MAX)?;
         let is_too_old = |value: &AgeEntry| {
             let age_s = clock.now().saturating_sub(clock.written_by(value.at));
             keep_s.is_some_and(|keep_s| u64::try_from(age_s).is_ok_and(|age_s| age_s >= keep_s))
         };
         let newest = newest_revision(bucket, &page);
+
         let mut deletion = Deletion::new(state, &view.buckets, PurgeCause::Due);
         let mut chosen_bytes = 0;
         for value in &page {
@@ -119,6 +135,7 @@ impl Chooser {
             deletion.add_file(bucket, value)?;
             chosen_bytes += value.size;
         }
+
         let choice = deletion.finish();
         if choice.is_none() {
             // Nothing changes before the clock advances.
@@ -147,15 +164,19 @@ impl Chooser {
             }
             files.extend(page.into_iter().filter(|file| file.revision < newest).map(|file| (bucket, file)));
         }
+
         files.sort_by_key(|(_, file)| file.revision);
         Ok(OldestFiles { files: files.into(), end: page_ends.into_iter().min() })
     }
 
+    /// Returns the cursor of `bucket`, after resetting any part of it that is out of date.
     fn cursor(&mut self, bucket: &Bucket) -> &mut ListCursor {
         let restores = bucket.trash.as_ref().map_or(0, |trash| trash.restores);
         let new_cursor =
             || ListCursor { rules: bucket.rules, restores, deleted_through: 0, next_due_at: i64::MIN };
         let cursor = self.cursors.entry(bucket.name.clone()).or_insert_with(new_cursor);
+
+        // A restored value returns to its old place on the list, which may be before the cursor.
         if cursor.restores != restores {
             *cursor = new_cursor();
         }
@@ -168,8 +189,8 @@ impl Chooser {
 }
 
 impl ListCursor {
-    /// The first values on the list. The scan starts after those already deleted, because a database is slow to
-    /// skip many tombstones.
+    /// Reads the first page of the list. The scan starts after the values already deleted, because a database
+    /// is slow to skip many tombstones.
     fn read_oldest(
         &mut self,
         state: &dyn StateStore,
@@ -184,7 +205,8 @@ impl ListCursor {
     }
 }
 
-/// The revision of the bucket's newest value if the first page of its list has it, and otherwise a later one.
+/// Returns the revision of the bucket's newest value if `page`, the first of its list, has that value.
+/// Otherwise returns `Index::MAX`.
 fn newest_revision(bucket: &Bucket, page: &[AgeEntry]) -> Index {
     let is_whole_list = bucket.usage.is_none_or(|usage| usage.values <= page.len() as u64);
     if !is_whole_list || is_planted(Bug::NewestEvicted) {
@@ -193,7 +215,8 @@ fn newest_revision(bucket: &Bucket, page: &[AgeEntry]) -> Index {
     page.last().map_or(Index::MAX, |last| last.revision)
 }
 
-/// Bytes to delete to bring the bucket back within its size.
+/// Returns the bytes to delete from a bucket that exceeds its maximum size, including some slack. Returns 0
+/// if the bucket is within its size, or refuses new data instead.
 fn excess_bytes(bucket: &Bucket) -> u64 {
     let (Some(usage), Some(max)) = (bucket.usage, bucket.rules.deletes_above()) else { return 0 };
     if usage.bytes > max { usage.bytes - (max - rules::eviction_slack_bytes(max)) } else { 0 }

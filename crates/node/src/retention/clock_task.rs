@@ -14,19 +14,23 @@ use crate::{
     requests::{read_barrier, read_state, write},
 };
 
-/// Intervals between checks: until the clock has started or after an error, normally, and while keys have a time
-/// to live, so that a new leader soon notices that it leads.
+/// The interval between passes until the clock has started, and after an error.
 const STARTUP_PERIOD: Duration = Duration::from_secs(1);
+/// The interval between passes while no key has a time to live.
 const PERIOD: Duration = Duration::from_secs(5);
+/// The longest interval while keys have a time to live, so that a new leader soon notices that it leads.
 const FAST_PERIOD: Duration = Duration::from_secs(1);
-/// After an entry, the leader pauses for this multiple of the time it took: thousands of keys may expire at once.
+/// After writing the time, the leader pauses for this multiple of the write's duration, because thousands of
+/// keys may expire at once.
 const REST_FACTOR: u32 = 3;
 
-/// The state at an index, and the term in which this node led then.
+/// The task's last reading of the state.
 #[derive(Default)]
 struct ClockState {
     applied: Index,
+    /// The time of the expiry clock at `applied`.
     time: u64,
+    /// The term in which this node led at that reading; `None` if it did not lead.
     leader_term: Option<Term>,
 }
 
@@ -43,18 +47,21 @@ pub async fn run_expiry_clock(node: Arc<Node>) {
     }
 }
 
-/// Does what is due, and returns the delay until the next check.
+/// Updates the local clock and, on the leader, writes the time to the log if that is due. Returns the delay
+/// until the next pass.
 async fn run_pass(node: &Arc<Node>, member: &Member, last_read: &mut ClockState) -> Result<Duration, Error> {
     // Below that level, members may not understand time entries.
     if node.features.level() < levels::OBJECTS {
         return Ok(STARTUP_PERIOD);
     }
+
     let status = member.engine.status();
     let leader_term = status.settled_leader.then_some(status.term);
     if leader_term.is_some() && leader_term != last_read.leader_term {
         // A new leader may not have applied everything that the previous one wrote and timestamped.
         read_barrier(node).await?;
     }
+
     // Avoid rereading the state of an idle cluster.
     let is_stale = std::mem::take(&mut node.timekeeper.state().is_stale);
     if is_stale
@@ -65,6 +72,7 @@ async fn run_pass(node: &Arc<Node>, member: &Member, last_read: &mut ClockState)
         read_clock_state(node, last_read).await?;
         last_read.leader_term = leader_term;
     }
+
     let (due, input) = {
         let mut expiry = node.timekeeper.state();
         let input = ClockInput {
@@ -75,6 +83,7 @@ async fn run_pass(node: &Arc<Node>, member: &Member, last_read: &mut ClockState)
         };
         (expiry.clock.observe(&input, Instant::now()), input)
     };
+
     if let (Some(due), Some(term)) = (due, leader_term) {
         let started_at = Instant::now();
         let operation = Operation::Clock { at: due.at };
@@ -84,11 +93,13 @@ async fn run_pass(node: &Arc<Node>, member: &Member, last_read: &mut ClockState)
         // More keys may have expired than one entry deletes.
         return Ok(started_at.elapsed() * REST_FACTOR);
     }
+
     let Some(next_expiry) = input.next_expiry else { return Ok(PERIOD) };
     let until_expiry = node.timekeeper.state().clock.until(next_expiry, Instant::now());
     Ok(if leader_term.is_some() { until_expiry.min(FAST_PERIOD) } else { FAST_PERIOD })
 }
 
+/// Reads the state into `last_read`, and tells the timekeeper when the next key expires.
 async fn read_clock_state(node: &Node, last_read: &mut ClockState) -> Result<(), Error> {
     let (applied, time, next_expiry) = read_state(node, move |state| {
         Ok((state.applied()?.index, state::expiry_time(state)?, state::next_expiry(state)?))
@@ -96,7 +107,9 @@ async fn read_clock_state(node: &Node, last_read: &mut ClockState) -> Result<(),
     .await?;
     last_read.applied = applied;
     last_read.time = time;
+
     let mut expiry = node.timekeeper.state();
+    // An earlier expiry that was scheduled meanwhile must not be overwritten.
     if !expiry.is_stale {
         expiry.next_expiry = next_expiry;
     }

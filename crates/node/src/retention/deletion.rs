@@ -1,6 +1,7 @@
-//! How many bytes a deletion frees.
+//! Builds one deletion of files and trash entries, and counts the bytes that it frees.
 //!
-//! Stored bytes take space until their last holder is deleted, so they belong to the holder with the
+//! A *content* is a blob or value that is stored once, however many *holders* (keys, trash entries, uploads)
+//! refer to it. It takes space until its last holder is deleted, so it belongs to the holder with the
 //! strongest [`Claim`]. A [`Deletion`] applies that rule to the files and entries that are deleted next, and
 //! `account` to all that could be.
 
@@ -18,11 +19,12 @@ use super::{
     planted::{Bug, is_planted},
 };
 
-/// What the records of an entry take in the database, roughly. Tiny values fill a disk by these.
+/// The approximate size of a trash entry's records in the database. With tiny values, these fill the disk.
 pub const ENTRY_BYTES: u64 = 200;
-/// Files and entries that one deletion chooses. All members apply it in one step, and requests wait meanwhile.
+/// A deletion is full with this many files and entries. All members apply it in one step, and requests wait
+/// meanwhile.
 pub const DELETED_MAX: usize = 250;
-/// Holders of one content that are read. One deletion frees no content that has more.
+/// The limit on reading the holders of one content. A content that has more never counts as freed.
 pub const HOLDERS_MAX: usize = 4 * DELETED_MAX;
 
 /// Why stored bytes stay on the disks, the weakest reason first.
@@ -46,6 +48,7 @@ impl EvictingBuckets {
         EvictingBuckets(evicting_buckets(buckets).map(|bucket| bucket.name.clone().into_bytes()).collect())
     }
 
+    /// Returns the claim that `holder` has on its content.
     pub fn claim(&self, holder: &Holder) -> Claim {
         match holder {
             Holder::Entry { .. } if is_planted(Bug::EntryPassesForCopy) => Claim::Permanent,
@@ -58,35 +61,38 @@ impl EvictingBuckets {
     }
 }
 
-/// The next changes that the leader should make. There are none if a long list has yet to be searched further.
+/// The next changes that the leader should propose.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Choice {
+    /// Empty if the search of a long list has paused, and continues with the next choice.
     pub changes: Vec<BucketChange>,
-    /// The files and entries that they delete.
+    /// The number of files and trash entries that the changes delete.
     pub values: usize,
-    /// What they free.
+    /// The bytes that the changes free.
     pub bytes: u64,
-    /// What the buckets with `delete-oldest` lose for space.
+    /// The live bytes that the buckets with `delete-oldest` lose for disk space.
     pub evicted_bytes: u64,
-    /// They purge short-lived versions.
+    /// Whether the changes purge short-lived versions, such as a webcam's old frames.
     pub is_short_lived: bool,
 }
 
-/// Files and entries that are deleted together, and what that frees.
+/// Collects the files and trash entries that are deleted together, and counts the bytes that this frees.
 pub struct Deletion<'a> {
     state: &'a dyn StateStore,
     evicting: EvictingBuckets,
     cause: PurgeCause,
-    /// The holders of the contents that were read, including those that are deleted.
+    /// A cache of each content's holders, including those that this deletion removes.
     holders: BTreeMap<Content, Vec<Holder>>,
+    /// The keys of the files to delete.
     keys: BTreeSet<Vec<u8>>,
     /// The revisions of these keys, by bucket.
     revisions: BTreeMap<String, BTreeSet<Index>>,
-    /// The ids of the entries, with their buckets.
+    /// The ids of the trash entries to purge, with their buckets.
     entries: BTreeMap<u64, String>,
     /// The contents that are counted in `freed_bytes`.
     freed: BTreeSet<Content>,
     pub freed_bytes: u64,
+    /// See `Choice::evicted_bytes`.
     pub evicted_bytes: u64,
 }
 
@@ -115,6 +121,7 @@ impl<'a> Deletion<'a> {
     pub fn add_file(&mut self, bucket: &Bucket, file: &AgeEntry) -> Result<(), Error> {
         self.keys.insert(file.key.clone());
         self.revisions.entry(bucket.name.clone()).or_default().insert(file.revision);
+
         let contents = BTreeSet::from_iter(state::contents_of_key(self.state, &file.key)?);
         let goes_to_trash = bucket.trash.as_ref().is_some_and(|trash| trash.takes_retired(bucket.rules));
         if self.cause == PurgeCause::Space {
@@ -129,19 +136,22 @@ impl<'a> Deletion<'a> {
                 }
             }
         }
+
         if goes_to_trash { Ok(()) } else { self.count_freed(contents, file.size) }
     }
 
+    /// Adds a trash entry, unless the deletion already has it.
     pub fn add_entry(&mut self, entry: &TrashEntry) -> Result<(), Error> {
         if self.entries.insert(entry.id, bucket_name(&entry.key)).is_some() {
             return Ok(());
         }
+
         self.freed_bytes += ENTRY_BYTES;
         let contents = BTreeSet::from_iter(state::contents_of_entry(self.state, entry)?);
         self.count_freed(contents, entry.head.meta.size)
     }
 
-    /// Whether keys that stay have all bytes of this entry.
+    /// Returns whether keys or uploads that outlast this deletion hold all bytes of `entry`.
     pub fn is_live(&mut self, entry: &TrashEntry) -> Result<bool, Error> {
         let contents = state::contents_of_entry(self.state, entry)?;
         for content in &contents {
@@ -152,14 +162,15 @@ impl<'a> Deletion<'a> {
         Ok(!contents.is_empty())
     }
 
-    /// `None` if nothing was added. Files are deleted first, so that an interruption leaves too many trash
-    /// entries rather than too few.
+    /// Turns the deletion into changes, or returns `None` if nothing was added. Files are deleted first, so
+    /// that an interruption leaves too many trash entries rather than too few.
     pub fn finish(self) -> Option<Choice> {
         let values = self.len();
         let mut changes = Vec::new();
         for (name, revisions) in self.revisions {
             changes.push(BucketChange::Retire { name, revisions: Vec::from_iter(revisions) });
         }
+
         let mut by_bucket: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         for (id, name) in self.entries {
             by_bucket.entry(name).or_default().push(id);
@@ -173,6 +184,7 @@ impl<'a> Deletion<'a> {
                 });
             }
         }
+
         (values > 0).then_some(Choice {
             changes,
             is_short_lived: false,
@@ -186,7 +198,8 @@ impl<'a> Deletion<'a> {
         self.keys.len() + self.entries.len()
     }
 
-    /// Counts what a holder that was just added frees. Without `contents`, its `size` is its own.
+    /// Counts the bytes that are freed by the holder that was just added. A value without `contents` shares
+    /// nothing, so it frees its whole `size`.
     fn count_freed(&mut self, contents: BTreeSet<Content>, size: u64) -> Result<(), Error> {
         if contents.is_empty() {
             self.freed_bytes += size;
@@ -199,8 +212,8 @@ impl<'a> Deletion<'a> {
         Ok(())
     }
 
-    /// Adds the entries that have this content, and the whole value with this hash. Another value that merely has an
-    /// equal part stays.
+    /// Adds the trash entries that hold `content` and whose whole value has this `hash`. An entry that merely
+    /// shares a part stays. `remaining_claim` must have cached the holders.
     fn add_entries_of(&mut self, content: Content, hash: Option<[u8; 32]>) -> Result<(), Error> {
         for holder in self.holders[&content].clone() {
             if let Holder::Entry { key, id, .. } = holder
@@ -213,17 +226,20 @@ impl<'a> Deletion<'a> {
         Ok(())
     }
 
-    /// The strongest claim among the holders that stay.
+    /// Returns the strongest claim on `content` among the holders that outlast this deletion.
     fn remaining_claim(&mut self, content: Content) -> Result<Claim, Error> {
         if !self.holders.contains_key(&content) {
             self.holders.insert(content, state::holders(self.state, content, HOLDERS_MAX + 1)?);
         }
+
         let holders = &self.holders[&content];
         let staying = holders.iter().filter(|holder| match holder {
             Holder::Key(key) => !self.keys.contains(key),
             Holder::Entry { id, .. } => !self.entries.contains_key(id),
             Holder::Upload => true,
         });
+
+        // Holders that were not read have at least the claim of a trash entry.
         let unread_claim = if holders.len() > HOLDERS_MAX { Claim::Trash } else { Claim::None };
         Ok(staying.map(|holder| self.evicting.claim(holder)).fold(unread_claim, Claim::max))
     }

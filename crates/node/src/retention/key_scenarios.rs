@@ -12,9 +12,9 @@ const SECOND_MS: u64 = 1_000;
 const HOUR_MS: u64 = 3_600 * SECOND_MS;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// A key that was written.
+/// A key that has not expired yet.
 struct Key {
-    /// By a perfect clock.
+    /// The time of the write, by a perfect clock.
     written_ms: u64,
     ttl_ms: u64,
 }
@@ -37,13 +37,16 @@ struct Scenario {
     term: Term,
     /// The expiry time in the state.
     time: u64,
+    /// The number of time entries that were applied.
     entries: u64,
-    /// Entries whose outcome their leader does not know. They may still take effect, before any later one.
+    /// The times in the entries whose outcome their leader does not know. These may still take effect, before
+    /// any later entry.
     pending: Vec<u64>,
     /// The interval between time entries that bucket rules need.
     rules_pause_s: Option<u64>,
-    /// By expiry time.
+    /// The live keys, by their expiry time.
     keys: BTreeMap<u64, Vec<Key>>,
+    /// The lifetimes of the keys that have expired.
     lifetimes: Vec<Lifetime>,
 }
 
@@ -72,6 +75,7 @@ impl Scenario {
         self.start + Duration::from_millis(self.now_ms)
     }
 
+    /// Shows the state to the clock of `node`. Returns the time that the node should write, if one is due.
     fn check_clock(&mut self, node: usize) -> Option<DueTime> {
         let leads = (node == self.leader).then_some(self.term);
         let next_expiry = self.keys.keys().next().copied();
@@ -80,9 +84,11 @@ impl Scenario {
         self.nodes[node].observe(&input, now)
     }
 
+    /// Applies a time entry, and expires the keys that are due. Panics if one expires early.
     fn apply(&mut self, at: u64) {
         self.entries += 1;
         self.time = self.time.max(at);
+
         let later = self.keys.split_off(&(self.time + 1));
         for key in std::mem::replace(&mut self.keys, later).into_values().flatten() {
             let lifetime = Lifetime { age_ms: self.now_ms - key.written_ms, ttl_ms: key.ttl_ms };
@@ -95,7 +101,7 @@ impl Scenario {
         std::mem::take(&mut self.pending).into_iter().for_each(|at| self.apply(at));
     }
 
-    /// One check by the leader.
+    /// Lets the leader write time entries until none is due.
     fn run_leader_pass(&mut self) {
         while let Some(due) = self.check_clock(self.leader) {
             self.apply_pending();
@@ -131,7 +137,7 @@ impl Scenario {
         }
     }
 
-    /// Another node leads from now on.
+    /// Makes `node` the leader, in a new term.
     fn elect(&mut self, node: usize) {
         self.leader = node;
         self.term = Term(self.term.0 + 1);
@@ -151,6 +157,7 @@ fn a_key_ends_within_two_seconds_of_its_time_and_never_early_under_one_leader() 
     scenario.pass(HOUR_MS + 700);
     let idle = scenario.entries;
     assert!(idle <= 1, "an idle cluster writes nothing");
+
     // A bucket has a rule by now, whose entries are rare.
     for rules_pause_s in [None, pause_s(Some(30 * 86_400), false)] {
         scenario.rules_pause_s = rules_pause_s;
@@ -159,6 +166,7 @@ fn a_key_ends_within_two_seconds_of_its_time_and_never_early_under_one_leader() 
             scenario.pass(1_000_333);
         }
     }
+
     scenario.pass(DAY_MS);
     assert_eq!(scenario.lifetimes.len(), 14);
     assert!(
@@ -174,6 +182,7 @@ fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
     scenario.check_period_ms = 60 * SECOND_MS;
     scenario.set(30 * DAY_MS);
     scenario.pass(10 * DAY_MS);
+
     for node in 0..NODES {
         scenario.restart(node);
     }
@@ -182,9 +191,10 @@ fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
     assert!(scenario.entries < 1_000, "{}", scenario.entries);
     let [lifetime] = scenario.lifetimes[..] else { panic!("{:?}", scenario.lifetimes) };
     assert!(lifetime.age_ms <= 30 * DAY_MS + HOUR_MS + 2 * scenario.check_period_ms, "{lifetime:?}");
+
     scenario.check_period_ms = SECOND_MS;
-    // The others continue from the leader's time, because they have followed it. A key that is written long after
-    // the last entry is no exception.
+    // The others continue from the leader's time, because they have followed it. A key that is written long
+    // after the last entry is no exception.
     scenario.set(30 * DAY_MS);
     scenario.pass(50 * 60 * SECOND_MS);
     scenario.set(HOUR_MS);
@@ -202,6 +212,7 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
     for seed in 0..100 {
         let mut scenario = Scenario::begin();
         let mut random = fastrand::Rng::with_seed(seed);
+
         for _ in 0..400 {
             let node = random.usize(..NODES);
             match random.u64(..12) {
@@ -232,6 +243,7 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
                 _ => scenario.pass(random.u64(..5_000)),
             }
         }
+
         assert!(!scenario.lifetimes.is_empty());
     }
 }

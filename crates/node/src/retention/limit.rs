@@ -1,5 +1,5 @@
-//! Rejects a large value that can never fit, before its bytes fill the disks and make buckets delete pictures.
-//! The same goes for one that would take the working space of those buckets (`disk::allowance`).
+//! Rejects a large value that can never fit, before its bytes fill the disks and make buckets delete
+//! pictures. The same goes for one that would take the working space of those buckets (`disk::allowance`).
 //!
 //! The bucket's size is checked again when the write is applied; that is the only check for small values.
 
@@ -22,16 +22,18 @@ use crate::{
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SizeLimit {
     rules: BucketRules,
-    /// The size of the other parts of the same value.
+    /// The size of the other parts of the same multipart upload.
     other_parts_bytes: u64,
-    /// A bucket that refuses new data still lets a value shrink.
+    /// The size of the value that is replaced, if the bucket refuses data above its size, and otherwise 0.
+    /// Such a bucket still lets a value shrink.
     replaced_bytes: u64,
-    /// What was left of `disk::allowance` when the value began to arrive; `None` if that does not limit it.
+    /// The rest of `disk::allowance` when the value began to arrive; `None` if no allowance applies.
     allowed_bytes: Option<i64>,
 }
 
 impl SizeLimit {
-    /// For a value of `key`. Fails if the client has `announced` a size that cannot fit.
+    /// Returns the limit for a new value of `key`. Fails if the client has `announced` a size that cannot
+    /// fit.
     pub async fn of(node: &Node, key: &[u8], announced: Option<u64>) -> Result<SizeLimit, Error> {
         if announced.is_some_and(|size| size <= INLINE_VALUE_MAX_BYTES as u64) {
             return Ok(SizeLimit::default());
@@ -39,24 +41,27 @@ impl SizeLimit {
         SizeLimit::read(node, key, None, announced).await
     }
 
-    /// Fails if a copy of this size can never fit into the bucket of `key`. It needs no space on the disks.
+    /// Fails if a copy of this size can never fit into the bucket of `key`. Does not check the disks.
     pub async fn check_copy(node: &Node, key: &[u8], size: u64) -> Result<(), Error> {
         SizeLimit::read(node, key, None, None).await?.check(size)
     }
 
-    /// Fails if a copy would take the working space of the buckets with `delete-oldest`, and counts it otherwise.
+    /// Charges a copy to the allowance, or fails if it would take the working space of the buckets with
+    /// `delete-oldest`. `is_shared` means that the copy shares the stored bytes of its source.
     pub fn charge_copy(node: &Node, from: &[u8], to: &[u8], size: u64, is_shared: bool) -> Result<(), Error> {
         let is_admitted = node.disk.allowance.admits_copy(from, to, size, is_shared, Instant::now());
         if is_admitted { Ok(()) } else { Err(allowance_error(node)) }
     }
 
-    /// For a move or a restore that stores `bytes` a second time. Fails if something would be deleted for them.
+    /// Checks a move or a restore that stores `bytes` a second time. Fails if other files would be deleted to
+    /// make space for them.
     pub fn check_second_copy(node: &Node, bytes: u64) -> Result<(), Error> {
         let space = *node.disk.space.borrow();
         let local_bytes = space.spare_bytes().saturating_sub_unsigned(margin(space.low_mark_bytes));
         if bytes == 0 || node.disk.headroom.admits(bytes, local_bytes, space.low_mark_bytes, Instant::now()) {
             return Ok(());
         }
+
         let next_step = if node.features.level() < levels::SHARED_VALUES {
             "upgrade all boards, after which it needs no second copy"
         } else {
@@ -78,6 +83,8 @@ impl SizeLimit {
         SizeLimit::read(node, key, Some((upload, number)), announced).await
     }
 
+    /// Reads the limit from the state, and checks the `announced` size. `part` is an upload's id and a part
+    /// number.
     async fn read(
         node: &Node,
         key: &[u8],
@@ -101,6 +108,7 @@ impl SizeLimit {
         if limit.rules.when_full != WhenFull::DeleteOldest {
             limit.allowed_bytes = node.disk.allowance.left_bytes();
         }
+
         if let Some(size) = announced {
             limit.check(size)?;
             check_disk(node, size).await?;
@@ -116,6 +124,7 @@ impl SizeLimit {
         if bytes <= INLINE_VALUE_MAX_BYTES as u64 {
             return Ok(());
         }
+
         // Other uploads may have used it up meanwhile.
         let is_used_up = node.disk.allowance.left_bytes().is_some_and(|left| left < 0);
         if is_used_up || allowed.saturating_sub_unsigned(bytes) < 0 {
@@ -138,7 +147,7 @@ impl SizeLimit {
     }
 }
 
-/// The error for an exceeded allowance. If the disk is full as well, it reports that instead.
+/// Returns the error for an exceeded allowance, or for a full disk if this disk is full as well.
 fn allowance_error(node: &Node) -> Error {
     refused(node, if node.disk.is_full() { Failure::NoSpace } else { Failure::SpaceReserved })
 }
@@ -149,6 +158,7 @@ async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     if spare_bytes.saturating_sub_unsigned(size) >= 0 {
         return Ok(());
     }
+
     let (buckets, trashes) =
         read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
     let shared_bytes = node.disk.shared_bytes.load(Ordering::Relaxed);
@@ -159,6 +169,7 @@ async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     if held_bytes <= protected_bytes || fits(size, spare_bytes, held_bytes, protected_bytes) {
         return Ok(());
     }
+
     let message = format!(
         "a file of {size} bytes does not fit on the disks, even if buckets and trashes delete all that they may; nothing was \
          deleted for it"
@@ -166,10 +177,11 @@ async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     Err(not_executed(Reason::NoRoom, message))
 }
 
-/// Whether `size` fits into the spare space plus what may be deleted. `protected_bytes` are never evicted.
+/// Returns whether `size` fits into the spare space plus the deletable bytes. `protected_bytes` are never
+/// evicted.
 ///
-/// A value of up to `protected_bytes` always passes: the buckets once held twice that, and the space of what
-/// they have deleted may not be free yet.
+/// A value of up to `protected_bytes` always passes: the buckets once held twice that, and the space of their
+/// deleted files may not be free yet.
 fn fits(size: u64, spare_bytes: i64, held_bytes: u64, protected_bytes: u64) -> bool {
     size <= (held_bytes - protected_bytes).saturating_add_signed(spare_bytes).max(protected_bytes)
 }

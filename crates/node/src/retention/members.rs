@@ -1,4 +1,4 @@
-//! What the other members report about their disks.
+//! Reports this node's disk space, and polls the reports of the other members.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,24 +24,26 @@ use super::{
 use crate::{Member, Node, engine::EngineStatus, peers::dial_services};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs no
-/// space.
+/// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs
+/// no space.
 const REPORT_LIFETIME: Duration = Duration::from_secs(10);
 
+/// A member's report on its disk.
 pub type Report = wire::TellRoomResponse;
 
-/// The connections to other members, and what they reported last.
+/// The connections to other members, and their latest reports.
 #[derive(Default)]
 pub struct DiskReports {
     clients: BTreeMap<NodeId, RaftClient<Channel>>,
     reports: BTreeMap<NodeId, (Instant, Report)>,
-    /// The members that the next request asks to measure their capacity, and whether all data fits there.
+    /// The members that the next request asks to measure their capacity, each with whether all data fits on
+    /// its disk (see `Disk::fits_backlog`).
     to_measure: BTreeMap<NodeId, Option<bool>>,
-    /// The members that were last told that it does not.
+    /// The members in `to_measure` whose last clear verdict was that the data does not fit.
     too_small: BTreeSet<NodeId>,
 }
 
-/// What this node reports.
+/// Returns this node's report on its disk.
 pub fn space_report(node: &Node) -> Report {
     // Read these first, so that the space reading includes what they no longer count.
     let reclaimed_index = node.disk.reclaimed();
@@ -53,10 +55,12 @@ pub fn space_report(node: &Node) -> Report {
         let missing = node.blobs.inventory.missing();
         (missing.bytes(), missing.unchecked().len())
     };
+
     Report {
-        // Evicting for what a frozen copy holds would only give it more to hold.
+        // Count frozen copies of the state as free space: evicting for one would only give it more to hold.
         spare_bytes: space.spare_bytes().saturating_add_unsigned(frozen_bytes),
-        // With its cache, the cameras' board could look like one that other files have filled, and be ignored.
+        // With its cache, the cameras' board could look like one that other files have filled, and be
+        // ignored.
         used_bytes: space.used_bytes.saturating_sub(cache_bytes + frozen_bytes),
         // An overlay has the size of its layer in memory, which says nothing about the card.
         disk_bytes: if node.hardware.data_in_memory() { 0 } else { space.free_bytes + space.used_bytes },
@@ -69,7 +73,7 @@ pub fn space_report(node: &Node) -> Report {
         allowance_bytes: node.disk.allowance.left_bytes(),
         capacity_bytes: node.disk.capacity_bytes(),
         missing_bytes: Some(missing_bytes),
-        // The scrub has one folder at a time checked again.
+        // A single unchecked folder is normal: the scrub has one folder at a time checked again.
         is_checking_blobs: unchecked_folders > 1,
         cache_bytes,
         node_id: node.id.0,
@@ -77,18 +81,19 @@ pub fn space_report(node: &Node) -> Report {
     }
 }
 
-/// This node's disk.
+/// Returns this node's disk as its report describes it.
 pub fn disk_of(node: &Node) -> Disk {
     reported_disk(&space_report(node))
 }
 
-/// Whether a member is a learner that is to become a voter.
+/// Returns whether a member is a learner that is to become a voter.
 pub fn is_newcomer(membership: &Membership, id: NodeId) -> bool {
     membership.promoting(id).is_some()
 }
 
 impl DiskReports {
-    /// For the leader: the disks of the voters and the newcomers.
+    /// Polls the voters and the newcomers for the leader. Returns the disks of those with a valid report, and
+    /// the leader's own.
     pub async fn poll_disks(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, Disk> {
         let status = member.engine.status();
         let membership = &status.membership;
@@ -112,16 +117,22 @@ impl DiskReports {
         }
         self.to_measure =
             to_measure.into_iter().map(|id| (id, disks[&id].fits_backlog(low_mark_bytes))).collect();
+
         let has_disk_come_to_fit = self.update_too_small();
         if has_disk_come_to_fit {
+            // The checkpoint may date from when the data was too large for that disk.
             member.engine.inbox().complete([Input::CheckpointUnusable]);
         }
+
+        // Free extra space on this disk if the next snapshot transfer needs it.
         let reserve_bytes = node.disk.transfers.reserve_bytes.load(Ordering::Relaxed);
         let own_disk = disks.get_mut(&node.id).expect("every report has a disk");
         own_disk.spare_bytes = own_disk.spare_bytes.saturating_sub_unsigned(reserve_bytes);
         disks
     }
 
+    /// Updates `too_small` from the verdicts in `to_measure`. Returns true if a disk that was too small now
+    /// fits.
     fn update_too_small(&mut self) -> bool {
         let fits = |id: &NodeId| self.to_measure.get(id).copied().flatten();
         let has_come_to_fit = self.too_small.iter().any(|id| fits(id) == Some(true));
@@ -130,19 +141,19 @@ impl DiskReports {
         has_come_to_fit
     }
 
-    /// The report of the member that protects the most; `None` if none has answered.
+    /// Returns the report with the most protected bytes, or `None` if no member has answered.
     pub fn most_protective(&self) -> Option<Report> {
         self.reports.values().map(|(_, report)| *report).max_by_key(|report| report.protected_bytes)
     }
 
-    /// For any other member: the leader's report, if it answers now.
+    /// Polls the leader. Returns `None` if this node leads, knows no leader, or has no valid report from it.
     pub async fn poll_leader(&mut self, node: &Arc<Node>, member: &Member) -> Option<Report> {
         let leader = member.engine.status().leader.filter(|leader| *leader != node.id)?;
         self.poll(node, member, vec![leader]).await;
         self.reports.remove(&leader).map(|(_, report)| report)
     }
 
-    /// Asks these members at the same time, and forgets all others.
+    /// Asks the members in `ids` for their reports concurrently, and forgets all other members.
     async fn poll(&mut self, node: &Arc<Node>, member: &Member, ids: Vec<NodeId>) {
         let mut clients = std::mem::take(&mut self.clients);
         let to_measure = std::mem::take(&mut self.to_measure);
@@ -161,12 +172,14 @@ impl DiskReports {
                 Some((id, timeout(REPORT_TIMEOUT, response).await.ok()??))
             });
         }
+
         while let Some(response) = requests.join_next().await {
             if let Ok(Some((id, (client, report)))) = response {
                 self.clients.insert(id, client);
                 self.reports.insert(id, (Instant::now(), report));
             }
         }
+
         self.reports
             .retain(|id, (reported_at, _)| ids.contains(id) && reported_at.elapsed() < REPORT_LIFETIME);
     }
@@ -191,6 +204,8 @@ fn follower_report(status: &EngineStatus, id: NodeId, space: Report) -> MemberRe
     report
 }
 
+/// Asks member `id` for its report, dialing if there is no `client`. Returns the client for reuse with the
+/// report, or `None` if the call fails or another node answers.
 async fn request_report(
     node: &Node,
     request: wire::TellRoomRequest,
@@ -202,6 +217,7 @@ async fn request_report(
         None => RaftClient::new(dial_services(node, id).await?),
     };
     let report = client.tell_room(request).await.ok()?.into_inner();
+
     // In an open cluster, a new card answers at the address of the voter that it replaces.
     [0, id.0].contains(&report.node_id).then_some((client, report))
 }

@@ -1,25 +1,42 @@
-//! Retention: what buckets with rules keep, and for how long.
+//! Retention: deletes values according to the rules of their buckets, and frees space before the disks are
+//! full.
 //!
-//! The leader decides which values to delete and names them in an entry; the state applies that without a clock
-//! (`replica::state::AgeEntry`). So every member deletes the same values, and a crash at any point loses at most the
-//! decision.
+//! The leader decides which values to delete and names them in a log entry; the state applies that without a
+//! clock (`replica::state::AgeEntry`). So every member deletes the same values, and a crash at any point
+//! loses at most the decision.
 //!
-//! - `task`: the loop that enforces the rules, using the modules below;
-//! - `clock_task`: advances the `expiry_clock`, by which values, uploads and keys with a
-//!   time to live expire;
-//! - `choice`: what the rules delete next;
-//! - `trash`: which entries of the trashes are due;
-//! - `order`: what is deleted first when space is short;
-//! - `deletion`: how many bytes that frees, and `account`: how many could be freed in all;
-//! - `view`: what these read of the state, and `buckets`: which buckets evict;
-//! - `space`: how much to evict before disks are full, and how much other buckets may take (`disk::allowance`);
-//! - `reclaims`: the deletions whose space is not free on every disk yet;
-//! - `rate`: how fast data arrives;
-//! - `members`: what the other boards report about their disks, and `projection`: these disks with all files;
-//! - `fit`: which disks pictures are evicted for;
-//! - `review`: what the owner is told about them, and `remedy`: the `--max` with which one would fit;
-//! - `peak`: how much is never evicted;
-//! - `limit`: values that can never fit.
+//! # Terms
+//!
+//! - To *evict* is to delete the oldest files for disk space. Only the *evicting buckets*, those with
+//!   `delete-oldest`, allow that. Their files are typically the pictures of cameras.
+//! - Their *limit*, or *protected bytes*, is the size at which eviction stops: half of their peak size.
+//! - *Spare* space is the free space above the *low mark*, below which a node refuses new data.
+//! - Deleted bytes stay on a disk until they are *reclaimed*, by a collection of blobs or a compaction.
+//!
+//! # Modules
+//!
+//! Two tasks run on every member:
+//! - `task` enforces the rules, using the modules below;
+//! - `clock_task` advances the `expiry_clock`, by which values, uploads and keys with a time to live expire.
+//!
+//! Which values to delete:
+//! - `choice` picks the next deletion, and `trash` finds the trash entries that are due;
+//! - `order` ranks files and trash entries when space is short;
+//! - `deletion` counts the bytes that one deletion frees, and `account` those that could be freed in all;
+//! - `view` reads the state for these modules, and `buckets` selects the evicting buckets.
+//!
+//! How much to evict:
+//! - `space` computes the target, and how much other buckets may take (`disk::allowance`);
+//! - `peak` tracks the limit, `rate` the incoming data, and `reclaims` the deletions that are not reclaimed
+//!   yet;
+//! - `members` polls the members' disks, and `projection` predicts each disk once it has all files;
+//! - `fit` decides for which disks files are evicted.
+//!
+//! The rest:
+//! - `review` finds the disks to warn the owner about, and `remedy` the `--max` with which one would fit;
+//! - `limit` rejects values that can never fit;
+//! - `unfinished` measures the open multipart uploads;
+//! - `planted` lists deliberate bugs for the property tests.
 
 mod account;
 mod buckets;
@@ -59,13 +76,13 @@ pub use members::{disk_of, space_report};
 pub(crate) use space::margin;
 pub use task::enforce_bucket_rules;
 
-/// How much more of this disk the cache of thumbnails may take now.
+/// Returns how much more of this disk the cache of thumbnails may take now.
 pub fn cache_growth_bytes(node: &Node) -> u64 {
     let space = *node.disk.space.borrow();
     space::cache_growth_bytes(space.spare_bytes(), space.low_mark_bytes, node.disk.allowance.left_bytes())
 }
 
-/// Whether the frozen copies of the state must be dropped. Eviction counts on their space.
+/// Returns whether the frozen copies of the state must be dropped, because eviction counts on their space.
 pub(crate) fn needs_frozen_space(disk: &crate::disk::Disk) -> bool {
     let space = *disk.space.borrow();
     disk.is_reclaiming.load(Ordering::Relaxed)

@@ -1,11 +1,13 @@
-//! How much evictable buckets keep, whatever fills the disks: half of their peak size.
+//! Tracks the peak size of the buckets with `delete-oldest`. Half of it is their *limit*, which is protected
+//! from eviction whatever fills the disks.
 //!
-//! Every node tracks the peak, takes it over from the leader and saves it in the file `retention`. So neither a new
-//! leader, a restart nor a replaced board allows another half to be evicted. The peak falls by what users delete,
-//! rises again if they restore it, and is capped at the sum of the buckets' size limits.
+//! Every node tracks the peak, takes it over from the leader and saves it in the file `retention`. So neither
+//! a new leader, a restart nor a replaced board allows another half to be evicted. The peak falls by what
+//! users delete, rises again if they restore it, and is capped at the sum of the buckets' size limits.
 //!
-//! No more is protected than the buckets hold, so at the limit new values can replace old ones. The exception is the
-//! *overshoot*: the last file is evicted whole, and the limit stays where it was until new files have made up for that.
+//! No more is protected than the buckets hold, so at the limit new values can replace old ones. The exception
+//! is the *overshoot*: the last file is evicted whole, and the limit stays where it was until new files have
+//! made up for that.
 
 use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
@@ -20,19 +22,22 @@ const FILE: &str = "retention";
 /// overwritten all day would lower the peak bit by bit.
 const STEP_DIVISOR: u64 = 16;
 
+/// The most that the evicting buckets have held together, adjusted as the module describes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Peak {
     bytes: u64,
+    /// How far evictions have taken the buckets below the limit.
     overshoot_bytes: u64,
-    /// What the peak was before the deletions that a trash can still undo.
+    /// The peak before the deletions that a trash can still undo; 0 if there are none.
     former_bytes: u64,
     /// The reading with the highest [`net_bytes_written`] since the peak was last lowered.
     highest: Reading,
+    /// The previous reading, by which restores are noticed.
     last: Option<Reading>,
     saved: SavedPeak,
 }
 
-/// The buckets with `delete-oldest` at one time.
+/// The totals of the buckets with `delete-oldest` at one time.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reading {
     held_bytes: u64,
@@ -53,11 +58,11 @@ impl Reading {
     }
 }
 
-/// The contents of the file.
+/// The contents of the file `retention`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SavedPeak {
     bytes: u64,
-    /// An upper bound, because it shrinks with every new file.
+    /// An upper bound of the overshoot, which shrinks with every new file without being saved again.
     overshoot_bytes: u64,
     former_bytes: u64,
 }
@@ -68,7 +73,7 @@ impl Peak {
         Peak { bytes, overshoot_bytes, former_bytes, saved, ..Peak::default() }
     }
 
-    /// Without a readable file, the peak starts at what the buckets hold.
+    /// Loads the saved peak. Without a readable file, the peak starts at the buckets' current size.
     pub fn load(data_dir: &Path) -> Peak {
         let text = std::fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
         let mut numbers = text.split_whitespace().map_while(|number| number.parse().ok());
@@ -82,34 +87,38 @@ impl Peak {
         self.overshoot_bytes
     }
 
-    /// The limit. While the buckets' size is an estimate, half of that is protected too, but is not remembered.
+    /// Returns the limit. While the buckets' size is an estimate, half of that is protected too, but is not
+    /// remembered.
     pub fn protected_bytes(&self, view: &StateView) -> u64 {
         self.bytes.max(view.held.file_bytes) / 2
     }
 
-    /// The limit that other nodes take over.
+    /// Returns the limit without regard to estimates. Other nodes adopt this figure.
     pub fn persistent_limit_bytes(&self) -> u64 {
         self.bytes / 2
     }
 
-    /// Continues with what another node protects.
+    /// Replaces the limit and the overshoot with those of another node.
     pub fn adopt_limit(&mut self, bytes: u64, overshoot_bytes: u64) {
         self.bytes = bytes.saturating_mul(2);
         self.overshoot_bytes = overshoot_bytes;
     }
 
-    /// Called for an eviction for space, before the next [`Peak::observe`].
+    /// Records an eviction for space, so that it cannot lower the limit. Call this before the next
+    /// [`Peak::observe`], which trims the overshoot to the part below the limit.
     pub fn record_eviction(&mut self, bytes: u64) {
         if !is_planted(Bug::OvershootForgotten) {
             self.overshoot_bytes += bytes;
         }
     }
 
-    /// Updates the peak from the buckets' current state. Returns what has to be saved.
+    /// Updates the peak from `view`, unless that is an estimate. Returns the new contents of the file if the
+    /// change is worth saving.
     pub fn observe(&mut self, view: &StateView) -> Option<SavedPeak> {
         if view.is_estimate {
             return None;
         }
+
         self.apply_user_changes(Reading::of(view));
         let held = view.held.file_bytes;
         let max_sizes =
@@ -123,6 +132,7 @@ impl Peak {
             self.bytes = held;
         }
         self.overshoot_bytes = self.overshoot_bytes.min(self.persistent_limit_bytes().saturating_sub(held));
+
         let has_changed = self.bytes.abs_diff(self.saved.bytes) > self.bytes / STEP_DIVISOR
             || self.overshoot_bytes > self.saved.overshoot_bytes;
         if !has_changed || is_planted(Bug::PeakNotSaved) {
@@ -136,7 +146,8 @@ impl Peak {
         Some(self.saved)
     }
 
-    /// Lowers the peak by what users have deleted, and raises it again for what they have restored.
+    /// Lowers the peak by the bytes that users have deleted, and raises it again for those that they have
+    /// restored.
     fn apply_user_changes(&mut self, now: Reading) {
         if let Some(last) = self.last.replace(now).filter(|last| last.restores != now.restores) {
             // At the limit, each deleted byte has lowered the peak by two.
@@ -144,9 +155,11 @@ impl Peak {
             self.bytes += regained_bytes.min(self.former_bytes.saturating_sub(self.bytes));
         }
         self.former_bytes = if now.trashed_files > 0 { self.former_bytes.max(self.bytes) } else { 0 };
+
         let deleted_bytes = self.highest.net_written_bytes.saturating_sub(now.net_written_bytes);
         if deleted_bytes == 0 || deleted_bytes >= self.bytes / STEP_DIVISOR {
-            // Deleting a file whose copy stays, as a move by an S3 client does, takes nothing from the buckets.
+            // Deleting a file whose copy stays, as a move by an S3 client does, takes nothing from the
+            // buckets.
             let lost_bytes = deleted_bytes.min(self.highest.held_bytes.saturating_sub(now.held_bytes));
             self.bytes = self.bytes.saturating_sub(lost_bytes);
             self.highest = now;
@@ -154,13 +167,14 @@ impl Peak {
     }
 }
 
-/// Overwrites the file in place, which also works on a full disk.
+/// Saves the peak by overwriting its file in place, which also works on a full disk.
 pub fn save(data_dir: &Path, saved: SavedPeak) -> std::io::Result<()> {
     // Earlier versions read the file as long as its second line is blank.
     let SavedPeak { bytes, overshoot_bytes, former_bytes } = saved;
     let needs_second_line = overshoot_bytes > 0 || former_bytes > bytes;
     let second_line =
         if needs_second_line { format!("{overshoot_bytes} {former_bytes}") } else { String::new() };
+
     let file = File::options().create(true).truncate(false).write(true).open(data_dir.join(FILE))?;
     file.write_all_at(format!("{bytes:020}\n{second_line:41}\n").as_bytes(), 0)
 }
@@ -174,6 +188,7 @@ mod tests {
 
     const PEAK: SavedPeak = SavedPeak { bytes: 1_000, overshoot_bytes: 0, former_bytes: 0 };
 
+    /// Lets `peak` observe one bucket with this usage and maximum size, and returns the limit.
     fn limit_after(peak: &mut Peak, bytes: u64, retired_bytes: u64, max_bytes: Option<u64>) -> u64 {
         let buckets = vec![Bucket {
             name: "cams".into(),
@@ -184,6 +199,7 @@ mod tests {
             trash: None,
         }];
         let view = StateView { held: StoredBytes::nominal(&buckets, &[]), buckets, ..StateView::default() };
+
         peak.observe(&view);
         peak.protected_bytes(&view)
     }
@@ -213,6 +229,7 @@ mod tests {
         peak.record_eviction(300);
         assert_eq!(limit_after(peak, 210, 790, None), 500);
         save(dir.path(), peak.saved).unwrap();
+
         let peak = &mut Peak::load(dir.path());
         assert_eq!(limit_after(peak, 300, 790, None), 500);
         assert_eq!(limit_after(peak, 500, 790, None), 500);

@@ -20,7 +20,7 @@ pub enum Bug {
     OvershootForgotten,
     /// An entry in a trash counts as a safe copy of a file.
     EntryPassesForCopy,
-    /// Files and entries count as deletable even if they free nothing.
+    /// Files and trash entries count as deletable even if they free nothing.
     SharedBytesCountTwice,
     /// Short-lived versions wait for their turn like other entries.
     OldFramesStay,
@@ -44,6 +44,7 @@ pub enum Bug {
 
 #[cfg(test)]
 thread_local! {
+    /// The bug that is active on this thread, if any.
     pub static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
 }
 

@@ -1,7 +1,8 @@
 //! Turns the members' reports into their disks as they are, and as they will be with all files. Pure.
 //!
-//! With all files, a disk is like that of a voter which has them, the *reference*, but for its capacity. Measuring a
-//! capacity reads every blob's size. So only the members that may lack much do that, together with the reference.
+//! A disk's *capacity* is the size at which the store would reach the low mark. With all files, a disk
+//! differs only by its capacity from that of a voter which has them, the *reference*. Measuring a capacity
+//! reads every blob's size, so only the members that may lack much do that, together with the reference.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,14 +16,15 @@ use super::{
     space::{Backlog, Disk, margin, working_bytes},
 };
 
+/// A member's report on its disk, together with the leader's knowledge of that member.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MemberReport {
     pub space: TellRoomResponse,
-    /// It is a learner that is to become a voter.
+    /// The member is a learner that is to become a voter.
     pub is_learner: bool,
-    /// It lacks much of the log, and so cannot know which files it lacks.
+    /// The member lacks much of the log, and so cannot know which files it lacks.
     pub is_behind: bool,
-    /// It lacks entries that the leader's log no longer has.
+    /// The member lacks entries that the leader's log no longer has.
     pub needs_snapshot: bool,
     /// The leader refuses new data. Only then does it send entries to a member that is below its floor.
     pub leader_refuses_data: bool,
@@ -36,7 +38,8 @@ pub struct DiskProjection {
 }
 
 impl MemberReport {
-    /// Returns the leader's own report. A leader applies its deletions however full it is, so it never stalls.
+    /// Returns the leader's own report. A leader applies its deletions however full it is, so it never
+    /// stalls.
     pub fn of_leader(space: TellRoomResponse) -> MemberReport {
         let space = TellRoomResponse { is_at_floor: false, lacks_snapshot: false, ..space };
         MemberReport { space, ..MemberReport::default() }
@@ -59,11 +62,13 @@ impl MemberReport {
         }
     }
 
+    /// Returns whether the member may lack so many files that its current space is misleading.
     fn may_lack_much(&self, low_mark_bytes: u64) -> bool {
         let Some(missing_bytes) = self.space.missing_bytes else {
             // An older node decides for itself when to measure.
             return self.is_learner || self.space.capacity_bytes.is_some();
         };
+
         let is_short = self.space.spare_bytes < margin(low_mark_bytes).cast_signed();
         self.role() != DiskRole::Voter
             || self.is_behind
@@ -72,13 +77,14 @@ impl MemberReport {
     }
 }
 
-/// `reports` includes that of the leader.
+/// Returns each member's disk with its backlog of missing files. `reports` must include the leader's own.
 pub fn project(
     reports: &BTreeMap<NodeId, MemberReport>,
     leader: NodeId,
     low_mark_bytes: u64,
 ) -> DiskProjection {
     let reference = choose_reference(reports, leader, low_mark_bytes);
+
     let mut disks = BTreeMap::new();
     let mut to_measure = BTreeSet::new();
     for (id, report) in reports {
@@ -91,6 +97,7 @@ pub fn project(
             let complete = complete_disk(&report.space, &reports[&reference].space);
             complete.map_or(Backlog::Unmeasured, |disk| Backlog::Measured(Box::new(disk)))
         };
+
         let role = report.role();
         let awaits_snapshot =
             role == DiskRole::Voter && report.needs_snapshot && !is_planted(Bug::FetchingVoterCounts);
@@ -99,10 +106,12 @@ pub fn project(
             Disk { id: Some(*id), role, awaits_snapshot, backlog, ..reported_disk(&report.space) },
         );
     }
+
     DiskProjection { disks, to_measure }
 }
 
-/// The leader, unless it lacks much itself. There always is one, so files that all boards have lost stop no eviction.
+/// Chooses the reference: the leader, unless it may lack much and another voter lacks less. There always is a
+/// reference, so files that all boards have lost stop no eviction.
 fn choose_reference(reports: &BTreeMap<NodeId, MemberReport>, leader: NodeId, low_mark_bytes: u64) -> NodeId {
     let eligible = reports.iter().filter(|(_, report)| {
         report.role() == DiskRole::Voter && !report.is_behind && report.space.missing_bytes.is_some()
@@ -116,6 +125,7 @@ fn choose_reference(reports: &BTreeMap<NodeId, MemberReport>, leader: NodeId, lo
     best.map_or(leader, |(id, _)| *id)
 }
 
+/// Converts a report into a disk, with the defaults for its id, role and backlog.
 pub fn reported_disk(report: &TellRoomResponse) -> Disk {
     Disk {
         spare_bytes: report.spare_bytes,
@@ -127,7 +137,8 @@ pub fn reported_disk(report: &TellRoomResponse) -> Disk {
     }
 }
 
-/// `None` until both have measured their capacity.
+/// Predicts the disk of `report` with all files. Returns `None` until both members have measured their
+/// capacity.
 fn complete_disk(report: &TellRoomResponse, reference: &TellRoomResponse) -> Option<Disk> {
     let larger_by = capacity_for_data(report)?.saturating_sub(capacity_for_data(reference)?);
     let spare_bytes = reference.spare_bytes.saturating_add(larger_by);
@@ -139,7 +150,8 @@ fn complete_disk(report: &TellRoomResponse, reference: &TellRoomResponse) -> Opt
     })
 }
 
-/// The reserve file and the cache of thumbnails count as parts of the store, but differ between boards.
+/// Returns the capacity, if measured, without the reserve file and the cache of thumbnails. These count as
+/// parts of the store, but differ between boards.
 fn capacity_for_data(report: &TellRoomResponse) -> Option<i64> {
     let reserve_bytes = Reserve::bytes_for(reported_disk(report).size_bytes());
     Some(report.capacity_bytes?.saturating_sub_unsigned(reserve_bytes.saturating_add(report.cache_bytes)))
@@ -156,7 +168,7 @@ mod tests {
         MemberReport { space, ..MemberReport::default() }
     }
 
-    /// The first one leads.
+    /// Projects the disks of nodes 1 to 3, of which node 1 leads.
     fn projection_of(reports: [MemberReport; 3]) -> DiskProjection {
         project(&(1..).map(NodeId).zip(reports).collect(), NodeId(1), LOW_MARK_BYTES)
     }

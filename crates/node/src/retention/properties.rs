@@ -1,8 +1,10 @@
-//! Safety rules 20 and 22 under seeded random histories: a camera, files that are too large, an album that grows and
-//! shrinks, other files that fill the disks, slow disks, users who delete, copy and move pictures, and restarts. The
-//! state, the choice, the peak, the eviction target and the allowance are the real ones.
+//! Checks rules 20 and 22 of `docs/safety.md` under seeded random histories: a camera, files that are too
+//! large, an album that grows and shrinks, other files that fill the disks, slow disks, users who delete,
+//! copy and move pictures, and restarts. The state, the choice, the peak, the eviction target and the
+//! allowance are the real ones.
 //!
-//! This module checks that each deletion has a reason, `history` that enough stays, and `unequal` which disks count.
+//! This module checks that each deletion has a reason, `history` that enough stays, `unequal` which disks
+//! count, and `stalling` the cost of a voter that applies no entries.
 
 mod history;
 mod leader;
@@ -30,19 +32,28 @@ const SEEDS: u64 = 60;
 const SECONDS: u64 = 400;
 const DISK_BYTES: i64 = 1_000_000;
 const LOW_MARK_BYTES: u64 = 100_000;
+/// The range of a picture's size.
 const PICTURE_BYTES: (u64, u64) = (5_000, 20_000);
 /// The longest time for which the camera may be refused, unless other files fill the disks.
 const GAP_MAX_S: u64 = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Violation {
+    /// A file larger than its bucket's maximum size was stored.
     OversizedStored,
+    /// A deletion spared an older picture.
     NotTheOldest,
+    /// The newest picture was deleted.
     NewestGone,
+    /// Pictures were evicted although deleting all of them would give no quorum space.
     InVain,
+    /// Eviction went on below half of the true peak.
     BelowHalf,
+    /// Eviction went on below the leader's own limit.
     MoreThanAccepted,
+    /// The camera was refused for longer than `GAP_MAX_S`.
     CameraStopped,
+    /// The limit exceeds the bucket's size by more than one file.
     ReservedInVain,
 }
 
@@ -55,7 +66,7 @@ struct File {
     size: u64,
 }
 
-/// How much happened, so that a test that passes has shown something.
+/// Counts the events of a run, to prove that a test which passes has exercised them.
 #[derive(Default)]
 struct Counts {
     evicted_bytes: u64,
@@ -64,20 +75,24 @@ struct Counts {
     moves: u64,
 }
 
+/// The leader, and an independent model of the files and disks against which its deletions are checked.
 struct World {
     random: Random,
+    /// The maximum size of the bucket `cams`, if it has one.
     max_bytes: Option<u64>,
     has_album: bool,
     has_other_files: bool,
     /// Space taken by other files on each disk.
     other_bytes: Vec<i64>,
-    /// In the order of their arrival.
+    /// The files in `cams`, in the order of their arrival.
     pictures: VecDeque<File>,
     album: Vec<File>,
-    /// How many keys each blob has, and the size of all blobs.
+    /// The number of keys that refer to each blob.
     references: BTreeMap<u64, u64>,
+    /// The total size of the blobs that have a key.
     blob_bytes: u64,
-    /// Deleted values that still take space: the entry, their bytes, and the second in which it is freed.
+    /// Deleted values that still take space: the log index, their bytes, and the second in which they are
+    /// reclaimed.
     garbage: VecDeque<(u64, u64, u64)>,
     reclaimed_index: u64,
     /// The most that the bucket has held at any check, less what users deleted or copied.
@@ -106,6 +121,7 @@ impl World {
             leader: Leader::new(LOW_MARK_BYTES),
             counts: Counts::default(),
         };
+
         let name = String::from("cams");
         let at = WallTime::default();
         let rules =
@@ -126,12 +142,12 @@ impl World {
         Key::new(format!("{bucket}/{}", self.below(u64::MAX))).unwrap()
     }
 
-    /// The pictures that are not in the album too.
+    /// Returns the size of the pictures that are not in the album too.
     fn held_bytes(&self) -> u64 {
         self.pictures.iter().filter(|file| self.references[&file.blob] == 1).map(|file| file.size).sum()
     }
 
-    /// Returns the bytes that the end of this key frees.
+    /// Drops the file's reference to its blob, and returns the bytes that this frees.
     fn release(&mut self, file: &File) -> u64 {
         let keys = self.references.get_mut(&file.blob).unwrap();
         *keys -= 1;
@@ -159,6 +175,7 @@ impl World {
         self.disks().iter().filter(|disk| counts(disk)).count() > self.other_bytes.len() / 2
     }
 
+    /// Schedules the bytes that the log entry `index` deleted to be reclaimed a few seconds later.
     fn add_garbage(&mut self, index: u64, bytes: u64, second: u64) {
         let delay = 1 + self.below(8);
         self.garbage.push_back((index, bytes, second + delay));
@@ -172,6 +189,7 @@ impl World {
         let condition = Condition::Always;
         let metadata = Metadata::default();
         let store = Operation::Store { key: key.clone(), value, condition, metadata, in_bucket: true };
+
         if !self.has_quorum(|disk| disk.spare_bytes >= size as i64) {
             return None;
         }
@@ -179,6 +197,7 @@ impl World {
             self.counts.album_refusals += 1;
             return None;
         }
+
         let (revision, is_stored) = self.leader.apply(store);
         if !is_stored {
             return None;
@@ -194,11 +213,13 @@ impl World {
         self.add_garbage(index, freed, second);
     }
 
+    /// Lets the camera upload a picture, or rarely a file of about the bucket's maximum size.
     fn camera_sends(&mut self, second: u64, now: Instant) -> Result<(), Violation> {
         let size = match (self.below(100), self.max_bytes) {
             (0, Some(max)) if !self.has_album => max - 5 + self.below(10),
             _ => PICTURE_BYTES.0 + self.below(PICTURE_BYTES.1 - PICTURE_BYTES.0),
         };
+
         if let Some(file) = self.store("cams", size, now) {
             if self.max_bytes.is_some_and(|max| size > max) {
                 return Err(Violation::OversizedStored);
@@ -206,10 +227,12 @@ impl World {
             self.pictures.push_back(file);
             self.last_picture_s = second;
         }
+
         let has_stopped = !self.has_other_files && second - self.last_picture_s > GAP_MAX_S;
         if has_stopped { Err(Violation::CameraStopped) } else { Ok(()) }
     }
 
+    /// Uploads files to the album. Now and then, also deletes some, or copies all pictures there.
     fn album_changes(&mut self, second: u64, now: Instant) {
         let uploads = if self.below(4) == 0 { 50 } else { 1 };
         for _ in 0..uploads {
@@ -217,6 +240,7 @@ impl World {
             let Some(file) = self.store("album", size, now) else { break };
             self.album.push(file);
         }
+
         match self.below(100) {
             0 => {
                 for _ in 0..self.below(20) {
@@ -251,13 +275,16 @@ impl World {
         }
     }
 
+    /// Lets the other files grow, and reclaims the garbage that is due. Now and then, also removes the other
+    /// files, restarts the leader, or deletes or moves pictures.
     fn random_event(&mut self, second: u64) {
-        // A log grows on each disk in the second half, and now and then much faster.
+        // Another program's log grows on each disk in the second half of the run, now and then much faster.
         for disk in 0..self.other_bytes.len() {
             let growth_max = if self.below(300) == 0 { 2 * DISK_BYTES as u64 } else { 10_000 };
             self.other_bytes[disk] +=
                 if self.has_other_files && second > SECONDS / 2 { self.below(growth_max) as i64 } else { 0 };
         }
+
         match self.below(100) {
             0 => self.other_bytes.fill(0),
             1..=4 => self.leader.restart(),
@@ -289,26 +316,29 @@ impl World {
             }
             _ => {}
         }
+
         while let Some((index, ..)) = self.garbage.pop_front_if(|(.., due)| *due <= second) {
             self.reclaimed_index = index;
         }
     }
 
-    /// Does what the leader does, and checks each deletion against the true state of the model.
+    /// Runs one pass of the leader, and checks each deletion against the true state of the model.
     fn run_pass(&mut self, second: u64, now: Instant) -> Result<(), Violation> {
         self.most_held_bytes =
             self.most_held_bytes.min(self.max_bytes.unwrap_or(u64::MAX)).max(self.held_bytes());
         let disks = self.disks();
         let mut target = self.leader.plan(&disks, 12_500, now);
+
         let largest_file_bytes = self.max_bytes.unwrap_or(PICTURE_BYTES.1);
         if self.leader.memory.peak.persistent_limit_bytes() > self.held_bytes() + largest_file_bytes {
             return Err(Violation::ReservedInVain);
         }
+
         while self.evict(&mut target, second, now)? {}
         Ok(())
     }
 
-    /// Returns whether something was deleted.
+    /// Applies and checks the leader's next deletion. Returns false if there is none.
     fn evict(&mut self, target: &mut EvictionTarget, second: u64, now: Instant) -> Result<bool, Violation> {
         let held_bytes = self.held_bytes();
         let bucket_bytes: u64 = self.pictures.iter().map(|file| file.size).sum();
@@ -328,9 +358,11 @@ impl World {
         } else if self.pictures.is_empty() {
             return Err(Violation::NewestGone);
         }
-        // The last file goes whole.
+
+        // The last file is evicted whole, so it may cross the limit.
         let held_with_last = self.held_bytes() + evicted_files.last().map_or(0, |file| file.size);
         if self.max_bytes.is_some_and(|max| bucket_bytes > max) {
+            // This deletion was for the bucket's size, which the limit does not restrict.
             self.most_held_bytes = self.most_held_bytes.min(2 * self.held_bytes());
             return Ok(true);
         } else if !can_help {
@@ -338,6 +370,7 @@ impl World {
         } else if held_with_last <= protected {
             return Err(Violation::MoreThanAccepted);
         }
+
         self.counts.evicted_bytes += freed;
         self.counts.evictions_at_limit += u64::from(self.held_bytes() < protected + PICTURE_BYTES.1);
         // The saved peak may be a sixteenth behind.

@@ -1,7 +1,7 @@
 //! Measures the rate of incoming bytes per second.
 //!
-//! Only bytes that reach the disk count. Buckets also grow by copies, by restores, and by older values when they get their first
-//! rules, which would look like a flood and evict pictures for it.
+//! Only bytes that reach the disk count. Buckets also grow by copies, by restores, and by older values when
+//! they get their first rules, which would look like a flood and evict pictures for it.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -10,18 +10,20 @@ use tokio::time::Instant;
 /// Measurement windows. A burst counts as soon as the shortest one sees it, and until it leaves the longest.
 const WINDOWS: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(10), Duration::from_secs(60)];
 
-/// Counters that start anywhere.
+/// A reading of the node's counters. Only the differences between readings matter.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals {
+    /// The bytes that were added as blob files.
     pub blob_bytes: u64,
+    /// The bytes that were written to the Raft log.
     pub logged_bytes: u64,
-    /// Of the buckets with rules.
+    /// The bytes that were written to buckets with rules, less those that users deleted.
     pub net_written_bytes: u64,
-    /// From the trashes.
+    /// The number of restores from the trashes.
     pub restores: u64,
 }
 
-/// Sums up what fills the disk: large values, and the small ones of buckets with rules.
+/// Sums up the data that fills the disk: large values, and the small ones of buckets with rules.
 #[derive(Debug, Default)]
 pub struct Inflow {
     pub rate: Rate,
@@ -30,9 +32,12 @@ pub struct Inflow {
 }
 
 impl Inflow {
+    /// Adds the growth since the previous reading. The first reading only sets the baseline.
     pub fn record(&mut self, totals: Totals, now: Instant) {
         let last = self.last.replace(totals).unwrap_or(totals);
         let growth = |count: fn(&Totals) -> u64| count(&totals).saturating_sub(count(&last));
+
+        // Small values arrive through the log, so the buckets' growth counts only as far as the log grew too.
         let small_value_bytes =
             growth(|totals| totals.net_written_bytes).min(growth(|totals| totals.logged_bytes));
         let small_value_bytes = if totals.restores == last.restores { small_value_bytes } else { 0 };
@@ -40,7 +45,7 @@ impl Inflow {
         self.rate.record(self.bytes, now);
     }
 
-    /// Takes back up to `bytes` of what has arrived recently, the latest first.
+    /// Takes back up to `bytes` of the recent inflow, the latest first.
     pub fn discount(&mut self, bytes: u64) {
         self.bytes -= bytes.min(self.rate.recent_bytes());
         for (_, total) in &mut self.rate.0 {
@@ -49,7 +54,7 @@ impl Inflow {
     }
 }
 
-/// Readings of a counter, in order.
+/// The recent readings of a byte counter, oldest first.
 #[derive(Debug, Default)]
 pub struct Rate(VecDeque<(Instant, u64)>);
 
@@ -62,12 +67,12 @@ impl Rate {
         }
     }
 
-    /// What arrived in the longest window.
+    /// Returns the bytes that arrived in the longest window.
     pub fn recent_bytes(&self) -> u64 {
         self.0.front().zip(self.0.back()).map_or(0, |((_, before), (_, total))| total.saturating_sub(*before))
     }
 
-    /// The highest rate over one of the windows; 0 while nothing is known.
+    /// Returns the highest rate of any window, in bytes per second; 0 while nothing is known.
     pub fn per_s(&self) -> u64 {
         let Some((now, total)) = self.0.back() else { return 0 };
         let rate_over = |window: Duration| {
@@ -89,6 +94,7 @@ mod tests {
         let start = Instant::now();
         let mut rate = Rate::default();
         assert_eq!(rate.per_s(), 0);
+
         let mut total = 0;
         let mut pass = |seconds: std::ops::Range<u64>, each: u64| {
             for second in seconds {
@@ -97,6 +103,7 @@ mod tests {
             }
             rate.per_s()
         };
+
         assert_eq!(pass(0..100, 10), 10);
         assert_eq!(pass(100..103, 5_000), 5_000);
         assert!(pass(103..150, 10) > 200);
@@ -115,6 +122,7 @@ mod tests {
             );
             (inflow.rate.per_s(), inflow.rate.recent_bytes())
         };
+
         assert_eq!(after(0, 100, 20_000_000_000), (100, 100), "a first rule, or copies");
         assert_eq!(after(5_000, 3_000, 8_000), (8_000, 8_000), "large and small pictures");
         assert_eq!(after(0, 9_000, 0), (0, 0), "values that replace others");
@@ -140,6 +148,7 @@ mod tests {
             inflow.discount(discount_bytes);
             inflow.rate.recent_bytes()
         };
+
         assert_eq!(after(0, 0, 0), 0);
         assert_eq!(after(1, 1_000, 900), 100);
         assert_eq!(after(2, 1_000, 5_000), 0);

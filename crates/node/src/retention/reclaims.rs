@@ -1,8 +1,9 @@
-//! The deletions whose space is not free on every disk yet. Pure.
+//! Tracks the deletions whose space is not free on every disk yet. Pure.
 //!
-//! The planner counts these bytes as free, so that it never evicts twice for one shortage. A deletion is *pending* until
-//! every disk that counts has reclaimed it. A voter is *paused* while it applies no entries, because it is stalled or
-//! fetches a snapshot. It does not count then, so the deletions that it *misses* are remembered for it alone.
+//! The planner counts these bytes as free, so that it never evicts twice for one shortage. A deletion is
+//! *pending* until every disk that counts (see `fit`) has reclaimed it. A voter is *paused* while it applies
+//! no entries, because it is stalled or fetches a snapshot. It does not count then, so the deletions that it
+//! *misses* are remembered for it alone.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -12,7 +13,7 @@ use std::{
 use raft::{Index, NodeId};
 use tokio::time::Instant;
 
-/// Deletions tracked individually; older ones are merged.
+/// The most deletions that a list tracks individually; older ones are merged.
 const DELETIONS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
@@ -24,7 +25,8 @@ pub struct Reclaims {
 #[derive(Debug, Default)]
 struct MissedDeletions {
     deletions: Deletions,
-    /// The voter was paused at its last report. It stays so while it is off, as for the restart that frees its disk.
+    /// The voter was paused at its last report. It stays so while it is off, as for the restart that frees
+    /// its disk.
     is_paused: bool,
 }
 
@@ -32,6 +34,7 @@ struct MissedDeletions {
 #[derive(Debug, Default)]
 struct Deletions(VecDeque<Deletion>);
 
+/// One deletion, or several that were merged.
 #[derive(Clone, Copy, Debug)]
 struct Deletion {
     /// The state had applied the last of these deletions at this index.
@@ -41,6 +44,7 @@ struct Deletion {
 }
 
 impl Reclaims {
+    /// Records a deletion that frees `bytes`, and that the state had applied at the index `through`.
     pub fn record_deletion(&mut self, bytes: u64, through: Index, now: Instant) {
         let deletion = Deletion { through, bytes, deleted_at: now };
         self.pending.push(deletion);
@@ -69,14 +73,16 @@ impl Reclaims {
         self.pending.bytes_after(index)
     }
 
-    /// Returns the bytes that a member has yet to reclaim, pending ones included. `None` unless it has missed some.
+    /// Returns the bytes that a member has yet to reclaim, pending ones included. Returns `None` if it is not
+    /// paused and has no missed deletions left.
     pub fn bytes_with_missed(&self, id: NodeId, reclaimed_index: Index) -> Option<u64> {
         let missed = &self.missed.get(&id)?.deletions;
         let later_bytes = self.pending.bytes_after(reclaimed_index.max(missed.last_index()));
         Some(missed.bytes_after(reclaimed_index) + later_bytes)
     }
 
-    /// Removes the oldest pending deletion if it is not after `reclaimed_index`, and returns how long it was pending.
+    /// Removes the oldest pending deletion if it is not after `reclaimed_index`, and returns how long it was
+    /// pending.
     pub fn pop_reclaimed(&mut self, reclaimed_index: Index, now: Instant) -> Option<Duration> {
         let oldest = self.pending.0.pop_front_if(|oldest| oldest.through <= reclaimed_index)?;
         Some(now.duration_since(oldest.deleted_at))
@@ -86,7 +92,7 @@ impl Reclaims {
 impl Deletions {
     fn push(&mut self, deletion: Deletion) {
         match self.0.back_mut() {
-            // The deletions of one check are reclaimed together.
+            // The deletions of one pass share their time, and are reclaimed together.
             Some(last) if last.deleted_at == deletion.deleted_at => {
                 last.bytes += deletion.bytes;
                 last.through = deletion.through;

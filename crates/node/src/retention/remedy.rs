@@ -1,7 +1,7 @@
-//! The `--max` with which a disk that is too small would fit, and what that deletes. Pure.
+//! Advises the `--max` with which a disk that is too small would fit, and says how much that deletes. Pure.
 //!
-//! The advice never relies on a later eviction, on a trash, or on files that share their bytes. So it may delete more
-//! than the least that would do, but it is enough, and it says how much.
+//! The advice never relies on a later eviction, on a trash, or on files that share their bytes. So it may
+//! delete more than the least that would do, but it is enough, and it says how much.
 
 use replica::state::Bucket;
 use rules::cli_values::{Retention, approximate_size};
@@ -11,20 +11,23 @@ use super::{
     space::{Load, margin},
 };
 
-/// Commands that are spelled out, so that a notification has space for them. Further buckets are only mentioned.
+/// The most commands that are spelled out, so that they fit into a notification. Further buckets are only
+/// mentioned.
 const COMMANDS_MAX: usize = 2;
-/// The advised size is rounded down to so many digits.
+/// The advised size is rounded down to this many significant digits.
 const SIGNIFICANT_DIGITS: u32 = 3;
-/// The trashes are mentioned if they hold 1/n of what is needed.
+/// The trashes are mentioned if they hold more than 1/n of the needed bytes.
 const TRASH_DIVISOR: u64 = 10;
 
-/// The end of a message that has offered to free or replace the disk.
+/// Returns advice on how to free `needed_bytes`. It begins with "or", because it ends a message that has
+/// offered to free or replace the disk.
 pub fn describe(needed_bytes: u64, load: Load, buckets: &[Bucket]) -> String {
     let sizes =
         evicting_buckets(buckets).filter_map(|bucket| Some((bucket.name.as_str(), bucket.usage?.bytes)));
     describe_sizes(needed_bytes, load, sizes.collect())
 }
 
+/// Like `describe`, given the name and size of each evicting bucket.
 fn describe_sizes(needed_bytes: u64, load: Load, mut sizes: Vec<(&str, u64)>) -> String {
     sizes.sort_by_key(|(_, bytes)| *bytes);
     let mut text = match advised_max(needed_bytes, load, &sizes) {
@@ -33,19 +36,23 @@ fn describe_sizes(needed_bytes: u64, load: Load, mut sizes: Vec<(&str, u64)>) ->
             "or delete files, because no --max on the buckets with delete-oldest would make it fit".into()
         }
     };
+
     if load.held.trash_bytes > needed_bytes / TRASH_DIVISOR {
         text += &format!("; emptying the trash first frees {}", approximate_size(load.held.trash_bytes));
     }
     text
 }
 
-/// One size for all buckets that are larger, so that a small bucket loses nothing. `sizes` are ascending.
+/// Returns one maximum size that frees `needed_bytes` if all larger buckets get it, so that a small bucket
+/// loses nothing. Returns `None` if there is no usable size. `sizes` must be ascending.
 fn advised_max(needed_bytes: u64, load: Load, sizes: &[(&str, u64)]) -> Option<u64> {
     let mut left_bytes = load.held.file_bytes.checked_sub(needed_bytes)?;
     // With less, the cameras would have no history, and their files might be refused as too large.
     if left_bytes < margin(load.low_mark_bytes) {
         return None;
     }
+
+    // Share the remaining bytes equally. A bucket below its share leaves the difference to the larger ones.
     for (smaller_buckets, (_, bytes)) in sizes.iter().enumerate() {
         let share_bytes = left_bytes / (sizes.len() - smaller_buckets) as u64;
         if *bytes > share_bytes {
@@ -57,6 +64,7 @@ fn advised_max(needed_bytes: u64, load: Load, sizes: &[(&str, u64)]) -> Option<u
     None
 }
 
+/// Spells out the commands that limit the larger buckets to `max_bytes`, and how much they delete.
 fn describe_commands(max_bytes: u64, sizes: &[(&str, u64)]) -> String {
     let options = Retention { keep_s: 0, max_bytes, deletes_oldest: false }.options();
     let larger: Vec<_> = sizes.iter().rev().filter(|(_, bytes)| *bytes > max_bytes).collect();
@@ -66,6 +74,7 @@ fn describe_commands(max_bytes: u64, sizes: &[(&str, u64)]) -> String {
     if larger.len() > COMMANDS_MAX {
         commands.push("the same for every other bucket with delete-oldest that holds more".into());
     }
+
     let held_bytes: u64 = larger.iter().map(|(_, bytes)| bytes).sum();
     let kept_bytes = (max_bytes - rules::eviction_slack_bytes(max_bytes)) * larger.len() as u64;
     format!(

@@ -1,4 +1,8 @@
-//! What the owner has to know about the disks: which do not fit, and whose other files cost pictures. Pure.
+//! Finds the disks to warn the owner about: those that do not fit, and those whose other files cost pictures.
+//! Pure.
+//!
+//! *Other files* belong to other programs. They are estimated as the space that a disk uses beyond that of
+//! the voter which uses the least. The *history* is the pictures that the evicting buckets keep.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +16,11 @@ use super::{
 };
 use crate::disk::{DiskReview, StalledVoter, UnfitDisk};
 
-/// A voter is named when its other files have cost 1/n of the peak, and until that has halved.
+/// A voter is named for shortening the history when its other files have cost 1/n of the peak, and until that
+/// cost has halved.
 const SHORTENED_DIVISOR: u64 = 10;
 
+/// A member's disk, with the verdict on whether files are evicted for it.
 #[derive(Clone, Copy, Debug)]
 pub struct ClassifiedDisk {
     pub id: NodeId,
@@ -22,6 +28,7 @@ pub struct ClassifiedDisk {
     pub fit: DiskFit,
 }
 
+/// Returns each disk with the planner's verdict on it.
 pub fn classified(
     planner: &EvictionPlanner,
     disks: &BTreeMap<NodeId, Disk>,
@@ -34,7 +41,9 @@ pub fn classified(
         .collect()
 }
 
-/// `named`: the voter that the previous review has named for shortening the history.
+/// Reviews the disks. While `load` is an estimate, only the stalled voters are determined.
+///
+/// `last_named` is the voter that the previous review has named for shortening the history.
 pub fn review(
     disks: &[ClassifiedDisk],
     load: Load,
@@ -61,6 +70,7 @@ pub fn review(
         // If all disks are simply full, none is to blame.
         let lacks_files = complete.spare_bytes < member.disk.current.spare_bytes;
         let is_unfit = is_left_out && complete.spare_bytes <= 0 && (is_full_first || lacks_files);
+
         if is_unfit {
             let needed_bytes = working_bytes(load.low_mark_bytes) + complete.spare_bytes.unsigned_abs();
             let remedy = match member.disk.role {
@@ -70,13 +80,16 @@ pub fn review(
             };
             review.unfit.push(UnfitDisk { id: member.id, needed_bytes, remedy });
         }
+
         if member.fit == DiskFit::Crowded && (is_full_first || is_unfit) && load.protected_bytes > 0 {
             review.crowded_voters.push(member.id);
         }
     }
+
     let running_voters = disks.iter().filter(|member| member.disk.role == DiskRole::Voter);
     let usable = running_voters.filter(|member| member.fit != DiskFit::TooSmall || member.disk.has_space);
     review.blocks_quorum = !review.unfit.is_empty() && usable.count() < load.quorum;
+
     review.shortened_by = fullest
         .filter(|(member, disk)| {
             shortens_history(*disk, least_used_bytes, load, last_named == Some(member.id))
@@ -102,13 +115,17 @@ fn stalled_voters(disks: &[ClassifiedDisk], least_used_bytes: u64, load: Load) -
         .collect()
 }
 
+/// Returns whether the other files on `disk` have displaced enough pictures to report it. The thresholds are
+/// halved for a voter that `is_named` already, so that the alert does not flap.
 fn shortens_history(disk: Occupancy, least_used_bytes: u64, load: Load, is_named: bool) -> bool {
     let peak_bytes = 2 * load.protected_bytes;
     let working_bytes = working_bytes(load.low_mark_bytes);
     let lost_bytes = peak_bytes.saturating_sub(load.held.file_bytes);
     let extra_bytes = disk.used_bytes - least_used_bytes;
+
     // Pictures also expire. Then the disk has the space that they took.
     let could_regain = disk.spare_bytes >= (lost_bytes + working_bytes / 2).cast_signed();
+
     let hysteresis = if is_named { 2 } else { 1 };
     let threshold_bytes = peak_bytes / SHORTENED_DIVISOR / hysteresis;
     // The boards' logs and databases differ by less than the working space.
@@ -121,7 +138,7 @@ mod tests {
     use super::*;
     use crate::retention::account::StoredBytes;
 
-    /// The peak is 10,000 bytes. The third voter uses `extra_bytes` more than the others.
+    /// Reviews three voters with a peak of 10,000 bytes. The third uses `extra_bytes` more than the others.
     fn review_with(
         file_bytes: u64,
         extra_bytes: u64,
@@ -147,6 +164,7 @@ mod tests {
             voter(2, file_bytes, 5_000, DiskFit::Counts),
             voter(3, file_bytes + extra_bytes, spare_bytes, fit),
         ];
+
         let held = StoredBytes { file_bytes, ..StoredBytes::default() };
         let load = Load { held, protected_bytes: 5_000, low_mark_bytes: 200, ..Load::default() };
         review(&disks, load, &[], is_named.then_some(NodeId(3)))

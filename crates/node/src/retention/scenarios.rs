@@ -23,7 +23,7 @@ const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
 const PASS_PERIOD_S: u64 = 5;
 
-/// A cluster and its leader.
+/// The real state, with the clock and the chooser of its leader, in simulated time.
 struct Scenario {
     state: CountingState,
     start: Instant,
@@ -55,6 +55,7 @@ impl Scenario {
         }
     }
 
+    /// Applies `operation` as the next log entry, on behalf of a user who is not an admin.
     fn run(&self, operation: Operation) {
         let at = WallTime { ms: self.now_s * 1_000, is_certain: true };
         let command: Command =
@@ -68,6 +69,7 @@ impl Scenario {
         StateView::read(&self.state, &mut self.account, &self.dirty_shards).unwrap()
     }
 
+    /// Creates a bucket.
     fn make(&self, name: &str) {
         self.run(Operation::Bucket(BucketChange::Make { name: name.into(), at: WallTime::default() }));
     }
@@ -77,7 +79,7 @@ impl Scenario {
         self.run(Operation::Bucket(BucketChange::SetRules { name: name.into(), rules, now }));
     }
 
-    /// `date_s`: the wall clock of the board that receives the value.
+    /// Stores an inline value of size `bytes`. `date_s` is the wall clock of the board that receives it.
     fn write(&mut self, name: &str, bytes: usize, date_s: u64) {
         let metadata = Metadata::written(WallTime { ms: date_s * 1_000, is_certain: true });
         let key = Key::new(name).unwrap();
@@ -86,12 +88,14 @@ impl Scenario {
         self.written_at_s.insert(name.into(), self.now_s);
     }
 
+    /// Returns all live keys, in order.
     fn names(&self) -> Vec<String> {
         let all = state::list(&self.state, b"", b"", usize::MAX, usize::MAX).unwrap();
         all.into_iter().map(|(key, _)| String::from_utf8(key).unwrap()).collect()
     }
 
-    /// One check by the leader: it writes the time if that is due, and makes all changes.
+    /// Runs one pass of the leader: writes the time if that is due, applies the rules, and tries to free
+    /// `needed_bytes`. Returns the choices that it applied.
     fn run_pass(&mut self, mut needed_bytes: u64) -> Vec<Choice> {
         let pause = self.view().pause_s();
         let now = self.start + Duration::from_secs(self.now_s);
@@ -101,6 +105,7 @@ impl Scenario {
             self.run(Operation::Clock { at: due.at });
             self.clock.record_written(due, Term(1), due.at);
         }
+
         let mut choices = Vec::new();
         loop {
             let view = self.view();
@@ -113,7 +118,8 @@ impl Scenario {
         }
     }
 
-    /// Advances time with a check every few seconds. Returns the age at which each value was deleted.
+    /// Advances time, with a pass of the leader every few seconds. Returns the age at which each value was
+    /// deleted.
     fn pass(&mut self, seconds: u64) -> Vec<u64> {
         let end = self.now_s + seconds;
         let mut ages = Vec::new();
@@ -134,7 +140,7 @@ impl Scenario {
         ages
     }
 
-    /// Another node leads, or all boards were off for this long.
+    /// Replaces the leader with one that remembers nothing, after `off_s` seconds without a leader.
     fn restart(&mut self, off_s: u64) {
         self.now_s += off_s;
         let now = self.start + Duration::from_secs(self.now_s);
@@ -156,6 +162,7 @@ fn each_value_is_kept_for_its_time_and_little_longer_whatever_the_boards_clocks_
     let mut scenario = Scenario::begin();
     scenario.make("cams");
     scenario.set_rules("cams", keep(2 * HOUR_S));
+
     let mut ages = Vec::new();
     for number in 0..60 {
         // One board lives in 1970 and one in 2100.
@@ -163,6 +170,7 @@ fn each_value_is_kept_for_its_time_and_little_longer_whatever_the_boards_clocks_
         scenario.write(&format!("cams/{number:03}"), 10, date_s);
         ages.extend(scenario.pass(600));
     }
+
     assert!(ages.len() > 40, "{ages:?}");
     let step_s = 2 * HOUR_S / 24;
     assert!(ages.iter().all(|age| (2 * HOUR_S..=2 * HOUR_S + 3 * step_s).contains(age)), "{ages:?}");
@@ -175,10 +183,12 @@ fn nothing_goes_too_early_when_leaders_change_or_all_boards_were_off_for_a_month
     scenario.set_rules("cams", keep(DAY_S));
     scenario.write("cams/first", 10, 0);
     assert!(scenario.pass(HOUR_S).is_empty());
+
     for _ in 0..10 {
         scenario.restart(3);
         assert!(scenario.pass(HOUR_S).is_empty());
     }
+
     scenario.restart(30 * DAY_S);
     scenario.write("cams/second", 10, 0);
     assert!(scenario.pass(10 * HOUR_S).is_empty(), "nobody knows how long the boards were off");
@@ -193,9 +203,11 @@ fn a_new_rule_takes_what_is_too_old_by_its_date_and_leaves_what_came_today() {
     for (name, days) in [("a", 40), ("b", 31), ("c", 29), ("d", 0)] {
         scenario.write(&format!("cams/{name}"), 10, (100 - days) * DAY_S);
     }
+
     scenario.set_rules("cams", keep(30 * DAY_S));
     scenario.pass(60);
     assert_eq!(scenario.names(), ["cams/c", "cams/d"]);
+
     scenario.set_rules("cams", keep(HOUR_S));
     assert_eq!(scenario.pass(50 * 60).len(), 1, "the last one came less than an hour ago");
 }
@@ -209,6 +221,7 @@ fn a_bucket_that_is_too_large_loses_its_oldest_values_and_no_others() {
     scenario.write("docs/old", 9_000, 0);
     scenario.set_rules("cams", delete_oldest(Some(10_000)));
     scenario.set_rules("docs", BucketRules { max_bytes: Some(100), ..BucketRules::default() });
+
     for number in 0..40 {
         // A name says nothing about the age.
         scenario.write(&format!("cams/{:02}", 99 - number), 1_000, 0);
@@ -216,6 +229,7 @@ fn a_bucket_that_is_too_large_loses_its_oldest_values_and_no_others() {
         let used = state::bucket(&scenario.state, "cams").unwrap().unwrap().usage.unwrap();
         assert!(used.bytes <= 10_000, "{used:?}");
     }
+
     let left = scenario.names();
     assert_eq!(left.len(), 10 + 1);
     assert!(left.contains(&"docs/old".into()) && left.contains(&"cams/60".into()), "{left:?}");
@@ -235,8 +249,10 @@ fn full_disks_evict_the_oldest_values_across_buckets() {
     scenario.set_rules("cams", delete_oldest(None));
     scenario.set_rules("garden", delete_oldest(None));
     scenario.set_rules("docs", keep(DAY_S));
+
     assert!(scenario.run_pass(0).iter().all(|choice| choice.bytes == 0), "the lists are made first");
     assert_eq!(scenario.run_pass(4_500).iter().map(|choice| choice.bytes).sum::<u64>(), 5_000);
+
     let left = scenario.names();
     for gone in ["cams/0", "garden/0", "cams/1", "garden/1", "cams/2"] {
         assert!(!left.contains(&gone.into()), "{left:?}");
@@ -253,6 +269,7 @@ fn eviction_ends_with_the_file_that_reaches_the_limit() {
         scenario.write(&format!("cams/{number}"), bytes, 0);
     }
     scenario.run_pass(0);
+
     let view = scenario.view();
     let mut evicted = |above_limit_bytes| {
         let quota = Quota { wanted_bytes: 5_000, urgent_bytes: 0, above_limit_bytes };
@@ -273,6 +290,7 @@ fn a_thousand_old_values_go_in_steps_and_each_once() {
     for number in 0..1_000 {
         scenario.write(&format!("cams/{number:04}"), 10, 0);
     }
+
     let choices = scenario.run_pass(u64::MAX);
     assert!(choices.len() >= 4 && choices.iter().all(|choice| choice.values <= 250), "{}", choices.len());
     let used = state::bucket(&scenario.state, "cams").unwrap().unwrap().usage.unwrap();
@@ -289,6 +307,7 @@ fn lists_are_read_only_when_something_may_have_to_go() {
         scenario.write(&format!("cams/{number}"), 10, 0);
     }
     scenario.pass(60);
+
     let view = scenario.view();
     let before = scenario.state.scans.load(Ordering::Relaxed);
     for _ in 0..100 {

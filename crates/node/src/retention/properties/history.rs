@@ -1,5 +1,6 @@
-//! How much stays on a full card: seeded histories run against the real state and against an ideal store
-//! (`space_model`). The card is filled by the values and blobs that the state really has; records take no space.
+//! Checks how many pictures stay on a full card: seeded histories run against the real state and against an
+//! ideal store (`space_model`). The card is filled by the values and blobs that the state really has; records
+//! take no space.
 //!
 //! - Check A: a move or a restore, of any number of files, stores nothing and evicts nothing.
 //! - Check B: the cameras' history is never more than [`SLACK_BYTES`] shorter than the ideal store's.
@@ -27,10 +28,10 @@ const STEPS: u64 = 250;
 const CARD: Card =
     Card { bytes: 28_000_000, low_mark_bytes: 4_000_000, margin_bytes: 2_000_000, working_bytes: 4_000_000 };
 const PICTURE_BYTES: [u64; 3] = [2_000, 60_000, 500_000];
-/// More than the working space.
+/// The size of a video, which exceeds the working space.
 const VIDEO_BYTES: u64 = 4_500_000;
-/// A portion that is evicted ahead of need, as much garbage, and a whole picture on each side. The video adds its own
-/// size while only the ideal store has it.
+/// The tolerance of check B: a portion that is evicted ahead of need, as much garbage, and a whole picture on
+/// each side. The video adds its own size while only the ideal store has it.
 const SLACK_BYTES: u64 = 2 * CARD.low_mark_bytes / 16 + 2 * PICTURE_BYTES[2];
 const BUCKETS: [(&str, Bucket); 3] = [
     ("cams", Bucket { deletes_oldest: true, has_trash: true }),
@@ -40,23 +41,33 @@ const BUCKETS: [(&str, Bucket); 3] = [
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Violation {
+    /// Check A failed.
     MoveTookSpace,
+    /// Check B failed.
     HistoryTooShort,
+    /// The card was too full for a picture, although the ideal store had space to spare.
     CameraRefused,
+    /// The account differs from a count of all keys and trash entries.
     WrongAccount,
+    /// A choice did not free the bytes that it claimed.
     WrongChoice,
 }
 
+/// The real store (`leader`) and the ideal one (`model`), which get the same operations.
 struct World {
     random: Random,
     leader: Leader,
     model: Model,
     now: Instant,
+    /// The space that other programs take on the card.
     other_bytes: u64,
-    /// What the state has, and what it had since the last collection besides.
+    /// The size of the values and blobs in the state.
     stored_bytes: u64,
+    /// The bytes that have left the state since the last collection.
     garbage_bytes: u64,
     reclaimed_index: u64,
+    /// Whether to report `WrongAccount` and `WrongChoice`, which could hide the violation that a test
+    /// expects.
     checks_account: bool,
     evicted_bytes: u64,
     transferred_files: u64,
@@ -67,6 +78,7 @@ impl World {
         let mut leader = Leader::new(CARD.low_mark_bytes);
         let mut model = Model::new(CARD);
         leader.apply(Operation::Level(level));
+
         for (name, bucket) in BUCKETS {
             model.create_bucket(name, bucket);
             let now = leader.wall_time;
@@ -83,6 +95,7 @@ impl World {
                 leader.apply(Operation::Bucket(change));
             }
         }
+
         World {
             random: Random::new(seed),
             leader,
@@ -107,7 +120,8 @@ impl World {
         state::trash_entries(&self.leader.state, prefix.as_bytes(), None, usize::MAX, usize::MAX).unwrap()
     }
 
-    /// Takes what the state has lost since the last call for garbage. `written_bytes`: what it has got meanwhile.
+    /// Updates `stored_bytes`, and counts the bytes that the state has lost since the last call as garbage.
+    /// `written_bytes` were added to the state meanwhile.
     fn measure(&mut self, written_bytes: u64) {
         let state = &self.leader.state;
         let blobs = state::blobs(state, None, usize::MAX).unwrap().into_iter().map(|blob| blob.size);
@@ -115,16 +129,18 @@ impl World {
             Scan { start: b"v".into(), end: Some(b"w".into()), max_items: usize::MAX, max_bytes: usize::MAX };
         let values = state.scan(&scan).unwrap().into_iter().map(|(_, value)| value.len() as u64);
         let stored_bytes = blobs.chain(values).sum();
+
         self.garbage_bytes += (self.stored_bytes + written_bytes).saturating_sub(stored_bytes);
         self.stored_bytes = stored_bytes;
     }
 
-    /// The distinct bytes that are live only in `cams`, and those that are only in trashes.
+    /// Returns the distinct bytes that are live only in `cams`, and those that are only in trashes.
     fn count_distinct_bytes(&self) -> (u64, u64) {
         let mut owners = BTreeMap::new();
         let entries = self.entries("").into_iter().map(|entry| ("trash", entry.head));
         let files =
             BUCKETS.iter().flat_map(|(name, _)| self.files(name).into_iter().map(|(_, head)| (*name, head)));
+        // Owners come in the order of their claims, so the strongest one is inserted last.
         for (owner, head) in entries.chain(files) {
             owners.insert(head.hash(), (owner, head.meta.size));
         }
@@ -143,15 +159,18 @@ impl World {
         }
     }
 
-    /// One check of the leader, a few seconds later. Garbage is collected only when the leader asks for that.
+    /// Runs one pass of the leader, a few seconds later. Garbage is collected only when the leader asks for
+    /// that.
     fn run_pass(&mut self) -> Result<(), Violation> {
         let pause = Duration::from_secs(3);
         self.now += pause;
         self.model.pass(pause);
         self.leader.wall_time.ms += pause.as_millis() as u64;
+
         let disk = self.disk();
         let mut target = self.leader.plan(&[disk], 0, self.now);
         let collects = target.collect || target.bytes > 0;
+
         while let Some(choice) = self.leader.delete_next(&mut target, self.now) {
             let stored_before = self.stored_bytes;
             self.measure(0);
@@ -165,6 +184,7 @@ impl World {
             }
             self.evicted_bytes += choice.evicted_bytes;
         }
+
         if collects {
             self.garbage_bytes = 0;
             self.reclaimed_index = self.leader.applied();
@@ -176,7 +196,8 @@ impl World {
         format!("{folder}/{:06}", self.leader.applied())
     }
 
-    /// Returns whether both stores have taken it. A write that begins above the low mark may end below it.
+    /// Writes a new file to both stores and runs a pass. Returns false if either store refuses the file. A
+    /// write that begins above the low mark may end below it.
     fn put(&mut self, name: &str, size: u64) -> Result<bool, Violation> {
         let mut hash = [0; 32];
         self.random.0.fill(&mut hash);
@@ -193,6 +214,7 @@ impl World {
             metadata,
             in_bucket: true,
         };
+
         if self.disk().spare_bytes < 0 {
             let would_fit = name.starts_with("cams/") && self.model.clone().put(name, SLACK_BYTES);
             return if would_fit { Err(Violation::CameraRefused) } else { Ok(false) };
@@ -200,18 +222,20 @@ impl World {
         if !self.leader.memory.allowance.admits(&store, self.now.into_std()) || !self.model.put(name, size) {
             return Ok(false);
         }
+
         self.leader.apply(store);
         self.measure(size);
         self.run_pass()?;
         Ok(true)
     }
 
-    /// Returns false if the copy would take the cameras' working space.
+    /// Copies a file in both stores. Returns false instead if the copy would take the cameras' working space.
     fn copy(&mut self, from: &str, head: &Head, to: &str) -> bool {
         let allowance = &self.leader.memory.allowance;
         if !allowance.admits_copy(from.as_bytes(), to.as_bytes(), head.meta.size, true, self.now.into_std()) {
             return false;
         }
+
         let metadata = Metadata::written(self.leader.wall_time);
         let revision = head.meta.modified;
         self.leader.apply(Operation::Copy {
@@ -243,7 +267,7 @@ impl World {
         self.model.delete(name);
     }
 
-    /// Half of the files of a bucket that both stores have.
+    /// Returns the first or the second half, at random, of the files in `bucket` that both stores have.
     fn half_of(&mut self, bucket: &str) -> Vec<(String, Head)> {
         let mut files = self.files(bucket);
         files.retain(|(name, _)| self.model.contains(name));
@@ -251,7 +275,7 @@ impl World {
         if self.random.below(2) == 0 { files } else { second }
     }
 
-    /// Check A.
+    /// Runs `transfer` and a pass, and checks that they store nothing and evict nothing (check A).
     fn check_transfer(
         &mut self,
         transfer: impl FnOnce(&mut World) -> Result<(), Violation>,
@@ -260,18 +284,22 @@ impl World {
         let is_short = self.disk().spare_bytes < CARD.margin_bytes as i64;
         let evicted_before = self.evicted_bytes;
         let stored_before = self.stored_bytes;
+
         transfer(self)?;
         self.measure(0);
         let has_grown = self.stored_bytes > stored_before;
         self.run_pass()?;
+
         let has_lost = self.evicted_bytes > evicted_before || self.stored_bytes < stored_before;
         if has_grown || has_lost && !is_short { Err(Violation::MoveTookSpace) } else { Ok(()) }
     }
 
+    /// Moves, or sometimes only copies, half of the files in the bucket `from` to the bucket `to`.
     fn move_half(&mut self, from: &str, to: &str) -> Result<(), Violation> {
         // An S3 client copies and deletes, also within a bucket.
         let is_one_write = from == to && self.random.below(2) == 0;
         let keeps_source = self.random.below(4) == 0;
+
         for (name, head) in self.half_of(from) {
             let new_name = self.new_name(to);
             if is_one_write {
@@ -288,6 +316,7 @@ impl World {
         let files = self.half_of(bucket);
         files.iter().for_each(|(name, _)| self.delete(name));
         self.run_pass()?;
+
         for (name, _) in files {
             if let Some(entry) = self.entries(&name).pop()
                 && self.model.restore(&name)
@@ -303,11 +332,13 @@ impl World {
         Ok(())
     }
 
+    /// Runs one random event, and then a pass of the leader.
     fn step(&mut self) -> Result<(), Violation> {
         let size = self.random.pick(&PICTURE_BYTES);
         let (bucket, _) = self.random.pick(&BUCKETS);
         let (with_trash, _) = self.random.pick(&BUCKETS[..2]);
         let picture = self.new_name("cams/door");
+
         match self.random.below(100) {
             0..4 => self.check_transfer(|world| world.move_half(with_trash, with_trash))?,
             4..6 => self.check_transfer(|world| world.move_half("album", "cams"))?,
@@ -322,16 +353,19 @@ impl World {
                 self.model.set_other_bytes(self.other_bytes);
             }
             14 => self.leader.restart(),
+            // A webcam overwrites its snapshot.
             15..25 => {
                 for _ in 0..6 {
                     self.put(&format!("{bucket}/snapshot"), size.max(PICTURE_BYTES[1]))?;
                 }
             }
+            // A file arrives in pieces, each of which replaces it with a longer version.
             25..30 => {
                 for pieces in 1..=5 {
                     self.put(&picture, pieces * PICTURE_BYTES[2] / 5)?;
                 }
             }
+            // A camera uploads under a temporary name, and renames the file.
             30..45 => {
                 if self.put("cams/upload.tmp", size)? {
                     let (name, head) = self.files("cams/upload.tmp").remove(0);
@@ -345,18 +379,22 @@ impl World {
             }
             _ => _ = self.put(&picture, size)?,
         }
+
         self.run_pass()
     }
 
+    /// Checks the account, and the length of the cameras' history (check B).
     fn check(&mut self) -> Result<(), Violation> {
         let (history_bytes, trash_bytes) = self.count_distinct_bytes();
         let held = self.leader.observe().held;
         if self.checks_account && (held.file_bytes, held.trash_bytes) != (history_bytes, trash_bytes) {
             return Err(Violation::WrongAccount);
         }
+
         if history_bytes + SLACK_BYTES >= self.model.history_bytes() {
             return Ok(());
         }
+
         let lacks_video = self.model.files().any(|(_, size)| size == VIDEO_BYTES)
             && self.files("").iter().all(|(_, head)| head.meta.size != VIDEO_BYTES);
         let is_explained =
@@ -364,6 +402,7 @@ impl World {
         if is_explained { Ok(()) } else { Err(Violation::HistoryTooShort) }
     }
 
+    /// Fills the card until eviction starts, and then runs and checks `STEPS` random events.
     fn run(mut self) -> Result<World, Violation> {
         let video_at = self.random.below(STEPS / 2);
         while self.evicted_bytes == 0 {
@@ -371,6 +410,7 @@ impl World {
             let size = self.random.pick(&PICTURE_BYTES);
             self.put(&name, size)?;
         }
+
         for step in 0..STEPS {
             if step == video_at {
                 self.put("cams/video", VIDEO_BYTES)?;
@@ -396,6 +436,7 @@ fn a_full_card_keeps_what_an_ideal_store_keeps() {
         evicted_bytes += world.evicted_bytes;
         transferred_files += world.transferred_files;
     }
+
     assert!(evicted_bytes / SEEDS > CARD.bytes / 2, "{evicted_bytes} evicted bytes prove little");
     assert!(transferred_files / SEEDS > 200, "{transferred_files} moves and restores prove little");
 }

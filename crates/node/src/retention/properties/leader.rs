@@ -26,11 +26,12 @@ pub struct Leader {
     pub state: MemState,
     pub wall_time: WallTime,
     low_mark_bytes: u64,
+    /// Stands in for the file `retention`, which survives a restart.
     saved_peak: SavedPeak,
     pub memory: Memory,
 }
 
-/// What a restart loses.
+/// The part of the leader that a restart loses.
 #[derive(Default)]
 pub struct Memory {
     pub peak: Peak,
@@ -61,7 +62,8 @@ impl Leader {
         self.state.applied().unwrap().index
     }
 
-    /// Returns the index of the entry, and whether it wrote or deleted a key.
+    /// Applies `operation` as an admin. Returns the index of its entry, and whether it wrote or deleted a
+    /// key.
     pub fn apply(&mut self, operation: Operation) -> (Index, bool) {
         let id = LogId::new(Term(1), self.applied() + 1);
         let origin = Some(Origin { at: self.wall_time, is_admin: true, ..Origin::default() });
@@ -71,6 +73,7 @@ impl Leader {
         (id.index, matches!(applied.outcomes[0].1, Some(Outcome::Done(_))))
     }
 
+    /// Reads the state, and updates the account, the reservation and the peak from it.
     pub fn observe(&mut self) -> StateView {
         let view = StateView::read(&self.state, &mut self.memory.account, &self.memory.dirty_shards).unwrap();
         self.memory.allowance.reserve(view.reservation(self.low_mark_bytes));
@@ -78,7 +81,7 @@ impl Leader {
         view
     }
 
-    /// `rate`: the incoming bytes per second.
+    /// Computes the eviction target, and updates the allowance. `rate` is the incoming bytes per second.
     pub fn plan(&mut self, disks: &[Disk], rate: u64, now: Instant) -> EvictionTarget {
         let view = self.observe();
         let load = Load {
@@ -90,20 +93,24 @@ impl Leader {
             recent_bytes: 60 * rate,
             low_mark_bytes: self.low_mark_bytes,
         };
+
         let target = self.memory.planner.plan(disks, load, 0, now);
         self.memory.allowance.measured(target.allowance_bytes, now.into_std());
         target
     }
 
-    /// Makes the next choice, and applies it.
+    /// Makes the next choice, applies it, and deducts it from `target`. Returns `None` if there is nothing to
+    /// do.
     pub fn delete_next(&mut self, target: &mut EvictionTarget, now: Instant) -> Option<Choice> {
         let view = self.observe();
         let quota = target.quota(view.held.file_bytes, self.memory.peak.protected_bytes(&view));
         let choice = self.memory.chooser.next(&self.state, &view, &ExpiryClock::new(now), quota).unwrap()?;
+
         self.memory.peak.record_eviction(choice.evicted_bytes);
         for change in &choice.changes {
             self.apply(Operation::Bucket(change.clone()));
         }
+
         let through = self.applied();
         self.memory.planner.record_deletion(choice.bytes, through, now);
         target.record_freed(choice.bytes);

@@ -1,7 +1,9 @@
-//! A voter that applies no entries costs no more pictures than one that is off, under seeded random histories.
+//! Checks, under seeded random histories, that a voter which applies no entries costs no more pictures than
+//! one that is off.
 //!
-//! Here deletions reach a board only through the log, and it reclaims their space a few passes later. A board below its
-//! floor follows Raft's rule: it takes entries only from a leader that refuses new data. The first board leads.
+//! Here deletions reach a board only through the log, and it reclaims their space a few passes later. A board
+//! below its floor follows Raft's rule: it takes entries only from a leader that refuses new data. The first
+//! board leads.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -36,11 +38,15 @@ const SETTLING_PASSES: u64 = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Violation {
+    /// More was evicted for a voter that applies nothing than if it were off.
     CostsMoreThanOff,
+    /// The recovery evicted more than the fullest disk needed.
     EvictedTwice,
+    /// A board stays full, or keeps lacking files.
     NeverRecovers,
 }
 
+/// A log entry, with the number of its picture.
 #[derive(Clone, Copy)]
 enum Entry {
     Put(u64),
@@ -49,12 +55,15 @@ enum Entry {
 
 #[derive(Default)]
 struct Board {
+    /// The space that other programs take on the card.
     other_bytes: i64,
     /// The sizes of the files on its disk, by their numbers.
     files: BTreeMap<u64, u64>,
+    /// The number of log entries that the board has applied.
     applied: usize,
+    /// The number of log entries whose deleted files have left the disk.
     reclaimed: usize,
-    /// It reclaims space in every pass whose number is a multiple of this.
+    /// The board reclaims space in every pass whose number is a multiple of this.
     reclaim_period: u64,
     is_off: bool,
     needs_snapshot: bool,
@@ -108,10 +117,12 @@ impl World {
             evicted_bytes: 0,
             planner: EvictionPlanner::default(),
         };
+
         while world.passes < (CARD_BYTES as u64 - 2 * LOW_MARK_BYTES) / FILE_MAX_BYTES {
             world.pictures.push_back((world.passes, FILE_MAX_BYTES));
             world.passes += 1;
         }
+
         world.run_camera(FILLING_PASSES);
         world.idle(5);
         assert!(world.evicted_bytes > 0);
@@ -122,6 +133,7 @@ impl World {
         self.boards.len() / 2 + 1
     }
 
+    /// Returns whether the leader refuses new data, because it has no space or no quorum has.
     fn is_refusing(&self) -> bool {
         let has_space = |board: &&Board| !board.is_off && board.spare_bytes() >= 0;
         self.boards[0].spare_bytes() < 0 || self.boards.iter().filter(has_space).count() < self.quorum()
@@ -139,6 +151,7 @@ impl World {
         }
     }
 
+    /// Runs passes without new pictures.
     fn idle(&mut self, passes: u64) {
         for _ in 0..passes {
             self.passes += 1;
@@ -147,6 +160,8 @@ impl World {
         }
     }
 
+    /// Lets each board that follows the log reclaim space, apply new entries, and fetch files while it has
+    /// space.
     fn replicate(&mut self) {
         let is_refusing = self.is_refusing();
         for board in self.boards.iter_mut().filter(|board| !board.is_off && !board.needs_snapshot) {
@@ -178,6 +193,7 @@ impl World {
         };
         let missing =
             self.pictures.iter().filter(|(number, _)| !board.files.contains_key(number) && is_known(number));
+
         let space = TellRoomResponse {
             spare_bytes: board.spare_bytes(),
             used_bytes: (CARD_BYTES - board.free_bytes()) as u64,
@@ -197,6 +213,7 @@ impl World {
         }
     }
 
+    /// Plans from the boards' reports, and appends the deletions to the log.
     fn evict(&mut self) {
         let file_bytes = self.pictures.iter().map(|(_, size)| size).sum();
         self.peak_bytes = self.peak_bytes.max(file_bytes);
@@ -229,7 +246,8 @@ impl World {
         }
     }
 
-    /// Waits until every board has space and all files. If that took an eviction, it must not have been too large.
+    /// Runs idle passes, after which every board must have space and all files. If that took an eviction, it
+    /// must not have been too large.
     fn settle(&mut self) -> Result<(), Violation> {
         let evicted_before = self.evicted_bytes;
         self.idle(SETTLING_PASSES);
@@ -281,7 +299,8 @@ fn stop_and_resume(seed: u64) -> Result<(), Violation> {
     world.settle()
 }
 
-/// Other files take every board below its floor at once. Returns the bytes that were evicted until all have recovered.
+/// Other files take every board below its floor at once. Returns the bytes that were evicted until all have
+/// recovered.
 fn fill_all_cards(seed: u64) -> Result<u64, Violation> {
     let mut world = World::full(seed, 1 + seed as usize % 3);
     for board in &mut world.boards {

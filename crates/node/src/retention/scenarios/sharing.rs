@@ -10,7 +10,8 @@ use crate::retention::{
 };
 
 impl Scenario {
-    /// `cams` deletes its oldest files. It and `photos` have a trash, and `plain` has none.
+    /// Returns a cluster at this feature level with three buckets. `cams` deletes its oldest files. It and
+    /// `photos` have a trash, and `plain` has none.
     fn at_level(level: u32) -> Scenario {
         let mut scenario = Scenario::begin();
         scenario.run(Operation::Level(level));
@@ -21,7 +22,7 @@ impl Scenario {
         scenario
     }
 
-    /// Equal numbers mean equal contents.
+    /// Stores a blob of 1 MB. Keys that are written with the same `number` share their content.
     fn write_content(&self, name: &str, number: usize) {
         let value = Value::Blob { hash: blake3::hash(&number.to_be_bytes()).into(), size: MB };
         self.run(Operation::Put {
@@ -32,7 +33,8 @@ impl Scenario {
         });
     }
 
-    /// What a move to another bucket leaves.
+    /// Imitates a move to another bucket: `to` is live, and shares its content with the trash entry of
+    /// `from`.
     fn write_moved(&self, from: &str, to: &str, number: usize) {
         self.write_content(from, number);
         self.write_content(to, number);
@@ -50,8 +52,10 @@ fn old_frames_go_before_any_picture_also_from_an_earlier_versions_trash() {
             scenario.write("photos/snapshot", 60_000, PASS_PERIOD_S);
         }
         scenario.run(Operation::Level(level));
+
         scenario.run_pass(7 * 60_000);
         assert_eq!(scenario.names(), ["cams/0", "cams/1", "photos/snapshot"]);
+
         scenario.run_pass(1);
         assert_eq!(scenario.names(), ["cams/1", "photos/snapshot"]);
         assert_eq!(scenario.trashed().len(), 2, "the earliest and the newest stay");
@@ -78,8 +82,10 @@ fn what_an_earlier_version_has_stored_twice_goes_before_any_picture() {
     }
     scenario.delete("photos/deleted");
     scenario.run(Operation::Level(LEVEL));
+
     scenario.run_pass(60_000);
     assert_eq!(scenario.names(), ["cams/0", "cams/1", "photos/kept"]);
+
     scenario.run_pass(1);
     assert_eq!(scenario.trashed(), ["photos/b", "photos/deleted"]);
     assert!(!scenario.has_alert("photos"));
@@ -92,6 +98,7 @@ fn entry_goes_with_the_last_live_copy_and_raises_the_alert() {
         scenario.write_moved(&format!("photos/{number}"), &format!("cams/{number}"), number);
     }
     scenario.write_content("plain/copy", 0);
+
     scenario.run_pass(MB);
     assert_eq!(scenario.names(), ["cams/2", "cams/3", "plain/copy"]);
     assert_eq!(scenario.trashed(), ["photos/0", "photos/2", "photos/3"]);
@@ -134,8 +141,10 @@ fn deleted_file_is_found_behind_a_moved_archive_and_within_it() {
     }
     scenario.write_content("photos/deleted", 0);
     scenario.delete("photos/deleted");
+
     let purged: Vec<usize> = scenario.run_pass(MB).iter().map(|choice| choice.values).collect();
     assert_eq!(purged, [0, 0, 1]);
+
     scenario.delete("plain/7");
     scenario.run_pass(MB);
     scenario.run_pass(MB);
@@ -149,10 +158,12 @@ fn a_large_store_is_counted_in_steps_and_then_only_where_it_changes() {
     for number in 0..UPDATE_HOLDERS_MAX * 3 / 2 {
         scenario.write_content(&format!("cams/{number}"), number / 3);
     }
+
     assert!(scenario.view().is_estimate);
     let view = scenario.view();
     assert!(!view.is_estimate);
     assert_eq!(view.held.file_bytes, UPDATE_HOLDERS_MAX as u64 / 2 * MB);
+
     scenario.write_content("plain/copy", 0);
     scenario.state.scans.store(0, Ordering::Relaxed);
     assert_eq!(scenario.view().held.file_bytes, view.held.file_bytes - MB);
@@ -166,10 +177,12 @@ fn one_picture_stored_all_night_counts_once() {
         scenario.write_content(&format!("cams/night/{number}"), 0);
     }
     assert_eq!(scenario.view().held.file_bytes, MB);
+
     for number in 0..2 * CROWDED_TOLERANCE_BYTES / MB {
         scenario.write_content(&format!("cams/dawn/{number}"), 0);
         assert!(scenario.view().held.file_bytes < MB + CROWDED_TOLERANCE_BYTES);
     }
+
     scenario.write_content("cams/day/1", 1);
     scenario.write_content("cams/day/2", 2);
     assert_eq!(scenario.run_pass(MB).iter().map(|choice| choice.bytes).sum::<u64>(), MB);

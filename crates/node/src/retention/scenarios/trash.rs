@@ -9,13 +9,14 @@ use super::*;
 pub const MB: u64 = 1_000_000;
 
 impl Scenario {
-    /// With an admin's rules.
+    /// Creates a bucket with a trash. The rules are set before the trash, so they count as an admin's.
     pub(super) fn make_with_trash(&self, name: &str, rules: BucketRules, keep_s: u64) {
         self.make(name);
         self.set_rules(name, rules);
         self.run(Operation::Bucket(BucketChange::SetTrash { name: name.into(), keep_s, may_shorten: true }));
     }
 
+    /// Stores a blob of 1 MB. Keys that are written with the same `number` share their content.
     pub(super) fn write_blob(&self, name: &str, number: u8) {
         let key = Key::new(name).unwrap();
         let value = Value::Blob { hash: [number; 32], size: MB };
@@ -30,6 +31,7 @@ impl Scenario {
         state::trash_entries(&self.state, b"", None, usize::MAX, usize::MAX).unwrap()
     }
 
+    /// Returns the key of each trash entry.
     pub(super) fn trashed(&self) -> Vec<String> {
         self.entries().into_iter().map(|entry| String::from_utf8(entry.key).unwrap()).collect()
     }
@@ -38,6 +40,7 @@ impl Scenario {
         state::blobs(&self.state, None, usize::MAX).unwrap().iter().map(|blob| blob.size).sum()
     }
 
+    /// Returns whether the trash `name` has recorded an early purge, which raises the alert `trash-purged`.
     pub(super) fn has_alert(&self, name: &str) -> bool {
         state::trash(&self.state, name).unwrap().unwrap().purged.is_some()
     }
@@ -51,10 +54,12 @@ fn entry_stays_for_its_time_across_restarts_and_without_its_bucket() {
     scenario.pass(2 * DAY_S);
     scenario.delete("photos/a");
     scenario.run(Operation::Bucket(BucketChange::Remove { name: "photos".into() }));
+
     scenario.pass(HOUR_S);
     scenario.restart(30 * DAY_S);
     scenario.pass(23 * HOUR_S - PASS_PERIOD_S);
     assert_eq!(scenario.trashed(), ["photos/a"]);
+
     scenario.pass(5 * HOUR_S);
     assert!(scenario.trashed().is_empty() && !scenario.has_alert("photos"));
 }
@@ -66,12 +71,14 @@ fn only_an_admins_keep_limits_the_trash() {
     scenario.make_with_trash("photos", BucketRules::default(), DAY_S);
     scenario.run_pass(0);
     ["cams/a", "cams/b", "photos/a"].into_iter().for_each(|name| scenario.write(name, 10, 0));
+
     // These commands are not an admin's.
     scenario.set_rules("photos", keep(1));
     scenario.pass(3 * HOUR_S);
     scenario.delete("cams/b");
     scenario.pass(HOUR_S / 2);
     assert_eq!(scenario.trashed(), ["cams/b", "photos/a"]);
+
     scenario.pass(20 * HOUR_S);
     assert_eq!((scenario.trashed(), scenario.names()), (vec!["photos/a".into()], vec![]));
 }
@@ -83,9 +90,11 @@ fn restored_value_is_evicted_in_its_old_turn() {
     (0..4).for_each(|number| scenario.write_blob(&format!("cams/{number}"), number));
     scenario.delete("cams/0");
     scenario.pass(HOUR_S);
+
     let id = scenario.entries()[0].id;
     let key = Key::new("cams/0").unwrap();
     scenario.run(Operation::Undelete { id, key, condition: Condition::Absent });
+
     scenario.run_pass(MB);
     assert_eq!(scenario.names(), ["cams/1", "cams/2", "cams/3"]);
     assert_eq!(scenario.blob_bytes(), 3 * MB, "its entry goes with it");
@@ -99,11 +108,14 @@ fn cameras_lose_entries_and_values_by_age_before_another_trash_loses_any() {
     scenario.write_blob("photos/a", 9);
     (0..5).for_each(|number| scenario.write_blob(&format!("cams/{number}"), number));
     ["photos/a", "cams/3", "cams/0"].into_iter().for_each(|name| scenario.delete(name));
+
     scenario.run_pass(2 * MB);
     assert_eq!(scenario.names(), ["cams/2", "cams/4"]);
     assert_eq!(scenario.trashed(), ["cams/3", "photos/a"]);
+
     scenario.run_pass(2 * MB);
     assert_eq!((scenario.trashed(), scenario.has_alert("photos")), (vec!["photos/a".into()], false));
+
     scenario.run_pass(MB);
     assert_eq!((scenario.names(), scenario.trashed()), (vec!["cams/4".into()], vec![]));
     assert!(scenario.has_alert("photos") && !scenario.has_alert("cams"));
@@ -127,16 +139,19 @@ fn purge_for_space_frees_what_is_wanted_and_takes_earliest_versions_last() {
                 scenario.write_blob(&name, random.u8(..30))
             }
         }
+
         let keys = BTreeSet::from_iter(scenario.trashed());
         let names = scenario.names();
         let bytes = scenario.blob_bytes();
         let wanted = random.u64(1..=20) * MB;
         scenario.run_pass(wanted);
+
         let left = scenario.trashed();
         let freed = bytes - scenario.blob_bytes();
         let is_exhausted = scenario.view().held.trash_bytes == 0;
         assert!(freed == wanted || is_exhausted && freed < wanted, "seed {seed}: {freed} of {wanted}");
         assert_eq!(scenario.names(), names, "seed {seed}");
+
         let left_keys = BTreeSet::from_iter(left.iter().cloned());
         if left_keys != keys {
             purged_earliest += 1;
@@ -147,5 +162,6 @@ fn purge_for_space_frees_what_is_wanted_and_takes_earliest_versions_last() {
             }
         }
     }
+
     assert!((10..50).contains(&purged_earliest), "{purged_earliest}");
 }

@@ -20,12 +20,14 @@ struct Boards {
     start: Instant,
     second: u64,
     disks: [Disk; 3],
+    /// The bytes that the camera's bucket holds.
     held: u64,
     peak: u64,
-    /// The eviction state. The simulated log has one entry per second.
     planner: EvictionPlanner,
-    /// Deleted values: when each board reclaims their space, and their bytes.
+    /// For each eviction, the second in which each board reclaims its space, and its bytes. The simulated log
+    /// has one entry per eviction.
     garbage: VecDeque<([u64; 3], u64)>,
+    /// The bytes that were refused for lack of space.
     refused: u64,
 }
 
@@ -47,10 +49,13 @@ impl Boards {
         }
     }
 
-    /// `delays`: how long each board takes to reclaim space.
+    /// Lets the camera send `rate` bytes, the boards reclaim space, and the leader evict. `delays` are the
+    /// seconds that each board takes to reclaim an eviction.
     fn pass_a_second(&mut self, rate: u64, low_mark_bytes: u64, delays: [u64; 3]) {
         self.second += 1;
+        // The leader sees the disks as they were a second ago.
         let reported = self.disks.clone();
+
         let has_space = self.disks.iter().filter(|disk| disk.spare_bytes >= rate as i64).count() >= 2;
         if has_space {
             self.held += rate;
@@ -61,6 +66,7 @@ impl Boards {
         } else {
             self.refused += rate;
         }
+
         for (position, (due, bytes)) in self.garbage.iter().enumerate() {
             for (disk, due) in self.disks.iter_mut().zip(due) {
                 if *due == self.second {
@@ -70,6 +76,7 @@ impl Boards {
                 }
             }
         }
+
         self.peak = self.peak.max(self.held);
         let load = Load {
             held: files(self.held),
@@ -80,6 +87,7 @@ impl Boards {
             recent_bytes: rate * self.second.min(60),
             low_mark_bytes,
         };
+
         let now = self.start + Duration::from_secs(self.second);
         let target = self.planner.plan(&reported, load, 0, now);
         if target.bytes > 0 {
@@ -94,6 +102,7 @@ fn files(file_bytes: u64) -> StoredBytes {
     StoredBytes { file_bytes, ..StoredBytes::default() }
 }
 
+/// Returns the load of buckets that are at their peak, and receive no data.
 fn idle(held_bytes: u64) -> Load {
     Load {
         held: files(held_bytes),
@@ -116,6 +125,7 @@ fn nothing_goes_unless_a_quorum_gains_space() {
     };
     let load = Load { quorum: 2, ..idle(100 * MB) };
     let evicted = |disks: &[Disk]| EvictionPlanner::default().plan(disks, load, 0, Instant::now()).bytes;
+
     assert_eq!(evicted(&[disk(-10), disk(-60), disk(-60)]), 0);
     assert_eq!(evicted(&[disk(900), disk(900), disk(-60)]), 0, "the others need nothing");
     assert_eq!(evicted(&[disk(-40), disk(-40), disk(-60)]), 50 * MB);
@@ -130,6 +140,7 @@ fn disk(spare_mb: i64, used_mb: u64) -> Disk {
     }
 }
 
+/// Returns the target of a planner that knows of no earlier deletions.
 fn first_target(disks: &[Disk], load: Load) -> EvictionTarget {
     EvictionPlanner::default().plan(disks, load, 0, Instant::now())
 }
@@ -144,7 +155,7 @@ fn a_burst_evicts_a_few_times_its_size_at_most() {
     }
 }
 
-/// A disk that will have `complete_mb` of spare space with all files.
+/// Returns a disk that lacks files, and will have `complete_mb` of spare space with all of them.
 fn lacking(spare_mb: i64, complete_mb: i64) -> Disk {
     Disk { backlog: Backlog::Measured(Box::new(disk(complete_mb, 12_000))), ..disk(spare_mb, 2_000) }
 }
@@ -156,11 +167,14 @@ fn a_learner_may_cost_a_tenth_or_the_working_space_but_nothing_below_the_limit()
         disks.push(Disk { role: DiskRole::Learner, ..lacking(9_000, spare_mb) });
         first_target(&disks, Load { quorum: 2, ..load }).bytes / MB
     };
+
     let large = idle(10_000 * MB);
     assert_eq!([evicted(large, 2, -744), evicted(large, 2, -745)], [1_000 + 32, 0]);
     assert_eq!(evicted(large, 1, -744), 0, "it counts in no quorum");
+
     let small = idle(2_000 * MB);
     assert_eq!([evicted(small, 2, -256), evicted(small, 2, -257)], [512 + 32, 0]);
+
     let near_limit = Load { protected_bytes: 9_800 * MB, ..large };
     assert_eq!([evicted(near_limit, 2, -135), evicted(near_limit, 2, -136)], [200, 0]);
 }
@@ -296,6 +310,7 @@ fn a_board_that_something_else_has_filled_does_not_count() {
     let load = idle(10_000 * MB);
     let evicted = |disks: &[Disk]| EvictionPlanner::default().plan(disks, load, 9, Instant::now()).bytes;
     let usual = || disk(5_000 * MB as i64, 12_000);
+
     assert_eq!(evicted(&[usual(), usual(), disk(-(MB as i64), 17_000)]), 0);
     assert!(evicted(&[usual(), usual(), disk(-(MB as i64), 12_500)]) > 0, "a smaller card does");
     assert!(evicted(&[disk(-(MB as i64), 17_000)]) > 0, "one board has nobody to compare with");
@@ -311,6 +326,7 @@ fn reclaim_is_urgent_only_when_space_is_short_or_much() {
         let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed_index: 3, ..Disk::default() };
         planner.plan(&[disk], load, collect, start).collect
     };
+
     assert!(!collects(100 * MB, 900 * MB, 3), "it can wait for the next collection");
     assert!(collects(200 * MB, 900 * MB, 3));
     assert!(collects(100 * MB, 100 * MB, 3));
