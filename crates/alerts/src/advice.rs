@@ -3,8 +3,10 @@
 use raft::NodeId;
 use rules::health::Condition;
 
+/// Returns the standard advice for a condition. `node` is the board that the alert is about, if any.
+///
 /// Commands name a board by its id, because its name may be ambiguous. They have `sudo`, because on a board
-/// only root is logged in.
+/// only root is logged in to the cluster.
 pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
     let old = node.map_or_else(|| "OLD".into(), |id| id.to_string());
     let advice = match condition {

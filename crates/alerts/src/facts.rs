@@ -1,4 +1,5 @@
-//! What a node knows when it evaluates the conditions. Durations come from its monotonic clock.
+//! The inputs from which a node evaluates the conditions. Durations come from its monotonic clock, and points
+//! in time are milliseconds since 1970.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,25 +14,26 @@ use time::Date;
 
 use crate::{failover_facts::FailoverProblemId, report::Alert};
 
+/// One node's view of the cluster at one moment.
 #[derive(Clone, Debug)]
 pub struct ClusterFacts {
     pub me: NodeId,
     pub membership: Membership,
-    /// Of this node, and of the members that responded.
+    /// The statuses of the members that responded. This node's own is always present.
     pub statuses: BTreeMap<NodeId, StatusResponse>,
     /// The time since this node last saw each other member up.
     pub last_up: BTreeMap<NodeId, Duration>,
-    /// Members that have lost acknowledged entries. Only the leader knows them.
+    /// The members that have lost acknowledged entries; `None` unless this node leads.
     pub suspects: Option<BTreeSet<NodeId>>,
     /// For how long this node has known no leader.
     pub leaderless: Duration,
-    /// For how long it has known one, elections aside.
+    /// For how long this node has known a leader. Short elections do not reset the time.
     pub serving: Duration,
     /// For how long this node has seen each failover problem.
     pub problem_ages: BTreeMap<FailoverProblemId, Duration>,
-    /// The time since it last reported that uploads fail, or that there is no quorum.
+    /// The time since this node last reported `uploads-failing` or `no-quorum`; `None` if it never has.
     pub since_outage: Option<Duration>,
-    /// The members that have not been seen to catch up, with for how long.
+    /// For each member that is behind, how long it has failed to catch up.
     pub behind: BTreeMap<NodeId, Duration>,
     /// `None` if the state could not be read.
     pub data: Option<DataFacts>,
@@ -39,20 +41,21 @@ pub struct ClusterFacts {
     pub recorded: Vec<Alert>,
     /// When the last recorded outage of each board ended.
     pub returned_ms: BTreeMap<NodeId, u64>,
-    /// The other alerts of this node's last report.
+    /// The alerts of this node's last report that were not recorded in the state.
     pub previous: Vec<Alert>,
     /// Alerts from before this node's start. They may be outdated, and only supply start times.
     pub saved_outages: Vec<Alert>,
 }
 
+/// The facts about the stored data: read from the state, and timed by this node.
 #[derive(Clone, Debug, Default)]
 pub struct DataFacts {
     pub cameras: Vec<CameraFacts>,
     /// The buckets that promise to keep values for a time, and may delete them earlier.
     pub buckets: Vec<BucketFacts>,
-    /// What buckets with `delete-oldest` hold.
+    /// The total size of the buckets with `delete-oldest`.
     pub evictable_bytes: u64,
-    /// The buckets whose trashes have lost files for space.
+    /// The buckets whose trashes have lost files for lack of space.
     pub purged: Vec<(String, replica::state::PurgedFiles)>,
     pub last_backup_ms: Option<u64>,
     pub protected_backups: Vec<replica::state::ProtectedBackup>,
@@ -63,12 +66,16 @@ pub struct DataFacts {
 #[derive(Clone, Debug, Default)]
 pub struct MirrorFacts {
     pub name: String,
+    /// How long the mirror may be stuck before it gets an alert.
     pub limit_s: u64,
+    /// Whether a board runs the mirror.
     pub has_worker: bool,
+    /// Whether files are waiting to be copied.
     pub is_waiting: bool,
-    /// For how long this node has seen it without a worker, or with the same oldest revision unsent.
+    /// For how long this node has seen the mirror without a worker, or with the same oldest revision unsent.
     pub stuck: Duration,
-    /// That time began with progress or a change of its state, rather than with the watching.
+    /// Whether `stuck` counts from when the mirror was seen to advance or be idle, rather than from when this
+    /// node began to watch.
     pub saw_progress: bool,
     pub proof: replica::state::MirrorProof,
 }
@@ -76,26 +83,27 @@ pub struct MirrorFacts {
 #[derive(Clone, Debug, Default)]
 pub struct CameraFacts {
     pub name: String,
-    /// After how long it is silent; `None` if it is not watched.
+    /// The time without a file after which the camera counts as silent; `None` if it is not watched.
     pub limit_s: Option<u64>,
-    /// The owner has chosen that time.
+    /// Whether the owner has chosen `limit_s`.
     pub is_limit_set: bool,
     pub added: WallTime,
     pub last_write: Option<WallTime>,
-    /// For how long this node has watched it without seeing a new file.
+    /// For how long this node has watched the camera without seeing a new file.
     pub quiet: Duration,
-    /// That time began with a new file, rather than with the watching.
+    /// Whether `quiet` counts from a new file, rather than from when this node began to watch.
     pub saw_arrival: bool,
     pub clock: CameraClock,
 }
 
+/// The state of a camera's own clock, judged by the dates of its pictures.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum CameraClock {
     #[default]
     Plausible,
-    /// With the date under which its newest picture is listed.
+    /// The clock is wrong, so the newest picture is listed under this date.
     Wrong(Date),
-    /// Its pictures could not be read.
+    /// The camera's pictures could not be read.
     Unknown,
 }
 
@@ -103,11 +111,11 @@ pub enum CameraClock {
 pub struct BucketFacts {
     pub name: String,
     pub keep_s: u64,
-    /// The age of its oldest value.
+    /// The age of the bucket's oldest value.
     pub oldest_s: u64,
-    /// For how long this node has watched it without seeing an early deletion.
+    /// For how long this node has watched the bucket without seeing a value deleted well before `keep_s`.
     pub quiet: Duration,
-    /// That time began with one.
+    /// Whether `quiet` counts from such a deletion, rather than from when this node began to watch.
     pub saw_early_deletion: bool,
 }
 
@@ -116,8 +124,8 @@ impl ClusterFacts {
         &self.statuses[&self.me]
     }
 
-    /// The best clock among the boards: a synchronized one, and preferably this node's; otherwise their median. `None`
-    /// if none was ever set.
+    /// Returns the time by the best clock among the boards: a synchronized one, preferably this node's, or
+    /// else their median. Returns `None` if no clock was ever set.
     pub fn now(&self) -> Option<WallTime> {
         let clock = |status: &StatusResponse| {
             let clock = WallTime { ms: status.clock_ms, is_certain: status.clock_synchronized };
@@ -125,17 +133,20 @@ impl ClusterFacts {
         };
         let mut clocks: Vec<WallTime> = self.statuses.values().filter_map(clock).collect();
         clocks.sort_by_key(|clock| clock.ms);
+
         let synchronized =
             clock(self.own_status()).iter().chain(&clocks).copied().find(|clock| clock.is_certain);
-        // Of two, the later one: a clock without a battery falls behind.
+        // Of two middle clocks, take the later one, because a clock without a battery falls behind.
         synchronized.or(clocks.get(clocks.len() / 2).copied())
     }
 
+    /// Returns the wall time `time` ago, or `None` if no board has a usable clock.
     pub fn ago_ms(&self, time: Duration) -> Option<u64> {
         Some(self.now()?.ms.saturating_sub(u64::try_from(time.as_millis()).ok()?))
     }
 }
 
+/// Whether a wall time is late enough to come from a clock that has been set.
 pub fn is_plausible(ms: u64) -> bool {
     ms >= rules::board::CLOCK_SET_FROM_MS
 }

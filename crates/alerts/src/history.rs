@@ -21,7 +21,9 @@ const CATCH_UP: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub struct ChangeHistory {
     last_up: BTreeMap<NodeId, Instant>,
+    /// `None` while this node knows a leader.
     leaderless_since: Option<Instant>,
+    /// Since when this node has known a leader. It is cleared only after `ELECTION_MAX` without one.
     serving_since: Option<Instant>,
     cameras: BTreeMap<String, EventTimer<Vec<WallTime>>>,
     buckets: BTreeMap<String, EventTimer<StoredBucket>>,
@@ -39,6 +41,8 @@ struct EventTimer<T> {
 }
 
 impl<T> EventTimer<T> {
+    /// Returns the timer after the observation `last`. `is_event` gets the previous observation, and says
+    /// whether an event has happened since.
     fn next(
         before: Option<EventTimer<T>>,
         last: T,
@@ -54,7 +58,7 @@ impl<T> EventTimer<T> {
 }
 
 impl ChangeHistory {
-    /// `members`: each with whether it is up.
+    /// Records which members are up, given as `(id, is_up)`. Forgets those that are no longer listed.
     pub fn observe_members(&mut self, members: impl Iterator<Item = (NodeId, bool)>, now: Instant) {
         let last_up =
             |(id, is_up): (NodeId, bool)| Some((id, if is_up { now } else { *self.last_up.get(&id)? }));
@@ -70,8 +74,10 @@ impl ChangeHistory {
         }
     }
 
+    /// Updates the timers of all cameras, buckets and mirrors, and drops those that are no longer listed.
     pub fn observe_state(&mut self, state_facts: &StateFacts, now: Instant) {
         let is_caught_up = self.serving(now) >= CATCH_UP;
+
         let mut cameras = std::mem::take(&mut self.cameras);
         for camera in &state_facts.cameras {
             let name = &camera.camera.name;
@@ -84,6 +90,7 @@ impl ChangeHistory {
             timer.saw_event &= is_caught_up;
             self.cameras.insert(name.clone(), timer);
         }
+
         let mut buckets = std::mem::take(&mut self.buckets);
         for bucket in &state_facts.buckets {
             // Rules delete the oldest value first. If that one was not due, none was.
@@ -94,6 +101,7 @@ impl ChangeHistory {
             let timer = EventTimer::next(buckets.remove(&bucket.name), bucket.clone(), now, is_early);
             self.buckets.insert(bucket.name.clone(), timer);
         }
+
         let mut mirrors = std::mem::take(&mut self.mirrors);
         for status in &state_facts.mirrors {
             let name = &status.mirror.settings.name;
@@ -108,19 +116,23 @@ impl ChangeHistory {
         }
     }
 
+    /// Returns the time since each member was last seen up. Members that never were are absent.
     pub fn last_up(&self, now: Instant) -> BTreeMap<NodeId, Duration> {
         self.last_up.iter().map(|(id, at)| (*id, now - *at)).collect()
     }
 
+    /// Returns for how long this node has known no leader; zero if it knows one.
     pub fn leaderless(&self, now: Instant) -> Duration {
         self.leaderless_since.map_or(Duration::ZERO, |since| now - since)
     }
 
+    /// Returns for how long this node has known a leader, short elections aside; zero during an outage.
     pub fn serving(&self, now: Instant) -> Duration {
         self.serving_since.map_or(Duration::ZERO, |since| now - since)
     }
 
-    /// `state_facts` must be the value that was last passed to `observe_state`.
+    /// Combines the facts from the state with their timers. `state_facts` must be the value that was last
+    /// passed to `observe_state`.
     pub fn data(&self, state_facts: &StateFacts, now: Instant) -> DataFacts {
         let cameras = state_facts.cameras.iter().map(|entry| {
             let timer = &self.cameras[&entry.camera.name];
@@ -135,6 +147,7 @@ impl ChangeHistory {
                 clock: entry.clock,
             }
         });
+
         let buckets = self.buckets.values().map(|timer| BucketFacts {
             name: timer.last.name.clone(),
             keep_s: timer.last.keep_s,
@@ -142,6 +155,7 @@ impl ChangeHistory {
             quiet: now - timer.since,
             saw_early_deletion: timer.saw_event,
         });
+
         let mirrors = self.mirrors.iter().map(|(name, timer)| MirrorFacts {
             name: name.clone(),
             limit_s: timer.last.mirror.settings.alert_after_s,
@@ -151,6 +165,7 @@ impl ChangeHistory {
             saw_progress: timer.saw_event,
             proof: timer.last.mirror.proof.clone(),
         });
+
         DataFacts {
             mirrors: mirrors.collect(),
             cameras: cameras.collect(),
@@ -197,6 +212,7 @@ mod tests {
             let camera = history.data(&state_facts, now).cameras.remove(0);
             (camera.quiet.as_secs(), camera.saw_arrival)
         };
+
         assert_eq!(quiet(0, &[800]), (0, false));
         assert_eq!(quiet(5, &[900]), (0, false), "the node catches up");
         assert_eq!(quiet(45, &[900]), (40, false));
@@ -215,6 +231,7 @@ mod tests {
             history.observe_state(&state_facts, now);
             history.data(&state_facts, now).buckets[0].saw_early_deletion
         };
+
         assert!(!is_early(990, 3, 0));
         assert!(!is_early(1_000, 4, 950), "it was due, however young the next one is");
         assert!(!is_early(1_010, 4, 960), "a user deleted it");
@@ -229,6 +246,7 @@ mod tests {
             history.observe_leader(has_leader, start + SECOND * at_s);
             history.serving(start + SECOND * at_s).as_secs()
         };
+
         let observations =
             [(0, true), (100, false), (105, true), (200, false), (220, false), (230, true), (240, true)];
         assert_eq!(

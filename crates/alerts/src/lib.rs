@@ -1,16 +1,23 @@
-//! The conditions that need the owner's attention, and notifications about them.
+//! Detects the conditions that need the owner's attention, and sends notifications about them.
 //!
-//! `rules::health` declares the [`Condition`]s, and this crate evaluates them. The command line, the page, the metrics
-//! and the notifications all show the [`Report`] of a [`Monitor`].
+//! `rules::health` declares the [`Condition`]s. An *alert* is a condition that holds for one *subject*, such
+//! as a board or a camera. An *incident* is an alert's record in the replicated state. The command line, the
+//! web page, the metrics and the notifications all show the [`Report`] of a [`Monitor`].
 //!
-//! - `facts`: what a node knows; `history`, `trends`: what it has seen change, or stay wrong;
-//! - `state_facts`: what it reads from the state; `failover_facts`: what is wrong with the shared settings now;
-//! - `evaluate`: a pure function from facts to a report; `board`: what that says about each board;
-//! - `recorder`: the log entries with which the leader records incidents;
-//! - `outage_file`: their substitute without a quorum;
-//! - [`notify`]: sends the alerts to the owner's URLs.
+//! Every node can evaluate the conditions, even without a quorum. An alert whose facts are missing neither
+//! begins nor ends.
 //!
-//! Every node can evaluate them, also without a quorum. An alert whose facts are missing neither begins nor ends.
+//! The modules, in the order in which data flows:
+//!
+//! - `monitor` drives the gathering, evaluating and recording.
+//! - `state_facts` reads the replicated state, and `failover_facts` compares the boards' shared settings.
+//! - `history` times the changes that this node sees, and `trends` the problems that persist.
+//! - `facts` holds all inputs of an evaluation.
+//! - `evaluate` is a pure function from the facts to a report.
+//! - `report`, `board` and `advice` define the report's contents.
+//! - `recorder` chooses the log entries with which the leader records incidents.
+//! - `outage_file` keeps the start times of outages on the local disk, which needs no quorum.
+//! - [`notify`] sends the alerts to the owner's URLs.
 
 mod advice;
 mod board;

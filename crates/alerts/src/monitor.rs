@@ -1,7 +1,8 @@
 //! Gathers the facts, evaluates them, and records the result.
 //!
 //! - A report takes a limited time, whatever hangs: the other boards, or this one's disk.
-//! - A follower that sees nothing wrong polls nobody unless it is asked, and an unchanged state is not read again.
+//! - A follower that sees nothing wrong polls nobody unless it is asked, and an unchanged state is not read
+//!   again.
 //! - Nothing is written to a disk unless an alert begins or ends.
 
 use std::{
@@ -33,17 +34,20 @@ use crate::{
     trends::Trends,
 };
 
+/// The pause between two checks in the background.
 const PERIOD: Duration = Duration::from_secs(5);
 /// Callers share a report for this long, unless the leader changes.
 const REPORT_MAX_AGE: Duration = Duration::from_secs(2);
+/// How long a report waits for a read of the state before it does without.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// Start times of an outage that differ by less than this count as equal.
 const SAME_TIME_MS: u64 = 500;
 
-/// The alerts of one node.
+/// Evaluates the alerts on one node, periodically and on request, and caches the last report.
 pub struct Monitor {
     node: Arc<Node>,
     inner: Mutex<MonitorState>,
-    /// The last report has the alert `no-quorum`.
+    /// Whether the last report has the alert `no-quorum`. It is kept here to be readable without the lock.
     reports_no_quorum: AtomicBool,
 }
 
@@ -54,13 +58,14 @@ struct MonitorState {
     trends: Trends,
     /// The last successful read of the state.
     state_facts: StateFacts,
-    /// The applied index at that read; `None` if a later read has failed or hangs.
+    /// The applied index at that read; `None` before the first read, or if a later one has failed or hangs.
     state_read_at: Option<Index>,
-    /// A read that hangs is awaited again, so that it blocks only one thread.
+    /// The read in progress, with the applied index at its start. A read that hangs is awaited again, so that
+    /// it blocks only one thread.
     pending_read: Option<(Index, JoinHandle<Result<StateFacts, replica::Error>>)>,
     report: Arc<Report>,
     reported_at: Option<Instant>,
-    /// The best clock at that time.
+    /// The wall time of the report, by the best clock among the boards.
     reported_ms: u64,
     /// The leader that the report saw, or 0 for none, as in a status.
     reported_leader_id: u64,
@@ -68,7 +73,7 @@ struct MonitorState {
     outage_reported_at: Option<Instant>,
     /// The alerts of the report that are not in the state.
     unrecorded: Vec<Alert>,
-    /// What the file had at the start, until it is confirmed or refuted.
+    /// The outages loaded from the file `outages` at the start, each until a report confirms or refutes it.
     saved_outages: Vec<Alert>,
 }
 
@@ -77,7 +82,9 @@ impl Monitor {
         Arc::new(Monitor { node, inner: Mutex::default(), reports_no_quorum: AtomicBool::new(false) })
     }
 
-    /// The alerts now, for a caller who may see everything. This needs no quorum.
+    /// Returns the current report, and refreshes it first if it is outdated. This needs no quorum.
+    ///
+    /// The report has all alerts; `Report::visible_to` removes those that a caller may not see.
     pub async fn current(&self) -> Arc<Report> {
         let Some(member) = self.node.member() else {
             return Arc::new(Report::unable("this node belongs to no cluster"));
@@ -86,6 +93,7 @@ impl Monitor {
             self.node.alerts().publish(Default::default());
             return Arc::new(Report::unable("this node was removed from its cluster"));
         }
+
         let mut inner = self.inner.lock().await;
         let is_old = inner.reported_at.is_none_or(|reported_at| reported_at.elapsed() >= REPORT_MAX_AGE);
         let leader_id = member.engine.status().leader.map_or(0, |id| id.0);
@@ -96,7 +104,8 @@ impl Monitor {
         inner.report.clone()
     }
 
-    /// Whether this node has had no quorum for seconds, and still knows no leader. It neither waits nor polls.
+    /// Whether this node has had no quorum for seconds, and still knows no leader. It neither waits nor
+    /// polls.
     pub fn is_cut_off(&self) -> bool {
         self.reports_no_quorum.load(Ordering::Relaxed)
             && self.node.member().is_some_and(|member| member.engine.status().leader.is_none())
@@ -114,8 +123,10 @@ impl Monitor {
         let data_dir = self.node.config().data_dir.clone();
         let mut saved = spawn_blocking(move || outage_file::load(&data_dir)).await.unwrap_or_default();
         self.inner.lock().await.saved_outages = saved.clone();
+
         let _ = self.node.formed().wait_for(|formed| *formed).await;
         let Some(member) = self.node.member() else { return };
+
         let mut recorder = IncidentRecorder::default();
         loop {
             if self.needs_report(member).await {
@@ -127,7 +138,8 @@ impl Monitor {
         }
     }
 
-    /// Follows the state and the members, without any request to another board.
+    /// Updates the history from local knowledge, without a request to another board. Returns whether a full
+    /// report is needed, which it is unless this node is a follower that sees nothing wrong.
     async fn needs_report(&self, member: &Member) -> bool {
         let mut inner = self.inner.lock().await;
         inner.read_state(&self.node, member).await;
@@ -138,10 +150,13 @@ impl Monitor {
         !is_follower || !are_all_up || has_alerts || !inner.saved_outages.is_empty()
     }
 
+    /// On the leader, writes the beginnings and ends of alerts to the log. After a failed write, the next
+    /// check tries again.
     async fn record(&self, member: &Member, recorder: &mut IncidentRecorder) {
         if !member.engine.status().settled_leader || self.node.features().level() < levels::INCIDENTS {
             return;
         }
+
         let changes = {
             let inner = self.inner.lock().await;
             if inner.state_read_at.is_none() || !inner.report.has_quorum {
@@ -149,6 +164,7 @@ impl Monitor {
             }
             recorder.changes(&inner.report, &inner.state_facts.incidents, Instant::now(), inner.reported_ms)
         };
+
         for change in changes {
             let command = Command { session: None, operation: Operation::Incident(change), origin: None };
             if let Err(error) = write(&self.node, command, None).await {
@@ -157,7 +173,8 @@ impl Monitor {
         }
     }
 
-    /// `saved`: what the file has.
+    /// Rewrites the file `outages` if the outages differ from `saved`, the file's contents, and updates
+    /// `saved`.
     async fn save_outages(&self, saved: &mut Vec<Alert>) {
         let mut outages: Vec<Alert> = {
             let inner = self.inner.lock().await;
@@ -171,6 +188,7 @@ impl Monitor {
         outages.retain(|alert| matches!(alert.condition, Condition::BoardDown | Condition::NoQuorum));
         outages.sort_by_key(|alert| (alert.condition, alert.node));
         outages.dedup_by_key(|alert| (alert.condition, alert.node));
+
         let is_saved = |(new, old): (&Alert, &Alert)| {
             // Start times that are derived from a silence vary by milliseconds, which is not worth a write.
             let is_close =
@@ -180,6 +198,7 @@ impl Monitor {
         if outages.len() == saved.len() && outages.iter().zip(&*saved).all(is_saved) {
             return;
         }
+
         saved.clone_from(&outages);
         let data_dir = self.node.config().data_dir.clone();
         if let Ok(Err(error)) = spawn_blocking(move || outage_file::save(&data_dir, &outages)).await {
@@ -189,11 +208,13 @@ impl Monitor {
 }
 
 impl MonitorState {
+    /// Polls the other boards, evaluates a new report, and publishes it for the status and the metrics.
     async fn refresh(&mut self, node: &Arc<Node>, member: &Member) {
         self.read_state(node, member).await;
         let mut statuses = self.poller.poll(node, member).await;
         statuses.insert(node.id(), status::local(node));
         self.observe_members(node, member, |id| statuses.contains_key(&id));
+
         let status = member.engine.status();
         let now = Instant::now();
         self.trends.observe(&statuses, now);
@@ -216,6 +237,7 @@ impl MonitorState {
             saved_outages: self.saved_outages.clone(),
         };
         let report = evaluate(&facts);
+
         if report.alerts.iter().any(is_outage) {
             self.outage_reported_at = Some(now);
         }
@@ -223,6 +245,7 @@ impl MonitorState {
         self.unrecorded = report.alerts.iter().filter(is_unrecorded).cloned().collect();
         self.saved_outages
             .retain(|saved_outage| report.is_unknown(saved_outage.condition, &saved_outage.subject));
+
         node.alerts().publish(report.summary());
         self.reported_ms = facts.now().unwrap_or_else(clock::now).ms;
         self.reported_leader_id = facts.own_status().leader_id;
@@ -230,7 +253,8 @@ impl MonitorState {
         self.reported_at = Some(now);
     }
 
-    /// Returns whether all members seem to be up.
+    /// Records in the history which members are up, and whether there is a leader. Returns whether all
+    /// members seem to be up.
     fn observe_members(
         &mut self,
         node: &Node,
@@ -243,16 +267,19 @@ impl MonitorState {
         let is_up = |id| has_responded(id) || status.role != RoleName::Leader && node.book().is_reached(id);
         let is_heard = |id| node.book().since_contact(id).is_some_and(|time| time < SILENT);
         let others = || status.membership.members().filter(|id| *id != node.id());
+
         self.history.observe_leader(status.leader.is_some(), now);
         self.history.observe_members(others().map(|id| (id, is_up(id))), now);
         others().all(|id| is_up(id) || is_heard(id))
     }
 
+    /// Reads the state if the applied index has changed, waiting at most `READ_TIMEOUT`.
     async fn read_state(&mut self, node: &Node, member: &Member) {
         let applied = member.engine.status().applied;
         if self.state_read_at == Some(applied) {
             return;
         }
+
         self.state_read_at = None;
         let (read_at, pending_read) = self.pending_read.get_or_insert_with(|| {
             let state = node.state();
@@ -262,6 +289,7 @@ impl MonitorState {
         let read_at = *read_at;
         let Ok(read) = timeout(READ_TIMEOUT, pending_read).await else { return };
         self.pending_read = None;
+
         // Other readers of the state report its errors.
         if let Ok(Ok(state_facts)) = read {
             self.history.observe_state(&state_facts, Instant::now());

@@ -15,22 +15,24 @@ use crate::{advice::advice, board::Board};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alert {
     pub condition: Condition,
-    /// The name of a board, a camera, a bucket or the cluster.
+    /// The name of a board, a camera, a bucket, a mirror, a backup or the cluster.
     pub subject: String,
+    /// The board's id, if the subject is a board.
     pub node: Option<NodeId>,
     pub message: String,
     pub advice: String,
-    /// In milliseconds since 1970; `None` if no board has a usable clock.
+    /// When the alert began, in milliseconds since 1970; `None` if no board has a usable clock.
     pub since_ms: Option<u64>,
 }
 
+/// The result of evaluating all conditions on one node.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// The most severe first.
+    /// The alerts, the most severe first.
     pub alerts: Vec<Alert>,
     /// What could not be checked, and why, for display.
     pub unchecked: Vec<String>,
-    /// This node is a member, and does not report `no-quorum`.
+    /// Whether this node is a member, and does not report `no-quorum`.
     pub has_quorum: bool,
     /// All members, sorted by name.
     pub boards: Vec<Board>,
@@ -38,9 +40,10 @@ pub struct Report {
     pub backup_age_s: Option<u64>,
     /// The boards whose disks hang.
     pub(crate) hung: BTreeSet<NodeId>,
-    /// The time since the last outage or start, if none of the boards that respond has reported it.
+    /// The time since the cluster's last outage or start. `None` if a board that responds has sent
+    /// `no-quorum` for that outage, or knows no leader.
     pub(crate) unreported_outage_ms: Option<u64>,
-    /// Conditions whose facts are missing, for one subject or for all.
+    /// The conditions whose facts are missing, each for one subject, or with `None` for all subjects.
     pub(crate) unknown: BTreeSet<(Condition, Option<String>)>,
 }
 
@@ -53,12 +56,14 @@ impl Alert {
         self.condition.severity()
     }
 
-    /// Returns `None` if the incident has ended, or if only a later version knows its condition.
+    /// Returns the alert for an incident, with the standard advice. Returns `None` if the incident has ended,
+    /// or if only a later version knows its condition.
     pub(crate) fn from_incident(incident: &Incident) -> Option<Alert> {
         if !incident.is_open() {
             return None;
         }
         let condition = Condition::from_name(&incident.alert)?;
+
         Some(Alert {
             condition,
             subject: incident.subject.clone(),
@@ -69,6 +74,7 @@ impl Alert {
         })
     }
 
+    /// Returns the open incident that records this alert.
     pub(crate) fn incident(&self) -> Incident {
         Incident {
             alert: self.name().into(),
@@ -80,13 +86,14 @@ impl Alert {
         }
     }
 
+    /// Whether both alerts have the same condition and subject.
     pub(crate) fn is_same(&self, other: &Alert) -> bool {
         self.condition == other.condition && self.subject == other.subject
     }
 }
 
 impl Report {
-    /// The report of a node that cannot evaluate anything.
+    /// Returns the report of a node that cannot evaluate anything: every condition is unknown.
     pub(crate) fn unable(why: &str) -> Report {
         let unknown = Condition::ALL.into_iter().map(|condition| (condition, None)).collect();
         Report { unchecked: vec![format!("all conditions: {why}")], unknown, ..Report::default() }
@@ -99,7 +106,7 @@ impl Report {
             .any(|subject| self.unknown.contains(&(condition, subject)))
     }
 
-    /// Without the alerts about keys that the principal may not read.
+    /// Returns a copy without the alerts about keys that the principal may not read.
     pub fn visible_to(&self, principal: &Principal) -> Report {
         let is_visible = |alert: &&Alert| {
             let prefix = match alert.condition.spec().scope {
@@ -111,8 +118,9 @@ impl Report {
             principal.may(Access::Read, prefix.as_bytes())
         };
         let mut alerts: Vec<Alert> = self.alerts.iter().filter(is_visible).cloned().collect();
+
         if !principal.may(Access::Read, b"") {
-            // Its ways out name buckets.
+            // The remedies in this alert's message name buckets.
             for alert in alerts.iter_mut().filter(|alert| alert.condition == Condition::DiskCrowded) {
                 alert.message =
                     format!("the disk of {} is too small or too full for all files", alert.subject);
@@ -121,6 +129,7 @@ impl Report {
         Report { alerts, ..self.clone() }
     }
 
+    /// Returns the part of the report that the node's status and metrics show.
     pub(crate) fn summary(&self) -> AlertSummary {
         let is_down = |alert: &&Alert| alert.condition == Condition::BoardDown;
         let mut gauges = BTreeMap::new();
@@ -131,6 +140,7 @@ impl Report {
             let labels = [alert.name(), subject, alert.severity().name()].map(String::from);
             *gauges.entry(labels).or_insert(0) += 1;
         }
+
         let down = self.alerts.iter().filter(is_down);
         AlertSummary {
             down_since_ms: down.filter_map(|alert| alert.node.zip(alert.since_ms)).collect(),

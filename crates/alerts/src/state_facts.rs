@@ -1,5 +1,5 @@
-//! Reads what the alerts need from this node's state. There is no read barrier, because that needs a quorum. The cost
-//! does not grow with the number of files.
+//! Reads what the alerts need from this node's state. There is no read barrier, because that needs a quorum.
+//! The cost does not grow with the number of files.
 
 use std::collections::BTreeMap;
 
@@ -14,20 +14,23 @@ use store::gallery::wrong_clock_in_state;
 
 use crate::facts::CameraClock;
 
+/// The result of one read of the state. It may lag behind the cluster.
 #[derive(Debug, Default)]
 pub struct StateFacts {
     pub incidents: Vec<Incident>,
-    /// Those that have an access key. Revoking it is how an owner switches a camera off.
+    /// The cameras that have an access key. Revoking the key is how an owner switches a camera off.
     pub cameras: Vec<StoredCamera>,
-    /// Those with `--keep` and `delete-oldest` that have values.
+    /// The buckets with `--keep` and `delete-oldest` that are fully indexed and not empty.
     pub buckets: Vec<StoredBucket>,
+    /// The total size of the buckets with `delete-oldest`.
     pub evictable_bytes: u64,
-    /// The buckets whose trashes have lost files for space.
+    /// The buckets whose trashes have lost files for lack of space.
     pub purged: Vec<(String, PurgedFiles)>,
     pub last_backup_ms: Option<u64>,
     pub protected_backups: Vec<state::ProtectedBackup>,
     pub backup_findings: Vec<state::BackupFindings>,
     pub mirrors: Vec<MirrorStatus>,
+    /// The reading of the expiry clock, in seconds. The ages of values are measured by it.
     pub expiry_time: u64,
 }
 
@@ -42,14 +45,16 @@ pub struct StoredCamera {
 pub struct StoredBucket {
     pub name: String,
     pub keep_s: u64,
+    /// How many values the bucket's rules have deleted so far.
     pub deleted_values: u64,
     pub oldest_revision: Index,
-    /// The expiry time at which that value was written.
+    /// The expiry time at which the oldest value was written.
     pub oldest_at: i64,
 }
 
 impl StateFacts {
-    /// `oldest`: the oldest revision that each bucket had before. A database is slow to skip deleted values.
+    /// Reads the facts. `oldest` has each bucket's oldest revision at the previous read. The search for the
+    /// oldest value resumes there, because a database is slow to skip deleted values.
     pub fn read(state: &dyn StateStore, oldest: &BTreeMap<String, Index>) -> Result<StateFacts, Error> {
         let mut state_facts = StateFacts {
             incidents: state::incidents(state)?,
@@ -63,6 +68,7 @@ impl StateFacts {
             mirrors: state::mirrors(state)?,
             ..StateFacts::default()
         };
+
         let cameras = if state::has_picture_index(state)? { state::cameras(state)? } else { Vec::new() };
         for camera in cameras {
             if state::access_key(state, &camera.key_id)?.is_some() {
@@ -79,12 +85,14 @@ impl StateFacts {
                 });
             }
         }
+
         for bucket in state::buckets(state)? {
             if bucket.rules.when_full != WhenFull::DeleteOldest {
                 continue;
             }
             let Some(usage) = bucket.usage else { continue };
             state_facts.evictable_bytes = state_facts.evictable_bytes.saturating_add(usage.bytes);
+
             if bucket.is_being_indexed {
                 continue;
             }
@@ -100,19 +108,21 @@ impl StateFacts {
                 });
             }
         }
+
         // Read last, so that no deletion seems earlier than it was.
         Ok(StateFacts { expiry_time: state::expiry_time(state)?, ..state_facts })
     }
 
-    /// When the last outage of each board ended.
+    /// Returns when the last recorded outage of each board ended.
     pub fn returned_ms(&self) -> BTreeMap<NodeId, u64> {
         let outages = self.incidents.iter().filter(|incident| incident.alert == Condition::BoardDown.name());
         let mut ends: Vec<_> = outages.filter_map(|outage| outage.node().zip(outage.ended_ms)).collect();
-        // A board that was renamed has an incident under each name.
+        // A renamed board has an incident under each name. Sorting makes the latest end win in the map.
         ends.sort_unstable();
         ends.into_iter().collect()
     }
 
+    /// Returns each bucket's oldest revision, for the next `read`.
     pub fn oldest_revisions(&self) -> BTreeMap<String, Index> {
         self.buckets.iter().map(|bucket| (bucket.name.clone(), bucket.oldest_revision)).collect()
     }

@@ -1,4 +1,5 @@
-//! What has stayed wrong over several polls of the boards, timed by this node's monotonic clock. Pure.
+//! Times the problems that persist over several polls of the boards: failover problems, and members that stay
+//! behind. Times come from this node's monotonic clock. Does no I/O.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +12,8 @@ use rules::health::is_far_behind;
 
 use crate::failover_facts::{FailoverProblemId, failover_problems};
 
-/// A follower polls only when it is asked. After a longer pause, nothing is known about the time in between.
+/// After a longer pause between two polls, all timers restart, because nothing is known about the time in
+/// between. Such pauses are normal on a follower, which may poll only when it is asked.
 const POLL_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
@@ -21,22 +23,27 @@ pub struct Trends {
     targets: BTreeMap<NodeId, CatchUpTarget>,
 }
 
-/// An entry that the cluster had committed at some time. So a member that is stuck shows at any rate of writes.
+/// The index that a member must apply to have caught up: the cluster's commit index at the time `since`. The
+/// target stays fixed until then, so a stuck member is noticed at any rate of writes.
 #[derive(Clone, Copy, Debug)]
 struct CatchUpTarget {
     index: Index,
     since: Instant,
+    /// Whether the member had caught up at the last poll, which then set this new target.
     has_caught_up: bool,
 }
 
 impl Trends {
+    /// Updates the timers with the statuses from one poll.
     pub fn observe(&mut self, statuses: &BTreeMap<NodeId, StatusResponse>, now: Instant) {
         if self.polled_at.is_some_and(|polled_at| now - polled_at > POLL_PAUSE_MAX) {
             *self = Trends::default();
         }
         self.polled_at = Some(now);
+
         let with_start = |id| (id, self.problems_since.get(&id).copied().unwrap_or(now));
         self.problems_since = failover_problems(statuses).into_keys().map(with_start).collect();
+
         let commit = statuses.values().map(|status| status.commit_index).max().unwrap_or(0);
         let next_target = |(id, status): (&NodeId, &StatusResponse)| {
             let new = CatchUpTarget { index: commit, since: now, has_caught_up: false };
@@ -49,17 +56,20 @@ impl Trends {
         self.targets = statuses.iter().map(next_target).collect();
     }
 
+    /// Returns for how long each current failover problem has lasted.
     pub fn problem_ages(&self, now: Instant) -> BTreeMap<FailoverProblemId, Duration> {
         self.problems_since.iter().map(|(id, since)| (*id, now - *since)).collect()
     }
 
+    /// Returns the members that were behind at the last poll, each with the age of its target.
     pub fn behind(&self, now: Instant) -> BTreeMap<NodeId, Duration> {
         let behind = self.targets.iter().filter(|(_, target)| !target.has_caught_up);
         behind.map(|(id, target)| (*id, now - target.since)).collect()
     }
 }
 
-/// Whether the leader says so, which also takes the member out of "can lose".
+/// Whether the leader reports that the member stays behind. Such a member also does not count towards the
+/// boards that the cluster "can lose".
 fn stays_behind(statuses: &BTreeMap<NodeId, StatusResponse>, id: NodeId) -> bool {
     let mut members = statuses.values().flat_map(|status| &status.members);
     members.any(|member| member.node_id == id.0 && member.stays_behind)
@@ -119,6 +129,7 @@ mod tests {
             trends.observe(&[(NodeId(1), status)].into(), now);
             trends.problem_ages(now).get(&(Condition::AddressUnheld, None)).map_or(0, Duration::as_secs)
         };
+
         let polls = [(0, false), (30, false), (61, false), (66, true), (71, false)];
         assert_eq!(polls.map(|(at_s, is_held)| unheld_s(at_s, is_held)), [0, 30, 0, 0, 0]);
     }

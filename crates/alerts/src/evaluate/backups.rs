@@ -1,5 +1,7 @@
-//! Damage and losses that a backup has found. Each protected backup has an alert of its own, so that a second loss is
-//! announced too.
+//! The conditions that backups report: damaged backup files, and files that the cluster has lost.
+//!
+//! A backup is *protected* if it is kept for files that were deleted or overwritten after it. Each protected
+//! backup has an alert of its own, so that a second loss is announced too.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +16,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, data: &DataFacts) {
     evaluate_losses(verdicts, data);
 }
 
+/// Checks `backup-damaged`, which is one alert for all backup directories.
 fn evaluate_damage(verdicts: &mut Verdicts<'_>, data: &DataFacts) {
     let facts = verdicts.facts;
     let mut messages = Vec::new();
@@ -25,10 +28,12 @@ fn evaluate_damage(verdicts: &mut Verdicts<'_>, data: &DataFacts) {
             ));
         }
     }
+
     let check = AlertCheck::when(!messages.is_empty(), || messages.join("; "));
     verdicts.add(Condition::BackupDamaged, AlertSubject::named(&facts.own_status().cluster_name), check);
 }
 
+/// Adds one `backup-protected` alert for each number of a protected backup.
 fn evaluate_losses(verdicts: &mut Verdicts<'_>, data: &DataFacts) {
     // Two directories may have backups with the same number.
     let mut messages: BTreeMap<u64, Vec<String>> = BTreeMap::new();
@@ -41,6 +46,7 @@ fn evaluate_losses(verdicts: &mut Verdicts<'_>, data: &DataFacts) {
             backup.lost_files, backup.number, backup.directory
         ));
     }
+
     for (number, messages) in messages {
         let name = format!("backup-{number}");
         verdicts.add(
@@ -51,6 +57,7 @@ fn evaluate_losses(verdicts: &mut Verdicts<'_>, data: &DataFacts) {
     }
 }
 
+/// Returns the text that names the folders of a protected backup's lost files, if one was reported.
 fn folders_of<'a>(backup: &ProtectedBackup, data: &'a DataFacts) -> Option<&'a String> {
     let findings = data.backup_findings.iter().find(|findings| findings.directory == backup.directory)?;
     let (_, folders) = findings.folders.iter().find(|(number, _)| *number == backup.number)?;

@@ -1,4 +1,8 @@
 //! The conditions of each board: whether it is up, its disk, its power supply, and its own certificate.
+//!
+//! A disk refuses new data when its free space is below the *low mark*, and all log entries below the
+//! *floor*. Several thresholds shift while their alert is open, so that a value near the limit does not make
+//! it flap.
 
 use std::time::Duration;
 
@@ -20,7 +24,8 @@ use super::{
 };
 use crate::facts::{ClusterFacts, is_plausible};
 
-/// A connection to a board without power seems to be up for several more seconds.
+/// How much later than the start of an outage the last contact may be dated. A connection to a board without
+/// power seems to be up for several more seconds.
 const CONTACT_SLACK_MS: u64 = 15_000;
 const DAY_S: u64 = 86_400;
 
@@ -36,14 +41,16 @@ pub enum Liveness {
     Down {
         since_ms: Option<u64>,
     },
-    /// It did not respond, but has not been silent for long.
+    /// The board did not respond, but has not been silent for long.
     Unknown,
 }
 
+/// Checks the conditions of every member, and returns each member's name and liveness.
 pub fn evaluate(verdicts: &mut Verdicts<'_>) -> Vec<MemberLiveness> {
     let facts = verdicts.facts;
     let board = |id| MemberLiveness { id, name: board_name(facts, id), state: liveness(facts, id) };
     let boards: Vec<MemberLiveness> = facts.membership.members().map(board).collect();
+
     for MemberLiveness { id, name, state } in &boards {
         let subject = AlertSubject { name, node: Some(*id) };
         let status = facts.statuses.get(id);
@@ -55,6 +62,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) -> Vec<MemberLiveness> {
         verdicts.add(Condition::BoardDown, subject, down);
         verdicts.add(Condition::MemberSuspect, subject, suspect(facts, *id, name));
         verdicts.add(Condition::MemberBehind, subject, behind(facts, *id, name));
+
         if status.is_none() {
             verdicts.unchecked(format!("the disk and the power supply of {name}: it does not respond"));
         }
@@ -67,22 +75,26 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) -> Vec<MemberLiveness> {
     boards
 }
 
-/// What the responding boards report about a member.
+/// Returns each responding board's entry for the member `id`, together with that board's status.
 fn views(facts: &ClusterFacts, id: NodeId) -> impl Iterator<Item = (&StatusResponse, &Member)> {
     facts.statuses.values().filter_map(move |status| {
         Some((status, status.members.iter().find(|member| member.node_id == id.0)?))
     })
 }
 
+/// Returns the member's name, or its id if no responding board knows the name.
 fn board_name(facts: &ClusterFacts, id: NodeId) -> String {
     let name = views(facts, id).map(|(_, member)| &member.name).find(|name| !name.is_empty());
     name.cloned().unwrap_or_else(|| id.to_string())
 }
 
+/// Decides whether a member is up or down, and since when it has been down.
 fn liveness(facts: &ClusterFacts, id: NodeId) -> Liveness {
     if facts.statuses.contains_key(&id) {
         return Liveness::Up;
     }
+
+    // A member that nobody has heard has been silent for as long as any of the boards has been running.
     let contact = |member: &Member| member.last_contact_ms.map(Duration::from_millis);
     let contacts = views(facts, id).filter_map(|(_, member)| contact(member));
     let since_contact = contacts.chain(facts.last_up.get(&id).copied()).min();
@@ -95,7 +107,9 @@ fn liveness(facts: &ClusterFacts, id: NodeId) -> Liveness {
     if by_leader.unwrap_or(silence) < SILENT {
         return Liveness::Unknown;
     }
-    // Boards remember an outage across their restarts. If one has heard the member since, that was an earlier outage.
+
+    // Boards remember an outage across their restarts. If one has heard the member since, that was an earlier
+    // outage.
     let silent_since_ms = facts.ago_ms(silence);
     let floor_ms = since_contact.and(silent_since_ms).map_or(0, |ms| ms.saturating_sub(CONTACT_SLACK_MS));
     let saved_outage =
@@ -109,6 +123,7 @@ fn liveness(facts: &ClusterFacts, id: NodeId) -> Liveness {
     Liveness::Down { since_ms }
 }
 
+/// Checks whether the leader has found that the member lost acknowledged entries.
 fn suspect(facts: &ClusterFacts, id: NodeId, name: &str) -> AlertCheck {
     match &facts.suspects {
         Some(suspects) if suspects.contains(&id) => {
@@ -120,11 +135,13 @@ fn suspect(facts: &ClusterFacts, id: NodeId, name: &str) -> AlertCheck {
     }
 }
 
-/// A learner is expected to be behind, and nothing relies on it.
+/// Checks whether a voter has failed to catch up for too long. A learner is expected to be behind, and
+/// nothing relies on it.
 fn behind(facts: &ClusterFacts, id: NodeId, name: &str) -> AlertCheck {
     if !facts.membership.is_voter(id) {
         return AlertCheck::Clear;
     }
+
     match facts.behind.get(&id) {
         Some(time) if *time >= BEHIND && facts.own_status().leader_id != 0 => AlertCheck::Holds {
             message: format!("{name} stays behind the other boards"),
@@ -145,6 +162,7 @@ struct RespondingBoard<'a> {
 
 type BoardCheck = fn(&RespondingBoard<'_>) -> AlertCheck;
 
+/// The checks that need the board's own status. Their verdict is unknown if the board does not respond.
 const CHECKS: [(Condition, BoardCheck); 12] = [
     (Condition::SnapshotNoSpace, snapshot_no_space),
     (Condition::SnapshotTooSlow, snapshot_too_slow),
@@ -161,30 +179,35 @@ const CHECKS: [(Condition, BoardCheck); 12] = [
 ];
 
 impl RespondingBoard<'_> {
-    /// Checks a finding of the leader. A new leader's lack of it ends no alert until it has reviewed the disks.
+    /// Checks a condition that the leader detects. `message` returns the alert's text if the findings show
+    /// it. A new leader's lack of the finding ends no alert until that leader has reviewed the disks.
     fn leader_finding(&self, message: impl Fn(&SpaceFindings) -> Option<String>) -> AlertCheck {
         let statuses = || self.facts.statuses.values();
         if let Some(message) = statuses().find_map(|status| message(status.space.as_ref()?)) {
             return AlertCheck::holds(message);
         }
+
         let mut leaders = statuses().filter(|status| status.role() == Role::Leader);
         let is_reviewed =
             leaders.any(|status| status.space.as_ref().is_none_or(|space| !space.disks_unreviewed));
         if self.is_open && !is_reviewed { AlertCheck::Unknown } else { AlertCheck::Clear }
     }
 
+    /// Whether the free space is below `bytes`, plus a margin while the alert is open.
     fn has_less_free_than(&self, bytes: u64) -> bool {
         let margin = if self.is_open { bytes / SPACE_HYSTERESIS_DIVISOR } else { 0 };
         self.status.free_bytes < bytes.saturating_add(margin)
     }
 }
 
+/// Checks whether the board lacks the space to receive the snapshot that it needs.
 fn snapshot_no_space(board: &RespondingBoard<'_>) -> AlertCheck {
     let RespondingBoard { facts, name, status, is_open } = *board;
     let has_failed = status.space.as_ref().is_some_and(|space| space.snapshot_does_not_fit);
     let needs_snapshot = views(facts, NodeId(status.node_id)).any(|(_, member)| member.snapshot_under_way);
     // Below the floor, a node does not even try. Another attempt does not end the alert.
     let is_below_floor = status.free_bytes < status.low_mark_bytes / FLOOR_DIVISOR;
+
     AlertCheck::when(has_failed || needs_snapshot && (is_below_floor || is_open), || {
         let finding = format!("{name} cannot catch up, because it has no space for a snapshot");
         if status.applied_index == 0 {
@@ -196,6 +219,7 @@ fn snapshot_no_space(board: &RespondingBoard<'_>) -> AlertCheck {
     })
 }
 
+/// Checks whether the board's disk fills up before it has finished sending a snapshot.
 fn snapshot_too_slow(board: &RespondingBoard<'_>) -> AlertCheck {
     AlertCheck::when(board.status.space.as_ref().is_some_and(|space| space.transfer_does_not_fit), || {
         format!(
@@ -205,6 +229,7 @@ fn snapshot_too_slow(board: &RespondingBoard<'_>) -> AlertCheck {
     })
 }
 
+/// Checks whether the disk cannot hold all of the cluster's files, or other files take over a quarter of it.
 fn disk_crowded(board: &RespondingBoard<'_>) -> AlertCheck {
     let RespondingBoard { facts, name, status, .. } = *board;
     board.leader_finding(|space| {
@@ -219,12 +244,13 @@ fn disk_crowded(board: &RespondingBoard<'_>) -> AlertCheck {
         };
 
         let finding = unfit_disk_finding(name, disk.needed_bytes) + exception;
-        // The ways out for a stalled voter depend on the other boards, and are in the advice.
+        // The remedies for a stalled voter depend on the other boards, and are in the advice.
         let is_stalled = stalled_voter(facts, NodeId(status.node_id)).is_some();
         Some(if is_stalled { finding } else { unfit_disk_message(&finding, &disk.remedy) })
     })
 }
 
+/// Checks whether other files on this disk have made the cluster evict many pictures.
 fn history_shortened(board: &RespondingBoard<'_>) -> AlertCheck {
     let RespondingBoard { name, status, .. } = *board;
     board.leader_finding(|space| {
@@ -248,10 +274,13 @@ fn data_in_memory(board: &RespondingBoard<'_>) -> AlertCheck {
     })
 }
 
+/// Checks whether little space is free, or little is left besides the reserve for `delete-oldest` buckets.
 fn disk_nearly_full(board: &RespondingBoard<'_>) -> AlertCheck {
     let RespondingBoard { facts, name, status, is_open } = *board;
     let Some(data) = &facts.data else { return AlertCheck::Unknown };
-    // The space that is reserved for cameras keeps a disk from ever becoming full, so no other alert would come.
+
+    // The space that is reserved for cameras keeps a disk from ever becoming full, so no other alert would
+    // come.
     let least_bytes =
         status.low_mark_bytes / if is_open { ALLOWANCE_MIN_DIVISOR / 2 } else { ALLOWANCE_MIN_DIVISOR };
     if status.allowance_bytes.is_some_and(|bytes| bytes < least_bytes.cast_signed())
@@ -262,6 +291,7 @@ fn disk_nearly_full(board: &RespondingBoard<'_>) -> AlertCheck {
             "the disk of {name} is nearly full: what remains is reserved for the buckets with delete-oldest"
         ));
     }
+
     // Buckets with `delete-oldest` keep a disk nearly full on purpose.
     let is_managed = data.evictable_bytes >= status.low_mark_bytes;
     let is_low = board.has_less_free_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR));
@@ -276,6 +306,7 @@ fn disk_slow(board: &RespondingBoard<'_>) -> AlertCheck {
     if is_hung(status.disk_waits_ms) {
         return AlertCheck::holds(format!("the disk of {name} hangs"));
     }
+
     let limit_us = if is_open { SLOW_SYNC_US / 2 } else { SLOW_SYNC_US };
     let p99_us = status.health.as_ref().and_then(|health| health.sync_p99_us);
     AlertCheck::when(p99_us.is_some_and(|p99_us| p99_us > limit_us), || {
@@ -288,6 +319,7 @@ fn disk_damaged(board: &RespondingBoard<'_>) -> AlertCheck {
     if status.database_damaged {
         return AlertCheck::holds(format!("the disk of {name} has damaged its database"));
     }
+
     let past_damage = status
         .health
         .as_ref()
@@ -312,6 +344,7 @@ fn certificate_invalid(board: &RespondingBoard<'_>) -> AlertCheck {
             certificate.problem
         ));
     }
+
     let is_early = is_plausible(status.clock_ms) && status.clock_ms / 1_000 < certificate.not_before_s;
     AlertCheck::when(is_early, || format!("the HTTPS certificate of {name} is not valid yet, by its clock"))
 }
@@ -323,6 +356,7 @@ fn certificate_expiring(board: &RespondingBoard<'_>) -> AlertCheck {
         // Neither a missing file nor a clock that was never set renews a certificate.
         return if board.is_open { AlertCheck::Unknown } else { AlertCheck::Clear };
     }
+
     let life_s = certificate.not_after_s.saturating_sub(certificate.not_before_s);
     match certificate.not_after_s.checked_sub(status.clock_ms / 1_000) {
         None => AlertCheck::holds(format!("the HTTPS certificate of {name} has expired")),

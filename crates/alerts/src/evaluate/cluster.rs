@@ -21,6 +21,8 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, boards: &[MemberLiveness]) {
     verdicts.add(Condition::StatesDiffer, cluster, states_differ(facts));
 }
 
+/// Checks whether too many voters are down, or the others fail to elect a leader. `saved_since_ms` is the
+/// start of a lost quorum from before this node's restart.
 fn no_quorum(facts: &ClusterFacts, boards: &[MemberLiveness], saved_since_ms: Option<u64>) -> AlertCheck {
     let own_name = &facts.own_status().name;
     let mut down: Vec<(Option<u64>, &MemberLiveness)> = Vec::new();
@@ -30,6 +32,8 @@ fn no_quorum(facts: &ClusterFacts, boards: &[MemberLiveness], saved_since_ms: Op
         }
     }
     down.sort_by_key(|(since_ms, _)| *since_ms);
+
+    // The alert dates from the failure that cost the quorum.
     let is_lost_with = |last: &usize| {
         !facts.membership.has_quorum(|id| down[..=*last].iter().all(|(_, board)| board.id != id))
     };
@@ -42,6 +46,7 @@ fn no_quorum(facts: &ClusterFacts, boards: &[MemberLiveness], saved_since_ms: Op
         );
         return AlertCheck::Holds { message, since_ms: down[last].0 };
     }
+
     if facts.statuses.values().any(|status| status.leader_id != 0) {
         return AlertCheck::Clear;
     }
@@ -52,6 +57,7 @@ fn no_quorum(facts: &ClusterFacts, boards: &[MemberLiveness], saved_since_ms: Op
     AlertCheck::Holds { message, since_ms: saved_since_ms.or(facts.ago_ms(facts.leaderless)) }
 }
 
+/// Checks whether any value has no intact copy on any board.
 fn data_lost(facts: &ClusterFacts) -> AlertCheck {
     let statuses = || facts.statuses.values();
     let lost: BTreeSet<_> =
@@ -66,10 +72,12 @@ fn data_lost(facts: &ClusterFacts) -> AlertCheck {
     }
 }
 
+/// Checks whether the boards' replicated states have diverged.
 fn states_differ(facts: &ClusterFacts) -> AlertCheck {
     if facts.statuses.values().any(|status| !status.alarm.is_empty()) {
         return AlertCheck::holds("the boards' data differ, and no majority agrees on what is right".into());
     }
+
     // The members compare their hashes only every so many entries, which takes long in a quiet cluster.
     let hashed = || facts.statuses.values().filter(|status| !status.state_hash.is_empty());
     for one in hashed() {
@@ -78,7 +86,8 @@ fn states_differ(facts: &ClusterFacts) -> AlertCheck {
             return AlertCheck::holds(format!("the data of {} and {} differ", one.name, other.name));
         }
     }
-    // Only the board that has noticed it reports it.
+
+    // Only the board that has noticed a difference reports it, so all must respond to clear the alert.
     let is_complete = facts.membership.members().all(|id| facts.statuses.contains_key(&id));
     if is_complete { AlertCheck::Clear } else { AlertCheck::Unknown }
 }

@@ -26,6 +26,8 @@ const DAY_S: u64 = 24 * HOUR_S;
 /// The start of a silence is at most this much later than the file with which it began.
 const SAME_FILE_MS: u64 = 60_000;
 
+/// Checks all conditions that are read from the state. They are unknown if the state cannot be read, or may
+/// be outdated because this node knows no leader.
 pub fn evaluate(verdicts: &mut Verdicts<'_>) {
     let facts = verdicts.facts;
     let data = match &facts.data {
@@ -51,6 +53,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) {
             return;
         }
     };
+
     for camera in &data.cameras {
         let condition = Condition::CameraSilent;
         let subject = AlertSubject::named(&camera.name);
@@ -58,6 +61,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) {
         verdicts.add(Condition::CameraRefused, subject, camera_refused(verdicts, camera));
         verdicts.add(Condition::CameraClockWrong, subject, camera_clock_wrong(camera));
     }
+
     for bucket in &data.buckets {
         let condition = Condition::RetentionShort;
         let subject = AlertSubject::named(&bucket.name);
@@ -70,6 +74,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) {
     for (name, purged) in &data.purged {
         verdicts.add(Condition::TrashPurged, AlertSubject::named(name), trash_purged(facts, name, *purged));
     }
+
     for mirror in &data.mirrors {
         let condition = Condition::MirrorBehind;
         let subject = AlertSubject::named(&mirror.name);
@@ -80,6 +85,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) {
         );
         verdicts.add(Condition::MirrorBroken, subject, mirror_broken(mirror));
     }
+
     backups::evaluate(verdicts, data);
     let condition = Condition::BackupOld;
     let subject = AlertSubject::named(&facts.own_status().cluster_name);
@@ -90,8 +96,10 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>) {
     );
 }
 
+/// Checks whether a camera has sent nothing for longer than its limit. `open` is its current alert, if any.
 fn camera_silent(facts: &ClusterFacts, camera: &CameraFacts, open: Option<&Alert>) -> AlertCheck {
     let Some(limit_s) = camera.limit_s else { return AlertCheck::Clear };
+
     let last_file = camera.last_write.map_or(camera.added, |write| write.max(camera.added));
     // Wall clocks are needed only for the time before this node began to watch.
     let now = if last_file.is_certain && !camera.saw_arrival {
@@ -102,6 +110,8 @@ fn camera_silent(facts: &ClusterFacts, camera: &CameraFacts, open: Option<&Alert
     let by_clock = Duration::from_millis(now.map_or(0, |now| now.ms.saturating_sub(last_file.ms)));
     let silence = camera.quiet.max(by_clock);
     let is_past = facts.now().is_some_and(|now| last_file.ms <= now.ms);
+
+    // After an outage of the cluster, the camera first gets time to reconnect.
     if silence.as_secs() >= limit_s && facts.serving.as_secs() >= limit_s.min(CAMERA_GRACE_MAX_S) {
         let message =
             format!("the camera {} has sent nothing for more than {}", camera.name, format_duration(limit_s));
@@ -109,7 +119,9 @@ fn camera_silent(facts: &ClusterFacts, camera: &CameraFacts, open: Option<&Alert
         let since_ms = facts.ago_ms(silence).map(|ms| if is_past { ms.max(last_file.ms) } else { ms });
         return AlertCheck::Holds { message, since_ms };
     }
-    // Only a new file or the owner ends the alert. A restart does not, nor does retention that deletes its last files.
+
+    // Only a new file or the owner ends the alert. A restart does not, nor does retention that deletes its
+    // last files.
     let is_sending = camera.saw_arrival && silence.as_secs() < limit_s;
     let has_ended = |since_ms: u64| {
         let lasted_ms = facts.now().and_then(|now| now.ms.checked_sub(since_ms));
@@ -137,6 +149,7 @@ fn camera_clock_wrong(CameraFacts { name, clock, .. }: &CameraFacts) -> AlertChe
     }
 }
 
+/// Checks whether a bucket has recently deleted files early, and still covers clearly less than its `--keep`.
 fn retention_short(bucket: &BucketFacts, is_open: bool) -> AlertCheck {
     let is_recent = (bucket.saw_early_deletion || is_open) && bucket.quiet.as_secs() < RETENTION_QUIET_S;
     AlertCheck::when(is_recent && is_short(bucket.oldest_s, bucket.keep_s), || {
@@ -146,6 +159,8 @@ fn retention_short(bucket: &BucketFacts, is_open: bool) -> AlertCheck {
     })
 }
 
+/// Checks whether a bucket's trash has recently lost files for lack of space.
+///
 /// A loss that is dated in the future counts as recent. An admin can end that alert by setting the trash.
 fn trash_purged(facts: &ClusterFacts, name: &str, purged: PurgedFiles) -> AlertCheck {
     let is_recent =
@@ -155,13 +170,15 @@ fn trash_purged(facts: &ClusterFacts, name: &str, purged: PurgedFiles) -> AlertC
     })
 }
 
-/// A cluster that never had a backup may have copies elsewhere.
+/// Checks whether the last backup is too old, or dated in the future. A cluster that never had a backup gets
+/// no alert, because it may have copies elsewhere.
 fn backup_old(facts: &ClusterFacts, last_ms: Option<u64>, open: Option<&Alert>) -> AlertCheck {
     let Some(last_ms) = last_ms.filter(|ms| is_plausible(*ms)) else { return AlertCheck::Clear };
     let due_ms = last_ms.saturating_add(BACKUP_OLD_S * 1_000);
     // Only a new backup ends the alert, not a clock that goes back.
     let is_same_backup = open.is_some_and(|open| open.since_ms == Some(due_ms));
     let now_ms = facts.now().map_or(0, |now| now.ms);
+
     if !is_same_backup && now_ms <= due_ms {
         return AlertCheck::when(is_in_future(last_ms, now_ms), || {
             "the last backup is dated in the future, so its age is unknown; check the boards' clocks".into()
@@ -171,6 +188,7 @@ fn backup_old(facts: &ClusterFacts, last_ms: Option<u64>, open: Option<&Alert>) 
     AlertCheck::Holds { message, since_ms: Some(due_ms) }
 }
 
+/// Checks whether a mirror's remote copy is incomplete, or a board cannot find it.
 fn mirror_broken(MirrorFacts { name, proof, .. }: &MirrorFacts) -> AlertCheck {
     AlertCheck::when(proof.is_incomplete || !proof.stray_boards.is_empty(), || {
         if proof.stray_boards.is_empty() && proof.is_uncertain {
@@ -190,7 +208,10 @@ fn mirror_broken(MirrorFacts { name, proof, .. }: &MirrorFacts) -> AlertCheck {
     })
 }
 
-/// Only progress ends the alert, not a restart. After an outage of the cluster, a mirror gets its full time again.
+/// Checks whether a mirror has been stuck or without a worker for longer than its limit.
+///
+/// Only progress ends the alert, not a restart. After an outage of the cluster, a mirror gets its full time
+/// again.
 fn mirror_behind(facts: &ClusterFacts, mirror: &MirrorFacts, is_open: bool) -> AlertCheck {
     let is_due =
         mirror.stuck.min(facts.serving).as_secs() >= mirror.limit_s || is_open && !mirror.saw_progress;
@@ -203,7 +224,7 @@ fn mirror_behind(facts: &ClusterFacts, mirror: &MirrorFacts, is_open: bool) -> A
     })
 }
 
-/// A duration in the largest unit of which it has at least two, rounded down.
+/// Formats a duration in the largest unit of which it has at least two, rounded down.
 fn format_duration(seconds: u64) -> String {
     let units = [(DAY_S, "days"), (HOUR_S, "hours"), (60, "minutes")];
     let (unit_s, unit) = units.into_iter().find(|(unit_s, _)| seconds >= 2 * unit_s).unwrap_or((1, "s"));

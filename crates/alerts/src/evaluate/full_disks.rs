@@ -1,7 +1,8 @@
 //! The advice for a full disk, where it depends on what the leader has found out about that board.
 //!
-//! A voter is *stalled* if its disk is too full for log entries. Deletions reach a board through the log, so deleting
-//! pictures frees nothing there. A voter is *crowded* if other files take over a quarter of its disk.
+//! A voter is *stalled* if its disk is too full for log entries. Deletions reach a board through the log, so
+//! deleting pictures frees nothing there. A voter is *crowded* if other files take over a quarter of its
+//! disk.
 
 use proto::v1::{SpaceFindings, StalledVoter};
 use raft::NodeId;
@@ -27,6 +28,7 @@ pub fn special_advice(facts: &ClusterFacts, condition: Condition, id: NodeId) ->
     (condition == DiskCrowded && is_crowded).then(|| CROWDED_ADVICE.into())
 }
 
+/// Returns the leader's finding about this voter, or `None` if it is not reported as stalled.
 pub fn stalled_voter(facts: &ClusterFacts, id: NodeId) -> Option<&StalledVoter> {
     findings(facts).flat_map(|space| &space.stalled_voters).find(|voter| voter.node_id == id.0)
 }
@@ -64,7 +66,7 @@ fn stalled_advice(facts: &ClusterFacts, voter: &StalledVoter) -> String {
     format!("{advice} {next_step}")
 }
 
-/// Returns whether the other voters are all on, and those that work are a quorum without this one.
+/// Returns whether all voters respond, and those that are not stalled are a quorum without this one.
 fn can_spare(facts: &ClusterFacts, id: NodeId) -> bool {
     let membership = &facts.membership;
     let is_off = |other| membership.is_voter(other) && !facts.statuses.contains_key(&other);

@@ -1,7 +1,9 @@
-//! Turns facts into a report. Pure.
+//! Turns facts into a report, without I/O. An alert is *open* if it is recorded in the state, or was in this
+//! node's last report.
 //!
 //! - An alert whose facts are missing stays as it was.
-//! - An open alert keeps its subject and its start time. Those in the state take precedence, so all boards agree.
+//! - An open alert keeps its subject and its start time. Those in the state take precedence, so all boards
+//!   agree.
 
 mod backups;
 mod boards;
@@ -30,7 +32,9 @@ pub fn evaluate(facts: &ClusterFacts) -> Report {
     }
     cluster::evaluate(&mut verdicts, &boards);
     uploads::evaluate(&mut verdicts, &boards);
+    // This comes last, because a camera gets no alert for refusals that an alert above explains.
     data::evaluate(&mut verdicts);
+
     let hung = facts.statuses.iter().filter(|(_, status)| is_hung(status.disk_waits_ms));
     let outages: Option<Vec<u64>> =
         facts.statuses.values().map(|status| status.unreported_outage_ms).collect();

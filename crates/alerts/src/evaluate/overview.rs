@@ -11,11 +11,12 @@ use crate::{
     report::Report,
 };
 
-/// Sorted by name.
+/// Returns a description of each member, sorted by name.
 pub fn describe(facts: &ClusterFacts, report: &Report, members: Vec<boards::MemberLiveness>) -> Vec<Board> {
-    // A deposed leader may not know that yet.
+    // The latest term decides, because a deposed leader may still believe that it leads.
     let newest = facts.statuses.values().max_by_key(|status| (status.term, status.leader_id));
     let leader = if report.has_quorum { newest.map(|status| NodeId(status.leader_id)) } else { None };
+
     let board = |boards::MemberLiveness { id, name, .. }| {
         let status = facts.statuses.get(&id);
         let outage = AlertSubject { name: &name, node: Some(id) }.find(Condition::BoardDown, &report.alerts);
@@ -33,12 +34,14 @@ pub fn describe(facts: &ClusterFacts, report: &Report, members: Vec<boards::Memb
         };
         Board { id, name, role, state, since_ms, readings: status.map(readings) }
     };
+
     let mut boards: Vec<Board> = members.into_iter().map(board).collect();
     boards.sort_by(|a, b| a.name.cmp(&b.name));
     boards
 }
 
-/// A short restart leaves no incident, and a network outage does not reset the uptime. So the later one counts.
+/// Returns since when a board has been up: the later of its start and the end of its last outage. Both are
+/// needed, because a short restart leaves no incident, and a network outage does not reset the uptime.
 fn up_since_ms(facts: &ClusterFacts, status: &StatusResponse) -> Option<u64> {
     let now_ms = facts.now()?.ms;
     let started_ms = status.health.map(|health| now_ms.saturating_sub(health.uptime_s.saturating_mul(1_000)));

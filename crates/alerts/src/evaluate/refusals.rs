@@ -29,7 +29,8 @@ pub fn is_outage(alert: &Alert) -> bool {
     matches!(alert.condition, Condition::NoQuorum | Condition::UploadsFailing)
 }
 
-/// The boards, the quorum and the uploads must have been evaluated already.
+/// Checks whether a camera's uploads keep being refused for a reason that no other alert explains. The
+/// boards, the quorum and the uploads must have been evaluated already.
 pub fn camera_refused(verdicts: &Verdicts<'_>, camera: &CameraFacts) -> AlertCheck {
     let facts = verdicts.facts;
     if let Some(refusals) = RefusalSummary::of(facts, camera)
@@ -42,6 +43,7 @@ pub fn camera_refused(verdicts: &Verdicts<'_>, camera: &CameraFacts) -> AlertChe
         let since_ms = facts.ago_ms(refusals.first_ago).map(|ms| ms.max(last_picture_ms(camera)));
         return AlertCheck::Holds { message, since_ms };
     }
+
     // A board forgets the refusals when it restarts, so only a picture ends the alert.
     match verdicts.open(Condition::CameraRefused, AlertSubject::named(&camera.name)) {
         Some(open) if !has_stored_since(camera, open) => AlertCheck::Unknown,
@@ -49,19 +51,24 @@ pub fn camera_refused(verdicts: &Verdicts<'_>, camera: &CameraFacts) -> AlertChe
     }
 }
 
+/// Whether the camera has stored a picture since the open alert began.
 fn has_stored_since(camera: &CameraFacts, open: &Alert) -> bool {
-    // The picture before the refusals is older than their span. The margin is for the time that it took to notice it.
+    // The last picture before the refusals is at least `REFUSALS_SPAN` old. Half of that is a margin for the
+    // time that this node took to notice it.
     let has_just_arrived = camera.saw_arrival && camera.quiet < REFUSALS_SPAN / 2;
     has_just_arrived || open.since_ms.is_some_and(|since_ms| last_picture_ms(camera) > since_ms)
 }
 
+/// Returns when the camera's last picture was stored, or 0 if it has none.
 fn last_picture_ms(camera: &CameraFacts) -> u64 {
     camera.last_write.map_or(0, |write| write.ms)
 }
 
 impl<'a> RefusalSummary<'a> {
+    /// Adds up the refusals that the boards report. Returns `None` if there were none since the last picture.
     fn of(facts: &'a ClusterFacts, camera: &CameraFacts) -> Option<RefusalSummary<'a>> {
-        // A board does not notice a picture that another one stores, so it names the last picture that it knew.
+        // A board does not notice a picture that another one stores, so it names the last picture that it
+        // knew.
         let is_current = |entry: &&CameraRefusals| {
             entry.camera == camera.name && entry.last_picture_ms == last_picture_ms(camera)
         };
@@ -70,6 +77,7 @@ impl<'a> RefusalSummary<'a> {
             .iter()
             .filter_map(|(id, status)| Some((*id, status.camera_refusals.iter().find(is_current)?)))
             .collect();
+
         let (last_board, last) = *entries.iter().min_by_key(|(_, entry)| entry.last_ms_ago)?;
         Some(RefusalSummary {
             count: entries.iter().map(|(_, entry)| entry.count).fold(0, u64::saturating_add),
@@ -80,13 +88,15 @@ impl<'a> RefusalSummary<'a> {
         })
     }
 
+    /// Whether the refusals are numerous, prolonged and recent enough for an alert.
     fn are_lasting(&self) -> bool {
         self.count >= REFUSALS_MIN
             && self.first_ago.saturating_sub(self.last_ago) >= REFUSALS_SPAN
             && self.last_ago < REFUSAL_RECENT
     }
 
-    /// A full disk explains them only on a board that the upload needed.
+    /// Whether an outage or a full disk explains the refusals. A full disk counts only on a board that the
+    /// upload needed: the one that last refused, or the leader.
     fn are_explained(&self, verdicts: &Verdicts<'_>) -> bool {
         let needed = [Some(self.last_board), Some(NodeId(verdicts.facts.own_status().leader_id))];
         let is_full = |alert: &Alert| alert.condition == Condition::DiskFull && needed.contains(&alert.node);

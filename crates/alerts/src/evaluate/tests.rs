@@ -26,7 +26,7 @@ const DAY_S: u64 = 24 * HOUR_S;
 const GIB: u64 = 1 << 30;
 const NONE: [&str; 0] = [];
 
-/// pi1 leads, and all is well.
+/// Returns a cluster in which pi1 leads, and all is well.
 fn healthy() -> ClusterFacts {
     let member =
         |id| Member { node_id: id, name: format!("pi{id}"), last_contact_ms: Some(50), ..Member::default() };
@@ -44,6 +44,7 @@ fn healthy() -> ClusterFacts {
         health: Some(BoardHealth { uptime_s: 600, ..BoardHealth::default() }),
         ..StatusResponse::default()
     };
+
     ClusterFacts {
         me: NodeId(1),
         membership: Membership::of_voters((1..=3).map(NodeId)),
@@ -64,6 +65,7 @@ fn healthy() -> ClusterFacts {
 }
 
 impl ClusterFacts {
+    /// Returns the status of a board, for the test to change.
     fn of(&mut self, id: u64) -> &mut StatusResponse {
         self.statuses.get_mut(&NodeId(id)).unwrap()
     }
@@ -72,7 +74,7 @@ impl ClusterFacts {
         self.data.as_mut().unwrap()
     }
 
-    /// `heard_ms`: how long ago the others last heard the board.
+    /// Makes a board stop responding. `heard_ms` is how long ago the others last heard it; `None` for never.
     fn unplug(&mut self, id: u64, heard_ms: Option<u64>) {
         self.statuses.remove(&NodeId(id));
         for status in self.statuses.values_mut() {
@@ -87,7 +89,7 @@ impl ClusterFacts {
         }
     }
 
-    /// All present failover problems have been seen for this long.
+    /// Makes all present failover problems this many seconds old.
     fn last_for(&mut self, seconds: u64) {
         self.problem_ages = failover_problems(&self.statuses)
             .into_keys()
@@ -95,6 +97,7 @@ impl ClusterFacts {
             .collect();
     }
 
+    /// Evaluates the facts, and returns each alert as its name and subject.
     fn alerts(&self) -> Vec<String> {
         evaluate(self).alerts.iter().map(|alert| format!("{} {}", alert.name(), alert.subject)).collect()
     }
@@ -112,6 +115,7 @@ fn ago(seconds: u64) -> WallTime {
     WallTime { ms: NOW_MS - seconds * 1_000, is_certain: true }
 }
 
+/// Returns a healthy cluster with the camera `front`, whose last file is `silent_s` old.
 fn with_camera(limit_s: Option<u64>, silent_s: u64) -> ClusterFacts {
     let mut facts = healthy();
     let name = "front".into();
@@ -131,7 +135,7 @@ fn with_camera(limit_s: Option<u64>, silent_s: u64) -> ClusterFacts {
 #[test]
 fn healthy_cluster_has_no_alerts() {
     let mut facts = healthy();
-    // An older version.
+    // pi3 runs an older version, which reports neither its health nor its clock.
     facts.of(3).health = None;
     facts.of(3).clock_ms = 0;
     let report = evaluate(&facts);
@@ -146,6 +150,7 @@ fn wrong_clock_is_reported_until_it_is_known_to_be_right() {
     facts.stored().cameras[0].clock = CameraClock::Wrong(time::macros::date!(2020 - 04 - 01));
     facts.recorded = evaluate(&facts).alerts;
     assert!(facts.recorded[0].message.ends_with("2020-04-01"));
+
     facts.stored().cameras[0].clock = CameraClock::Unknown;
     assert_eq!(facts.alerts(), ["camera-clock-wrong front"]);
     facts.stored().cameras[0].clock = CameraClock::Plausible;
@@ -234,6 +239,7 @@ fn status_thresholds() {
         (|status| status.blobs_lost = vec![LostBlob::default()], &["data-lost home"]),
         (|status| status.alarm = "they differ".into(), &["states-differ home"]),
     ];
+
     for (index, (change, expected)) in cases.into_iter().enumerate() {
         let mut facts = healthy();
         change(facts.of(2));
@@ -259,6 +265,7 @@ fn custom_certificate_alerts() {
         ("no such file", 90, END_S - 60 * DAY_S, &[invalid]),
         ("no such file", 90, END_S, &[invalid, expiring]),
     ];
+
     for (index, (problem, life_days, now_s, expected)) in cases.into_iter().enumerate() {
         let mut facts = healthy();
         facts.of(2).clock_ms = now_s * 1_000;
@@ -277,8 +284,10 @@ fn free_space_has_hysteresis() {
     facts.recorded.push(Alert::sample(DiskNearlyFull, "pi2", Some(2), 1));
     facts.of(2).free_bytes = 2 * GIB + 1;
     assert_eq!(facts.alerts(), ["disk-nearly-full pi2"]);
+
     facts.of(2).free_bytes = 3 * GIB;
     assert_eq!(facts.alerts(), NONE);
+
     facts.of(2).free_bytes = 1;
     facts.of(2).room_low = true;
     assert_eq!(facts.alerts(), ["disk-full pi2", "disk-nearly-full pi2"]);
@@ -300,11 +309,13 @@ fn board_is_down_since_it_was_last_heard() {
     let mut facts = healthy();
     facts.unplug(3, Some(4_000));
     assert_eq!(facts.alerts(), NONE, "a poll that timed out");
+
     facts.unplug(3, Some(6_000));
     // Followers do not hear each other.
     facts.of(2).members[2].last_contact_ms = Some(900_000);
     assert_eq!(facts.alerts(), ["board-down pi3"]);
     assert_eq!(facts.since_ms(BoardDown), Some(NOW_MS - 6_000));
+
     facts.recorded.push(Alert::sample(BoardDown, "pi3", Some(3), NOW_MS - 5_000));
     assert_eq!(facts.since_ms(BoardDown), Some(NOW_MS - 5_000));
 }
@@ -314,10 +325,12 @@ fn unrecorded_outage_survives_a_restart() {
     let mut facts = healthy();
     facts.unplug(3, None);
     assert_eq!(facts.since_ms(BoardDown), Some(ago(600).ms));
+
     facts.saved_outages.push(Alert::sample(BoardDown, "pi3", Some(3), ago(HOUR_S).ms));
     assert_eq!(facts.since_ms(BoardDown), Some(ago(HOUR_S).ms));
     facts.of(2).members[2].down_since_ms = Some(ago(DAY_S).ms);
     assert_eq!(facts.since_ms(BoardDown), Some(ago(DAY_S).ms));
+
     facts.unplug(3, Some(60_000));
     assert_eq!(facts.since_ms(BoardDown), Some(ago(60).ms), "it was up in between");
 }
@@ -329,8 +342,10 @@ fn start_time_comes_from_the_best_clock() {
     facts.of(1).clock_ms = ago(DAY_S).ms;
     facts.of(1).clock_synchronized = false;
     assert_eq!(facts.since_ms(BoardDown), Some(ago(6).ms));
+
     facts.of(2).clock_synchronized = false;
     assert_eq!(facts.since_ms(BoardDown), Some(ago(6).ms));
+
     facts.of(1).clock_ms = 90_000;
     facts.of(2).clock_ms = 90_000;
     assert_eq!(facts.since_ms(BoardDown), None);
@@ -354,6 +369,7 @@ fn missing_facts_resolve_nothing() {
     facts.recorded.extend(of_board.map(|condition| Alert::sample(condition, "pi3", Some(3), 1)));
     facts.recorded.push(Alert::sample(CameraSilent, "front", None, 1));
     assert_eq!(facts.alerts(), NONE);
+
     facts.unplug(3, Some(100));
     facts.data = None;
     let report = evaluate(&facts);
@@ -378,6 +394,7 @@ fn lost_quorum_names_the_boards_and_dates_from_the_second() {
     let mut facts = healthy();
     facts.unplug(2, Some(60_000));
     assert!(evaluate(&facts).has_quorum);
+
     facts.unplug(3, Some(9_000));
     facts.lose_leader();
     assert_eq!(facts.alerts(), ["no-quorum home", "board-down pi2", "board-down pi3"]);
@@ -403,6 +420,7 @@ fn boards_of_one_name_have_distinct_alerts() {
         status.database_damaged = status.node_id != 1;
     }
     assert_eq!(facts.alerts(), [2, 3].map(|id| format!("disk-damaged pi ({})", NodeId(id))));
+
     facts.recorded = evaluate(&facts).alerts;
     facts.of(2).database_damaged = false;
     assert_eq!(evaluate(&facts).alerts, facts.recorded[1..]);
@@ -414,6 +432,7 @@ fn camera_is_silent_after_its_limit() {
     let mut facts = with_camera(Some(600), 700);
     assert_eq!(facts.alerts(), ["camera-silent front"]);
     assert_eq!(facts.since_ms(CameraSilent), Some(ago(700).ms));
+
     facts.stored().cameras[0].last_write = None;
     assert_eq!(facts.since_ms(CameraSilent), Some(ago(100 * DAY_S).ms), "it never sent anything");
     facts.serving = Duration::from_secs(599);
@@ -428,6 +447,7 @@ fn longer_time_or_none_ends_the_silence() {
         facts.stored().cameras[0].limit_s = limit_s;
         assert_eq!(facts.alerts(), NONE);
     }
+
     facts.stored().cameras[0].limit_s = Some(701);
     facts.stored().cameras[0].is_limit_set = false;
     assert_eq!(facts.alerts(), ["camera-silent front"], "the owner has changed nothing");
@@ -444,6 +464,7 @@ fn uploads_fail_until_such_an_upload_is_stored() {
         facts.of(3).uploads = vec![UploadOutcomes { large, stored_ms_ago, ..UploadOutcomes::default() }];
         evaluate(&facts).alerts.into_iter().map(|alert| alert.message).collect::<Vec<_>>()
     };
+
     let failing = ["uploads to pi2 keep failing; it reports: no space"];
     assert_eq!(alerts(29_999, 0, true, None), NONE);
     assert_eq!(alerts(30_000, 600_000, true, Some(700_000)), failing);
@@ -461,9 +482,11 @@ fn address_without_a_holder_is_critical_after_a_while() {
     assert_eq!(facts.alerts(), NONE);
     facts.last_for(15);
     assert_eq!(facts.alerts(), ["address-unheld home"]);
+
     facts.recorded = evaluate(&facts).alerts;
     facts.last_for(0);
     assert_eq!(facts.alerts(), ["address-unheld home"], "a new leader has only begun to watch");
+
     facts.of(3).shared = Some(SharedEndpoint { holds_address: true, ..shared });
     assert_eq!(facts.alerts(), NONE);
 }
@@ -493,6 +516,7 @@ fn wrong_clock_does_not_silence_a_camera() {
     let mut facts = with_camera(Some(600), 50 * DAY_S);
     facts.stored().cameras[0].saw_arrival = true;
     assert_eq!(facts.alerts(), NONE);
+
     let mut facts = with_camera(Some(600), 0);
     facts.stored().cameras[0].last_write = Some(WallTime { ms: NOW_MS * 2, is_certain: false });
     facts.stored().cameras[0].quiet = Duration::from_secs(600);
@@ -505,6 +529,7 @@ fn only_a_new_file_ends_the_silence() {
     facts.recorded = evaluate(&facts).alerts;
     facts.serving = Duration::ZERO;
     assert_eq!(facts.alerts(), ["camera-silent front"]);
+
     facts.stored().cameras[0].saw_arrival = true;
     assert_eq!(facts.alerts(), ["camera-silent front"], "this node got the last file late");
     facts.stored().cameras[0].last_write = Some(ago(DAY_S));
@@ -528,6 +553,7 @@ fn retention_is_short_while_files_go_early() {
         });
         facts.alerts()
     };
+
     assert_eq!(alerts(9 * DAY_S, true, 60), ["retention-short cams"]);
     assert_eq!(alerts(9 * DAY_S, false, 60), NONE, "the bucket is young");
     assert_eq!(alerts(9 * DAY_S, true, DAY_S), NONE);
@@ -553,9 +579,11 @@ fn backup_is_old_until_there_is_a_new_one() {
     assert_eq!(facts.alerts(), NONE);
     facts.stored().last_backup_ms = Some(ago(4 * DAY_S).ms);
     assert_eq!(facts.since_ms(BackupOld), Some(ago(DAY_S).ms));
+
     facts.recorded = evaluate(&facts).alerts;
     facts.of(1).clock_ms = ago(2 * DAY_S).ms;
     assert_eq!(facts.alerts(), ["backup-old home"]);
+
     facts.stored().last_backup_ms = Some(ago(2 * DAY_S).ms);
     assert_eq!(facts.alerts(), NONE);
 }
@@ -608,14 +636,17 @@ fn boards_agree_with_the_alerts() {
     let boards = |facts: &ClusterFacts| -> Vec<_> {
         evaluate(facts).boards.iter().map(|board| (board.role, board.state)).collect()
     };
+
     let mut facts = healthy();
     assert_eq!(boards(&facts), [(Leader, Up), (Voter, Up), (Voter, Up)]);
     (facts.of(2).term, facts.of(2).leader_id) = (2, 2);
     assert_eq!(boards(&facts), [(Voter, Up), (Leader, Up), (Voter, Up)], "pi1 is deposed");
+
     facts.unplug(3, Some(1_000));
     assert_eq!(boards(&facts)[2], (Voter, Unresponsive));
     facts.unplug(3, Some(9_000));
     assert_eq!(evaluate(&facts).boards[2].since_ms, facts.since_ms(BoardDown));
+
     facts.unplug(2, Some(9_000));
     assert_eq!(boards(&facts), [(Voter, Up), (Voter, Down), (Voter, Down)]);
 }
@@ -628,6 +659,7 @@ fn board_is_up_since_its_start_or_its_return() {
         facts.of(2).health.take_if(|_| is_old);
         evaluate(&facts).boards[1].since_ms
     };
+
     assert_eq!(up_since(ago(900).ms, false), Some(ago(600).ms));
     assert_eq!(up_since(ago(60).ms, false), Some(ago(60).ms));
     assert_eq!(up_since(ago(900).ms, true), Some(ago(900).ms));

@@ -36,6 +36,7 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, boards: &[MemberLiveness]) {
         let check = check_lasting(facts, &problems, (condition, None), limit);
         verdicts.add(condition, cluster, if_known(facts, is_complete, check));
     }
+
     for board in boards {
         let subject = AlertSubject { name: &board.name, node: Some(board.id) };
         for (condition, limit) in
@@ -47,7 +48,10 @@ pub fn evaluate(verdicts: &mut Verdicts<'_>, boards: &[MemberLiveness]) {
     }
 }
 
-/// Without a leader nothing is stored anyway, which has its own alert. `is_complete`: no board's report is awaited.
+/// Returns `check` if it can be trusted, and otherwise `Unknown`.
+///
+/// Every verdict needs a leader: without one nothing is stored anyway, which has its own alert. `Clear` also
+/// needs `is_complete`, which means that no relevant board's status is awaited.
 fn if_known(facts: &ClusterFacts, is_complete: bool, check: AlertCheck) -> AlertCheck {
     let has_leader = facts.statuses.values().any(|status| status.leader_id != 0);
     match check {
@@ -57,6 +61,7 @@ fn if_known(facts: &ClusterFacts, is_complete: bool, check: AlertCheck) -> Alert
     }
 }
 
+/// Checks whether small or large uploads keep failing at some board.
 fn uploads_failing(facts: &ClusterFacts) -> AlertCheck {
     let all_outcomes = || {
         facts
@@ -69,6 +74,7 @@ fn uploads_failing(facts: &ClusterFacts) -> AlertCheck {
         let mut stored_ms_ago = all_outcomes()
             .filter(|(_, other)| other.large == failing.large)
             .filter_map(|(_, other)| other.stored_ms_ago);
+        // Old failures are over once any board has stored such an upload, as after a move of the address.
         let has_moved =
             failed_ms_ago >= UPLOAD_FAILURE_RECENT_MS && stored_ms_ago.any(|ms| ms < failed_ms_ago);
         failing.failing_ms >= UPLOADS_FAILING_MS && !has_moved
@@ -78,6 +84,7 @@ fn uploads_failing(facts: &ClusterFacts) -> AlertCheck {
     else {
         return AlertCheck::Clear;
     };
+
     let age_ms = last.failed_ms_ago.unwrap_or(0).saturating_add(last.failing_ms);
     let message = match unreachable_leader(status, age_ms) {
         Some(Member { name: leader, .. }) => format!(
@@ -90,12 +97,15 @@ fn uploads_failing(facts: &ClusterFacts) -> AlertCheck {
     AlertCheck::Holds { message, since_ms: facts.ago_ms(Duration::from_millis(age_ms)) }
 }
 
-/// Returns the leader if this board follows it, but has failed to open a new connection to it in the last `within_ms`.
+/// Returns the leader if this board follows it, but has failed to open a new connection to it in the last
+/// `within_ms`.
 fn unreachable_leader(status: &StatusResponse, within_ms: u64) -> Option<&Member> {
     let leader = status.members.iter().find(|member| member.node_id == status.leader_id)?;
     (leader.connect_failed_ms_ago? <= within_ms).then_some(leader)
 }
 
+/// Checks a failover problem, which becomes an alert once it has lasted for `limit`. Until then the verdict
+/// is unknown, so that a node that has only begun to watch does not end an open alert.
 fn check_lasting(
     facts: &ClusterFacts,
     problems: &BTreeMap<FailoverProblemId, String>,

@@ -10,24 +10,28 @@ use crate::{
     report::{Alert, Report},
 };
 
+/// The verdict on one condition for one subject.
 pub enum AlertCheck {
-    /// `since_ms`: when it began, if the facts show that.
+    /// The condition holds.
     Holds {
         message: String,
+        /// When the condition began, if the facts show that.
         since_ms: Option<u64>,
     },
+    /// The condition does not hold, so an open alert ends.
     Clear,
-    /// The facts are missing.
+    /// The facts are missing, so an open alert stays, and no new one begins.
     Unknown,
 }
 
-/// A board is identified by its id, and anything else by its name.
+/// The subject of a check. A board is identified by its id, and anything else by its name.
 #[derive(Clone, Copy)]
 pub struct AlertSubject<'a> {
     pub name: &'a str,
     pub node: Option<NodeId>,
 }
 
+/// Builds a report from the verdicts of the individual checks.
 pub struct Verdicts<'a> {
     pub facts: &'a ClusterFacts,
     report: Report,
@@ -38,16 +42,19 @@ impl AlertCheck {
         AlertCheck::Holds { message, since_ms: None }
     }
 
+    /// Returns `Holds` with the message if `holds` is true, and otherwise `Clear`.
     pub fn when(holds: bool, message: impl FnOnce() -> String) -> AlertCheck {
         if holds { AlertCheck::holds(message()) } else { AlertCheck::Clear }
     }
 }
 
 impl<'a> AlertSubject<'a> {
+    /// Returns a subject that is not a board.
     pub fn named(name: &'a str) -> AlertSubject<'a> {
         AlertSubject { name, node: None }
     }
 
+    /// Returns this subject's alert for `condition` among `alerts`.
     pub fn find(self, condition: Condition, alerts: &[Alert]) -> Option<&Alert> {
         alerts.iter().find(|alert| {
             alert.condition == condition
@@ -62,15 +69,20 @@ impl<'a> Verdicts<'a> {
         Verdicts { facts, report: Report::default() }
     }
 
+    /// Returns the alert if it is open already: as recorded in the state, or else as in this node's last
+    /// report.
     pub fn open(&self, condition: Condition, subject: AlertSubject<'_>) -> Option<&'a Alert> {
         subject
             .find(condition, &self.facts.recorded)
             .or_else(|| subject.find(condition, &self.facts.previous))
     }
 
+    /// Applies a verdict to the report. An open alert keeps its subject's name, and a recorded start time
+    /// takes precedence over any other.
     pub fn add(&mut self, condition: Condition, subject: AlertSubject<'_>, verdict: AlertCheck) {
         let open = self.open(condition, subject);
         let name = open.map_or_else(|| self.unused_name(condition, subject), |open| open.subject.clone());
+
         match verdict {
             AlertCheck::Clear => {}
             AlertCheck::Unknown => {
@@ -82,6 +94,7 @@ impl<'a> Verdicts<'a> {
                 let previous = subject.find(condition, &self.facts.previous).and_then(|alert| alert.since_ms);
                 let earliest = previous.into_iter().chain(since_ms).min();
                 let since_ms = recorded.or(earliest).or(self.facts.now().map(|now| now.ms));
+
                 let node = subject.node;
                 let special = node.and_then(|id| special_advice(self.facts, condition, id));
                 let advice = special.unwrap_or_else(|| advice(condition, node));
@@ -90,7 +103,7 @@ impl<'a> Verdicts<'a> {
         }
     }
 
-    /// Keeps the open alerts of a condition whose subjects are unknown.
+    /// Marks a condition as unknown for all subjects, and keeps its open alerts.
     pub fn add_unknown(&mut self, condition: Condition) {
         self.report.unknown.insert((condition, None));
         for open in self.facts.recorded.iter().chain(&self.facts.previous) {
@@ -105,6 +118,7 @@ impl<'a> Verdicts<'a> {
         &self.report.alerts
     }
 
+    /// Adds a note for the owner about something that could not be checked.
     pub fn unchecked(&mut self, what: String) {
         self.report.unchecked.push(what);
     }
@@ -116,7 +130,8 @@ impl<'a> Verdicts<'a> {
         report
     }
 
-    /// Boards may have the same name, but their alerts must differ.
+    /// Returns the subject's name for a new alert. Boards may have the same name, but their alerts must
+    /// differ, so an ambiguous name gets the board's id appended.
     fn unused_name(&self, condition: Condition, subject: AlertSubject<'_>) -> String {
         let mut alerts = self.report.alerts.iter().chain(&self.facts.recorded).chain(&self.facts.previous);
         let is_taken = alerts.any(|alert| alert.condition == condition && alert.subject == subject.name);

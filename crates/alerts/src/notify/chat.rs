@@ -1,23 +1,26 @@
-//! The formats of Slack, Discord and Telegram. Pure. Whatever a message contains, it is plain text, mentions nobody,
-//! and fits the service's limit.
+//! The formats of Slack, Discord and Telegram. Pure. Whatever a message contains, it is plain text, mentions
+//! nobody, and fits the service's limit.
 
 use replica::state::ReceiverFormat;
 use serde_json::{Value, json};
 
 use super::http::ReceiverUrl;
 
-/// In UTF-16 code units. This is Discord's limit; the others allow about twice as much.
+/// The longest text, in UTF-16 code units. This is Discord's limit; the others allow about twice as much.
 const TEXT_MAX_UNITS: usize = 2_000;
 const DISCORD_MARKUP: &str = r"\*_~`|<>[]#";
 const DISCORD_SUPPRESS_EMBEDS: u32 = 1 << 2;
 const ZERO_WIDTH_SPACE: char = '\u{200b}';
 
-/// The format in which a receiver gets its messages. These services reject our own JSON, so at their URLs it stands
-/// for their format. That also serves the receivers that were stored below feature level 8.
+/// Returns the format in which a receiver gets its messages.
+///
+/// The chat services reject our own JSON, so at their URLs a stored `Json` means the service's format. That
+/// also serves the receivers that were stored below feature level 8.
 pub fn format_for(url: &str, stored: ReceiverFormat) -> ReceiverFormat {
     let (ReceiverFormat::Json, Ok(target)) = (stored, ReceiverUrl::parse(url)) else { return stored };
     let host = target.host().to_ascii_lowercase();
     let host = host.strip_prefix("ptb.").or(host.strip_prefix("canary.")).unwrap_or(&host);
+
     match (host, &target.segments().collect::<Vec<_>>()[..]) {
         // Slack's workflows have other paths, and take any JSON.
         ("hooks.slack.com" | "hooks.slack-gov.com", ["services", ..])
@@ -29,6 +32,7 @@ pub fn format_for(url: &str, stored: ReceiverFormat) -> ReceiverFormat {
     }
 }
 
+/// Returns the `chat_id` parameter of a Telegram URL, unless it is missing or empty.
 pub fn chat_id(url: &str) -> Option<String> {
     ReceiverUrl::parse(url).ok()?.parameter("chat_id").filter(|id| !id.is_empty())
 }
@@ -48,13 +52,14 @@ pub fn discord(text: &str) -> Value {
     json!({"content": text, "allowed_mentions": {"parse": []}, "flags": DISCORD_SUPPRESS_EMBEDS})
 }
 
-/// Without `parse_mode`, Telegram reads no markup.
+/// Returns the request body for Telegram. It needs no escapes: without `parse_mode`, Telegram reads no
+/// markup.
 pub fn telegram(url: &str, text: &str) -> Value {
     json!({"chat_id": chat_id(url), "text": plain(text, String::from), "link_preview_options": {"is_disabled": true}})
 }
 
-/// Escapes the text, and cuts it between two escapes. It also breaks up `@name`, which is a mention even in plain text
-/// for Telegram, and for servers that imitate Slack.
+/// Escapes the text, and cuts it to the limit without splitting an escape. Also breaks up `@name`, which is a
+/// mention even in plain text for Telegram, and for servers that imitate Slack.
 fn plain(text: &str, escape: impl Fn(char) -> String) -> String {
     let mut result = String::new();
     let mut units = 0;
@@ -64,6 +69,7 @@ fn plain(text: &str, escape: impl Fn(char) -> String) -> String {
         if previous == '@' && (c.is_alphanumeric() || c == '_') {
             piece.insert(0, ZERO_WIDTH_SPACE);
         }
+
         units += piece.encode_utf16().count();
         if units >= TEXT_MAX_UNITS {
             return result + "…";

@@ -1,7 +1,7 @@
 //! One HTTP request to a receiver.
 //!
-//! - It ends within [`TIMEOUT`]. It reads the head of the response up to [`HEAD_MAX_BYTES`], and the body only of
-//!   an error, up to [`BODY_MAX_BYTES`].
+//! - It ends within [`TIMEOUT`]. It reads the head of the response up to [`HEAD_MAX_BYTES`], and the body
+//!   only of an error, up to [`BODY_MAX_BYTES`].
 //! - https is verified against the system's roots. Redirects are not followed, and no proxy is used.
 //! - No error contains a part of the URL.
 
@@ -31,16 +31,18 @@ use tokio_rustls::TlsConnector;
 
 use super::response::ErrorResponse;
 
-/// From the DNS lookup to the head of the response.
+/// The time limit for a whole request, including the DNS lookup.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// For one of the host's addresses, so that IPv4 gets its turn where IPv6 is broken.
+/// The time limit for connecting to one of the host's addresses, so that IPv4 gets its turn if IPv6 is
+/// broken.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const HEAD_MAX_BYTES: usize = 32 << 10;
 const BODY_MAX_BYTES: usize = 4 << 10;
-/// An error whose body takes longer is reported with what has arrived.
+/// How long to wait for the body of an error. After that, the error is reported with the part that arrived.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Loaded on first use, and again after a failed handshake: the owner may have installed a CA since.
+/// The cached TLS configuration. It is loaded on first use, and again after a failed handshake, because the
+/// owner may have installed a CA since.
 static TLS: Mutex<Option<Arc<ClientConfig>>> = Mutex::new(None);
 
 /// The content of a POST.
@@ -49,6 +51,7 @@ pub struct PostContent {
     pub body: String,
 }
 
+/// Why a request to a receiver failed. It contains no part of the URL, so it is safe to log and to store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeliveryError {
     #[error("the URL is invalid: {0}")]
@@ -68,7 +71,7 @@ pub enum DeliveryError {
 }
 
 impl DeliveryError {
-    /// For how long the receiver wants no further request.
+    /// Returns the pause that the receiver has asked for, or zero.
     pub(super) fn retry_after(&self) -> Duration {
         if let DeliveryError::Status(response) = self { response.retry_after } else { Duration::ZERO }
     }
@@ -76,17 +79,18 @@ impl DeliveryError {
 
 /// A parsed URL. It has no `Debug`, because it may contain secrets.
 pub struct ReceiverUrl {
-    /// Without the brackets of an IPv6 address.
+    /// The host name or IP address, without the brackets of IPv6.
     host: String,
     port: u16,
     /// The value of the `Host` header.
     authority: String,
-    /// With the query.
+    /// The path, including the query.
     path: String,
     /// `user:password`, percent-encoded.
     login: Option<String>,
+    /// The value of the `Authorization` header, derived from `login`.
     authorization: Option<String>,
-    /// `None` for plain http.
+    /// The name that the server's certificate must have; `None` for plain http.
     tls_name: Option<ServerName<'static>>,
 }
 
@@ -100,6 +104,7 @@ impl ReceiverUrl {
             Some((scheme, _)) if scheme.eq_ignore_ascii_case("https") => (true, 443),
             _ => return Err(DeliveryError::Url("it must begin with http:// or https://")),
         };
+
         let malformed =
             || DeliveryError::Url("check its host and port, and percent-encode special characters");
         if !url.is_ascii() {
@@ -110,6 +115,7 @@ impl ReceiverUrl {
         if url.split_once('#').is_some_and(|(_, fragment)| fragment.contains('@')) {
             return Err(malformed());
         }
+
         let full_authority = uri.authority().ok_or_else(malformed)?;
         let (login, authority) = match full_authority.as_str().rsplit_once('@') {
             Some((login, authority)) => (Some(login), authority),
@@ -121,6 +127,7 @@ impl ReceiverUrl {
         };
         let host = full_authority.host().trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host.clone()).map_err(|_| malformed())?;
+
         let authorization = login.map(|login| {
             let mut pair: Vec<u8> = percent_decode_str(login).collect();
             if !login.contains(':') {
@@ -128,6 +135,7 @@ impl ReceiverUrl {
             }
             format!("Basic {}", STANDARD.encode(pair))
         });
+
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         let path = format!("{}{query}", uri.path());
         Ok(ReceiverUrl {
@@ -145,21 +153,25 @@ impl ReceiverUrl {
         &self.host
     }
 
+    /// Returns the non-empty segments of the path.
     pub fn segments(&self) -> impl Iterator<Item = &str> {
         self.path.split('?').take(1).flat_map(|path| path.split('/')).filter(|segment| !segment.is_empty())
     }
 
-    /// Names and values. What has no `=` is a value.
+    /// Returns the query's names and values, still percent-encoded. A part without `=` is a value with no
+    /// name.
     fn query(&self) -> impl Iterator<Item = (&str, &str)> {
         let query = self.path.split_once('?').map_or("", |(_, query)| query);
         query.split('&').map(|pair| pair.split_once('=').unwrap_or(("", pair)))
     }
 
+    /// Returns the decoded value of the first query parameter with this name.
     pub fn parameter(&self, name: &str) -> Option<String> {
         self.query().find(|(key, _)| *key == name).map(|(_, value)| percent_decode(value))
     }
 
-    /// Whatever may be secret, as it is sent and as the receiver may decode it.
+    /// Returns every part of the URL that may be secret, both as it is sent and as the receiver may decode
+    /// it.
     fn secrets(&self) -> Vec<String> {
         let login = self.login.iter().flat_map(|login| login.split(':'));
         let basic = self.authorization.iter().filter_map(|value| value.strip_prefix("Basic "));
@@ -176,6 +188,7 @@ impl ReceiverUrl {
         let PostContent { mut headers, body } =
             payload.unwrap_or(PostContent { headers: Vec::new(), body: String::new() });
         headers.extend(self.authorization.clone().map(|value| ("authorization", value)));
+
         let request = Request::builder()
             .method(method)
             .uri(&self.path)
@@ -186,6 +199,7 @@ impl ReceiverUrl {
         request.body(Full::from(body)).map_err(|_| DeliveryError::Url("it does not fit into a request"))
     }
 
+    /// Tries the host's addresses in turn. If none accepts the connection, returns the last error.
     async fn connect(&self) -> Result<TcpStream, DeliveryError> {
         let mut failure = DeliveryError::Dns;
         let addresses = lookup_host((self.host.as_str(), self.port)).await.map_err(|_| DeliveryError::Dns)?;
@@ -204,7 +218,8 @@ fn percent_decode(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
-/// The resolver lists all addresses of one family first, which would use up the time if that family is broken.
+/// Orders the addresses so that IPv4 and IPv6 alternate. The resolver lists all addresses of one family
+/// first, which would use up the time if that family is broken.
 fn interleave_families(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
     let mut counts = [0, 0];
     let rank = |address: SocketAddr| {
@@ -221,6 +236,7 @@ fn interleave_families(addresses: impl Iterator<Item = SocketAddr>) -> Vec<Socke
 pub async fn send(url: &str, payload: Option<PostContent>) -> Result<(), DeliveryError> {
     let target = ReceiverUrl::parse(url)?;
     let request = target.request(payload)?;
+
     let deadline = Instant::now() + TIMEOUT;
     let attempt = async {
         let Some(name) = target.tls_name.clone() else {
@@ -231,6 +247,7 @@ pub async fn send(url: &str, payload: Option<PostContent>) -> Result<(), Deliver
     };
     let (response, _connection) =
         timeout_at(deadline, attempt).await.unwrap_or(Err(DeliveryError::Timeout))?;
+
     let (head, body) = response.into_parts();
     if head.status.is_success() {
         return Ok(());
@@ -247,6 +264,7 @@ pub async fn is_reachable(url: &str) -> bool {
     matches!(timeout_at(Instant::now() + TIMEOUT, connect).await, Ok(Ok(_)))
 }
 
+/// Returns as much of the body as arrives by the deadline, up to `BODY_MAX_BYTES`.
 async fn read_start(mut body: Incoming, deadline: Instant) -> Vec<u8> {
     let mut bytes = Vec::new();
     while bytes.len() < BODY_MAX_BYTES
@@ -258,7 +276,8 @@ async fn read_start(mut body: Incoming, deadline: Instant) -> Vec<u8> {
     bytes
 }
 
-/// Returns the response, and the task of its connection, which ends when it is dropped.
+/// Sends the request, and returns the response with the task that drives its connection. Dropping the task
+/// closes the connection, so the caller must keep it while reading the body.
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     request: Request<Full<Bytes>>,
@@ -268,6 +287,7 @@ async fn exchange(
     builder.max_buf_size(HEAD_MAX_BYTES).title_case_headers(true);
     let (mut sender, connection) =
         builder.handshake(TokioIo::new(stream)).await.map_err(|_| DeliveryError::Protocol)?;
+
     let response = sender.send_request(request);
     let mut task = JoinSet::new();
     task.spawn(connection);
@@ -279,12 +299,14 @@ async fn tls_config() -> Result<Arc<ClientConfig>, DeliveryError> {
     if let Some(config) = cached {
         return Ok(config);
     }
+
     let mut roots = RootCertStore::empty();
     let certificates = spawn_blocking(|| rustls_native_certs::load_native_certs().certs).await;
     roots.add_parsable_certificates(certificates.unwrap_or_default());
     if roots.is_empty() {
         return Err(DeliveryError::Tls("this board has no root certificates; install ca-certificates"));
     }
+
     let config = ClientConfig::builder_with_provider(Arc::new(trust::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
@@ -293,7 +315,8 @@ async fn tls_config() -> Result<Arc<ClientConfig>, DeliveryError> {
     Ok(TLS.lock().unwrap().insert(Arc::new(config)).clone())
 }
 
-/// rustls' own messages contain the host name.
+/// Describes a failed handshake, and clears the cached TLS configuration. The messages of rustls are not
+/// used, because they contain the host name.
 fn tls_failure(error: io::Error) -> DeliveryError {
     use CertificateError::*;
     TLS.lock().unwrap().take();
@@ -324,6 +347,7 @@ mod tests {
         let target = ReceiverUrl::parse("HTTPS://me:p%40ss@[::1]?a=b#c").unwrap();
         assert_eq!((&target.host[..], target.port, &target.authority[..]), ("::1", 443, "[::1]"));
         assert_eq!((&target.path[..], target.authorization.unwrap()), ("/?a=b", "Basic bWU6cEBzcw==".into()));
+
         let long = format!("http://hush/{}", "a".repeat(RECEIVER_URL_MAX_BYTES));
         let invalid =
             ["hush/x", "ftp://hush", "http://", "http://:1/hush", "http://hush:99999", "http://u:hush/@h"];
@@ -346,10 +370,11 @@ mod tests {
         assert_eq!(order.iter().map(SocketAddr::port).collect::<Vec<_>>(), [1, 4, 2, 5, 3]);
     }
 
-    /// The result of a GET that gets this response, and the request.
+    /// Sends a GET to a mock that answers with `response`. Returns the result, and the head of the request.
     async fn get(response: &[u8]) -> (Result<(), DeliveryError>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://me:pw@{}/ping?x=1", listener.local_addr().unwrap());
+
         let server = async {
             let mut stream = listener.accept().await.unwrap().0;
             let mut head = Vec::new();
@@ -368,6 +393,7 @@ mod tests {
         let (result, request) = get(b"HTTP/1.1 200 OK\r\nContent-Length: 999999999\r\n\r\n").await;
         assert_eq!(result, Ok(()));
         assert!(request.starts_with("GET /ping?x=1 ") && request.contains("Basic bWU6cHc="), "{request}");
+
         let moved = DeliveryError::Status(ErrorResponse { status: 302, ..ErrorResponse::default() });
         assert_eq!(get(b"HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n").await.0, Err(moved));
         assert_eq!(get(b"").await.0, Err(DeliveryError::Protocol));

@@ -1,4 +1,5 @@
-//! Notifications as HTTP requests, in every format. Pure. Whatever a name contains, it stays text.
+//! The texts of notifications, and their HTTP content in every format. Names are escaped, so they cannot
+//! inject markup or headers. Does no I/O.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use replica::state::{Notification, ReceiverFormat, ReceiverSettings};
@@ -22,10 +23,12 @@ pub fn resolved_text(alert: &str, subject: &str, ended_ms: u64) -> String {
         Some(Condition::AddressUnheld) => "a board holds the shared address again, or none is set".into(),
         _ => format!("the alert {alert} for {subject} has ended"),
     };
+
     let ended = readable_time(ended_ms).map(|time| format!(" Ended {time}.")).unwrap_or_default();
     format!("{over}. Nothing needs to be done.{ended}")
 }
 
+/// Returns the summary of an outage that ended before `board` could report it. `resolved` is its end's text.
 pub fn past_outage_text(board: &str, resolved: &str) -> String {
     format!(
         "{board} had no quorum and could not send messages, as during a restart of the router. Now {resolved}"
@@ -36,8 +39,8 @@ pub fn reminder_text(message: &str) -> String {
     format!("Still not resolved: {message}")
 }
 
-/// Whether a person reads the messages. A program keeps the state of each alert instead: it needs no reminder, and
-/// an end without a beginning does not confuse it.
+/// Whether a person reads the messages. A program keeps the state of each alert instead: it needs no
+/// reminder, and an end without a beginning does not confuse it.
 pub fn is_for_people(settings: &ReceiverSettings) -> bool {
     match chat::format_for(&settings.url, settings.format) {
         ReceiverFormat::Ntfy | ReceiverFormat::Slack | ReceiverFormat::Discord | ReceiverFormat::Telegram => {
@@ -47,7 +50,7 @@ pub fn is_for_people(settings: &ReceiverSettings) -> bool {
     }
 }
 
-/// For a `no-quorum` that this board may have sent.
+/// Returns the text with which the leader resolves a `no-quorum` that the absent `board` may have sent.
 pub fn absent_board_text(board: &str) -> String {
     format!(
         "the cluster has a quorum without {board}. If that board has reported a lost quorum, that is over."
@@ -65,7 +68,7 @@ pub fn test_notification(cluster: &str, now_ms: u64) -> Notification {
     }
 }
 
-/// `None` for a heartbeat, which has no content.
+/// Renders a notification in the receiver's format. Returns `None` for a heartbeat, which has no content.
 pub fn payload(
     settings: &ReceiverSettings,
     cluster: &str,
@@ -80,12 +83,14 @@ pub fn payload(
     };
     let (prefix, priority, tag) =
         if *is_firing { ("", priority, tag) } else { ("resolved: ", "default", "white_check_mark") };
+
     let subject_suffix = if subject == cluster { String::new() } else { format!(" {subject}") };
     let title = format!("{prefix}{alert}{subject_suffix} ({cluster})");
     // A message may wait for hours. The time comes first, so that it is never cut off.
     let began = readable_time(*since_ms).map(|time| format!("Began {time}.\n")).unwrap_or_default();
     let text = began + &printable(message);
     let chat_text = format!("{}\n{text}", printable(&title));
+
     let body: Value = match chat::format_for(&settings.url, settings.format) {
         ReceiverFormat::Heartbeat => return None,
         ReceiverFormat::Ntfy => {
@@ -108,7 +113,7 @@ pub fn payload(
     Some(PostContent { headers: vec![("content-type", "application/json".into())], body: body.to_string() })
 }
 
-/// `None` for the time of a clock that was never set.
+/// Formats a wall time for people. Returns `None` if it is out of range, or from a clock that was never set.
 fn readable_time(ms: u64) -> Option<String> {
     if !is_plausible(ms) {
         return None;
@@ -117,17 +122,19 @@ fn readable_time(ms: u64) -> Option<String> {
     time.format(format_description!("[year]-[month]-[day] [hour]:[minute] UTC")).ok()
 }
 
-/// RFC 3339, in UTC.
+/// Formats a wall time as RFC 3339, in UTC.
 fn timestamp(ms: u64) -> Option<String> {
     let time = UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).ok()?;
     time.format(format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z")).ok()
 }
 
+/// Replaces control characters with escapes such as `\n`.
 fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() }).collect()
 }
 
-/// ntfy decodes RFC 2047, so text that only looks like it is encoded, too.
+/// Makes a text safe for a header of ntfy, by encoding it as in RFC 2047 unless it is ASCII. Text that merely
+/// looks encoded is encoded too, because ntfy would otherwise decode it.
 fn header_text(text: &str) -> String {
     let text = printable(text);
     if text.is_ascii() && !text.contains("=?") {
@@ -151,6 +158,7 @@ mod tests {
         let began_ms = rules::board::CLOCK_SET_FROM_MS + 3_720_000;
         let message = resolved_text("board-down", "pi2", began_ms + 600_000);
         let notification = Notification { message, is_firing: false, ..test_notification("home", began_ms) };
+
         for format in [Ntfy, Slack, Discord, Telegram] {
             let body = payload(&settings(format), "home", &notification).unwrap().body;
             assert!(
@@ -179,6 +187,7 @@ mod tests {
             message: subject.into(),
             ..test_notification("home", 86_400_000)
         };
+
         let json = payload(&settings(ReceiverFormat::Json), "home", &notification).unwrap().body;
         let json: serde_json::Value = serde_json::from_str(&json).unwrap();
         assert_eq!(

@@ -1,9 +1,13 @@
-//! Notifications: sends the alerts to the receivers that the owner has added.
+//! Sends the alerts to the *receivers*: the URLs that the owner has added.
 //!
-//! - The leader appends a notification to the receiver's outbox by a log entry, delivers it, and removes it by
-//!   another one. So a change of leader loses none, and repeats at most the one that was in flight.
-//! - Without a quorum, or with disks that hang, there is no log. One of the boards that still reach each other
-//!   reports that itself, and waits for no disk to do so.
+//! Every few seconds, a *round* gathers this node's view, and passes it to one worker task per receiver. A
+//! receiver's *outbox* is its queue of undelivered notifications, and its setting `after` is how long an
+//! alert must last before it is announced.
+//!
+//! - The leader appends a notification to the receiver's outbox by a log entry, delivers it, and removes it
+//!   by another one. So a change of leader loses none, and repeats at most the one that was in flight.
+//! - Without a quorum, or with disks that hang, there is no log. One of the boards that still reach each
+//!   other reports that itself, and waits for no disk to do so.
 //! - While nothing changes, nothing is written, also if deliveries keep failing.
 //! - URLs appear in no log and no error.
 
@@ -42,11 +46,13 @@ pub const AFTER_DEFAULT_S: u64 = 120;
 /// The time between two rounds is a quarter of the shortest `after`, within these bounds.
 const PERIOD_MIN: Duration = Duration::from_secs(1);
 const PERIOD_MAX: Duration = Duration::from_secs(5);
-/// After this long without a leader, the other boards and the cameras get time to come back, as after a start.
+/// After this long without a leader, the other boards and the cameras get time to come back, as after a
+/// start.
 const OUTAGE: Duration = Duration::from_secs(30);
-/// After this long, a round continues with the receivers that it knows.
+/// How long a round waits for a read of the receivers, before it continues with those that it knows.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Checks that a URL is valid for a receiver of this format. Makes no request.
 pub fn check_url(url: &str, format: ReceiverFormat) -> Result<(), DeliveryError> {
     // Telegram's other methods would accept a message too, and show it to nobody.
     let is_send_message = http::ReceiverUrl::parse(url)?
@@ -66,7 +72,7 @@ pub async fn send_test(node: &Node, settings: &ReceiverSettings) -> Result<(), D
     http::send(&settings.url, message::payload(settings, cluster, &notification)).await
 }
 
-/// Runs until the node stops.
+/// Sends the notifications and heartbeats of all receivers, until the node stops.
 pub async fn run(node: Arc<Node>, monitor: Arc<Monitor>) {
     let mut notifier = Notifier {
         node: node.clone(),
@@ -79,9 +85,10 @@ pub async fn run(node: Arc<Node>, monitor: Arc<Monitor>) {
         rounds: BTreeMap::new(),
         workers: JoinSet::new(),
     };
+
     let rounds = async {
         loop {
-            // The node is not a member, which it reports elsewhere.
+            // A round fails only if the node is not a member, which it reports elsewhere.
             sleep(notifier.run_round().await.unwrap_or(PERIOD_MAX)).await;
         }
     };
@@ -91,37 +98,41 @@ pub async fn run(node: Arc<Node>, monitor: Arc<Monitor>) {
     }
 }
 
+/// Runs the rounds, and keeps one worker running for each receiver.
 struct Notifier {
     node: Arc<Node>,
     monitor: Arc<Monitor>,
     started_at: Instant,
-    /// The last round without a leader.
+    /// The time of the last round without a leader, or else of the start.
     leaderless_at: Instant,
     serving: Option<ServingPeriod>,
     receivers: Vec<Receiver>,
-    /// A read that hangs is awaited again, so that it blocks only one thread.
+    /// The read of the receivers that is in progress. One that hangs is awaited again, so that it blocks only
+    /// one thread.
     pending_read: Option<JoinHandle<Result<Vec<Receiver>, replica::Error>>>,
-    /// To the worker of each receiver.
+    /// The channel to each receiver's worker, by receiver id. Dropping a sender ends its worker.
     rounds: BTreeMap<u64, watch::Sender<Option<(NotifyRound, Receiver)>>>,
     workers: JoinSet<()>,
 }
 
-/// The rounds since the last outage.
+/// The period since the last outage, in which the cluster has had a leader except for short elections.
 #[derive(Clone, Copy)]
 struct ServingPeriod {
     /// The last round of that outage.
     outage: Instant,
+    /// The first round with a leader.
     first: Instant,
-    /// The last one with a leader.
+    /// The latest round with a leader.
     last: Instant,
 }
 
 impl Notifier {
-    /// Returns the pause until the next round.
+    /// Passes the current view to every receiver's worker, and returns the pause until the next round.
     async fn run_round(&mut self) -> Result<Duration, Error> {
         let node = self.node.clone();
         let status = member(&node)?.engine.status();
         let now = Instant::now();
+
         if status.leader.is_some() {
             let new = ServingPeriod { outage: self.leaderless_at, first: now, last: now };
             let serving = self.serving.filter(|serving| now - serving.last < OUTAGE).unwrap_or(new);
@@ -131,6 +142,7 @@ impl Notifier {
         }
         let serving_since = self.serving.map(|serving| serving.first);
         node.alerts().set_outage_end(status.leader.and(serving_since).map(Instant::into_std));
+
         self.read_receivers().await;
         let receivers = self.receivers.clone();
         self.rounds.retain(|id, _| receivers.iter().any(|receiver| receiver.id == *id));
@@ -138,12 +150,15 @@ impl Notifier {
         if receivers.is_empty() {
             return Ok(PERIOD_MAX);
         }
+
         let is_follower = status.leader.is_some_and(|leader| leader != node.id());
         let report = if is_follower { None } else { Some(self.monitor.current().await) };
-        // A board whose disk works can remember what it has sent.
+        // Of the boards that reach each other, the one with the lowest id reports a lost quorum. Boards whose
+        // disks hang come last, because they cannot remember what they have sent.
         let rank = |id| (report.as_ref().is_some_and(|report| report.hung.contains(&id)), id);
         let reports_lost_quorum =
             !status.membership.members().any(|id| rank(id) < rank(node.id()) && node.book().is_reached(id));
+
         let outage = self.serving.map_or(now, |serving| serving.outage);
         let is_unheard = |id: &_| node.book().since_contact(*id).is_none_or(|time| time >= outage.elapsed());
         let round = NotifyRound {
@@ -156,6 +171,7 @@ impl Notifier {
             report,
             reports_lost_quorum,
         };
+
         let mut period = PERIOD_MAX;
         for receiver in receivers {
             if receiver.settings.format != ReceiverFormat::Heartbeat {
@@ -171,8 +187,8 @@ impl Notifier {
         Ok(period.max(PERIOD_MIN))
     }
 
-    /// Flushes the state when they have changed. A board that boots without a quorum cannot apply its log, and
-    /// would otherwise not know whom to notify.
+    /// Reloads the receivers from the state, and flushes the state if their settings have changed. A board
+    /// that boots without a quorum cannot apply its log, and would otherwise not know whom to notify.
     async fn read_receivers(&mut self) {
         let pending_read = self.pending_read.get_or_insert_with(|| {
             let state = self.node.state();
@@ -186,6 +202,7 @@ impl Notifier {
                 Ok(receivers)
             })
         });
+
         let Ok(read) = timeout(READ_TIMEOUT, pending_read).await else { return };
         self.pending_read = None;
         // Other readers of the state report its errors.

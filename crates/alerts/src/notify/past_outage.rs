@@ -1,7 +1,8 @@
 //! Keeps a `no-quorum` that could not be sent from arriving after the outage. Pure: time is an argument.
 //!
-//! When the router restarts, each board loses both its quorum and the receiver. The receiver is back first, so the
-//! message waits until the boards have had time to find each other. If they do, one of them says what has happened.
+//! When the router restarts, each board loses both its quorum and the receiver. The receiver is back first,
+//! so the message waits until the boards have had time to find each other. If they do, one of them says what
+//! has happened.
 
 use std::time::Duration;
 
@@ -10,26 +11,30 @@ use replica::state::{Notification, Progress};
 use super::message::past_outage_text;
 use crate::Condition;
 
-/// Enough for the other boards to get their addresses, and for an election.
+/// How long an alarm waits once the receiver is reachable again. This is enough for the other boards to get
+/// their addresses, and for an election.
 const RECONNECT_GRACE: Duration = Duration::from_secs(45);
 
+/// Whether this is an *alarm*: a notification that `no-quorum` is firing.
 pub fn is_alarm(notification: &Notification) -> bool {
     notification.is_firing && notification.alert == Condition::NoQuorum.name()
 }
 
-/// An alarm that is held back must not delay other alerts. Each alert's own notifications keep their order.
+/// Moves the `no-quorum` notifications to the end of the outbox, so that an alarm that is held back does not
+/// delay other alerts. Each alert's own notifications keep their order.
 pub fn let_others_pass(progress: &mut Progress) {
     progress.outbox.sort_by_key(|notification| notification.alert == Condition::NoQuorum.name());
 }
 
-/// The position of the end of an outage whose beginning is still in the outbox too.
+/// Returns the position of the notification that resolves the outbox's first alarm, if both are there.
 pub fn unsent_end(progress: &Progress) -> Option<usize> {
     let outbox = &progress.outbox;
     let alarm = outbox.iter().position(is_alarm)?;
     (alarm..outbox.len()).find(|at| outbox[*at].alert == outbox[alarm].alert && !outbox[*at].is_firing)
 }
 
-/// Replaces that outage's notifications with one from `reporter`, or with none if another board tells.
+/// Replaces the notification at `end` and the alarms before it with one summary in the name of `reporter`.
+/// With `None`, only removes them, because another board sends the summary.
 pub fn summarize(progress: &mut Progress, end: usize, reporter: Option<&str>) {
     let number = progress.outbox[end].number;
     match reporter {
@@ -39,12 +44,14 @@ pub fn summarize(progress: &mut Progress, end: usize, reporter: Option<&str>) {
     progress.outbox.retain(|other| other.number > number || !is_alarm(other));
 }
 
-/// Whether the receiver accepts connections, as far as an alarm has found out.
+/// Whether the receiver accepts connections, as probed before sending an alarm.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Connectivity {
+    /// No probe has failed or been slow.
     #[default]
     Assumed,
     Lost,
+    /// Connections have worked again since this time on the monotonic clock.
     BackSince(Duration),
 }
 
@@ -77,9 +84,11 @@ mod tests {
                     SentAlert { alert: alert.into(), subject: "home".into(), since_ms: 0, hold_s: 0 };
                 enqueue(&mut progress, &announced, is_firing, String::new());
             }
+
             let_others_pass(&mut progress);
             let end = unsent_end(&progress).unwrap();
             summarize(&mut progress, end, reporter);
+
             assert_eq!(Vec::from_iter(progress.outbox.iter().map(|left| left.number)), expected);
             assert_eq!(unsent_end(&progress), None);
         }

@@ -1,13 +1,14 @@
 //! Decides which notifications a receiver gets. Pure: time is an argument.
 //!
-//! - An alert is announced once it has lasted for `after`. Short outages that follow each other add up.
-//! - It is resolved once it has been over for a hold time, which grows to twice the longest pause after which it
-//!   came back. So a flapping board is reported, and causes no flood.
+//! - An alert is announced once it has lasted for `after`, a setting of the receiver. Short outages that
+//!   follow each other add up.
+//! - It is resolved once it has been over for a hold time, which grows to twice the longest pause after which
+//!   it came back. So a flapping board is reported, and causes no flood.
 //! - An alert that could not be checked is neither announced nor resolved.
 //! - For each alert, `firing` and `resolved` alternate in the outbox, also when it is full.
 //!
-//! Only [`Progress`] is durable. The planner's own memory affects when a notification is due, never whether it is
-//! a duplicate.
+//! Only [`Progress`] is durable. The planner's own memory affects when a notification is due, never whether
+//! it is a duplicate.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,9 +16,9 @@ use replica::state::{Notification, Progress, SentAlert};
 
 use super::message::resolved_text;
 
-/// Notifications that wait for one receiver.
+/// The most notifications that may wait for one receiver.
 pub const OUTBOX_MAX: usize = 64;
-/// Alerts that are firing for one receiver. Further ones wait until one is resolved.
+/// The most alerts that may be firing for one receiver. Further ones wait until one is resolved.
 const ANNOUNCED_MAX: usize = 512;
 /// The hold time begins as half of `after`, within these bounds.
 const HOLD_MIN: Duration = Duration::from_secs(3);
@@ -25,9 +26,9 @@ const HOLD_MAX: Duration = Duration::from_secs(60);
 /// An alert that returns within ten times `after`, within these bounds, is flapping.
 const FLAP_WINDOW_MIN: Duration = Duration::from_secs(20);
 const FLAP_WINDOW_MAX: Duration = Duration::from_secs(3_600);
-/// What has been wrong since the boards booted is not announced for 2.5 times `after`, and at most this long.
+/// The upper limit of `boot_grace`.
 const BOOT_GRACE_MAX: Duration = Duration::from_secs(300);
-/// An alert that begins this soon after the boot counts as wrong since then.
+/// An alert that begins this soon after the boot counts as present since the boot.
 const BOOT_MARGIN: Duration = Duration::from_secs(10);
 /// The most that an urgent alert waits. The watchdog restarts a node whose disk hangs after a minute.
 const URGENT_AFTER_MAX: Duration = Duration::from_secs(20);
@@ -41,12 +42,13 @@ pub struct ActiveAlert {
     pub subject: String,
     pub message: String,
     pub since_ms: Option<u64>,
-    /// Its sender may not run for much longer.
+    /// Whether the alert waits at most `URGENT_AFTER_MAX`, because its sender may not run for much longer.
     pub is_urgent: bool,
 }
 
+/// The alerts and the clocks at one moment.
 pub struct Observation<'a> {
-    /// Monotonic.
+    /// The time on the monotonic clock.
     pub at: Duration,
     pub wall_ms: u64,
     /// Time since the boards may have been switched on.
@@ -56,8 +58,10 @@ pub struct Observation<'a> {
     pub is_unknown: &'a dyn Fn(&str, &str) -> bool,
 }
 
+/// Tracks how long each alert has been active or over, for one outbox.
 #[derive(Default)]
 pub struct NotificationPlanner {
+    /// The episodes, by the alert's name and subject.
     episodes: BTreeMap<(String, String), Episode>,
     has_observed: bool,
 }
@@ -66,23 +70,26 @@ pub struct NotificationPlanner {
 #[derive(Default)]
 struct Episode {
     is_active: bool,
-    /// While it is on, the last observation; otherwise, since when it is known to be over.
+    /// While the alert is active, the time of the last observation; otherwise, since when it is known to be
+    /// over.
     at: Duration,
-    /// How long it was on since it was last resolved.
+    /// How long the alert has been active in total since it was last resolved.
     lasted: Duration,
     since_ms: u64,
+    /// The hold time that the alert's flapping calls for, before `plan` applies the bounds.
     hold: Duration,
 }
 
 impl NotificationPlanner {
-    /// Adds the notifications that are due to `progress`. If the caller cannot store that, the next call adds them
-    /// again.
+    /// Adds the notifications that are due to `progress`. If the caller cannot store that, the next call adds
+    /// them again.
     pub fn plan(&mut self, progress: &mut Progress, after: Duration, now: &Observation) {
         let flap_window = after.saturating_mul(10).clamp(FLAP_WINDOW_MIN, FLAP_WINDOW_MAX);
         self.observe(progress, flap_window, now);
         let hold =
             |episode: &Episode| episode.hold.max((after / 2).clamp(HOLD_MIN, HOLD_MAX)).min(flap_window);
 
+        // Resolve the announced alerts that have been over for their hold time.
         for announced in progress.announced.clone() {
             let SentAlert { alert, subject, .. } = &announced;
             let Some(episode) = self.episodes.get_mut(&(alert.clone(), subject.clone())) else { continue };
@@ -94,6 +101,7 @@ impl NotificationPlanner {
             }
         }
 
+        // Announce the active alerts that have lasted long enough.
         let is_booting = now.uptime < boot_grace(after);
         for ActiveAlert { alert, subject, message, is_urgent, .. } in now.active_alerts {
             let episode = &self.episodes[&(alert.clone(), subject.clone())];
@@ -101,6 +109,7 @@ impl NotificationPlanner {
             if is_booting && age + BOOT_MARGIN >= now.uptime {
                 continue;
             }
+
             let is_due = episode.lasted >= if *is_urgent { after.min(URGENT_AFTER_MAX) } else { after };
             if is_due && !is_announced(progress, alert, subject) && progress.announced.len() < ANNOUNCED_MAX {
                 let since_ms = episode.since_ms;
@@ -114,6 +123,8 @@ impl NotificationPlanner {
         }
     }
 
+    /// Updates the episodes with an observation, and forgets the unannounced ones that have been over for
+    /// longer than `flap_window`.
     fn observe(&mut self, progress: &Progress, flap_window: Duration, now: &Observation) {
         let holds = |key: &(String, String)| {
             now.active_alerts.iter().any(|active| (&active.alert, &active.subject) == (&key.0, &key.1))
@@ -131,6 +142,8 @@ impl NotificationPlanner {
             }
             episode.is_active = is_active;
         }
+
+        // Take over the alerts that were announced by an earlier leader, or before a restart.
         for SentAlert { alert, subject, since_ms, hold_s } in &progress.announced {
             let key = (alert.clone(), subject.clone());
             let is_active = holds(&key);
@@ -139,9 +152,11 @@ impl NotificationPlanner {
                 Episode { is_active, at: now.at, since_ms: *since_ms, hold, ..Episode::default() };
             self.episodes.entry(key).or_insert(inherited);
         }
+
         for active in now.active_alerts {
             let since_ms = active.since_ms.unwrap_or(now.wall_ms);
-            // A new leader does not wait all over again. Later on, the wall clock decides nothing: it may jump.
+            // A new leader does not wait all over again. Later on, the wall clock decides nothing: it may
+            // jump.
             let lasted = if self.has_observed { 0 } else { now.wall_ms.saturating_sub(since_ms) };
             let lasted = Duration::from_millis(lasted);
             let new = Episode { is_active: true, at: now.at, lasted, since_ms, hold: Duration::ZERO };
@@ -150,6 +165,7 @@ impl NotificationPlanner {
                 episode.since_ms = since_ms;
             }
         }
+
         self.episodes.retain(|(alert, subject), episode| {
             now.at - episode.at <= flap_window || is_announced(progress, alert, subject)
         });
@@ -157,19 +173,23 @@ impl NotificationPlanner {
     }
 }
 
+/// Returns how long after a boot the alerts that have been present since then are held back. This gives slow
+/// boards and cameras time to come up.
 pub fn boot_grace(after: Duration) -> Duration {
     (after.saturating_mul(5) / 2).min(BOOT_GRACE_MAX)
 }
 
+/// Whether the alert's last notification, delivered or not, says that it is firing.
 pub fn is_announced(progress: &Progress, alert: &str, subject: &str) -> bool {
     progress.announced.iter().any(|sent| sent.alert == alert && sent.subject == subject)
 }
 
-/// Returns false if the outbox stays full.
+/// Appends a notification to the outbox. Returns false if the outbox is full and no room can be made.
 pub fn enqueue(progress: &mut Progress, announced: &SentAlert, is_firing: bool, message: String) -> bool {
     if progress.outbox.len() >= OUTBOX_MAX && !drop_oldest_pair(progress) {
         return false;
     }
+
     progress.enqueued += 1;
     let number = progress.enqueued;
     let alert = announced.alert.clone();
@@ -185,7 +205,8 @@ pub fn enqueue(progress: &mut Progress, announced: &SentAlert, is_firing: bool, 
     true
 }
 
-/// Drops an alert that began and ended undelivered. The first notification stays, because it may be in flight.
+/// Drops both notifications of the oldest alert that began and ended undelivered, and returns whether there
+/// was one. The outbox's first notification stays, because it may be in flight.
 fn drop_oldest_pair(progress: &mut Progress) -> bool {
     let outbox = &mut progress.outbox;
     let pair = (1..outbox.len()).filter(|first| outbox[*first].is_firing).find_map(|first| {
@@ -194,6 +215,7 @@ fn drop_oldest_pair(progress: &mut Progress) -> bool {
         Some((first, (first + 1..outbox.len()).find(is_same)?))
     });
     let Some((firing, resolved)) = pair else { return false };
+
     outbox.remove(resolved);
     outbox.remove(firing);
     progress.dropped += 2;

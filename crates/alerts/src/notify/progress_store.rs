@@ -1,5 +1,5 @@
-//! Where a receiver's [`Progress`] is kept: in the replicated state, or, for alerts that are sent while the log
-//! does not work, in a file on the board that sends them.
+//! Where a receiver's [`Progress`] is kept: in the replicated state, or, for alerts that are sent while the
+//! log does not work, in a file on the board that sends them.
 
 use std::{
     fs, io,
@@ -26,18 +26,20 @@ use tokio::{
 
 use super::plan::is_announced;
 
-/// A notification waits this long for the file, and is then sent without it.
+/// How long a notification waits for the file to be written. After that, it is sent anyway.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Loads and stores one receiver's progress: its outbox, its announced alerts and its delivery results.
 pub trait ProgressStore {
-    /// The receiver with its current progress. An error means that this node must send nothing now.
+    /// Returns the receiver with its current progress. An error means that this node must send nothing now.
     async fn load(&self) -> Result<Receiver, Error>;
 
-    /// Replaces the progress that `loaded` has.
+    /// Replaces the progress of `loaded`, which is the result of the last `load`.
     async fn store(&mut self, loaded: &Receiver, progress: Progress) -> Result<(), Error>;
 }
 
-/// Works only while this node leads in `term`.
+/// The progress of the receiver `id` in the replicated state. Loading succeeds only while this node leads in
+/// `term`, and storing only if the receiver has not changed since it was loaded.
 pub struct ReplicatedProgress<'a> {
     pub node: &'a Arc<Node>,
     pub id: u64,
@@ -64,18 +66,22 @@ impl ProgressStore for ReplicatedProgress<'_> {
     }
 }
 
-/// The file exists only from an announcement until its end is delivered. If the disk fails or hangs, the memory
-/// suffices until the next restart.
+/// The progress of the notifications that this board sends by itself, kept in memory and in a file.
+///
+/// The file exists only from an announcement until its end is delivered. If the disk fails or hangs, the
+/// memory suffices until the next restart.
 pub struct LocalProgress {
     path: PathBuf,
-    /// With the progress that this board has made by itself.
+    /// The receiver, with the local progress in place of the replicated one.
     receiver: Receiver,
+    /// False while the progress has a change whose write has not been started.
     is_saved: bool,
-    /// One write at a time, so that they stay in order.
+    /// The latest write to the file. Only one runs at a time, so that they stay in order.
     saving: Option<JoinHandle<()>>,
 }
 
 impl LocalProgress {
+    /// Loads the receiver's file. The progress starts empty if the file is missing or damaged.
     pub async fn open(node: &Node, receiver: Receiver) -> LocalProgress {
         let path = node.config().data_dir.join(format!("no-quorum-{}", receiver.id));
         let file = path.clone();
@@ -91,7 +97,8 @@ impl LocalProgress {
         &self.receiver.progress
     }
 
-    /// Takes the settings of the receiver in the state. What the leader has announced too, the leader resolves.
+    /// Adopts the receiver's settings from the state. Forgets the alerts that the leader has announced too,
+    /// because the leader resolves those.
     pub async fn follow(&mut self, replicated: &Receiver) {
         self.receiver.settings.clone_from(&replicated.settings);
         let mut progress = self.progress().clone();
@@ -99,16 +106,20 @@ impl LocalProgress {
         self.save(progress).await;
     }
 
+    /// Sets the progress, and writes it to the file if it has changed, waiting at most `SAVE_TIMEOUT`. While
+    /// an earlier write is still running, the change is left for a later call.
     pub async fn save(&mut self, progress: Progress) {
         self.is_saved &= progress == self.receiver.progress;
         self.receiver.progress = progress;
         if self.is_saved || self.saving.as_ref().is_some_and(|saving| !saving.is_finished()) {
             return;
         }
+
         let Receiver { id, added, ref progress, .. } = self.receiver;
         let is_idle = progress.announced.is_empty() && progress.outbox.is_empty();
         let bytes = (!is_idle).then(|| serde_json::to_vec(&(added, progress)).expect("it is plain data"));
         let path = self.path.clone();
+
         self.is_saved = true;
         let saving = self.saving.insert(spawn_blocking(move || {
             if let Err(error) = replace_or_remove(&path, bytes) {
@@ -134,7 +145,8 @@ fn receiver_changed() -> Error {
     node::error::not_executed(proto::v1::Reason::Changed, "the receiver was changed or removed")
 }
 
-/// Atomic and synced, because the next event may well be a power cut. `None` removes the file.
+/// Replaces the file atomically, or removes it if `bytes` is `None`. Both are synced, because the next event
+/// may well be a power cut.
 fn replace_or_remove(path: &Path, bytes: Option<Vec<u8>>) -> io::Result<()> {
     match bytes {
         None if !path.exists() => Ok(()),

@@ -1,5 +1,5 @@
-//! The planner and the retries together, in simulated time: scenarios, and seeded runs with changes of leader,
-//! lost log entries and failing receivers.
+//! The planner and the retries together, in simulated time: scenarios, and seeded runs with changes of
+//! leader, lost log entries and failing receivers.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -20,25 +20,32 @@ const STEP_S: u64 = 5;
 const AFTER: Duration = Duration::from_secs(120);
 const HOUR_S: u64 = 3_600;
 
+/// A simulated cluster with one receiver.
 #[derive(Default)]
 struct World {
     now_s: u64,
     up_since_s: u64,
-    /// The boards that are down, and since when.
+    /// The boards that are down, and since when. A name that starts with `full` gets the critical `disk-full`
+    /// instead of `board-down`, and the alert of `hung` is urgent.
     down: BTreeMap<String, u64>,
+    /// While true, no alert can be checked.
     is_unknown: bool,
+    /// The error with which every delivery fails; `None` while the receiver works.
     failure: Option<DeliveryError>,
+    /// While true, no change of `progress` can be committed.
     loses_entries: bool,
     progress: Progress,
+    /// The number of log entries committed so far.
     entries: usize,
     planner: NotificationPlanner,
     reminders: Reminders,
     attempts: DeliveryAttempts,
+    /// The delivered notifications, each with its time in seconds.
     received: Vec<(u64, Notification)>,
 }
 
 impl World {
-    /// Its boards have been up for an hour.
+    /// Returns a world whose boards have been up for an hour.
     fn new() -> World {
         let mut world = World { now_s: HOUR_S, ..World::default() };
         world.run(STEP_S);
@@ -53,10 +60,12 @@ impl World {
         }
     }
 
+    /// Discards everything that a leader keeps only in memory.
     fn change_leader(&mut self) {
         (self.planner, self.reminders, self.attempts) = Default::default();
     }
 
+    /// Stores the progress, with a log entry if it has changed. Returns false if that entry is lost.
     fn commit(&mut self, progress: Progress) -> bool {
         if progress != self.progress {
             if self.loses_entries {
@@ -69,7 +78,8 @@ impl World {
         true
     }
 
-    /// Each step sends one notification at most, and records its result in the next step.
+    /// Advances the time in steps. Each step sends one notification at most, whose result the next step
+    /// stores.
     fn run(&mut self, seconds: u64) {
         for _ in 0..seconds / STEP_S {
             self.now_s += STEP_S;
@@ -89,6 +99,7 @@ impl World {
                 active_alerts: &active_alerts,
                 is_unknown: &|_, _| is_unknown,
             };
+
             let mut progress = self.progress.clone();
             self.attempts.settle(&mut progress);
             self.planner.plan(&mut progress, AFTER, &now);
@@ -96,6 +107,7 @@ impl World {
             if !self.commit(progress) {
                 continue;
             }
+
             let Some(next) = self.attempts.due(&self.progress, now.at).cloned() else { continue };
             self.attempts.record_result(
                 next.number,
@@ -109,6 +121,7 @@ impl World {
         }
     }
 
+    /// Takes the board `pi` down and up again, for as many whole cycles as fit into `total_s`.
     fn flap(&mut self, down_s: u64, up_s: u64, total_s: u64) {
         for _ in 0..total_s / (down_s + up_s) {
             self.set_down("pi", true);
@@ -124,6 +137,7 @@ impl World {
         messages.map(|(at_s, _)| at_s / HOUR_S - 1).collect()
     }
 
+    /// Returns for each delivered notification whether it was `firing` (true) or `resolved` (false).
     fn states(&self) -> Vec<bool> {
         self.received.iter().map(|(_, notification)| notification.is_firing).collect()
     }
@@ -134,6 +148,7 @@ fn outage_is_reported_on_time_and_a_restart_is_not() {
     let mut world = World::new();
     world.flap(60, HOUR_S, 2 * (HOUR_S + 60));
     assert_eq!(world.entries, 0);
+
     let begun = world.now_s + STEP_S;
     world.flap(600, 600, 1_200);
     let times: Vec<u64> = world.received.iter().map(|(at, _)| at - begun).collect();
@@ -191,6 +206,7 @@ fn slow_boot_is_no_outage() {
     world.now_s += HOUR_S;
     world.up_since_s = world.now_s;
     world.change_leader();
+
     world.run(280);
     world.set_down("late", false);
     world.run(HOUR_S);
@@ -219,6 +235,7 @@ fn only_critical_alerts_are_repeated_daily_whoever_leads() {
             world.change_leader();
             world.run(term_h * HOUR_S);
         }
+
         world.set_down("full", false);
         world.run(24 * HOUR_S);
         assert_eq!(world.hours("full"), [0, 24, 48, 50]);
@@ -239,8 +256,10 @@ fn missed_reminders_are_made_up_for_once() {
             let mut world = World::new();
             world.set_down("full", true);
             world.run(HOUR_S);
+
             obstacle(&mut world);
             world.run(49 * HOUR_S);
+
             (world.failure, world.loses_entries, world.is_unknown) = Default::default();
             if has_new_leader {
                 world.change_leader();
@@ -259,6 +278,7 @@ fn delivery_dated_in_the_future_skips_no_reminder() {
     world.is_unknown = true;
     world.run(49 * HOUR_S);
     world.is_unknown = false;
+
     world.progress.last_success = Some(WallTime { ms: 1_000 * HOUR_S * 1_000, is_certain: false });
     world.change_leader();
     world.run(2 * HOUR_S);
@@ -280,13 +300,16 @@ fn nothing_is_sent_during_a_pause() {
     // The sixth pause drops the message, and holds up the next one.
     world.run(5 * HOUR_S + 200);
     assert_eq!(world.progress.dropped, 1);
+
     world.failure = None;
     world.set_down("pi", false);
     world.run(HOUR_S - 200);
     assert!(world.received.is_empty());
+
     let mut other = DeliveryAttempts::default();
     other.pause_like(&world.attempts);
     assert!(other.due(&world.progress, Duration::from_secs(world.now_s)).is_none());
+
     world.run(200);
     assert_eq!(world.states(), [false]);
 }
@@ -301,6 +324,7 @@ fn retries_write_nothing_and_rejected_messages_do_not_block() {
         world.run(seconds);
         assert_eq!((world.progress.dropped, world.entries as u64), (dropped, 2 + dropped));
         assert!(world.progress.failure.is_some());
+
         world.failure = None;
         world.set_down("pi", false);
         world.run(300);
@@ -335,6 +359,7 @@ fn receiver_ends_up_with_the_truth() {
             }
             world.run(STEP_S << random.u64(..6));
         }
+
         world.failure = None;
         world.loses_entries = false;
         world.is_unknown = false;
@@ -347,6 +372,7 @@ fn receiver_ends_up_with_the_truth() {
         assert!(received.is_sorted_by(|first, second| first.number < second.number), "seed {seed}");
         assert_eq!(received.len() as u64 + world.progress.dropped, world.progress.enqueued, "seed {seed}");
         assert!(is_crowded || world.progress.dropped == 0, "seed {seed}");
+
         let mut firing = BTreeMap::new();
         for notification in received {
             let was_firing = firing.insert(&notification.subject, notification.is_firing).unwrap_or(false);
@@ -354,6 +380,7 @@ fn receiver_ends_up_with_the_truth() {
         }
         firing.retain(|_, is_firing| *is_firing);
         assert!(firing.into_keys().eq(world.down.keys()), "seed {seed}");
+
         repeats += repeated;
         dropped += world.progress.dropped;
     }

@@ -1,10 +1,11 @@
 //! Repeats a critical alert each time that it has lasted for another day. Pure: time is an argument.
 //!
 //! - ntfy keeps a message for only 12 hours, and in a chat it scrolls away.
-//! - Nothing is stored for this. A new sender derives the next reminder from the start of the alert and the receiver's
-//!   last delivery. From then on it uses its monotonic clock, so a wall clock that jumps causes no flood.
-//! - A reminder enters only an empty outbox. So none pile up while a receiver is down, and a full outbox never takes
-//!   one for the beginning of an alert, which it would drop together with the end.
+//! - Nothing is stored for this. A new sender derives the next reminder from the start of the alert and the
+//!   receiver's last delivery. From then on it uses its monotonic clock, so a wall clock that jumps causes no
+//!   flood.
+//! - A reminder enters only an empty outbox. So none pile up while a receiver is down, and a full outbox
+//!   never takes one for the beginning of an alert, which it would drop together with the end.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -20,25 +21,27 @@ const PERIOD_MS: u64 = 24 * 3_600 * 1_000;
 
 #[derive(Default)]
 pub struct Reminders {
-    /// By alert and subject.
+    /// The next reminder of each announced critical alert, by the alert's name and subject.
     next: BTreeMap<(String, String), Reminder>,
 }
 
 struct Reminder {
-    /// On the monotonic clock.
+    /// When the reminder is due, on the monotonic clock.
     due: Duration,
-    /// Its number in the outbox, until it is known whether the caller has stored it.
+    /// The reminder's number in the outbox, until it is known whether the caller has stored it.
     number: Option<u64>,
 }
 
 impl Reminders {
-    /// Adds a reminder to `progress` if one is due. If the caller cannot store that, the next call adds it again.
+    /// Adds a reminder to `progress` if one is due. If the caller cannot store that, the next call adds it
+    /// again.
     pub fn plan(&mut self, progress: &mut Progress, after: Duration, now: &Observation) {
         self.next.retain(|(alert, subject), _| is_announced(progress, alert, subject));
-        // What was wrong before a power cut may turn out to be over.
+        // An alert from before a power cut may turn out to be over.
         if now.uptime < boot_grace(after) {
             return;
         }
+
         let critical: Vec<SentAlert> =
             progress.announced.iter().filter(|sent| is_critical(sent)).cloned().collect();
         for announced in &critical {
@@ -50,6 +53,7 @@ impl Reminders {
             if is_stored || progress.outbox.iter().any(|waiting| is_same(&waiting.alert, &waiting.subject)) {
                 reminder.skip_to_next_day(now.at);
             }
+
             if reminder.due <= now.at
                 && progress.outbox.is_empty()
                 && let Some(active) =
@@ -63,6 +67,8 @@ impl Reminders {
 }
 
 impl Reminder {
+    /// Schedules this sender's first reminder, for when the alert completes another day. It is due at once if
+    /// the alert is over a day old, and the receiver has got nothing during the alert's current day.
     fn first(announced: &SentAlert, progress: &Progress, now: &Observation) -> Reminder {
         let age_ms = now.wall_ms.saturating_sub(announced.since_ms);
         let today_ms = age_ms % PERIOD_MS;

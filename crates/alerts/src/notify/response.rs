@@ -1,7 +1,7 @@
-//! What a receiver says when it does not accept a request: why, and for how long to wait. Pure.
+//! Parses a receiver's error response: the reason, and how long to wait before a retry. Does no I/O.
 //!
-//! The reason ends up in logs and in the replicated state. So it is one short line of printable text, and lacks every
-//! word that repeats a part of the URL.
+//! The reason ends up in logs and in the replicated state. So it is one short line of printable text, and
+//! lacks every word that repeats a part of the URL.
 
 use std::{
     fmt,
@@ -12,24 +12,27 @@ use http::{HeaderMap, header};
 use serde_json::Value;
 
 const REASON_MAX_BYTES: usize = 200;
-/// A longer pause would let one wrong header silence the alerts for days.
+/// The longest pause that is honoured. Without a limit, one wrong header could silence the alerts for days.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
-/// A word is hidden if it shares this many characters with a secret, because a receiver may quote only a part.
+/// A word is hidden if it shares this many characters with a secret, because a receiver may quote only a
+/// part.
 const SHARED_CHARS: usize = 8;
-/// Shorter parts of a secret occur inside ordinary words, so they only count on their own.
+/// A part of a secret needs this length to be searched for inside words. Shorter ones occur in ordinary
+/// words, so they count only where they stand alone.
 const CONTAINED_MIN_CHARS: usize = 4;
 
 /// A response with a status other than 2xx.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ErrorResponse {
     pub status: u16,
-    /// Empty if it gave none.
+    /// The receiver's explanation, without secrets; empty if it gave none that can be shown.
     pub reason: String,
-    /// Zero if it asked for no pause.
+    /// The pause that the receiver asked for, or zero.
     pub retry_after: Duration,
 }
 
 impl ErrorResponse {
+    /// Extracts the reason and the pause from a response. Words that reveal one of `secrets` are hidden.
     pub fn new(
         status: u16,
         headers: &HeaderMap,
@@ -38,12 +41,15 @@ impl ErrorResponse {
         now: SystemTime,
     ) -> ErrorResponse {
         let json: Value = serde_json::from_slice(body).unwrap_or_default();
-        // Telegram, Discord and ntfy, in this order.
+        // These are the fields of Telegram, Discord and ntfy. Any other text is used whole, unless it is
+        // markup.
         let field = ["description", "message", "error"].into_iter().find_map(|name| json[name].as_str());
         let text = field.or(str::from_utf8(body).ok().filter(|text| !text.trim_start().starts_with('<')));
+
         // Discord and Telegram name the pause in the body.
         let in_body = json["retry_after"].as_f64().or(json["parameters"]["retry_after"].as_f64());
         let seconds = [retry_after_s(headers, now), in_body].into_iter().flatten().fold(0.0, f64::max);
+
         ErrorResponse {
             status,
             reason: sanitize(text.unwrap_or_default(), secrets),
@@ -67,6 +73,7 @@ impl fmt::Display for ErrorResponse {
     }
 }
 
+/// Returns the pause from the `Retry-After` header, which holds either seconds or a date.
 fn retry_after_s(headers: &HeaderMap, now: SystemTime) -> Option<f64> {
     let text = |name| headers.get(name)?.to_str().ok();
     let date = |name| httpdate::parse_http_date(text(name)?).ok();
@@ -77,9 +84,11 @@ fn retry_after_s(headers: &HeaderMap, now: SystemTime) -> Option<f64> {
     }
 }
 
+/// Reduces a text to one short printable line, with `***` for each word that reveals a secret.
 fn sanitize(text: &str, secrets: &[String]) -> String {
     // `escape_debug` also knows the invisible characters, such as those that reverse the direction of text.
     let is_printable = |c: &char| c.is_ascii_graphic() || c.escape_debug().len() == 1;
+
     let mut line = String::new();
     for word in text.split_whitespace() {
         let word: String = word.chars().filter(is_printable).collect();
@@ -92,11 +101,13 @@ fn sanitize(text: &str, secrets: &[String]) -> String {
     line.trim().into()
 }
 
-/// Escaping for URLs, JSON or HTML changes a secret's punctuation, so its runs of letters and digits count too.
+/// Whether `word` repeats a part of `secret`, ignoring case. Escaping for URLs, JSON or HTML changes a
+/// secret's punctuation, so its runs of letters and digits count too.
 fn reveals(word: &str, secret: &str) -> bool {
     fn parts(text: &str) -> impl Iterator<Item = &str> {
         text.split(|c: char| !c.is_alphanumeric()).chain([text]).filter(|part| !part.is_empty())
     }
+
     let word = word.to_lowercase();
     let secret = secret.to_lowercase();
     parts(&secret).any(|part| {
@@ -129,6 +140,7 @@ mod tests {
         {
             assert_eq!(response(&[("retry-after", value)], "").retry_after.as_secs(), seconds, "{value}");
         }
+
         assert_eq!(response(&[("retry-after", later), ("date", earlier)], "").retry_after.as_secs(), 180);
         assert_eq!(response(&[], r#"{"retry_after": 1.5}"#).retry_after.as_millis(), 1_500);
         assert_eq!(response(&[], r#"{"parameters": {"retry_after": 37}}"#).retry_after.as_secs(), 37);

@@ -1,11 +1,12 @@
-//! Decides when the first notification of an outbox is sent, and records the result. Pure: time is an argument.
+//! Decides when the first notification of an outbox is sent, and records the result. Pure: time is an
+//! argument.
 //!
-//! - A notification leaves the outbox when the receiver has accepted it or keeps rejecting it. One that gets no
-//!   response is retried for ever.
+//! - A notification leaves the outbox when the receiver has accepted it or keeps rejecting it. One that gets
+//!   no response is retried for ever.
 //! - An accepted one is not sent again by this node, even if that could not be recorded yet.
 //! - Nothing is sent during a pause that the receiver has asked for.
-//! - Retries do not change [`Progress`], so they cause no log entries. Only a new error is recorded, ever more
-//!   rarely.
+//! - Retries do not change [`Progress`], so they cause no log entries. Only a new error is recorded, ever
+//!   more rarely.
 
 use std::time::Duration;
 
@@ -19,26 +20,30 @@ use super::http::DeliveryError;
 /// The pause after a failure doubles, within these bounds.
 const BACKOFF_MIN: Duration = Duration::from_secs(2);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
-/// Responses that object to the notification itself, after which it is dropped.
+/// A notification is dropped after this many responses that object to the notification itself.
 const REJECTIONS_MAX: u32 = 3;
-/// The same for other error responses: about six hours in which the owner can repair the receiver.
+/// A notification is dropped after this many other error responses. That gives the owner about six hours to
+/// repair the receiver.
 const ERROR_RESPONSES_MAX: u32 = 360;
 
-/// The attempts for one notification.
+/// The attempts to deliver one notification. They are kept only in memory, and timed by the monotonic clock.
 #[derive(Default)]
 pub struct DeliveryAttempts {
+    /// The notification's number; 0 before the first attempt.
     number: u64,
     count: u32,
     rejections: u32,
     error_responses: u32,
+    /// When the next retry is due.
     due: Duration,
-    /// Applies to all notifications.
+    /// The end of the pause that the receiver has asked for. It applies to all notifications.
     paused_until: Duration,
     last_result: Option<(Result<(), DeliveryError>, WallTime)>,
 }
 
 impl DeliveryAttempts {
-    /// What to send now. Call [`DeliveryAttempts::settle`] and store its changes first.
+    /// Returns the notification to send now, if any. Call [`DeliveryAttempts::settle`] and store its changes
+    /// first.
     pub fn due<'a>(&self, progress: &'a Progress, now: Duration) -> Option<&'a Notification> {
         if now < self.paused_until {
             return None;
@@ -51,6 +56,7 @@ impl DeliveryAttempts {
         self.paused_until = self.paused_until.max(other.paused_until);
     }
 
+    /// Remembers the result of an attempt to send the notification `number`, and schedules the retry.
     pub fn record_result(
         &mut self,
         number: u64,
@@ -61,6 +67,7 @@ impl DeliveryAttempts {
         if number != self.number {
             *self = DeliveryAttempts { number, ..DeliveryAttempts::default() };
         }
+
         if let Err(DeliveryError::Status(response)) = &result {
             self.paused_until = now + response.retry_after;
             // A pause counts as the attempts that it replaces.
@@ -72,24 +79,28 @@ impl DeliveryAttempts {
                 _ => self.error_responses += attempts,
             }
         }
+
         self.due = now + BACKOFF_MIN.saturating_mul(2u32.saturating_pow(self.count)).min(BACKOFF_MAX);
         self.count = self.count.saturating_add(1);
         self.last_result = Some((result, wall));
     }
 
-    /// Applies the last result, unless `progress` has it already.
+    /// Applies the last result to `progress`, unless it has that already: removes a notification that was
+    /// delivered or is given up, and records or clears the failure.
     pub fn settle(&self, progress: &mut Progress) {
         let is_first = progress.outbox.first().is_some_and(|first| first.number == self.number);
         if !is_first {
             return;
         }
         let Some((result, at)) = &self.last_result else { return };
+
         let Err(failure) = result else {
             progress.outbox.remove(0);
             progress.last_success = Some(*at);
             progress.failure = None;
             return;
         };
+
         let since = progress.failure.as_ref().map(|recorded| recorded.since);
         if since.is_none() || self.count.is_power_of_two() {
             progress.failure =

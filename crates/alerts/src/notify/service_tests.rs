@@ -16,7 +16,8 @@ use super::{
 const PATH: &str = "bot4711:AAHs3cr3t-T0kenValue/sendMessage?chat_id=%40attic";
 const LOGIN: &str = "owner:p%40ss%2Fw0rd";
 
-/// What the chat shows, or the body of the response 400.
+/// A mock chat service. Given a request's body, it returns the text that the chat shows, or the body of a
+/// response with status 400.
 type Service = fn(&Value) -> Result<String, String>;
 
 fn slack(body: &Value) -> Result<String, String> {
@@ -33,6 +34,7 @@ fn discord(body: &Value) -> Result<String, String> {
         return Err(error("Invalid Form Body", 50_035));
     }
     assert_eq!(body["allowed_mentions"], json!({"parse": []}));
+
     let mut shown = String::new();
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
@@ -53,6 +55,7 @@ fn telegram(body: &Value) -> Result<String, String> {
     if text.encode_utf16().count() > 4_096 {
         return Err(error("message is too long"));
     }
+
     assert!(body["parse_mode"].is_null());
     assert!(
         !text.split('@').skip(1).any(|name| name.starts_with(char::is_alphanumeric)),
@@ -61,10 +64,12 @@ fn telegram(body: &Value) -> Result<String, String> {
     Ok(text.into())
 }
 
-/// Returns what the chat shows, or the sender's error. The mock never ends its response.
+/// Sends a notification about `name` to a mock of `service`. Returns the text that the chat shows, or the
+/// sender's error. The mock never ends its response.
 async fn deliver(format: ReceiverFormat, name: &str, service: Service) -> Result<String, String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{LOGIN}@{}/{PATH}", listener.local_addr().unwrap());
+
     let mock = async {
         let mut stream = listener.accept().await.unwrap().0;
         let mut head = String::new();
@@ -75,12 +80,14 @@ async fn deliver(format: ReceiverFormat, name: &str, service: Service) -> Result
         let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: ")).unwrap();
         let mut body = vec![0; length.parse().unwrap()];
         stream.read_exact(&mut body).await.unwrap();
+
         let shown = service(&serde_json::from_slice(&body).unwrap());
         let (status, body) = shown.as_ref().map_or_else(|body| (400, &body[..]), |_| (200, ""));
         // The sender may hang up early.
         let _ = stream.write_all(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes()).await;
         (shown, stream)
     };
+
     let notification =
         Notification { subject: name.into(), message: name.into(), ..test_notification("home", 0) };
     let settings = ReceiverSettings { url, format, after_s: 0 };
@@ -105,6 +112,7 @@ async fn any_name_arrives_as_plain_text() {
         let piece = |_| *random.choice(&pieces).unwrap();
         let name: String = (0..=seed * seed).map(piece).collect();
         let whole = format!("test {name} (home)\n{name}");
+
         for (format, service) in SERVICES {
             let shown = deliver(format, &name, service).await.unwrap().replace('\u{200b}', "");
             let is_cut =

@@ -1,5 +1,9 @@
-//! The task of one receiver: plans, delivers and records its notifications, or calls its heartbeat URL. It has one
-//! request in flight at most, and a receiver that hangs delays only this task.
+//! The task of one receiver: plans, delivers and records its notifications, or calls its heartbeat URL. It
+//! has one request in flight at most, and a receiver that hangs delays only this task.
+//!
+//! The task serves two outboxes. The leader uses the one in the replicated state. The local one is for the
+//! alerts that a board must send while the log does not work. An *alarm* is a notification that `no-quorum`
+//! is firing.
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,25 +34,26 @@ const CONNECT_SLOW: Duration = Duration::from_secs(1);
 const SUBJECT_MAX_BYTES: usize = 255;
 const MESSAGE_MAX_BYTES: usize = 1 << 10;
 
-/// What this node knows at one time. All workers get the same.
+/// This node's view of the cluster in one round. All workers get the same.
 #[derive(Clone)]
 pub struct NotifyRound {
     pub at: Instant,
     pub wall_ms: u64,
     pub has_leader: bool,
-    /// The term in which this node leads.
+    /// The term in which this node leads; `None` if it is not the settled leader.
     pub leader_term: Option<Term>,
     /// Since when the cluster has had a leader, short elections aside.
     pub serving_since: Option<Instant>,
-    /// The members that this node has not heard in that time.
+    /// The members that this node has not heard since the last outage.
     pub unheard: Vec<NodeId>,
-    /// `None` on a follower that knows a leader.
+    /// The current alerts; `None` on a follower that knows a leader.
     pub report: Option<Arc<Report>>,
-    /// Of the boards that reach each other, this one reports a lost quorum.
+    /// Whether this board is the one to report a lost quorum, among the boards that reach each other.
     pub reports_lost_quorum: bool,
 }
 
-/// Ends when the sender is dropped, which means that the receiver was removed. `started`: when the node did.
+/// Handles the rounds for one receiver until the channel closes, which means that the receiver was removed.
+/// `started_at` is when the node started.
 pub async fn work(
     node: Arc<Node>,
     receiver: Receiver,
@@ -71,6 +76,7 @@ pub async fn work(
     let mut last_term = None;
     let mut unresolved = UnresolvedNoQuorum::default();
     let mut failing_since = None::<Instant>;
+
     while rounds.changed().await.is_ok() {
         let Some((round, receiver)) = rounds.borrow_and_update().clone() else { continue };
         let is_log_stuck = match (round.leader_term, &round.report) {
@@ -79,17 +85,22 @@ pub async fn work(
             }
             _ => !round.has_leader && round.reports_lost_quorum,
         };
+
+        // The local outbox comes first, because it needs no log. A pause that the receiver has asked for
+        // applies to both outboxes.
         local.follow(&receiver).await;
         local_sender.attempts.pause_like(&leader_sender.attempts);
         let mut result =
             local_sender.report_alone(&mut local, &round, &receiver.progress, is_log_stuck).await;
         leader_sender.attempts.pause_like(&local_sender.attempts);
+
         let mut has_failed = false;
         if let (Some(term), Some(report)) = (round.leader_term, &round.report) {
-            // Other leaders have seen what this node has missed.
+            // Start afresh in a new term, because other leaders may have seen changes that this node missed.
             if last_term.replace(term) != Some(term) {
                 (leader_sender.planner, leader_sender.reminders, unresolved) = Default::default();
             }
+
             let mut progress_store = ReplicatedProgress { node: &node, id, term };
             let report_as_leader = async {
                 resolve_for_absent_board(&mut unresolved, &mut progress_store, &round, report, &receiver)
@@ -98,15 +109,19 @@ pub async fn work(
             };
             result = result.and(report_as_leader.await);
             has_failed = result.is_err();
+
             if !report.alerts.iter().any(|alert| alert.condition.stops_uploads()) {
                 result = result.and(heartbeat.beat(&mut progress_store).await);
             }
         }
+
         failing_since = has_failed.then(|| failing_since.unwrap_or(round.at));
         if let Err(error) = result {
             log::debug!(receiver = id, reason = error.message(); "notifications wait");
         }
     }
+
+    // Saving an empty progress deletes the removed receiver's file.
     local.save(Progress::default()).await;
 }
 
@@ -121,7 +136,9 @@ struct OutboxSender {
 }
 
 impl OutboxSender {
-    /// Reports what keeps the cluster from reporting through its log. `replicated`: what the leaders have sent.
+    /// Sends, through the local outbox, the alerts that cannot go through the log: a lost quorum and, while
+    /// the log is stuck, hung disks and failing uploads. Skips those that a leader has announced in
+    /// `replicated`.
     async fn report_alone(
         &mut self,
         progress_store: &mut LocalProgress,
@@ -132,6 +149,7 @@ impl OutboxSender {
         if progress_store.progress().announced.iter().any(|sent| sent.alert == Condition::NoQuorum.name()) {
             self.node.alerts().record_outage_reported(Instant::now().into_std());
         }
+
         let hangs = |id| round.report.as_ref().is_some_and(|report| report.hung.contains(&id));
         let select_alert = |alert: &Alert| match alert.condition {
             Condition::NoQuorum => round.reports_lost_quorum.then(|| active_alert(alert)),
@@ -144,6 +162,7 @@ impl OutboxSender {
         let alerts = round.report.iter().flat_map(|report| &report.alerts);
         let mut active_alerts: Vec<_> = alerts.filter_map(select_alert).collect();
         active_alerts.retain(|active| !is_announced(replicated, &active.alert, &active.subject));
+
         // An alert is also absent during the first seconds without a leader, as after a restart.
         let is_unknown = is_log_stuck
             || !round.has_leader
@@ -151,6 +170,7 @@ impl OutboxSender {
         self.advance(progress_store, round, self.started_at, &active_alerts, move |_, _| is_unknown).await
     }
 
+    /// On a leader with a quorum, sends the report's alerts through the replicated outbox.
     async fn report_alerts(
         &mut self,
         progress_store: &mut ReplicatedProgress<'_>,
@@ -161,6 +181,7 @@ impl OutboxSender {
         if !report.has_quorum {
             return Ok(());
         }
+
         let alerts = report.alerts.iter().filter(|alert| alert.condition != Condition::NoQuorum);
         let active_alerts: Vec<_> = alerts.map(active_alert).collect();
         // A leader of a later version may have announced an alert that this one does not know.
@@ -170,7 +191,10 @@ impl OutboxSender {
         self.advance(progress_store, round, serving_since, &active_alerts, is_unknown).await
     }
 
-    /// Only what has been stored is sent, and the next notification only after the last one has left the outbox.
+    /// Plans this round's notifications, and delivers from the outbox until nothing more is due. The grace
+    /// period after a boot counts from `up_since`.
+    ///
+    /// A notification is sent only once it is stored, and only after the previous one has left the outbox.
     async fn advance(
         &mut self,
         progress_store: &mut impl ProgressStore,
@@ -187,6 +211,7 @@ impl OutboxSender {
             if settings.format == ReceiverFormat::Heartbeat {
                 return Ok(());
             }
+
             self.attempts.settle(&mut progress);
             if !is_planned {
                 is_planned = true;
@@ -206,10 +231,12 @@ impl OutboxSender {
                 }
             }
             self.summarize_past_outage(receiver.id, &mut progress, round).await;
+
             if progress != receiver.progress {
                 store(progress_store, &receiver, progress).await?;
                 continue;
             }
+
             let Some(next) = self.attempts.due(&progress, self.started_at.elapsed()) else { return Ok(()) };
             if past_outage::is_alarm(next) && !self.may_send_alarm(&settings.url, round).await {
                 return Ok(());
@@ -220,16 +247,20 @@ impl OutboxSender {
         }
     }
 
+    /// Handles an alarm that is still in the outbox when the outage is over. Of the boards that could not
+    /// send theirs, the one with the lowest id sends a summary instead, and the others send nothing.
     async fn summarize_past_outage(&mut self, receiver: u64, progress: &mut Progress, round: &NotifyRound) {
         let node = &self.node;
         if !progress.outbox.iter().any(past_outage::is_alarm) {
             self.connectivity = Connectivity::Assumed;
             return;
         }
+
         if round.has_leader {
             node.alerts().record_untold(receiver, round.at.into_std());
             past_outage::let_others_pass(progress);
         }
+
         let (Some(end), Some(member)) = (past_outage::unsent_end(progress), node.member()) else { return };
         let statuses = StatusPoller::default().poll(node, member).await;
         let is_first =
@@ -237,16 +268,22 @@ impl OutboxSender {
         past_outage::summarize(progress, end, is_first.then_some(node.config().node_name.as_str()));
     }
 
-    /// Tries a connection first. A request would hang until the network is back, and then arrive at the worst time.
+    /// Returns whether to send an alarm now: there is no leader, and the receiver is neither unreachable nor
+    /// only just back.
+    ///
+    /// Probes with a bare connection, because a request would hang until the network is back, and then arrive
+    /// just as the outage ends.
     async fn may_send_alarm(&mut self, url: &str, round: &NotifyRound) -> bool {
         if round.has_leader {
             return false;
         }
+
         let probe_started_at = Instant::now();
         if let Connectivity::BackSince(_) = self.connectivity {
             // A connection that keeps failing must not postpone the alarm for ever.
             return self.connectivity.allows_alarm(self.started_at.elapsed());
         }
+
         if !is_reachable(url).await {
             if self.connectivity != Connectivity::Lost {
                 log::warn!("cannot connect to a receiver to report the lost quorum; retrying");
@@ -259,6 +296,7 @@ impl OutboxSender {
     }
 }
 
+/// Enqueues the end of a `no-quorum` that a missing board may have sent, if `unresolved` finds one due.
 async fn resolve_for_absent_board(
     unresolved: &mut UnresolvedNoQuorum,
     progress_store: &mut ReplicatedProgress<'_>,
@@ -270,6 +308,7 @@ async fn resolve_for_absent_board(
     if !report.has_quorum || settings.format == ReceiverFormat::Heartbeat {
         return Ok(());
     }
+
     let uptime = round.at - serving_since;
     let after = Duration::from_secs(settings.after_s);
     unresolved.observe(&LeaderObservation {
@@ -281,12 +320,14 @@ async fn resolve_for_absent_board(
         is_for_people: is_for_people(settings),
     });
     let Some(board) = &unresolved.due else { return Ok(()) };
+
     let announced = SentAlert {
         alert: Condition::NoQuorum.name().into(),
         subject: progress_store.node.config().cluster_name.to_string(),
         since_ms: board.since_ms.unwrap_or(round.wall_ms),
         hold_s: 0,
     };
+
     let receiver = progress_store.load().await?;
     let mut progress = receiver.progress.clone();
     if enqueue(&mut progress, &announced, false, absent_board_text(&board.name)) {
@@ -296,6 +337,7 @@ async fn resolve_for_absent_board(
     Ok(())
 }
 
+/// The schedule of the calls to a heartbeat URL. Its service warns the owner when the calls stop.
 #[derive(Default)]
 struct Heartbeat {
     due: Option<Instant>,
@@ -303,13 +345,16 @@ struct Heartbeat {
 }
 
 impl Heartbeat {
-    /// Loading includes a read barrier, so the URL is called only while the cluster serves. The caller checks that
-    /// uploads get through.
+    /// Calls the heartbeat URL if that is due, and records when the calls begin to fail or work again.
+    ///
+    /// Loading the receiver includes a read barrier, so the URL is called only while the cluster serves. The
+    /// caller checks that uploads get through.
     async fn beat(&mut self, progress_store: &mut ReplicatedProgress<'_>) -> Result<(), Error> {
         let now = Instant::now();
         if self.due.is_some_and(|due| now < due) {
             return Ok(());
         }
+
         let receiver = progress_store.load().await?;
         // Counted from when it was due, so that the delays of the rounds do not add up.
         let next = self.due.map(|due| due + HEARTBEAT_PERIOD).filter(|next| now < *next);
@@ -317,11 +362,13 @@ impl Heartbeat {
         if receiver.settings.format != ReceiverFormat::Heartbeat {
             return Ok(());
         }
+
         let is_recent = self.failure_recorded_at.is_some_and(|at| now - at < HEARTBEAT_FAILURE_PERIOD);
         let result = send(&receiver.settings.url, None).await;
         if let Err(failure) = &result {
             self.due = self.due.max(Some(Instant::now() + failure.retry_after()));
         }
+
         let failure = match (result, &receiver.progress.failure) {
             (Ok(()), Some(_)) => None,
             (Err(error), None) if !is_recent => {
@@ -334,7 +381,7 @@ impl Heartbeat {
     }
 }
 
-/// Stores the progress, and logs what the owner should know of it.
+/// Stores the progress, and logs when deliveries begin to fail, work again, or are given up.
 async fn store(
     progress_store: &mut impl ProgressStore,
     old: &Receiver,
@@ -343,6 +390,7 @@ async fn store(
     let failure = progress.failure.clone();
     let dropped = progress.dropped - old.progress.dropped;
     progress_store.store(old, progress).await?;
+
     match (&old.progress.failure, failure) {
         (None, Some(failure)) => {
             log::warn!(receiver = old.id, error = failure.error.as_str(); "cannot deliver to a receiver; retrying")
@@ -356,6 +404,7 @@ async fn store(
     Ok(())
 }
 
+/// Converts an alert for the planner: joins its message and advice, and cuts the texts to their size limits.
 fn active_alert(alert: &Alert) -> ActiveAlert {
     let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
     let [message, advice] =

@@ -8,7 +8,7 @@ const POLLED_IS_IDLE: &str = "the one at polled:1 is idle";
 const OTHER_IS_IDLE: &str = "the one at other:1 is idle";
 const NEITHER: &str = "stop neither";
 
-/// pi3 is dead, the others have ten entries, and one of them has found its copy.
+/// Returns a cluster in which pi3 is dead, the others have ten entries, and board `id` has found its copy.
 fn cloned(id: u64) -> ClusterFacts {
     let mut facts = healthy();
     facts.unplug(3, None);
@@ -22,6 +22,7 @@ fn cloned(id: u64) -> ClusterFacts {
     facts
 }
 
+/// Asserts that the message of `card-cloned` contains `words`, and that its advice leaves no choice.
 #[track_caller]
 fn assert_says(facts: &ClusterFacts, words: &str) {
     let alert = evaluate(facts).alerts.into_iter().find(|alert| alert.condition == CardCloned).unwrap();
@@ -60,6 +61,7 @@ fn neither_is_named_without_confirmation() {
         (1, |facts| facts.of(2).leader_id = 0),
         (1, |facts| facts.of(1).members.truncate(1)),
     ];
+
     for (id, change) in cases {
         let mut facts = cloned(id);
         change(&mut facts);

@@ -6,7 +6,7 @@ use super::*;
 
 const ADDRESS: &str = "192.0.2.50";
 
-/// pi1 holds the address and announces the name, and the others could.
+/// Returns a cluster in which pi1 holds the address and announces the name, and the others could take over.
 fn sharing() -> ClusterFacts {
     let mut facts = healthy();
     for (id, status) in &mut facts.statuses {
@@ -31,6 +31,7 @@ fn settings(facts: &mut ClusterFacts, id: u64) -> &mut SettingsReport {
     shared(facts, id).settings.as_mut().unwrap()
 }
 
+/// Leaves the shared address set on no board, but remembered as the setting of a former member.
 fn replace_all_cards(facts: &mut ClusterFacts) {
     for id in 1..=3 {
         shared(facts, id).address.clear();
@@ -55,6 +56,7 @@ fn each_symptom_is_an_alert_once_it_has_lasted() {
         (|facts| shared(facts, 2).holds_address = true, 60, "address-contested home", "pi1, pi2"),
         (|facts| shared(facts, 1).announces_name = false, 60, "name-unannounced home", "cams.local"),
     ];
+
     for (change, limit_s, alert, text) in cases {
         let mut facts = sharing();
         change(&mut facts);
@@ -62,6 +64,7 @@ fn each_symptom_is_an_alert_once_it_has_lasted() {
         assert_eq!(facts.alerts(), NONE);
         facts.last_for(limit_s);
         assert_eq!(facts.alerts(), [alert]);
+
         let recorded = evaluate(&facts).alerts;
         assert!(recorded[0].message.contains(text) && recorded[0].incident().fits(), "{recorded:?}");
         assert_eq!(ClusterFacts { recorded, ..sharing() }.alerts(), NONE);

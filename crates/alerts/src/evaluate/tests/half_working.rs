@@ -4,7 +4,7 @@ use proto::v1::{SpaceFindings, StalledVoter, UnfitDisk};
 
 use super::*;
 
-/// The disk of pi3 is full and cannot hold all files.
+/// Returns a cluster in which the disk of pi3 is full and cannot hold all files.
 fn with_unfit_disk(findings: SpaceFindings) -> ClusterFacts {
     let mut facts = healthy();
     let unfit_disks = vec![UnfitDisk { node_id: 3, needed_bytes: GIB, remedy: String::new() }];
@@ -19,6 +19,7 @@ fn with_stalled_voter(other_bytes: Option<u64>) -> ClusterFacts {
     with_unfit_disk(SpaceFindings { stalled_voters, ..SpaceFindings::default() })
 }
 
+/// Returns the messages and the advice of all alerts.
 fn text_of(facts: &ClusterFacts) -> String {
     evaluate(facts).alerts.iter().map(|alert| format!("{}. {}\n", alert.message, alert.advice)).collect()
 }

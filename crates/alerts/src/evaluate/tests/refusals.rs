@@ -6,7 +6,7 @@ use super::*;
 
 const REFUSED: [&str; 1] = ["camera-refused front"];
 
-/// pi1 has refused it once, and then pi2 the other times.
+/// Returns a cluster that has refused the camera `count` times: once at pi1, and `span_ms` later at pi2.
 fn refused(count: u64, span_ms: u64, last_ms_ago: u64) -> ClusterFacts {
     let mut facts = with_camera(None, HOUR_S);
     let entry = |count, ms_ago, cause: &str| CameraRefusals {
@@ -35,11 +35,14 @@ fn three_refusals_over_two_minutes_add_up_across_boards() {
 fn only_a_picture_ends_the_alert() {
     let mut facts = refused(3, 120_000, 0);
     facts.recorded = evaluate(&facts).alerts;
+
     let mut restarted = facts.clone();
     restarted.of(2).camera_refusals.clear();
     assert_eq!(restarted.alerts(), REFUSED);
+
     facts.stored().cameras[0].last_write = Some(ago(1));
     assert_eq!(facts.alerts(), NONE);
+
     facts.stored().cameras[0].last_write = Some(ago(DAY_S));
     facts.stored().cameras[0].saw_arrival = true;
     assert_eq!(facts.alerts(), NONE, "a board with a slow clock has stored one");
@@ -52,12 +55,14 @@ fn refusals_that_another_alert_explains_get_none_of_their_own() {
         change(&mut facts);
         facts.alerts().contains(&REFUSED[0].into())
     };
+
     assert!(!is_reported(|facts| facts.of(2).room_low = true));
     assert!(is_reported(|facts| facts.of(3).room_low = true));
     assert!(!is_reported(|facts| {
         let failing = UploadOutcomes { failing_ms: 120_000, failed_ms_ago: Some(0), ..Default::default() };
         facts.of(2).uploads = vec![failing];
     }));
+
     assert!(!is_reported(|facts| facts.since_outage = Some(Duration::from_secs(10))));
     assert!(is_reported(|facts| facts.since_outage = Some(Duration::from_secs(11))));
 }
