@@ -33,9 +33,9 @@ const CUTS_OF_ALL: usize = 50;
 /// The number of keys in a range. Each range is used for the given number of cuts.
 const KEYS: u64 = 48;
 const CUTS_PER_RANGE: usize = 10;
-/// Writes 2 MiB at once.
+/// The number of writes in a volley, which add up to 2 MiB.
 const VOLLEY_WRITES: u64 = 32;
-/// Long enough for a volley to arrive, and then to be synced.
+/// How long a disk stalls: long enough for a volley to arrive. The volley then gets as long to be synced.
 const STALL: Duration = Duration::from_millis(700);
 /// A cut happens at a pseudorandom time within this many milliseconds after the start of a volley, a node or
 /// an election.
@@ -48,7 +48,8 @@ const FORMING_MS: u64 = 400;
 /// again.
 const WARM_WRITES: u64 = 25;
 const WARM_LIMIT: Duration = Duration::from_secs(60);
-/// A new voter first fetches every blob of the run, and leaves most of its disk to the writes meanwhile.
+/// The time limit for membership changes to end. A new voter first fetches every blob of the run, and leaves
+/// most of its disk's time to the writes meanwhile.
 const CHANGE_LIMIT: Duration = Duration::from_secs(600);
 
 fn plan() -> Plan {
@@ -147,6 +148,7 @@ impl PowerTest {
                 let leader = self.power.leader().await?;
                 self.warm_up().await?;
                 self.propose().await?;
+
                 // Every second time the victim is the leader, otherwise one of the followers in turn.
                 let followers = self.power.cluster.followers(leader);
                 victim = [if number % 2 == 0 { leader } else { followers[number / 2 % followers.len()] }];
@@ -154,6 +156,7 @@ impl PowerTest {
                 self.load.volley(VOLLEY_WRITES);
                 self.wait_up_to(VOLLEY_MS).await;
             }
+
             if number % 5 > 1 && number % 5 < 4 {
                 self.restart(&victim, FIRST_ANSWERS_MS).await?;
             }
@@ -186,6 +189,7 @@ impl PowerTest {
                     self.count.of_leader += 1;
                 }
             }
+
             if number % 4 == 1 {
                 self.restart(&all, ELECTION_MS).await?;
             }
@@ -196,12 +200,14 @@ impl PowerTest {
         Ok(())
     }
 
-    /// A disk that is faster than the CPU syncs a volley in small parts, unless it stalls meanwhile.
+    /// Stalls the leader's disk during a volley, unless a sync of at least 1 MiB was seen already. Without a
+    /// stall, a disk that is faster than the CPU syncs a volley in small parts.
     async fn provoke_large_sync(&mut self) -> Result<(), Loss> {
         let leader = self.power.leader().await?;
         if self.power.log_checker().large_syncs > 0 {
             return Ok(());
         }
+
         self.warm_up().await?;
         let volley = async {
             self.load.volley(VOLLEY_WRITES);
@@ -224,7 +230,9 @@ impl PowerTest {
             self.churn.propose(&self.power.cluster, &statuses, leader);
             self.count.in_change += usize::from(is_changing(leader));
         }
-        // Every change may end before the next look. So the cut waits for the response, until one has met a change.
+
+        // Every change might end before the next status shows it. So until one cut has hit a change, wait for
+        // the response to the request, and look again.
         if self.count.in_change == 0 {
             self.churn.settle().await;
             let statuses = self.power.cluster.statuses().await;
@@ -236,6 +244,7 @@ impl PowerTest {
     /// Waits until no change is in progress and every node is a member.
     async fn end_changes(&mut self) -> Result<(), Loss> {
         self.churn.settle().await;
+
         let start = Instant::now();
         loop {
             self.power.leader().await?;
@@ -244,6 +253,7 @@ impl PowerTest {
             let Some(leader) = self.leader_status(&statuses) else {
                 continue;
             };
+
             if !is_changing(leader) {
                 if leader.members.len() == statuses.len() {
                     return Ok(());
@@ -251,6 +261,7 @@ impl PowerTest {
                 self.churn.add_learner(&self.power.cluster, &statuses);
                 self.churn.settle().await;
             }
+
             if start.elapsed() > CHANGE_LIMIT {
                 let (refused, statuses) =
                     (self.churn.last_refusal(), statuses.iter().flatten().collect::<Vec<_>>());
@@ -293,8 +304,8 @@ impl PowerTest {
         }
     }
 
-    /// While all nodes are down, none can fetch a lost blob from a peer. So a majority of the cards must
-    /// hold every acknowledged blob.
+    /// Checks that a majority of the cards hold every acknowledged blob. It runs while all nodes are down, so
+    /// that none can fetch a lost blob from a peer.
     fn check_blobs_on_disk(&mut self) -> Result<(), Loss> {
         let uploads = self.uploads.acknowledged();
         for (number, upload) in uploads.iter().enumerate() {
@@ -310,6 +321,7 @@ impl PowerTest {
         // examination.
         assert_no_loss(self.end_changes().await);
         let accepted = self.churn.settle().await;
+
         let (count, under_cuts) = (&self.count, self.start.elapsed());
         println!("{count:?} in {under_cuts:.0?}");
         println!(
@@ -323,10 +335,12 @@ impl PowerTest {
             self.uploads.acknowledged().len(),
             self.uploads.read_back()
         );
+
         assert_no_loss(self.uploads.finish(&self.power.cluster).await);
         let history = self.load.try_finish(&self.power.cluster).await?;
         let verdict = check(&history, STEPS_MAX);
         println!("{} operations checked: {verdict:?}", history.operations().len());
+
         self.power.leader().await?;
         self.power.cluster.converged().await;
         self.power.cluster.assert_no_panics();
@@ -341,6 +355,7 @@ impl PowerTest {
             self.power.cluster.nodes.iter().map(|node| node.count_logged("a snapshot is installed")).sum();
         println!("{accepted:?}; {snapshots} snapshots installed");
         println!("{:.0?} in all", self.start.elapsed());
+
         self.power.check_no_suspects()?;
         assert!(snapshots > 0, "no node needed a snapshot");
         assert!(
@@ -355,6 +370,7 @@ impl PowerTest {
         assert!(count.of_leader > 0 && log_checker.terms_with_leader() > 1, "the leader never changed");
         assert!(log_checker.large_syncs > 0, "no sync carried a MiB");
         assert!(log_checker.hard_states > 0, "the nodes do not log their terms and votes");
+
         match verdict {
             Verdict::Ok => Ok(()),
             other => Err(format!("{other:?}")),
@@ -366,7 +382,7 @@ impl PowerTest {
     }
 }
 
-/// A part of this time that depends only on `draw`.
+/// Returns a delay of at most `ms` milliseconds. The same `draw` gives the same delay.
 fn pseudorandom_delay(ms: u64, draw: usize) -> Duration {
     Duration::from_millis(fastrand::Rng::with_seed(draw as u64).u64(..=ms))
 }
@@ -378,6 +394,7 @@ fn pseudorandom_delay(ms: u64, draw: usize) -> Duration {
 async fn formation_under_power_cuts() {
     const CLUSTERS: usize = 4;
     const CUTS: usize = 5;
+
     for number in 0..CLUSTERS {
         let mut power = PowerCluster::blank("power-form", None, &[]);
         let all = power.all();
@@ -386,6 +403,7 @@ async fn formation_under_power_cuts() {
             tokio::time::sleep(pseudorandom_delay(FORMING_MS, number * CUTS + cut)).await;
             power.cut(&all);
         }
+
         assert_no_loss(power.start(&all));
         assert_no_loss(power.formed().await);
         power.cluster.converged().await;
@@ -403,6 +421,7 @@ async fn missing_syncs_are_detected() {
     let mut power = PowerCluster::of_three("power-swallow", None, &env).await;
     // The formed cluster is kept. Only writes that are acknowledged from now on can be lost.
     power.sync_cards();
+
     for cut in 1..=5 {
         if let Err(loss) = lose_power_under_load(&mut power).await {
             return println!("detected at cut {cut}: {loss}");
@@ -420,6 +439,7 @@ async fn lose_power_under_load(power: &mut PowerCluster) -> Result<(), Loss> {
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     assert!(load.acknowledged() >= WARM_WRITES, "nothing was acknowledged, so nothing could be lost");
+
     power.cut(&all);
     power.start(&all)?;
     power.leader().await?;
@@ -445,6 +465,7 @@ async fn powertest_reports_lost_writes() {
     let writer = start_powertest(&power);
     wait_for_ledger(&power, WARM_WRITES).await;
     power.cluster.cli(&["download", &a_key(&power, "image-0"), "older"], 0);
+
     for round in 0..3 {
         let leader = expect_leader(&mut power).await;
         let victims = if round == 1 { power.all() } else { vec![leader] };
@@ -452,6 +473,7 @@ async fn powertest_reports_lost_writes() {
         power.cut(&victims);
         assert_no_loss(power.start(&victims));
     }
+
     expect_leader(&mut power).await;
     wait_for_ledger(&power, WARM_WRITES).await;
     println!("{}", stop_powertest(writer));
@@ -526,6 +548,7 @@ async fn acknowledged_blob_is_durable() {
             kept +=
                 u64::from(blob_survives_cut(&mut power, trial).await.unwrap_or_else(|loss| panic!("{loss}")));
         }
+
         println!(
             "planted: \"{fault}\": of {TRIALS} blobs that a node said it had, {kept} were there after the cut"
         );
@@ -541,6 +564,7 @@ async fn blob_survives_cut(power: &mut PowerCluster, trial: u64) -> Result<bool,
     let follower = power.cluster.followers(leader)[trial as usize % 2];
     let status = power.cluster.kv(leader).status().await.map_err(|status| status.to_string())?;
     let to = power.cluster.kv(follower).status().await.map_err(|status| status.to_string())?.node_id;
+
     let content = Noise::new(trial, 60_000).chunk(60_000).expect("it is not empty");
     let hash = Bytes::copy_from_slice(blake3::hash(&content).as_bytes());
     let header = Header { cluster_id: status.cluster_id.clone(), from: status.node_id, to };
@@ -554,12 +578,14 @@ async fn blob_survives_cut(power: &mut PowerCluster, trial: u64) -> Result<bool,
     };
     let parts = [Part::Header(header), Part::Chunk(content), Part::End(question)]
         .map(|part| PushBlobRequest { part: Some(part) });
+
     let mut raft = power.cluster.kv(follower).raft();
     power.idle(follower).await;
     let have =
         raft.push_blob(tokio_stream::iter(parts)).await.map_err(|status| status.to_string())?.into_inner();
     power.cut(&[follower]);
     assert_eq!((have.node_id, &have.hash), (to, &hash), "the answer is of this node and about this blob");
+
     power.start(&[follower])?;
     power.leader().await?;
     let request = PullBlobRequest {
@@ -569,6 +595,7 @@ async fn blob_survives_cut(power: &mut PowerCluster, trial: u64) -> Result<bool,
         offset: 0,
         length: 0,
     };
+
     let Ok(answer) = power.cluster.kv(follower).raft().pull_blob(request).await else { return Ok(false) };
     let (mut stream, mut hasher) = (answer.into_inner(), blake3::Hasher::new());
     while let Ok(Some(part)) = stream.message().await {

@@ -8,7 +8,7 @@ use proto::v1::StatusResponse;
 
 const SYNC_MS: u64 = 500;
 const JITTER: Duration = Duration::from_millis(300);
-/// Sets a longer duration in seconds than fits into a stage.
+/// The environment variable that sets the test's duration in seconds, for runs too long for a CI stage.
 const WATCH_VARIABLE: &str = "RUSTY_KV_SLOW_CARDS_S";
 const WATCH_DEFAULT_S: u64 = 45;
 const LOOK_PERIOD: Duration = Duration::from_secs(1);
@@ -26,6 +26,7 @@ fn slow_disks_and_jitter_keep_the_leader() {
         }
         let leader = cluster.close(3).await;
         let before = cluster.kv(leader).status().await.unwrap();
+
         slow.begin();
         lan.jitter(JITTER);
         let plan = Plan {
@@ -36,6 +37,7 @@ fn slow_disks_and_jitter_keep_the_leader() {
             timeout: Duration::from_secs(60),
         };
         let load = Load::start(&cluster, plan).await;
+
         let start = Instant::now();
         let mut latest = Duration::ZERO;
         while start.elapsed() < Duration::from_secs(watch_s) {
@@ -48,6 +50,7 @@ fn slow_disks_and_jitter_keep_the_leader() {
                 assert_leads(&before, status, start.elapsed());
             }
         }
+
         let frames: Vec<u64> = lan.boards.iter().map(|board| board.conditions().arrived).collect();
         println!(
             "{watch_s} s ({WATCH_VARIABLE} makes it another time): one leader in term {}; frames at the \
@@ -56,6 +59,7 @@ fn slow_disks_and_jitter_keep_the_leader() {
         );
         assert!(load.acknowledged() >= watch_s / 10, "too few writes were acknowledged");
         assert!(latest > JITTER / 2, "nothing was ever late ({latest:?}): the network is not in the way");
+
         let written = Instant::now();
         cluster
             .client(Duration::from_secs(60))
@@ -67,6 +71,7 @@ fn slow_disks_and_jitter_keep_the_leader() {
             written.elapsed() > Duration::from_millis(SYNC_MS),
             "a write waited for no slow sync: the library is not in the way"
         );
+
         lan.jitter(Duration::ZERO);
         for status in cluster.statuses().await.iter().map(|status| status.as_ref().expect("it answers")) {
             assert_leads(&before, status, start.elapsed());

@@ -74,7 +74,8 @@ impl Boards {
         eventually(LIMIT_S, texts[0], status, |status| texts.iter().all(|text| status.contains(text))).await;
     }
 
-    /// Waits until the slow voter has all entries and blobs. It asks the leader, to add nothing to the slow link.
+    /// Waits until the slow voter has all entries and blobs, and checks that its link carried little twice.
+    /// Asks the leader, to add no traffic to the slow link.
     async fn catches_up(&self) {
         let commit = self.leader_status().await.commit_index;
         let name = &self.cluster.nodes[self.slow].name;
@@ -83,6 +84,7 @@ impl Boards {
             members.iter().find(|member| member.name == *name)?.whole_index
         };
         eventually(LIMIT_S, "it catches up", complete_through, |index| *index >= Some(commit)).await;
+
         let carried = self.lan.boards[self.slow].conditions().arrived_bytes;
         println!("the link has carried {carried} bytes for {} bytes of values", self.stored_bytes);
         assert!((self.stored_bytes..self.stored_bytes * 8 / 5).contains(&carried));
@@ -112,6 +114,7 @@ fn a_leader_that_needs_the_slow_voter_stays() {
         boards.slow_down();
         boards.cluster.nodes[boards.slow].start();
         boards.has_carried(6 * SMALL_BYTES).await;
+
         let term = boards.leader_status().await.term;
         boards.cluster.nodes[boards.fast].kill();
         boards.catches_up().await;
@@ -130,11 +133,13 @@ fn a_slow_voter_gets_a_snapshot_despite_an_interruption() {
         boards.slow_down();
         boards.cluster.nodes[boards.slow].start();
         boards.has_carried(boards.stored_bytes / 2).await;
+
         boards.lan.boards[boards.slow].conditions().unplugged = true;
         boards.store(1, SMALL_BYTES).await;
         tokio::time::sleep(INTERRUPTION).await;
         boards.compact();
         boards.lan.boards[boards.slow].conditions().unplugged = false;
+
         boards.catches_up().await;
         assert_eq!(boards.cluster.nodes[boards.slow].count_logged("fetching a snapshot"), 1);
     });
@@ -173,6 +178,7 @@ fn a_dead_link_and_a_frozen_peer_are_not_taken_for_slow() {
         boards.store(4, SMALL_BYTES).await;
         let lost = async || boards.cluster.nodes[boards.leader].count_logged(LOST);
         let before = lost().await;
+
         boards.lan.boards[boards.slow].conditions().unplugged = true;
         boards.cluster.nodes[boards.fast].signal(Signal::STOP);
         eventually(30, "both streams end", lost, |lost| *lost >= before + 2).await;

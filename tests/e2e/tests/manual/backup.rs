@@ -8,7 +8,7 @@ use super::page::Page;
 use super::terminal::Terminal;
 use crate::keys::LIMIT_S;
 
-/// They need systemd. The guide's test runs the first.
+/// Commands that are not run, because they need systemd. The guide's test runs the first.
 const SKIPPED: &[&str] = &["systemctl enable --now", "journalctl "];
 
 #[test]
@@ -24,6 +24,7 @@ fn pictures_come_back_on_new_boards() {
         board.follow("mkdir -p");
         board.follow("backup /mnt/usb/home");
         board.follow("backup --list");
+
         get_a_file_back(&mut board);
         undo_a_loss(&mut board);
         repair_the_backup(&board);
@@ -42,6 +43,7 @@ fn pictures_come_back_on_new_boards() {
         board.follow("cluster create --authority");
         board.follow("sudo rusty-kv backup --verify");
         board.follow("restore --access-keys");
+
         assert!(board.follow("key list").contains("front"));
         assert_eq!(board.stored("cams/"), pictures);
         let with_old_login = e2e::client_ok(old.path(), &["--addr", &node.address(), "get", "docs/tax.ods"]);

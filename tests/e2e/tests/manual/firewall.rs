@@ -42,6 +42,7 @@ async fn serve(listener: TcpListener, server_port: u16, counts: Arc<Mutex<Counts
             counts.lock().unwrap().refused += 1;
             continue;
         }
+
         counts.lock().unwrap().accepted += 1;
         let mut server = TcpStream::connect(("127.0.0.1", server_port)).await.unwrap();
         client.set_nodelay(true).and(server.set_nodelay(true)).unwrap();

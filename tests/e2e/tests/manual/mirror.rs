@@ -17,7 +17,7 @@ use crate::keys::{LIMIT_S, ready_client};
 const DEBIAN_RCLONE: &str = "rclone/unpacked/usr/bin/rclone";
 const RECENT_RCLONE: &str = "rclone-recent/bin/rclone";
 const EXAMPLE_PASSWORD: &str = "a long password of your own";
-/// Without `--obscure`, all passwords of this kind give the same key.
+/// A password as a generator makes it. Without `--obscure`, all passwords of this kind give the same key.
 const GENERATED: &str = "q7Hd2LmZ0xWc9TbR4nVy6K";
 const STRANGERS: &str = "AAAAAAAAAAAAAAAAAAAAAA";
 const ALBUMS: [&str; 2] = ["photos", "kept"];
@@ -64,6 +64,7 @@ fn three_boards_deliver_behind_ufw_limit() {
         let board = owner.board(&remote, GENERATED);
         board.follow("create offsite crypt");
         board.run("rusty-kv camera add front");
+
         let firewall = Firewall::before_port(22).await;
         connect_through(&firewall, &board);
         let mirrors = [(); 3].map(|()| (start_mirror(&board), start_album_mirrors(&board)));
@@ -75,6 +76,7 @@ fn three_boards_deliver_behind_ufw_limit() {
                 board.run("rusty-kv sync camera cams/front/; rm -r camera/*; sleep 2");
             }
         }
+
         for waiting in mirrors.iter().flat_map(|(_, albums)| albums) {
             assert!(!waiting.printed().concat().contains("bucket"), "{:?}", waiting.printed());
         }
@@ -129,6 +131,7 @@ fn server_that_forbids_renames_gets_all_pictures() {
                 reader: rclone,
                 pictures: Pictures::new(),
             };
+
             let board = owner.board(&remote, GENERATED);
             board.run(&format!("sed -i 's/^/{RESTRICTION} /' /run/me/.ssh/authorized_keys"));
             board.follow("create offsite crypt");
@@ -145,7 +148,8 @@ fn server_that_forbids_renames_gets_all_pictures() {
     }
 }
 
-/// Each kind of remote gets one of the passwords.
+/// Follows the whole page for each kind of remote, each with one of the passwords. `sender` and `reader` are
+/// the versions of rclone on the board and on the computer.
 fn follow_page(sender: &str, reader: &str, passwords: [&str; 3]) {
     let [sender, reader] = [sender, reader].map(|rclone| fetched(rclone, "keys"));
     in_sandbox(async || {
@@ -155,6 +159,7 @@ fn follow_page(sender: &str, reader: &str, passwords: [&str; 3]) {
         board.run("rusty-kv camera add front");
         let pictures = board.store("cams/", 0);
         store_albums(&board);
+
         let owner = Owner { page: &page, cluster, sender, reader, pictures };
         for (kind, password) in Kind::ALL.into_iter().zip(passwords) {
             println!("{kind:?}, with the password {password}");
@@ -164,6 +169,7 @@ fn follow_page(sender: &str, reader: &str, passwords: [&str; 3]) {
                 owner.replaces_weak_key(&remote).await;
             }
         }
+
         fill_new_cluster(&page).await;
         page.assert_all_used_but(SKIPPED);
     });
@@ -194,6 +200,7 @@ impl Owner<'_> {
         let mut computer = self.computer(remote, password);
         computer.follow("create copy crypt");
         fetch(&computer, &self.pictures, &mirror).await;
+
         remote.name_albums_at(&mut computer);
         computer.substitute("sleep 30", "");
         for (name, mirror) in ALBUMS.into_iter().zip(album_mirrors) {
@@ -203,6 +210,7 @@ impl Owner<'_> {
             mirror.end().assert_success();
             board.run(&format!("rusty-kv mirror remove {name}"));
         }
+
         assert!(board.follow("mirror list").contains("offsite"));
         end_mirror(&board, mirror);
 
@@ -241,6 +249,7 @@ impl Owner<'_> {
             terminal.substitute("annas/cams/", "annas/cams2/");
             terminal.substitute(EXAMPLE_PASSWORD, "a new password");
         }
+
         board.follow("create offsite crypt");
         let mirror = start_mirror(&board);
         computer.follow("create copy crypt");
@@ -249,7 +258,8 @@ impl Owner<'_> {
         end_mirror(&board, mirror);
     }
 
-    /// A board without earlier settings, after step 1.
+    /// Opens a terminal on the board, deletes earlier mirror settings, and follows step 1 (naming the
+    /// remote).
     fn board(&self, remote: &Remote, password: &str) -> Terminal<'_> {
         let mut board = Terminal::on_board(self.page, &self.cluster.nodes[0]);
         board.install("rclone", &self.sender);
@@ -261,7 +271,7 @@ impl Owner<'_> {
         board
     }
 
-    /// A computer that has nothing from the boards, after step 1.
+    /// Opens a terminal on a computer that has nothing from the boards, and follows step 1.
     fn computer(&self, remote: &Remote, password: &str) -> Terminal<'_> {
         let mut computer = Terminal::new(self.page);
         computer.install("rclone", &self.reader);
@@ -278,10 +288,10 @@ fn choose_password(terminal: &mut Terminal, password: &str) {
     terminal.substitute(EXAMPLE_PASSWORD, &password.replace('\'', r"'\''"));
 }
 
-/// Step 3.
+/// Follows step 3, which starts the cameras' mirror.
 fn start_mirror(board: &Terminal) -> Running {
     board.follow("PREFIX=cams/");
-    // As an editor on Windows saves it.
+    // Add a byte order mark and CRLF line ends, as an editor on Windows does.
     board.run(r"sed -i '1s/^/\xef\xbb\xbf/; s/$/\r/' /etc/rusty-kv/mirror/offsite.conf");
     let enable = board.page.command("systemctl enable --now");
     board.start_unit(enable.rsplit(' ').next().unwrap())
@@ -294,10 +304,10 @@ fn store_albums(board: &Terminal) {
     }
 }
 
-/// Step 4.
+/// Follows step 4, which starts a mirror for each of `ALBUMS`.
 fn start_album_mirrors(board: &Terminal) -> [Running; 2] {
     let printed = board.run(&board.page.command("PREFIX=$bucket/").replace("sudo systemctl", "echo"));
-    // For a further board, the loop skips these names.
+    // On a further board the remotes exist already, so the page's loop only prints their names.
     let is_repeated = printed.lines().eq(ALBUMS.map(|name| format!("{name}:")));
     ALBUMS.map(|name| {
         let unit = format!("rusty-kv-mirror@{name}");
@@ -338,7 +348,8 @@ async fn fetch_to(
     eventually(LIMIT_S, "the pictures come back", copy, Result::is_ok).await.unwrap();
 }
 
-/// The copy is larger than the new card. Each camera's last picture must be there, and new ones must be accepted.
+/// Fills a new cluster from a copy that is larger than its card. Each camera's last picture must be there,
+/// and new ones must be accepted.
 async fn fill_new_cluster(page: &Page) {
     const PICTURE_BYTES: u64 = 2_500_000;
     const DAYS: u64 = 25;
@@ -351,6 +362,7 @@ async fn fill_new_cluster(page: &Page) {
     let cluster = cluster.closed().await;
     ready_client(&cluster).await;
     let board = Terminal::on_board(page, &cluster.nodes[0]);
+
     let mut seeds = 0..;
     for day in 1..=DAYS {
         for camera in CAMERAS {
@@ -366,6 +378,7 @@ async fn fill_new_cluster(page: &Page) {
             100_000,
         );
     }
+
     board.follow("sync albums/");
     board.follow("bucket create cams");
     board.follow("sync pictures cams/");
@@ -373,6 +386,7 @@ async fn fill_new_cluster(page: &Page) {
         board.run(&format!("rusty-kv download cams/{camera}/{DAYS}.jpg {camera}.jpg"));
         board.run(&format!("cmp {camera}.jpg pictures/{camera}/{DAYS}.jpg"));
     }
+
     board.run("rusty-kv stat photos/rome/1.jpg kept/rome/1.jpg; rusty-kv camera add front");
     for seed in seeds.take(8) {
         pictures::write_one(&board.path("new.jpg"), seed, PICTURE_BYTES);

@@ -40,17 +40,20 @@ impl Page {
                 found.extend(commands_in(script));
             }
         }
+
         let commands = found.into_iter().map(|text| Command { text, is_used: Cell::new(false) });
         Page { commands: commands.collect() }
     }
 
-    /// The shortest command that contains `part`. Its repetitions, with or without `sudo`, count as used too.
+    /// Returns the shortest command that contains `part`, and marks it as used. Its repetitions, with or
+    /// without `sudo`, count as used too.
     #[track_caller]
     pub fn command(&self, part: &str) -> &str {
         let matching = self.commands.iter().filter(|command| command.text.contains(part));
         let Some(found) = matching.min_by_key(|command| command.text.len()) else {
             panic!("the page has no command with: {part}");
         };
+
         let plain = found.text.trim_start_matches("sudo ");
         for same in self.commands.iter().filter(|command| command.text.trim_start_matches("sudo ") == plain) {
             same.is_used.set(true);
@@ -58,7 +61,7 @@ impl Page {
         &found.text
     }
 
-    /// Each of `skipped` is a part of one command.
+    /// Asserts that every command was used or is skipped. Each of `skipped` is a part of one command.
     #[track_caller]
     pub fn assert_all_used_but(&self, skipped: &[&str]) {
         for part in skipped {

@@ -18,7 +18,7 @@ pub fn write(folder: &Path, seed: u64) -> Pictures {
     read(folder)
 }
 
-/// A higher seed makes a newer picture.
+/// Writes a file of noise. A higher seed gives it a later modification time.
 pub fn write_one(path: &Path, seed: u64, bytes: u64) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, Noise::new(seed, bytes).into_bytes()).unwrap();

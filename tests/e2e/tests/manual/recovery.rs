@@ -19,6 +19,7 @@ fn one_board_gives_the_pictures_back() {
         let page = Page::read("recovery.md");
         let mut board = Terminal::on_board(&page, &cluster.nodes[0]);
         board.substitute("journalctl -u rusty-kv", &format!("cat {}", cluster.nodes[0].log_path().display()));
+
         board.run("rusty-kv camera add front");
         let pictures = board.store("cams/", 0);
         cluster.converged().await;
@@ -70,7 +71,8 @@ async fn recover(cluster: &mut Cluster, board: &Terminal<'_>, pictures: &Picture
     assert_eq!(board.stored("cams/"), *pictures);
 }
 
-/// As a card does that has confirmed syncs too early. Returns when the node has restarted as a new one.
+/// Rolls the node's log back, as a card does that has confirmed syncs too early. Returns when the node has
+/// restarted as a new one.
 async fn lose_end_of_log(cluster: &mut Cluster, board: &Terminal<'_>) {
     stop(cluster, board.page);
     board.run("cp -a /var/lib/rusty-kv/raft older");
@@ -78,6 +80,7 @@ async fn lose_end_of_log(cluster: &mut Cluster, board: &Terminal<'_>) {
     board.run("rusty-kv set later 1");
     stop(cluster, board.page);
     board.run("rm -r /var/lib/rusty-kv/raft; mv older /var/lib/rusty-kv/raft");
+
     cluster.nodes[0].start();
     cluster.nodes[0].logged("the disk has lost data", LIMIT_S).await;
     let is_up = async || std::os::unix::net::UnixStream::connect(cluster.nodes[0].socket()).is_ok();

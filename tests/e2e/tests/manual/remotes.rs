@@ -1,4 +1,6 @@
 //! The three kinds of remote in docs/mirror.md, as real servers on the sandbox's loopback.
+//!
+//! "Step 1" is that page's step "Name the remote".
 
 use std::fs;
 use std::net::TcpStream;
@@ -12,8 +14,8 @@ use super::page::Page;
 use super::terminal::Terminal;
 use crate::keys::LIMIT_S;
 
-/// A server with the usual three host keys, and the user `me`, whose private key is `/run/id_ed25519`. As on many
-/// a NAS, its shell finds no file under the path that SFTP has for it.
+/// A script that starts an SSH server with the usual three host keys, and the user `me`, whose private key is
+/// `/run/id_ed25519`. As on many a NAS, its shell finds no file under the path that SFTP has for it.
 const SSHD: &str = r#"
     sed -i '/^sshd:/d; /^me:/d' /etc/passwd
     printf '%s\n' 'sshd:*:64000:65534::/run/sshd:/bin/false' 'me:*:64001:65534::/run/me:/bin/sh' >>/etc/passwd
@@ -112,7 +114,8 @@ impl<'a> Remote<'a> {
         }
     }
 
-    /// At a friend's, repeats step 1 for the albums.
+    /// Repeats step 1 with the access key for the albums. Does nothing unless the remote is a friend's
+    /// cluster.
     pub fn name_albums_at(&self, terminal: &mut Terminal) {
         let Some(AccessKey { id, secret }) = &self.albums_key else { return };
         let step = terminal.page.command("100.64.0.7").replace("create away", "create away2");
@@ -131,6 +134,7 @@ impl<'a> Remote<'a> {
         self.operator.install("garage", &self.kind.program());
         fs::write("/etc/garage.toml", GARAGE_CONFIG).unwrap();
         self.serve("exec garage server", &[3900, 3901]).await;
+
         let key = AccessKey { id: format!("GK{}", "1a".repeat(12)), secret: "2b".repeat(32) };
         let AccessKey { id, secret } = &key;
         self.operator.run(&format!(
@@ -142,6 +146,7 @@ impl<'a> Remote<'a> {
              garage bucket create annas-albums
              garage bucket allow --read --write annas-albums --key {id}"
         ));
+
         self.values.push(("https://s3.example.com", "http://127.0.0.1:3900".into()));
         self.values.push(("REGION", "garage".into()));
         self.use_key(id, secret);

@@ -15,7 +15,7 @@ pub struct Terminal<'a> {
     home: Scratch,
     bash: Program,
     aliases: String,
-    /// What the page says, and what is typed instead.
+    /// Substitutions: an example in the page's commands, and the value that is typed instead.
     values: Vec<(&'static str, String)>,
 }
 
@@ -27,6 +27,7 @@ impl<'a> Terminal<'a> {
         let openssh = target_dir().join("openssh/unpacked/usr/bin");
         let path = format!("{}:{}:/usr/sbin:/usr/bin:/sbin:/bin", programs.display(), openssh.display());
         let bash = Program::at("/bin/bash", home.path()).with("PATH", &path);
+
         // The test is root already.
         let aliases = "alias sudo=env\n".into();
         let terminal = Terminal { page, home, bash, aliases, values: Vec::new() };
@@ -108,6 +109,7 @@ impl<'a> Terminal<'a> {
                 _ => {}
             }
         }
+
         let script = script.replace("%i", instance).replace("$$", "$").replace(r"\\", r"\");
         self.start(&script.replace("/usr/bin/rusty-kv", "rusty-kv"))
     }
@@ -119,7 +121,7 @@ impl<'a> Terminal<'a> {
         pictures
     }
 
-    /// What the cluster has under `prefix`.
+    /// Downloads the pictures that the cluster has under `prefix`.
     pub fn stored(&self, prefix: &str) -> Pictures {
         self.run(&format!("rm -rf stored; rusty-kv download {prefix} stored"));
         pictures::read(&self.path("stored"))

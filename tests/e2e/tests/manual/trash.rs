@@ -1,4 +1,4 @@
-//! docs/trash.md.
+//! docs/trash.md: deleted and overwritten files are restored.
 
 use e2e::in_sandbox;
 

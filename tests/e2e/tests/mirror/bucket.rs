@@ -47,9 +47,11 @@ fn serve(mut connection: &TcpStream, bucket: &Mutex<Bucket>) -> io::Result<()> {
         }
     }
     head.make_ascii_lowercase();
+
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     reader.read_exact(&mut body)?;
+
     let (status, body) = bucket.lock().unwrap().respond(&head, body);
     let headers = "etag: \"0-1\"\r\nlast-modified: Tue, 14 Nov 2023 22:13:20 GMT\r\nconnection: close";
     write!(connection, "HTTP/1.1 {status} -\r\n{headers}\r\ncontent-length: {}\r\n\r\n", body.len())?;
@@ -71,6 +73,7 @@ async fn video_passes_object_lock_and_failed_lookup_replaces_nothing() {
             std::thread::spawn(move || serve(&connection, &served));
         }
     });
+
     home.rclone.run_ok(&[
         "config",
         "create",
@@ -81,10 +84,13 @@ async fn video_passes_object_lock_and_failed_lookup_replaces_nothing() {
         "access_key_id=a",
         "secret_access_key=b",
     ]);
-    // The backlog goes backwards, so the failing file is tried both in a batch and alone before the video.
+
+    // The backlog is sent newest first, so the failing file is tried both in a batch and alone before the
+    // video.
     home.store("video.mp4", VIDEO_BYTES);
     home.store("other.jpg", 100);
     home.store("failing.jpg", 100);
+
     let mirror = home.mirror("s3:locked/cams", &[]);
     assert_prints(&mirror, "such as cams/failing.jpg").await;
     for file in &home.stored[..2] {

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::keys::{LIMIT_S, TIMEOUT, ready_client};
 
-/// More than a batch holds, so it is streamed.
+/// The size of a file that is too large for a batch, and so is streamed.
 const VIDEO_BYTES: u64 = 13 << 20;
 /// The shortest time after which a mirror alerts, and the time to notice that.
 const ALERT_LIMIT_S: u64 = 90 + LIMIT_S;
@@ -74,7 +74,7 @@ impl Home {
     }
 
     fn mirror(&self, to: &str, more: &[&str]) -> Running {
-        // A process that is killed leaves its batch there.
+        // A mirror that is killed leaves its batch in its runtime directory.
         let cli = self.cli.clone().with("RUNTIME_DIRECTORY", self.cluster.path().to_str().unwrap());
         cli.start(&[&["mirror", "cams", "--to", to, "--name", "away", "--alert-after", "90s"], more].concat())
     }
@@ -104,6 +104,7 @@ impl Home {
                 from,
                 to,
             ]);
+
             let read = |(path, meta): (_, fs::Metadata)| {
                 (*blake3::hash(&fs::read(&path).unwrap()).as_bytes(), (meta.modified().unwrap(), path))
             };
@@ -116,8 +117,10 @@ impl Home {
             };
             Vec::from_iter(self.stored.iter().filter(|file| !is_there(file)).map(|file| file.name.clone()))
         };
+
         eventually(LIMIT_S, "the remote has all files", missing, Vec::is_empty).await;
         println!("the remote has all files after {:.1?}", start.elapsed());
+
         let name = |path: &Path| path.strip_prefix(&folder).unwrap().to_str().unwrap().to_owned();
         let mut names: Vec<_> = files_below(&folder).iter().map(|(path, _)| name(path)).collect();
         names.sort();
@@ -174,6 +177,7 @@ async fn pictures_survive_the_loss_of_all_boards() {
     let mut home = Home::new("mirror-loss", 3).await;
     let remote = home.cluster.path().join("remote");
     home.encrypt(remote.to_str().unwrap());
+
     home.store("old.jpg", 100);
     let working = home.mirror("secret:", &["--bwlimit", "100k"]);
     assert_prints(&working, "sends the files now").await;
@@ -209,6 +213,7 @@ async fn pictures_survive_the_loss_of_all_boards() {
     new.stored = stored;
     let names = new.assert_arrives("secret:").await;
     new.cluster.cli(&["sync", new.cluster.path().join("back").to_str().unwrap(), "cams/"], 0);
+
     let _again = new.mirror("secret:", &[]);
     new.assert_caught_up().await;
     let again = new.assert_arrives("secret:").await;
@@ -226,6 +231,7 @@ async fn friend_who_only_lets_us_add_goes_away_and_returns() {
         friend.access_key("read", &["--role", "read"]).await,
     );
     home.befriend("reading", &friend, &read);
+
     home.befriend("friend", &friend, &AccessKey { secret: "wrong".into(), ..add.clone() });
     home.store("a.jpg", 5 << 20);
     home.store("video.mp4", VIDEO_BYTES);
@@ -234,7 +240,7 @@ async fn friend_who_only_lets_us_add_goes_away_and_returns() {
     home.befriend("friend", &friend, &add);
     assert_eq!(home.assert_arrives("reading:ours/cams").await, ["a.jpg", "video.mp4"]);
 
-    // Without its position, it sends both again.
+    // Without its saved position, the mirror sends both files again.
     stop(mirror);
     home.cluster.cli(&["mirror", "remove", "away"], 0);
     let mirror = home.mirror("friend:ours/cams", &[]);
@@ -251,7 +257,8 @@ async fn friend_who_only_lets_us_add_goes_away_and_returns() {
     home.assert_alert("mirror-broken", false).await;
     assert!(home.cluster.cli(&["mirror", "list"], 0).contains("unverified"));
 
-    // The second look must not take what the first one has written for the marker.
+    // With a key that may only add, the mirror looks for its marker file by writing a probe under that name.
+    // The second run must not mistake the first run's probe for the marker.
     drop(mirror);
     friend.cli(&["delete", "--prefix", "ours/cams/", "--yes"], 0);
     for _ in 0..2 {
@@ -272,13 +279,14 @@ async fn full_remote_is_reported_and_newest_files_go_first() {
     (0..20).for_each(|number| home.store(&format!("{number:02}.jpg"), 1 << 20));
     let mirror = home.mirror(remote.to_str().unwrap(), &[]);
     assert_prints(&mirror, "is no folder").await;
+
     disk.fill_but(8 << 20);
     fs::create_dir(&remote).unwrap();
     assert_prints(&mirror, "no space left").await;
     let sent: Vec<_> = (0..20).filter(|number| remote.join(format!("{number:02}.jpg")).exists()).collect();
     assert!(sent.ends_with(&[16, 17, 18, 19]) && sent[0] > 3, "{sent:?}");
 
-    // Retention does not wait.
+    // Retention deletes files even if the mirror has not sent them yet.
     home.cluster
         .cli(&["bucket", "set", "cams", "--max", "18MiB", "--when-full", "delete-oldest", "--yes"], 0);
     home.assert_alert("mirror-behind", true).await;
@@ -286,6 +294,7 @@ async fn full_remote_is_reported_and_newest_files_go_first() {
     home.stored.retain(|file| left.contains(&file.name));
     assert!(home.stored.len() < 20);
     assert_eq!(home.status()["missed"], 20 - home.stored.len());
+
     disk.free_up();
     home.assert_arrives(remote.to_str().unwrap()).await;
     home.assert_alert("mirror-behind", false).await;
@@ -312,6 +321,7 @@ async fn stop_without_a_cluster_ends_before_systemd_kills() {
 #[ignore = "end-to-end"]
 async fn stop_during_a_takeover_releases_the_lock() {
     let mut home = Home::new("mirror-stop", 1).await;
+
     let slow = home.cluster.path().join("slow");
     let called = slow.join("called");
     let script = format!(

@@ -12,7 +12,7 @@ const PARTS: &str = ".rusty-kv-mirror-parts";
 /// With this limit, the picture takes half a minute.
 const SLOW: [&str; 2] = ["--bwlimit", "100k"];
 const PICTURE_BYTES: u64 = 3 << 20;
-/// More than a marker has.
+/// A file above this size is the picture, because the mirror's marker files are smaller.
 const BEGUN_BYTES: u64 = 1_000;
 
 async fn transfer_begins(remote: &Path) {
@@ -45,6 +45,7 @@ async fn rename_replaces_neither_a_new_file_nor_a_folder() {
     home.store("1.jpg", PICTURE_BYTES);
     let _mirror = home.mirror(to, &SLOW);
     transfer_begins(&remote).await;
+
     File::create_new(remote.join("1.jpg")).unwrap();
     fs::create_dir(remote.join("2.jpg")).unwrap();
     File::create_new(remote.join("2.jpg/inside")).unwrap();

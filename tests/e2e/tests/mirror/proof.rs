@@ -11,7 +11,7 @@ use super::{Home, LIMIT_S, assert_prints, ready_client, stop};
 const PASSWORD: &str = "swordfish";
 const REFUSAL: &str = "does not find the mirror's copy";
 const DAY_MS: u64 = 86_400_000;
-/// How often the test looks whether a picture has gone anywhere, five times a second.
+/// How many times `store_next` looks for the new picture at the remotes, at five looks a second.
 const LOOKS_MAX: usize = 30;
 
 #[derive(Clone, Copy, Debug)]
@@ -99,7 +99,7 @@ impl Home {
         .await;
     }
 
-    /// Gives a running mirror the time to send the picture, wherever it goes.
+    /// Stores another picture, and gives a running mirror the time to send it, to whichever folder.
     async fn store_next(&mut self) {
         let before = files_below(&self.place("")).len();
         self.store(&format!("{}.jpg", self.stored.len()), [900, 90_000][self.stored.len() % 2]);
@@ -111,7 +111,8 @@ impl Home {
         }
     }
 
-    /// With a configuration of the owner's own, and without waiting. The first `expired` pictures may be gone.
+    /// Asserts that the owner can fetch all pictures right now, with a separate rclone configuration. The
+    /// first `expired` pictures may be gone.
     fn assert_owner_gets_all(&self, expired: usize) {
         let folder = self.cluster.path().join("back");
         let owner = self
@@ -127,6 +128,7 @@ impl Home {
             "secret:",
             folder.to_str().unwrap(),
         ]);
+
         let found: Vec<_> =
             files_below(&folder).iter().map(|(path, _)| blake3::hash(&fs::read(path).unwrap())).collect();
         for file in &self.stored[expired..] {
@@ -142,13 +144,15 @@ async fn verified_mirror_has_every_picture_whatever_goes_wrong() {
     let seed = env::var("RUSTY_KV_TEST_MIRROR_SEED").map_or(1, |seed| seed.parse().unwrap());
     let mut random = Noise::new(seed, 100).into_bytes().into_iter().map(usize::from);
     let mut below = |end: usize| random.next().unwrap() % end;
-    // Each fault comes once, and two also pass before the next check.
+    // Each fault occurs once. Two occur a second time, and are undone before the mirror's next check.
     let mut steps = FAULTS.map(|fault| (fault, false)).to_vec();
     steps.extend([(Fault::Exchanged, true), (Fault::OtherPassword, true)]);
+
     home.configure(&home.rclone, "real", PASSWORD);
     home.store_next().await;
     let mut mirror = home.checked_mirror("secret:").await;
     home.assert_verified().await;
+
     let mut expired = 0;
     while !steps.is_empty() {
         let (first, passes) = steps.swap_remove(below(steps.len()));
@@ -161,11 +165,13 @@ async fn verified_mirror_has_every_picture_whatever_goes_wrong() {
             }
         }
         home.store_next().await;
+
         match first {
             Fault::Exchanged if passes => home.exchange_disks(),
             Fault::OtherPassword if passes => home.configure(&home.rclone, "real", PASSWORD),
             _ => {}
         }
+
         stop(mirror);
         mirror = home.checked_mirror("secret:").await;
         if !home.status()["verified_ms"].is_u64() {
@@ -200,6 +206,7 @@ async fn damage_and_loss_raise_an_alert_until_the_copy_is_filled() {
     stop(home.checked_mirror(to).await);
     assert_eq!(home.status()["never_matched"], true);
     assert!(String::from_utf8(home.cluster.command(&["doctor"]).stdout).unwrap().contains("never matched"));
+
     for name in ["Caf\u{e9}/a.jpg", "Cafe\u{301}/b.jpg", "old.jpg", "new.jpg"] {
         home.store(name, 100);
     }
@@ -207,6 +214,7 @@ async fn damage_and_loss_raise_an_alert_until_the_copy_is_filled() {
     home.assert_verified().await;
     stop(mirror);
     home.cli.run_ok(&["mirror", "check", "away"]);
+
     let too_many = vec!["pi".into(); rules::MIRROR_STRAY_BOARDS_MAX + 1];
     home.try_change_proof(|proof| proof.stray_boards = too_many).await.unwrap_err();
 
@@ -254,6 +262,7 @@ async fn copy_with_the_marker_but_without_recent_files_is_not_verified() {
         home.cli.run_ok(&["mirror", "check", "away", "--send"]);
         assert!(home.status()["verified_ms"].is_u64());
     };
+
     home.store("old.jpg", 100);
     let mirror = home.checked_mirror(to).await;
     home.assert_verified().await;
@@ -309,6 +318,7 @@ async fn emptied_disk_is_adopted_unfilled_and_its_mount_point_stays_bare() {
     let disk = SmallDisk::mount(home.cluster.path(), "disk", 32 << 20);
     let remote = disk.path().to_owned();
     let to = remote.to_str().unwrap();
+
     home.store("old.jpg", 100);
     home.store("last.jpg", 90_000);
     let mirror = home.checked_mirror(to).await;
@@ -332,7 +342,7 @@ async fn emptied_disk_is_adopted_unfilled_and_its_mount_point_stays_bare() {
     home.store("later.jpg", 100);
     assert_prints(&mirror, "seems not to be mounted").await;
     stop(mirror);
-    // Only there does a new process know an empty folder for a mount point.
+    // A new process takes an empty folder for a bare mount point only on the root file system.
     if fs::metadata(&remote).unwrap().dev() == fs::metadata("/").unwrap().dev() {
         assert_prints(&home.mirror(to, &[]), "seems not to be mounted").await;
     }

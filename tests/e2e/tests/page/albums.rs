@@ -25,7 +25,7 @@ const IS_UNCROPPED: &str = "
     const images = [...document.querySelectorAll('.thumbnail img')];
     return images.length > 0 && images.every((image) => getComputedStyle(image).objectFit === 'contain');
 ";
-/// How many pictures the page has requested in full size.
+/// Counts the distinct thumbnail URLs that the page has requested, of any size.
 const REQUESTED: &str = "
     const names = performance.getEntriesByType('resource').map(({ name }) => name);
     return new Set(names.filter((name) => name.includes('/-/thumbnail'))).size;
@@ -51,6 +51,7 @@ async fn uploads_replace_nothing_and_outlast_an_outage() {
     let endpoint = cluster.endpoints(&key).swap_remove(0);
     let mut session = PageSession::begin(&cluster, PHONE, 1, &key).await;
     session.logs_in_by_key().await;
+
     session.browser.has("button", "Upload").await;
     session.browser.choose("#files", &photographs(&cluster, &[9, 12, 18])).await;
     session.browser.fill("#album-name", "Rome <b>").await;
@@ -60,6 +61,7 @@ async fn uploads_replace_nothing_and_outlast_an_outage() {
     let cover = [json!("ul[aria-label=Albums] img"), json!(1)];
     session.browser.wait_until("the album is shown", ALL_SHOWN, &cover).await;
     session.screenshot("uploaded").await;
+
     session.browser.click("h2 a", "photos/Rome <b>").await;
     session.browser.wait_until("all are shown", ALL_SHOWN, &[json!("[data-key] img"), json!(3)]).await;
     let first = endpoint.get("photos/Rome <b>/image.png").await.unwrap().expect("200");
@@ -73,6 +75,7 @@ async fn uploads_replace_nothing_and_outlast_an_outage() {
     session.browser.click("#uploads button", "Cancel").await;
     session.browser.shows("2 failed").await;
     session.screenshot("upload-failed").await;
+
     session.browser.click("#uploads button", "Retry").await;
     tokio::time::sleep(OUTAGE).await;
     session.screenshot("upload-waiting").await;
@@ -81,7 +84,7 @@ async fn uploads_replace_nothing_and_outlast_an_outage() {
     session.browser.shows("was there already").await;
     session.browser.wait_until("the new one is shown", COUNTS, &[json!("[data-key]"), json!(4)]).await;
 
-    // The node is ready for it, but the browser cannot read a file that was deleted after it was picked.
+    // The node is up, but the browser cannot read a file that was deleted after it was picked.
     let deleted = photographs(&cluster, &[16]);
     session.browser.choose("#files", &deleted).await;
     session.browser.has("dialog h2", "Upload 1 file").await;
@@ -95,6 +98,7 @@ async fn uploads_replace_nothing_and_outlast_an_outage() {
     session.browser.has("[data-key] a", "clip.mp4").await;
     assert_eq!(endpoint.list("photos", "").await.unwrap().len(), 5);
     assert!(endpoint.get("photos/Rome <b>/image.png").await.unwrap().body == first.body);
+
     session.ends().await;
     cluster.assert_no_panics();
 }
@@ -116,10 +120,12 @@ async fn cameras_come_first_and_a_day_plays() {
     session.logs_in_by_key().await;
     session.browser.has("ul[aria-label=Albums] h2", "cams/yard").await;
     assert!(!session.browser.shown().await.contains("beach"), "it is in no bucket");
+
     cluster.bucket("beach").await;
     assert!(!cluster.cli(&upload, 0).contains("bucket"));
     session.browser.reload().await;
     session.browser.has("ul[aria-label=Albums] h2", "beach").await;
+
     session.browser.has("ul[aria-label=Cameras] li", "No picture yet").await;
     session.browser.has("ul[aria-label=Cameras] .silent", "shed").await;
     assert_eq!(session.browser.run(COUNTS, &[json!(".silent"), json!(1)]).await, json!(true));
@@ -142,11 +148,12 @@ async fn cameras_come_first_and_a_day_plays() {
     session.browser.press(keys::ESCAPE).await;
     session.browser.has("[data-key] a", "12:00:00").await;
 
-    // Paused at its first picture, it fetches only a few of the 14.
+    // Paused at its first picture, the time lapse fetches only a few of the day's 14.
     let day = format!("http://{}/?folder=cams/front/&day={}", cluster.endpoints(&reader)[1].address, DAYS[0]);
     session.browser.go(&format!("{day}&lapse=paused")).await;
     session.browser.has(".viewer h1", "05:00:00").await;
     assert!((1..=4).contains(&session.browser.run(REQUESTED, &[]).await.as_u64().unwrap()));
+
     session.ends().await;
     cluster.assert_no_panics();
 }

@@ -46,6 +46,7 @@ async fn one_board_dies_then_two() {
     let [asked, other] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
     let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &cluster.endpoints(&key)[asked]).await;
+
     browser.click("nav a", "Cluster").await;
     browser.has(".verdict", "All 3 boards are up").await;
     for text in ["Leader", "Up since", env!("CARGO_PKG_VERSION"), " used"] {
@@ -54,6 +55,7 @@ async fn one_board_dies_then_two() {
     browser.has("[data-bucket=cams]", "30 days").await;
     browser.has("[data-bucket=cams]", "1.5 kB").await;
     browser.has("[data-bucket=docs]", "3.0 kB").await;
+
     browser.has(".backup", "No backup").await;
     let backup = cluster.path().join("backup");
     cluster.cli(&["backup", backup.to_str().unwrap()], 0);
@@ -67,6 +69,7 @@ async fn one_board_dies_then_two() {
             browser.press(keys::TAB).await;
         }
     }
+
     cluster.nodes[leader].kill();
     browser.has(&card(&cluster, leader), "Down since").await;
     browser.has("[data-state=up]", "Leader").await;
@@ -90,6 +93,7 @@ async fn one_board_dies_then_two() {
     cluster.nodes[other].start();
     browser.has(".verdict", "All 3 boards are up").await;
     browser.has("[data-bucket=docs]", "3.0 kB").await;
+
     cluster.cli(&["key", "revoke", &key.id], 0);
     assert_eq!(browser.run(STATUS_OF, &[json!("/-/state")]).await, 401);
     browser.has("h1", "Log in").await;
@@ -107,18 +111,20 @@ async fn own_board_dies_with_the_quorum() {
     browser.click("nav a", "Cluster").await;
     browser.has(".verdict", "All 3 boards are up").await;
     screenshot(&browser, "phone").await;
+
     // Like a board without power, a stopped process does not even refuse connections.
     cluster.nodes[0].signal(Signal::STOP);
     cluster.nodes[1].kill();
     browser.has(".verdict", "No connection since").await;
     screenshot(&browser, "phone-no-answer").await;
 
-    // On loopback all nodes share the cookie. Real boards have only the link's pass.
+    // On loopback all nodes share the cookie. On real boards only the pass in the link logs the user in.
     browser.delete_cookies().await;
     browser.click(".verdict a", &cluster.nodes[2].name).await;
     browser.has(".verdict", "No quorum").await;
     assert_eq!(browser.address().await, format!("http://{}/?cluster", cluster.nodes[2].http_address()));
     screenshot(&browser, "phone-no-quorum").await;
+
     cluster.nodes[0].kill();
     assert_eq!(browser.errors().await, [""; 0]);
     cluster.assert_no_panics();
@@ -133,6 +139,7 @@ async fn key_for_one_folder_sees_only_who_is_up() {
     let browser = Browser::open(cluster.path(), PHONE).await;
     logged_in(&browser, &cluster.endpoints(&key)[0]).await;
     browser.click("nav a", "Cluster").await;
+
     cluster.nodes[2].kill();
     browser.has(&card(&cluster, 2), "Down since").await;
     browser.wait_until("two are up", COUNTS, &[json!("[data-state=up]"), json!(2)]).await;
@@ -160,10 +167,12 @@ async fn headline_says_that_nothing_is_stored() {
     let cluster = cluster.formed().await;
     cluster.bucket("cams").await;
     let endpoint = cluster.endpoints(&cluster.access_key("desk", &[]).await).remove(0);
+
     let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &endpoint).await;
     browser.click("nav a", "Cluster").await;
     browser.has(".verdict", "The board is up").await;
+
     disk.fill_but(cluster.leader_status().await.low_mark_bytes / 2);
     let upload = async || {
         let _ = endpoint.put("cams/front/1.jpg", vec![7; 100_000]).await;
@@ -184,6 +193,7 @@ async fn alerts_fold_away_and_lists_name_the_outage() {
     let [asked, other] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
     let browser = Browser::open(cluster.path(), PHONE).await;
     logged_in(&browser, &cluster.endpoints(&key)[asked]).await;
+
     cluster.nodes[other].kill();
     browser.has("[data-alert=board-down]", "member replace").await;
     let height = async || browser.run(BANNER_HEIGHT, &[]).await.as_u64().expect("it is a number");
@@ -194,10 +204,11 @@ async fn alerts_fold_away_and_lists_name_the_outage() {
     assert!(height().await < unfolded / 2);
     screenshot(&browser, "folded").await;
 
-    // A new alert unfolds it.
+    // A new alert unfolds the banner.
     cluster.nodes[leader].kill();
     browser.has("[data-alert=no-quorum]", "").await;
     browser.has("#trouble button", "Hide").await;
+
     let address = cluster.nodes[asked].http_address();
     for view in ["?folder=docs/", "?file=docs/a.txt", ""] {
         browser.go(&format!("http://{address}/{view}")).await;
@@ -205,18 +216,20 @@ async fn alerts_fold_away_and_lists_name_the_outage() {
     }
     assert!(!browser.shown().await.contains("Looking for pictures"));
     screenshot(&browser, "start-no-quorum").await;
+
     cluster.nodes[leader].start();
     browser.has("h2", "There are no pictures to show yet").await;
     assert_eq!(browser.errors().await, [""; 0]);
     cluster.assert_no_panics();
 }
 
-/// One file is on no board, so the refill stays where it can be looked at.
+/// One file is on no board, so the refill never finishes, and its progress stays on the page.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn a_refill_shows_how_far_it_is() {
     let mut cluster = three_nodes("pictures-refill").await;
     let key = cluster.access_key("desk", &[]).await;
+
     cluster.nodes[2].stop(Signal::TERM);
     let client = cluster.client(CALL_TIMEOUT).await;
     let content = |number: u8| vec![number; 70_000];
@@ -224,10 +237,12 @@ async fn a_refill_shows_how_far_it_is() {
         let source = Source::Bytes(content(number).into());
         client.put(format!("docs/{number}").as_bytes(), source, None, &mut |_, _| {}).await.unwrap();
     }
+
     for node in &mut cluster.nodes[..2] {
         node.stop(Signal::TERM);
         std::fs::remove_file(node.blob_file(blake3::hash(&content(0)).as_bytes())).unwrap();
     }
+
     let cluster = cluster.formed().await;
     let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &cluster.endpoints(&key)[0]).await;

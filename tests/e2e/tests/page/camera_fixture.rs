@@ -28,7 +28,7 @@ pub const WATCH: &str = "
     look();
 ";
 
-/// Its colour is the minute of the day in base 12, which survives JPEG.
+/// Returns a PNG whose colour encodes the minute of the day in base 12, which survives JPEG compression.
 pub fn picture(minute: u64) -> Vec<u8> {
     plain(32, 18, [minute / 144, minute / 12 % 12, minute % 12].map(|digit| digit as u8 * 20))
 }
@@ -47,11 +47,13 @@ impl CameraFixture {
         let browser = Browser::open(cluster.path(), PHONE).await;
         let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
         cluster.cli(&["camera", "add", "door", "--silent-after", "off"], 0);
-        // It is noon there, so yesterday stays yesterday during the test.
+
+        // Choose a time zone in which it is noon, so that yesterday stays yesterday during the test.
         let hour = browser.run("return new Date().getUTCHours()", &[]).await.as_i64().unwrap();
         browser.set_time_zone(&format!("Etc/GMT{:+}", hour - 12)).await;
         let day = browser.run("return new Date(Date.now() - 864e5).toISOString().slice(0, 10)", &[]).await;
         let day = day.as_str().unwrap().to_owned();
+
         let folder = cluster.path().join("door");
         fs::create_dir(&folder).unwrap();
         for minute in minutes {
@@ -59,6 +61,7 @@ impl CameraFixture {
             fs::write(folder.join(name), picture(minute)).unwrap();
         }
         cluster.cli(&["sync", folder.to_str().unwrap(), "cams/door/"], 0);
+
         logged_in(&browser, &endpoint).await;
         CameraFixture { browser, cluster, endpoint, day }
     }

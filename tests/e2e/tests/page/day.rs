@@ -25,10 +25,12 @@ async fn four_taps_play_every_picture_of_an_hour() {
             return Math.min(width, height) >= 24 && document.elementFromPoint(left + width / 2, top + height / 2) === link;
         }).length === 12;
     ";
+
     let fixture = CameraFixture::with("pictures-four-taps", 0..1_440).await;
     let browser = &fixture.browser;
     browser.run(WATCH, &[]).await;
     browser.wait_until("the tile has its size", ALL_SHOWN, &[json!(".newest img"), json!(1)]).await;
+
     browser.tap("h2 a", "door").await;
     browser.tap(".days a", "Yesterday").await;
     browser.wait_until("every afternoon hour is a tap away", IS_AFTERNOON_IN_REACH, &[]).await;
@@ -37,12 +39,13 @@ async fn four_taps_play_every_picture_of_an_hour() {
     assert_eq!(browser.run("return document.title", &[]).await, "Yesterday, door – rusty-kv");
     assert!(browser.run(TOP, &[json!("[data-key]")]).await.as_f64().unwrap() < 0.25);
     browser.screenshot(&screenshots().join("phone-hours.png")).await;
+
     browser.tap("a", "Play from 15:00").await;
     assert_eq!(fixture.seen_until(960).await[..60], Vec::from_iter(900..960));
     browser.tap(".stage", "").await;
     fixture.rests_at("Yesterday").await;
 
-    // The day follows a finger in tiles, and only letting go asks for a sharp picture.
+    // While a finger drags the slider, the viewer shows tiles. Only lifting it requests a sharp picture.
     browser.asked().await;
     browser.drag(".track", &[0.1, 0.2, 0.3, 0.4]).await;
     browser.has("[data-mode=dragging] h1", "Yesterday, 09:").await;
@@ -65,6 +68,7 @@ async fn four_taps_play_every_picture_of_an_hour() {
     }
     browser.reload().await;
     fixture.rests_at("12:04:00").await;
+
     browser.tap("button", "Enlarge").await;
     browser.has(".zoomed img[src*='size=1920']", "").await;
     let can_pan = "return document.querySelector('.stage').scrollLeft > 0";
@@ -72,7 +76,8 @@ async fn four_taps_play_every_picture_of_an_hour() {
     browser.press(keys::ESCAPE).await;
     browser.has(".day [data-key] a:focus", "12:04:00").await;
 
-    // A link of an earlier version. The hours stay in view, and follow the list.
+    // A link as an earlier version wrote it. The row of hours stays in view, and follows the list's
+    // scrolling.
     fixture.open_day("&until=09:30").await;
     browser.has("[data-key]:first-child", "09:30:00").await;
     let scroll = "document.querySelector('[data-key*=_08-45]').scrollIntoView(); return !!document.querySelector('.play[href$=\"hour=8\"]');";
@@ -84,7 +89,7 @@ async fn four_taps_play_every_picture_of_an_hour() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn the_time_lapse_says_what_it_leaves_out() {
-    /// The whole day seems endless, while its hours are as they are.
+    /// Makes the listing of the whole day endless, and leaves the listings of single hours unchanged.
     const OVERFILL: &str = "
         const real = fetch;
         window.pages = 0;
@@ -94,6 +99,7 @@ async fn the_time_lapse_says_what_it_leaves_out() {
             return Response.json({ entries: Array(500).fill({ key: 'other' }), next: '00' });
         };
     ";
+
     let minutes = Vec::from_iter((590..610).chain(840..855));
     let fixture = CameraFixture::with("pictures-left-out", minutes.clone()).await;
     let browser = &fixture.browser;
@@ -101,6 +107,7 @@ async fn the_time_lapse_says_what_it_leaves_out() {
         let key = format!("cams/door/{}_{name}", fixture.day);
         fixture.endpoint.put(&key, picture(0)[..20].to_vec()).await.unwrap().expect("200");
     }
+
     for is_overfull in [true, false] {
         fixture.open_day("").await;
         browser.wait_until("the hours with pictures are links", HAS_HOURS, &[json!("9 10 14")]).await;
@@ -108,6 +115,7 @@ async fn the_time_lapse_says_what_it_leaves_out() {
         if is_overfull {
             browser.run(OVERFILL, &[]).await;
         }
+
         browser.tap("a", "Play the day").await;
         assert_eq!(fixture.seen_until(854).await, minutes);
         fixture.rests_at("14:14:00").await;
@@ -117,6 +125,7 @@ async fn the_time_lapse_says_what_it_leaves_out() {
             assert_eq!(browser.run("return pages", &[]).await, 20);
         }
     }
+
     browser.run("document.querySelector('.player select').focus()", &[]).await;
     browser.press("12").await;
     browser.has(".omissions", "This speed shows 1 picture in 4.").await;
@@ -126,13 +135,14 @@ async fn the_time_lapse_says_what_it_leaves_out() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn the_buttons_act_on_the_picture_that_is_shown() {
-    /// The time lapse waits for the picture of 10:02 for ever.
+    /// Makes the time lapse wait for ever for the picture of 10:02.
     const STALL: &str = "
         const { decode } = Image.prototype;
         Image.prototype.decode = function () {
             return this.src.includes('_10-02') ? new Promise(() => {}) : decode.call(this);
         };
     ";
+
     let fixture = CameraFixture::with("pictures-shown", [600, 602]).await;
     let browser = &fixture.browser;
     let older = "cams/door/20200401090000.png";
@@ -147,7 +157,7 @@ async fn the_buttons_act_on_the_picture_that_is_shown() {
     browser.has(".omissions", "Left out: 1 video.").await;
     browser.has("[data-mode=playing] h1", "10:00:00").await;
 
-    // It stops when a finger comes down, not when it is lifted.
+    // The time lapse stops when a finger comes down, not when it is lifted.
     for element in [".stage", ".tools"] {
         browser.drag(element, &[0.4, 0.5]).await;
         fixture.rests_at("10:00:00").await;
@@ -194,6 +204,7 @@ async fn requests_and_memory_are_bounded() {
         }
         return [most, urls.filter((url) => frames.get(url)).length];
     ";
+
     let fixture = CameraFixture::with("pictures-frames", [600]).await;
     fixture.browser.has(".newest img", "").await;
     assert_eq!(fixture.browser.run(LOAD, &[]).await, json!([4, 200]));
@@ -216,16 +227,19 @@ async fn a_wrong_clock_leads_to_its_pictures() {
     let fixture = CameraFixture::with("pictures-page-clock", [600]).await;
     let browser = &fixture.browser;
     fixture.endpoint.put("cams/door/20200401100103.png", picture(1)).await.unwrap().expect("200");
-    // The node needs a minute of uploads to be sure.
+
+    // Fake the node's response, because the node needs a minute of uploads to detect a wrong clock.
     let clock = json!({ "time": "2020-04-01T10:01:03" });
     let mut start: Value = browser.run("return (await fetch('/-/cameras')).json()", &[]).await;
     start["cameras"][0]["wrong_clock"] = clock.clone();
     browser.run(OVERRIDE, &[json!("/-/cameras"), start]).await;
+
     browser.click("nav a", "Cameras").await;
     browser.has("[data-camera=door]", "clock is wrong").await;
     browser.screenshot(&screenshots().join("phone-wrong-clock.png")).await;
     browser.click("h2 a", "door").await;
     browser.has(".day [data-key]", "10:01:03").await;
+
     for (call, link) in [("/-/day", "Day after"), ("/-/days", "All days")] {
         browser.run(OVERRIDE, &[json!(call), json!({ "wrong_clock": clock })]).await;
         browser.click("a[href]", link).await;
@@ -247,10 +261,12 @@ async fn play_does_not_wait_for_the_names_of_the_whole_day() {
             return real(url, options);
         };
     ";
+
     let fixture = CameraFixture::with("pictures-early-play", 600..720).await;
     fixture.open_day("").await;
     fixture.browser.run(WATCH, &[]).await;
     fixture.browser.run(HOLD_THE_DAY, &[]).await;
+
     fixture.browser.tap("a", "Play the day").await;
     fixture.seen_until(635).await;
     fixture.browser.run("release()", &[]).await;
@@ -258,7 +274,7 @@ async fn play_does_not_wait_for_the_names_of_the_whole_day() {
     fixture.browser.has(".track input[max='119']", "").await;
     fixture.rests_at("11:59:00").await;
 
-    // The list that it came from has this picture, far down.
+    // This picture is far down in the day's list, so going back must scroll to it.
     fixture.browser.tap(".hours [href]", "11:00").await;
     fixture.rests_at("11:00:00").await;
     fixture.browser.tap("a", "Back to the list").await;
@@ -278,6 +294,7 @@ async fn play_below_a_video_plays_that_video() {
     assert!(Command::new(ffmpeg).args(arguments.split(' ')).arg(&clip).status().unwrap().success());
     let key = fixture.key(601).replace(".png", ".webm");
     fixture.put(&key, fs::read(clip).unwrap()).await;
+
     fixture.open(&format!("file={key}")).await;
     for (button, is_paused) in [("Play", false), ("Pause", true)] {
         fixture.browser.click(".player button", button).await;
@@ -294,15 +311,18 @@ async fn the_hours_pass_axe_and_keep_the_focus() {
         const { violations } = await axe.run('.hours', { preload: false });
         return violations.map(({ nodes }) => nodes[0].failureSummary);
     ";
+
     let axe = fs::read_to_string(fetched("npm/axe/node_modules/axe-core/axe.min.js", "pictures")).unwrap();
     let fixture = CameraFixture::with("pictures-axe", 580..620).await;
     let browser = &fixture.browser;
+
     for view in ["", "&lapse=paused"] {
         fixture.open_day(view).await;
         browser.has(".hours [href]", "9:00").await;
         browser.run("document.querySelector('.hours [href]').focus()", &[]).await;
         browser.press(&[keys::TAB, keys::ENTER].concat()).await;
         browser.has(".hours [aria-current=true]:focus", "10:00").await;
+
         browser.run(&axe, &[]).await;
         for is_dark in [false, true] {
             browser.darken(is_dark).await;

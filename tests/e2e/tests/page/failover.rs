@@ -24,6 +24,7 @@ fn a_day_plays_on_while_the_holder_vanishes() {
         let holder = site.start_services().await;
         let key = site.cluster.access_key("phone", &[]).await;
         site.cluster.bucket("cams").await;
+
         let folder = site.cluster.path().join("door");
         fs::create_dir(&folder).unwrap();
         for minute in 0..PICTURES {
@@ -42,15 +43,17 @@ fn a_day_plays_on_while_the_holder_vanishes() {
             async || serde_json::from_value::<Vec<u64>>(browser.run("return seen", &[]).await).unwrap();
         eventually(PLAY_LIMIT_S, "it plays", seen, |seen| seen.len() >= 10).await;
 
-        // Its kernel still acknowledges the next requests. So the browser sends nothing more on these connections,
-        // and the next holder has no occasion to reset them.
+        // The stopped holder's kernel still acknowledges the next requests. So the browser sends nothing more
+        // on these connections, and the next holder has no occasion to reset them.
         site.cluster.nodes[holder].signal(Signal::STOP);
         tokio::time::sleep(Duration::from_secs(1)).await;
         site.cut_power(holder);
+
         let since = Instant::now();
         let before = seen().await.len();
         eventually(STALL_LIMIT_S, "it goes on", seen, |seen| seen.len() > before + 10).await;
         println!("the time lapse went on after {:.1?}", since.elapsed());
+
         let all =
             eventually(PLAY_LIMIT_S, "it ends", seen, |seen| seen.last() == Some(&(PICTURES - 1))).await;
         assert_eq!(all, Vec::from_iter(0..PICTURES));

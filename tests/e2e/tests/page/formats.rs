@@ -10,10 +10,10 @@ use serde_json::json;
 use super::session::{ALL_SHOWN, COUNTS, logged_in, screenshots};
 use crate::pictures::png::view;
 
-/// Only the beginning of such a file. Chromium cannot show a whole one either.
+/// The beginning of a HEIC file. Chromium cannot show a whole one either.
 const HEIC: &[u8] = b"\0\0\0\x18ftypheic\0\0\0\0mif1heic";
 const HAS_FRAME: &str = "return document.querySelector('figure video')?.readyState >= 2;";
-/// As in text.js.
+/// The size of the largest text that the page shows, as in text.js.
 const TEXT_MAX_BYTES: usize = 64 << 10;
 const SHOWS_ONLY_TEXT: &str = "const block = document.querySelector('figure pre');
     return block?.textContent === arguments[0] && block.childElementCount === 0
@@ -26,6 +26,7 @@ async fn says_what_cannot_be_shown() {
     let cluster = Cluster::new("pictures-formats", 1, Discovery::Alone).serving_http().formed().await;
     cluster.bucket("cams").await;
     let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
+
     let generated = |name: &str, options: &str| {
         let path = cluster.path().join(name);
         let arguments = format!("-v error -nostdin -f lavfi -i testsrc=d=1:r=2:{options}");
@@ -44,6 +45,7 @@ async fn says_what_cannot_be_shown() {
     for (name, bytes) in files {
         endpoint.put(&format!("cams/door/{name}"), bytes).await.unwrap().expect("200");
     }
+
     let browser = Browser::open(cluster.path(), PHONE).await;
     logged_in(&browser, &endpoint).await;
     browser.click("h2 a", "door").await;
@@ -66,6 +68,7 @@ async fn says_what_cannot_be_shown() {
         browser.has(&format!("figure a[download='{name}']"), "Download").await;
         assert_eq!(browser.shown().await.contains("damaged"), name == "cut.png");
     }
+
     open("large.bmp").await;
     browser.wait_until("it is shown large", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
     open("new.webm").await;
@@ -125,6 +128,7 @@ async fn small_text_is_shown_as_text() {
     endpoint.send(upload).await.unwrap().expect("200");
     open("home/log").await;
     browser.has("figure p", "no preview").await;
+
     assert_eq!(browser.errors().await, [""; 0]);
     cluster.assert_no_panics();
 }

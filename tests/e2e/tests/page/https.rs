@@ -37,6 +37,7 @@ fn redirects_to_https_and_live_board() {
         browser.click("a", "Open the encrypted page").await;
         browser.has("h1", "Log in").await;
         assert!(browser.address().await.starts_with("https://"), "{}", browser.address().await);
+
         browser.fill("input[name=id]", &key.id).await;
         browser.fill("input[name=secret]", &key.secret).await;
         browser.press(keys::ENTER).await;
@@ -66,6 +67,7 @@ fn plain_http_offers_the_certificate() {
         cluster.access_key("phone", &[]).await;
         let browser = Browser::open(cluster.path(), PHONE).await;
         let url = format!("http://{}:{HTTP_PORT}/", lan.boards[0].address);
+
         for (agent, step) in [
             ("Mozilla/5.0 (X11; Linux x86_64)", "certificate viewer"),
             ("Mozilla/5.0 (Linux; Android 14)", "Trusted credentials"),

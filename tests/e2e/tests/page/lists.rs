@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::session::{COUNTS, fill, logged_in};
 use crate::pictures::png::plain;
 
-/// The node lists 50 in a call.
+/// Enough albums for many calls, because the node lists 50 in each.
 const ALBUMS: usize = 520;
 /// Replaces fields in the node's responses to one call, for states that need an upgrade or a wrong clock.
 pub const OVERRIDE: &str = "
@@ -40,6 +40,7 @@ async fn every_album_is_listed() {
     for album in 0..ALBUMS {
         endpoint.put(&format!("albums/{album}/1.png"), plain(4, 3, [9; 3])).await.unwrap().expect("200");
     }
+
     let browser = Browser::open(cluster.path(), DESKTOP).await;
     logged_in(&browser, &endpoint).await;
     browser.wait_until("all are listed", COUNTS, &[json!("ul[aria-label=Albums] li"), json!(ALBUMS)]).await;
@@ -59,6 +60,7 @@ async fn unknown_dates_and_an_unfinished_index_are_named() {
         browser.click("nav a", "Cameras").await;
         browser.click("h2 a", "front").await;
     };
+
     let file = |time: Option<&str>| json!({ "key": "cams/front/a.mp4", "size": 1, "revision": 1, "time": time, "is_dated": false, "kind": "video" });
     let [first, between, last] = [17, 18, 19].map(|day| file(Some(&format!("2026-12-{day}T12:00:00"))));
     let days = json!([
@@ -70,6 +72,7 @@ async fn unknown_dates_and_an_unfinished_index_are_named() {
         .wait_until("all days are listed", HAS_DAYS, &[json!("2026-12-19 2026-12-18 2026-12-17 1970-01-01")])
         .await;
     browser.shows("There are more folders").await;
+
     browser.run(OVERRIDE, &[json!("/-/day"), json!({ "entries": [file(None)] })]).await;
     browser.click(".days a", "Unknown date").await;
     browser.has("h1", "Unknown date").await;
@@ -83,6 +86,7 @@ async fn unknown_dates_and_an_unfinished_index_are_named() {
     open_camera("/-/days", json!({ "is_indexing": true, "days": [] })).await;
     browser.has(".notice", "being indexed").await;
     browser.has("[data-key]:first-child", "2026-12-19T18").await;
+
     browser.run(OVERRIDE, &[json!("/-/cameras"), json!({ "is_indexing": true, "cameras": [] })]).await;
     browser.click("nav a", "Cameras").await;
     browser.has(".notice a", "folders").await;

@@ -89,10 +89,12 @@ async fn reconnects_after_restart() {
     let mut session = PageSession::begin(&cluster, PHONE, asked, &key).await;
     session.logs_in_by_key().await;
     session.looks_at_a_day(DAYS[0]).await;
+
     cluster.nodes[asked].kill();
     session.browser.click("[data-key] a", "12:00:00").await;
     session.browser.shows("No connection since").await;
     session.screenshot("no-answer").await;
+
     tokio::time::sleep(ABSENCE).await;
     cluster.nodes[asked].start();
     session.browser.wait_until("the picture is shown", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
@@ -101,8 +103,8 @@ async fn reconnects_after_restart() {
     cluster.assert_no_panics();
 }
 
-/// From the oldest to the newest. The last has no date and no extension, so its write time and its first
-/// bytes are used.
+/// Names of pictures, from the oldest to the newest. The last has no date and no extension, so its write time
+/// and its first bytes are used.
 const NAMES: [&str; 4] =
     ["20210718_120000.png", "IMG_20210719_120000.png", "2021-07-20T12-00-00.000Z.png", "beach"];
 const KEYS: &str = "return [...document.querySelectorAll('[data-key]')].map(({ dataset }) => dataset.key);";
@@ -117,6 +119,7 @@ async fn pictures_are_sorted_by_time() {
         let picture = Source::Bytes(view(hour, 0).into());
         client.put(format!("cams/holiday/{name}").as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
     }
+
     let mut session = PageSession::begin(&cluster, PHONE, 1, &key).await;
     session.logs_in_by_key().await;
     session.browser.click("h2 a", "holiday").await;
@@ -127,6 +130,7 @@ async fn pictures_are_sorted_by_time() {
     let newest_first: Vec<String> = NAMES.iter().rev().map(|name| format!("cams/holiday/{name}")).collect();
     assert_eq!(session.browser.run(KEYS, &[]).await, json!(newest_first));
     session.screenshot("names").await;
+
     session.browser.click("[data-key] a", "beach").await;
     session.browser.has("h1", "beach").await;
     session.browser.wait_until("it is shown large", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
@@ -148,6 +152,7 @@ async fn damaged_picture_is_no_cover() {
     for (name, bytes) in [("cams/yard/1.png", view(9, 0)), ("cams/yard/2.png", view(10, 0)[..20].to_vec())] {
         client.put(name.as_bytes(), Source::Bytes(bytes.into()), None, &mut |_, _| {}).await.unwrap();
     }
+
     let mut session = PageSession::begin(&cluster, PHONE, 1, &key).await;
     session.logs_in_by_key().await;
     let cover = [json!(".newest[href*='1.png'] img"), json!(1)];
@@ -194,6 +199,7 @@ async fn escapes_names_and_honours_revocation() {
         session.names(name).await;
     }
     session.screenshot("tricky-names").await;
+
     for (key, name) in tricky.iter().zip(TRICKS) {
         let link =
             format!("[data-key={}] a", json!(key).to_string().replace("\\n", "\\a ").replace("\\t", "\\9 "));
@@ -208,6 +214,7 @@ async fn escapes_names_and_honours_revocation() {
         session.browser.wait_until("the list is back", COUNTS, &[json!("figure"), json!(0)]).await;
         session.browser.go(&format!("{address}/?folder=cams/tricks/&order=up")).await;
     }
+
     // A stored page is shown, and its script does not run.
     session.browser.go(&format!("{address}/cams/tricks/page.html")).await;
     assert_eq!(session.browser.run("return document.title", &[]).await, "calm");

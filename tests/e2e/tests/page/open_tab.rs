@@ -15,7 +15,7 @@ const SET_VISIBILITY: &str = "
     Object.defineProperty(document, 'visibilityState', { value: arguments[0], configurable: true });
     document.dispatchEvent(new Event('visibilitychange'));
 ";
-/// For the page alone.
+/// Advances the page's clock by a day. The node's clock is unchanged.
 const PASS_A_DAY: &str = "
     const Real = Date;
     window.Date = class extends Real {
@@ -51,6 +51,7 @@ async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
     }
     fixture.put(&fixture.key(640), view(12, 0)).await;
     fixture.cluster.cli(&["delete", &fixture.key(601)], 0);
+    // Discard the requests so far.
     browser.asked().await;
     tokio::time::sleep(A_POLL).await;
     let asked = browser.asked().await;
@@ -63,6 +64,7 @@ async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
     browser.wait_until("the list is current", COUNTS, &[json!("[data-key]"), json!(179)]).await;
     assert!(!browser.shown().await.contains("Yesterday"));
     assert!((top().await - before).abs() < 0.01, "the list has jumped");
+
     for (button, outcome) in
         [("Keep", "Kept 0 of 1 file: this file was replaced"), ("Download", ".png was replaced")]
     {
@@ -79,7 +81,7 @@ async fn a_day_catches_up_in_place_and_a_hidden_tab_is_silent() {
     browser.click("dialog button", "Delete").await;
     browser.has(".selection", "Deleted 1 of 3 files").await;
 
-    // The camera's last day is the present.
+    // The page polls for new pictures on the camera's last day, although that day is not today.
     fixture.put(&fixture.key(1_439), picture(1_439)).await;
     tokio::time::sleep(A_POLL).await;
     browser.has(&fixture.tile(1_439), "").await;
@@ -93,11 +95,13 @@ async fn time_goes_on_without_a_connection() {
     const NAMES_AN_EARLIER_DAY: &str =
         r"return /No connection since \w{3} \d\d:\d\d/.test(document.querySelector('#trouble').innerText)";
     const LACKS: &str = "return !document.querySelector('#content').innerText.includes(arguments[0])";
+
     let fixture = CameraFixture::with("pictures-open-offline", 600..640).await;
     let browser = &fixture.browser;
     // A folder with few pictures lists them below headings, and a replaced picture is in the trash.
     fixture.put(&fixture.key(600).replace("/door/", "/yard/"), picture(1)).await;
     fixture.put(&fixture.key(600), picture(1)).await;
+
     for (query, selector, words) in [
         ("", ".cameras time", "ago"),
         ("folder=cams/door/", ".days .label", "Yesterday"),
@@ -108,6 +112,7 @@ async fn time_goes_on_without_a_connection() {
         browser.has(selector, words).await;
         let before =
             browser.run("return document.querySelector(arguments[0]).innerText", &[json!(selector)]).await;
+
         browser.run(DISCONNECT, &[]).await;
         browser.has("#trouble", "No connection since").await;
         browser.run(PASS_A_DAY, &[]).await;
@@ -134,6 +139,7 @@ async fn every_list_catches_up() {
         fixture.set_visibility("visible").await;
         fixture.browser.has(selector, after).await;
     }
+
     fixture.open_day("").await;
     fixture.browser.has("[data-key]", "").await;
     fixture.cluster.cli(&["rm", "-r", "cams/", "--yes"], 0);
@@ -189,6 +195,7 @@ async fn a_list_equals_its_source_after_random_changes_and_reads_a_bounded_part(
         source = [...Array.from({ length: 7_000 }, (_, at) => 900_000 - at), ...source];
         return [polled, await refresh(true)];
     ";
+
     let fixture = CameraFixture::with("pictures-list-model", [600]).await;
     assert_eq!(fixture.browser.run(EXERCISE, &[]).await, json!([9, 300]));
     fixture.ends().await;
@@ -202,6 +209,7 @@ async fn the_viewer_keeps_its_picture_and_says_that_it_was_replaced() {
     fixture.open(&format!("file={}", fixture.key(610))).await;
     fixture.rests_at("Yesterday, 10:10:00").await;
     browser.has(".track input[max='39']", "").await;
+
     fixture.put(&fixture.key(610), view(12, 0)).await;
     fixture.put(&fixture.key(1_320), picture(1_320)).await;
     browser.run(PASS_A_DAY, &[]).await;
@@ -211,6 +219,7 @@ async fn the_viewer_keeps_its_picture_and_says_that_it_was_replaced() {
     browser.has(".outdated", "has been replaced").await;
     fixture.rests_at("10:10:00").await;
     assert_eq!(browser.run("return document.title.includes('Yesterday')", &[]).await, false);
+
     for (button, outcome) in [
         ("Keep", "Not done: this file was replaced"),
         ("Download", "Not downloaded: this file was replaced"),

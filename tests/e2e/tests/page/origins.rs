@@ -57,6 +57,7 @@ async fn media_plays_and_the_session_stays_private() {
     {
         endpoint.put(&format!("cams/{name}"), bytes).await.unwrap().expect("200");
     }
+
     let browser = Browser::open(cluster.path(), DESKTOP).await;
     let url = |path: &str| format!("http://{}/{path}", endpoint.address);
     browser.go(&url("")).await;
@@ -65,7 +66,7 @@ async fn media_plays_and_the_session_stays_private() {
     browser.press(keys::ENTER).await;
     browser.shows("cams").await;
 
-    // The second time, it comes from the browser's cache.
+    // The second time, the files come from the browser's cache.
     for _ in 0..2 {
         browser.go(&url("cams/1.wav")).await;
         browser.wait_until("the recording can be played", CAN_PLAY, &[]).await;
@@ -84,10 +85,12 @@ async fn media_plays_and_the_session_stays_private() {
     assert_eq!(browser.run(FETCH, &upload).await, json!("blocked"));
     allow(&endpoint, &app).await;
     assert_eq!(browser.run(FETCH, &upload).await, json!(200));
+
     for path in ["cams/2.txt", "cams?list-type=2", "-/state"] {
         let with_session: [Value; 2] = [json!(url(path)), json!({ "credentials": "include" })];
         assert_eq!(browser.run(FETCH, &with_session).await, json!("blocked"), "{path}");
     }
+
     // A browser sends this with the cookie and without a preflight. It blocks only the response.
     let forged = json!({ "method": "POST", "body": "text", "mode": "no-cors", "credentials": "include" });
     assert_eq!(browser.run(FETCH, &[json!(url("-/upload?key=cams/3.txt")), forged]).await, json!("blocked"));

@@ -15,7 +15,7 @@ fn parsed(response: Response) -> Value {
     serde_json::from_slice(&response.expect("200").body).unwrap()
 }
 
-/// A POST of the page about the current revision of a file, as `owner` sees it.
+/// Builds a POST to the page's API at `path`, for the current revision of the file `key` as `owner` sees it.
 async fn about(owner: &Endpoint, path: &str, key: &str) -> Request {
     let file = owner.request("GET", "-/file").query("key", key).with_password(&owner.key);
     let revision = parsed(file.send().await.unwrap())["file"]["revision"].to_string();
@@ -35,6 +35,7 @@ async fn pictures_are_selected_and_taken_out() {
     let name = |hour: u32| format!("{}T{hour:02}-00-00.000Z.png", DAYS[1]);
     let tile = |hour| format!("[data-key$='{}'] a", name(hour));
     let tiles = |count: usize| [json!("[data-key]"), json!(count)];
+
     session.logs_in_by_key().await;
     session.browser.go(&format!("http://{}/?folder=cams/front/&day={}", endpoint.address, DAYS[1])).await;
     session.knows("The board is up").await;
@@ -42,6 +43,7 @@ async fn pictures_are_selected_and_taken_out() {
         let find = async || session.browser.downloaded().into_iter().find(|path| path.ends_with(file));
         entries(&eventually(20, file, find, Option::is_some).await.unwrap())
     };
+
     session.browser.click(".list-tools button", "Download").await;
     let day = downloaded(&session, &format!("front {}.zip", DAYS[1])).await;
     assert_eq!(names(&day), (5..=18).map(name).collect::<Vec<_>>());
@@ -78,6 +80,7 @@ async fn pictures_are_selected_and_taken_out() {
     session.browser.has(".selection", "Deleted 10 files.").await;
     let prefix = format!("front/{}", DAYS[1]);
     assert_eq!(endpoint.list("cams", &prefix).await.unwrap(), [format!("front/{}", name(16))]);
+
     session.screenshot("selection-undo").await;
     session.browser.click(".selection button", "Undo").await;
     session.browser.wait_until("they are back", COUNTS, &tiles(11)).await;
@@ -104,6 +107,7 @@ async fn a_move_replaces_nothing() {
     cluster.bucket("cams").await;
     cluster.bucket("photos").await;
     let text = async |key: &str| owner.get(key).await.unwrap().expect("200").text();
+
     owner.put("photos/best/1.jpg", "first").await.unwrap().expect("200");
     for (source, contents) in
         [("photos/a/1.jpg", "same bucket"), ("cams/a/1.jpg", "other bucket"), ("cams/b/1.jpg", "first")]
@@ -114,11 +118,12 @@ async fn a_move_replaces_nothing() {
         assert_eq!(text(moved["key"].as_str().unwrap()).await, contents);
         owner.get(source).await.unwrap().expect("404 NoSuchKey");
     }
+
     let to = async |album| about(&owner, "-/move", "photos/best/1.jpg").await.query("to", album);
     to("photos/best/").await.with_password(&owner.key).send().await.unwrap().expect("200");
     assert_eq!(text("photos/best/1.jpg").await, "first");
 
-    // Only its old folder has the date.
+    // A moved picture keeps its date, even if only its old folder's name had it.
     let dated = "cams/front/2025/03/02/101112.jpg";
     owner.put(dated, "dated").await.unwrap().expect("200");
     let request = about(&owner, "-/move", dated).await.query("to", "photos/dated/");
@@ -132,6 +137,7 @@ async fn a_move_replaces_nothing() {
     for key in [reader, limited] {
         assert_eq!(to("photos/b/").await.with_password(&key).send().await.unwrap().status, 403);
     }
+
     let stale = to("photos/b/").await.with_password(&owner.key);
     owner.put("photos/best/1.jpg", "replaced").await.unwrap().expect("200");
     assert_eq!(stale.send().await.unwrap().status, 409);
@@ -144,12 +150,14 @@ async fn a_move_replaces_nothing() {
 async fn a_link_gives_one_file_until_it_ends() {
     const FILE: &str = "photos/R\u{f6}me & 1%.jpg";
     const WEEK_S: u64 = 7 * 86_400;
+
     let cluster = Cluster::new("pictures-share", 1, Discovery::Alone).serving_http().formed().await;
     let owner = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
     cluster.bucket("photos").await;
     for key in [FILE, "photos/other.jpg"] {
         owner.put(key, "picture").await.unwrap().expect("200");
     }
+
     let share = async |key, seconds: u64| {
         let request = about(&owner, "-/share", FILE).await.query("seconds", &seconds.to_string());
         request.with_password(key).send().await.unwrap()
@@ -163,6 +171,7 @@ async fn a_link_gives_one_file_until_it_ends() {
     assert_eq!(link("GET", &week, FILE).header("range", "bytes=3-").send().await.unwrap().body, "ture");
     assert_eq!(link("GET", &week, "photos/other.jpg").send().await.unwrap().status, 403);
     assert_eq!(link("DELETE", &week, FILE).send().await.unwrap().status, 401);
+
     let mut parts: Vec<_> = week.split('.').map(str::to_owned).collect();
     parts[1].push('0');
     assert_eq!(status(&parts.join(".")).await, 403, "a later end");
@@ -172,6 +181,7 @@ async fn a_link_gives_one_file_until_it_ends() {
 
     let brief = token(&owner.key, 1).await;
     eventually(20, "the link expires", async || status(&brief).await, |status| *status == 403).await;
+
     let keys = [cluster.access_key("a", &["--role", "read"]).await, cluster.access_key("b", &[]).await];
     for (key, command) in keys.iter().zip(["revoke", "rotate"]) {
         let token = token(key, WEEK_S).await;
@@ -179,6 +189,7 @@ async fn a_link_gives_one_file_until_it_ends() {
         cluster.cli(&["key", command, &key.id], 0);
         assert_eq!(status(&token).await, 403, "{command}");
     }
+
     owner.put(FILE, "private").await.unwrap().expect("200");
     assert_eq!(status(&week).await, 404);
     cluster.assert_no_panics();

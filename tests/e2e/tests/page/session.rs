@@ -16,7 +16,7 @@ const FIRST_HOUR: u32 = 5;
 const LAST_HOUR: u32 = 18;
 const DOWNLOAD_LIMIT_S: u64 = 10;
 
-/// Every picture has arrived, and the browser could read it.
+/// Whether a selector matches exactly `count` images, all of which the browser has loaded and could read.
 pub const ALL_SHOWN: &str = "
     const [selector, count] = arguments;
     const images = [...document.querySelectorAll(selector)];
@@ -85,17 +85,19 @@ impl PageSession {
         self.browser.go(&self.address()).await;
         self.browser.has("h1", "Log in").await;
         self.screenshot("log-in").await;
+
         let AccessKey { id, secret } = self.endpoint.key.clone();
         self.browser.fill("input[name=id]", &id).await;
         self.browser.fill("input[name=secret]", "guessed").await;
         self.browser.press(keys::ENTER).await;
         self.browser.shows("the id or the secret is wrong").await;
+
         self.browser.fill("input[name=secret]", &secret).await;
         self.browser.click("button", "Log in").await;
         self.browser.has("h1", "Cameras").await;
     }
 
-    /// With the link that `rusty-kv page` prints at a node.
+    /// Logs in with the link that `rusty-kv page` prints at a node.
     pub async fn logs_in_by_link(&mut self, cluster: &Cluster, node: usize) {
         let output =
             client_ok(cluster.path(), &["--addr", &cluster.nodes[node].address(), "page", "-o", "json"]);
@@ -120,6 +122,7 @@ impl PageSession {
             .wait_until("each day is shown", ALL_SHOWN, &[json!(".days img"), json!(DAYS.len())])
             .await;
         self.screenshot("days").await;
+
         let number = day.rsplit('-').next().expect("a date ends with the day");
         self.browser.click(".days a", &format!("{number} Dec")).await;
         let pictures = LAST_HOUR - FIRST_HOUR + 1;
@@ -128,7 +131,7 @@ impl PageSession {
         self.screenshot("day").await;
     }
 
-    /// From noon to its neighbours, and back to the day.
+    /// Opens the picture of noon, steps to its neighbours with the arrow keys, and returns to the day.
     pub async fn steps_by_keys(&mut self, day: &str) {
         self.browser.click("[data-key] a", "12:00:00").await;
         for (key, hour) in [("", 12), (keys::RIGHT, 13), (keys::LEFT, 12), (keys::LEFT, 11)] {
@@ -170,6 +173,7 @@ impl PageSession {
         self.screenshot("delete").await;
         self.browser.click("dialog button", "Cancel").await;
         self.endpoint.get(&path).await.unwrap().expect("200");
+
         self.browser.press(keys::DELETE).await;
         self.browser.click("dialog button", "Delete").await;
         self.sees_one(day, hour - 1).await;

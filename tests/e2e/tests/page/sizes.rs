@@ -26,6 +26,7 @@ async fn pictures_fit_the_screen() {
         let key = format!("cams/front/2025-06-01_12-0{minute}-00.jpg");
         endpoint.put(&key, numbered(&photo, minute)).await.unwrap().expect("200");
     }
+
     for (name, screen) in [("phone", PHONE), ("desktop", DESKTOP)] {
         let browser = Browser::open(cluster.path(), screen).await;
         logged_in(&browser, &endpoint).await;
@@ -61,6 +62,7 @@ async fn nothing_moves_between_pictures() {
         const limit = document.querySelector('.player')?.getBoundingClientRect().top ?? innerHeight;
         return top >= 0 && bottom <= limit + 1 && bottom - top > Math.min(innerWidth, innerHeight) / 2;
     ";
+
     let cluster = Cluster::new("pictures-steps", 1, Discovery::Alone).serving_http().formed().await;
     cluster.bucket("cams").await;
     let endpoint = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
@@ -69,6 +71,7 @@ async fn nothing_moves_between_pictures() {
     for (minute, (width, height)) in shapes.into_iter().enumerate() {
         endpoint.put(&key(minute), photo(width, height)).await.unwrap().expect("200");
     }
+
     for screen in [PHONE, SIDEWAYS, DESKTOP] {
         let browser = Browser::open(cluster.path(), screen).await;
         logged_in(&browser, &endpoint).await;
@@ -76,6 +79,7 @@ async fn nothing_moves_between_pictures() {
         // The camera is silent, and its alert would appear between two measurements.
         let hide_alerts = "document.querySelector('#trouble').style.display = 'none'";
         browser.run(hide_alerts, &[]).await;
+
         let mut positions = Vec::new();
         for (minute, (width, _)) in shapes.into_iter().enumerate() {
             if minute > 0 {
@@ -88,7 +92,8 @@ async fn nothing_moves_between_pictures() {
         }
         assert!(positions.iter().all(|other| *other == positions[0]), "{screen:?}: {positions:?}");
 
-        // Delete is pressed before a step has come to rest. The question is about the picture that is shown.
+        // Delete is pressed before a step has come to rest. The dialog must ask about the picture that is
+        // shown.
         let step_and_delete = "for (const key of ['ArrowLeft', 'Delete']) dispatchEvent(new KeyboardEvent('keydown', { key }));";
         browser.wait_until("the day is read", COUNTS, &[json!(".track [max='2']"), json!(1)]).await;
         browser.run(step_and_delete, &[]).await;

@@ -8,9 +8,9 @@ use serde_json::json;
 use super::session::{ALL_SHOWN, COUNTS, PageSession};
 use crate::pictures::png::{plain, view};
 
-/// More than one call reads.
+/// More trash entries than one call of the page's API reads.
 const HIDDEN: usize = 501;
-/// More than one call returns.
+/// More trash entries than one call returns.
 const VERSIONS: usize = 61;
 const TRICKY: &str = "docs/<img src=x onerror=window.struck=1>.txt";
 const KEYS: &str =
@@ -26,6 +26,7 @@ async fn deleted_files_come_back() {
     cluster.bucket("cams").await;
     cluster.bucket("docs").await;
     let endpoint = cluster.endpoints(&key).remove(0);
+
     let put =
         async |key: &str, text: &str| drop(endpoint.put(key, text.to_owned()).await.unwrap().expect("200"));
     for version in 0..=VERSIONS {
@@ -38,6 +39,7 @@ async fn deleted_files_come_back() {
     for _ in 0..=HIDDEN {
         put("cams/front/same.txt", "same").await;
     }
+
     let mut session = PageSession::begin(&cluster, PHONE, 0, &key).await;
     let open = |query: &str| format!("http://{}/?{query}", endpoint.address);
     session.logs_in_by_key().await;
@@ -48,6 +50,7 @@ async fn deleted_files_come_back() {
     session.browser.has("#undo", "same.txt is in the trash").await;
     session.screenshot("undo").await;
     endpoint.get("cams/front/same.txt").await.unwrap().expect("404 NoSuchKey");
+
     session.browser.click("#undo button", "Undo").await;
     session.browser.has("h1", "same.txt").await;
     assert_eq!(endpoint.get("cams/front/same.txt").await.unwrap().expect("200").body, "same");
@@ -57,6 +60,7 @@ async fn deleted_files_come_back() {
     session.browser.press(keys::ESCAPE).await;
     session.browser.click("nav a", "Trash").await;
     session.browser.has("[data-trashed]", "by key phone").await;
+
     session.browser.click("[data-trashed^=cams] button", "Restore").await;
     session.browser.has("[data-trashed]", "because its name is taken").await;
     session.screenshot("trash").await;
@@ -64,23 +68,26 @@ async fn deleted_files_come_back() {
     let restored = format!("cams/front/{}", name.as_str().expect("it is text"));
     assert_eq!(endpoint.get(&restored).await.unwrap().expect("200").body, "old");
     assert_eq!(endpoint.get("cams/front/a.txt").await.unwrap().expect("200").body, "new");
+
     session.browser.run("scrollTo(0, document.body.scrollHeight)", &[]).await;
     session.browser.shows("There is nothing older").await;
     let newest_first = [&["cams/front/a.txt", TRICKY][..], &["cams/yard/log.txt"; VERSIONS]].concat();
     assert_eq!(session.browser.run(KEYS, &[]).await, json!(newest_first));
     session.assert_no_script_ran().await;
+
     session.browser.click("nav a", "Cluster").await;
     session.browser.has("[data-bucket=docs]", "Trash: 3 bytes").await;
     session.browser.run("scrollTo(0, document.body.scrollHeight)", &[]).await;
     session.screenshot("trash-size").await;
 
-    // The page has promised a trash that is off by now.
+    // The trash is turned off after the dialog has promised that the file would go there.
     put("docs/b.txt", "only").await;
     session.browser.go(&open("file=docs/b.txt")).await;
     session.browser.click(".tools button", "Delete").await;
     cluster.cli(&["bucket", "set", "docs", "--trash", "off", "--yes"], 0);
     session.browser.click("dialog button", "Delete").await;
     session.browser.shows("trash is off now").await;
+
     session.browser.reload().await;
     session.browser.click(".tools button", "Delete").await;
     session.browser.has("dialog", "cannot be brought back").await;
@@ -97,6 +104,7 @@ async fn deleted_files_come_back() {
     session.browser.shows("There is nothing older").await;
     assert_eq!(session.browser.run(KEYS, &[]).await, json!(["cams/front/a.txt"]));
     assert!(!session.browser.shown().await.contains("Restore"));
+
     let id = session.browser.run(GET, &[json!("/-/trash")]).await["entries"][0]["id"].take();
     let restore = format!("/-/restore?bucket=cams&id={}", id.as_str().expect("it is text"));
     assert_eq!(session.browser.run(POST, &[json!(restore)]).await, 403);
@@ -106,8 +114,9 @@ async fn deleted_files_come_back() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn pictures_are_seen_and_come_back_together() {
-    /// More than the list shows at first, and than one call restores.
+    /// More files than the list shows at first, and than one call restores.
     const FILES: usize = 70;
+
     let cluster = Cluster::new("pictures-trash-folder", 1, Discovery::Alone).serving_http().formed().await;
     let key = cluster.access_key("phone", &[]).await;
     cluster.bucket("cams").await;
@@ -115,12 +124,14 @@ async fn pictures_are_seen_and_come_back_together() {
     let put = async |key: &str, bytes: Vec<u8>| drop(endpoint.put(key, bytes).await.unwrap().expect("200"));
     let delete =
         async |key: &str| drop(endpoint.send(endpoint.request("DELETE", key)).await.unwrap().expect("204"));
+
     for version in 0..=HIDDEN {
         put("cams/door/log.txt", version.to_string().into()).await;
     }
     put("cams/door/a.txt", "moved".into()).await;
     cluster.cli(&["mv", "cams/door/a.txt", "cams/door/z.txt"], 0);
     delete("cams/door/z.txt").await;
+
     let texts = (0..FILES).map(|number| (format!("cams/door/old/{number}.txt"), "text".into()));
     // Values below and above 64 KiB.
     let pictures = [plain(4, 3, [90; 3]), view(9, 0), view(12, 0)].into_iter().zip(1..);
@@ -130,6 +141,7 @@ async fn pictures_are_seen_and_come_back_together() {
         put(&key, bytes).await;
         delete(&key).await;
     }
+
     let mut session = PageSession::begin(&cluster, PHONE, 0, &key).await;
     session.logs_in_by_key().await;
     session.browser.click("nav a", "Trash").await;
@@ -170,12 +182,14 @@ async fn pictures_are_seen_and_come_back_together() {
         session.browser.click("dialog button", "Close").await;
         session.browser.has("[data-trashed]", "log.txt").await;
     }
+
     let back = endpoint.list("cams", "").await.unwrap();
     let others: Vec<_> = back.iter().filter(|key| !key.starts_with("door/old/")).collect();
     assert_eq!(back.len() - others.len(), FILES);
     assert_eq!(others[1..], ["door/log.txt", "door/z.txt", "door2/1.png", "door2/2.png"]);
     let log = endpoint.get(&format!("cams/{}", others[0])).await.unwrap();
     assert_eq!(log.text(), (HIDDEN - 1).to_string());
+
     cluster.cli(&["trash", "empty", "--yes"], 0);
     assert_eq!(tile(&key).await, 404);
     session.ends().await;
@@ -195,15 +209,18 @@ async fn rules_of_a_deleted_bucket_are_named() {
         cluster.cli(&["rm", name], 0);
     }
     cluster.cli(&["bucket", "delete", "cams"], 0);
+
     let mut session = PageSession::begin(&cluster, PHONE, 0, &key).await;
     session.logs_in_by_key().await;
     session.browser.click("nav a", "Trash").await;
     session.browser.has(".trash .warning", COMMAND).await;
+
     session.browser.click(".folder button", "Restore folder").await;
     session.browser.click("dialog button", "Restore").await;
     session.browser.has("dialog", "Restored 1 file.").await;
     session.browser.has("dialog", COMMAND).await;
     session.browser.press(keys::ESCAPE).await;
+
     let left = session.browser.run(GET, &[json!("/-/trash")]).await;
     assert_eq!(left["entries"][0].get("rules_warning"), Some(&json!(null)), "the bucket exists again");
     session.ends().await;
@@ -216,7 +233,8 @@ async fn a_picture_that_was_moved_out_of_sight_has_no_thumbnail() {
     let owner = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(0);
     let family = cluster.access_key("family", &["--role", "read", "--prefix", "photos/family/"]).await;
     cluster.bucket("photos").await;
-    // Below and above 64 KiB.
+
+    // Values below and above 64 KiB.
     for bytes in [plain(4, 3, [90; 3]), view(12, 0)] {
         for (last, is_deleted, status) in
             [("private", false, 404), ("private", true, 404), ("family", true, 200)]
@@ -228,6 +246,7 @@ async fn a_picture_that_was_moved_out_of_sight_has_no_thumbnail() {
             if is_deleted {
                 cluster.cli(&["rm", &last], 0);
             }
+
             let list = owner.request("GET", "-/trash").with_password(&family).send().await.unwrap();
             let list: serde_json::Value = serde_json::from_slice(&list.body).unwrap();
             let entries = list["entries"].as_array().unwrap();
@@ -239,6 +258,7 @@ async fn a_picture_that_was_moved_out_of_sight_has_no_thumbnail() {
                     assert_eq!(request.send().await.unwrap().status, status, "{last} {entry}");
                 }
             }
+
             cluster.command(&["rm", &last]);
             cluster.cli(&["trash", "empty", "--yes"], 0);
         }

@@ -12,7 +12,8 @@ use super::origins::{IS_SANDBOXED, SCRIPT, SCRIPTS_ARE_BLOCKED};
 use super::session::{ALL_SHOWN, logged_in};
 use crate::pictures::png::view;
 
-/// Without its scripts, the player stays at the first frame, and is 90 pixels wide.
+/// Whether the video plays at full width. Without its scripts, WebKit's player stays at the first frame, and
+/// is 90 pixels wide.
 const PLAYS: &str = "const video = document.querySelector('video'); return video?.currentTime > 0 && video.clientWidth >= 320";
 
 async fn board(test: &str) -> (Cluster, Endpoint) {
@@ -69,10 +70,12 @@ async fn a_day_plays_from_the_chosen_hour() {
             endpoint.put(&key, view(hour, 0)).await.unwrap().expect("200");
         }
     }
+
     let webkit = WebKit::open(cluster.path()).await;
     let browser = &webkit.browser;
     logged_in(browser, &endpoint).await;
     browser.go(&format!("http://{}/?folder=cams/door/&day=2025-03-02", endpoint.address)).await;
+
     browser.click(".hours a[href]", "15:00").await;
     browser.click("a.play", "Play from 15:00").await;
     browser.has("[data-mode=resting] h1", "15:04:00").await;

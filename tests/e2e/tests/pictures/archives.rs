@@ -44,13 +44,14 @@ fn streamed_sizes(path: &Path) -> Option<Vec<u64>> {
     output.status.success().then(|| printed.lines().map(|line| line.parse().unwrap()).collect())
 }
 
-/// The pipe keeps it from seeking.
+/// Returns whether `bsdtar` can extract the archive from a pipe, in which it cannot seek.
 fn bsdtar_accepts(path: &Path) -> bool {
     let script = r#"cat "$0" | bsdtar -xOf - >/dev/null"#;
     Command::new("sh").args(["-c", script]).arg(path).env("LC_ALL", "C.UTF-8").status().unwrap().success()
 }
 
-/// Each file's name, its text or else its size, and its time.
+/// Checks the archive with `unzip`, `bsdtar` and Python. Returns each file's name, its text (or its size,
+/// from 400 bytes on), and its time.
 pub fn entries(path: &Path) -> Vec<Value> {
     assert!(unzip_accepts(path));
     assert!(bsdtar_accepts(path));
@@ -73,6 +74,7 @@ fn begin(request: &Request) -> TcpStream {
     let mut socket = TcpStream::connect(&request.address).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     socket.write_all(request.head().replacen("HTTP/1.1", "HTTP/1.0", 1).as_bytes()).unwrap();
+
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
@@ -117,6 +119,7 @@ async fn every_file_is_in_the_archive_of_its_album() {
     require_readers();
     let (cluster, endpoint) = board("pictures-archive-keys").await;
     let path = cluster.path().join("download.zip");
+
     let albums: [(&str, &[&str]); 5] = [
         ("photos/a/", &["1.jpg", "2.MPG", "2025/03/02/3.jpg", "2025/03/02/3.xmp", "inner0", "tapes/4.mts"]),
         ("photos/a/2025/", &["0.jpg", "03/02/3.jpg", "03/02/3.xmp", "notes.txt"]),
@@ -130,6 +133,7 @@ async fn every_file_is_in_the_archive_of_its_album() {
         }
         endpoint.put(&format!("{album}marker/"), "").await.unwrap().expect("200");
     }
+
     for (album, files) in albums {
         save(begin(&request(&endpoint, &[("in", album)])), &path);
         let found = entries(&path);
@@ -156,6 +160,7 @@ async fn streaming_readers_accept_files_of_any_size() {
     for (number, file) in files.iter().enumerate() {
         endpoint.put(&format!("photos/a/{number}.jpg"), file.clone()).await.unwrap().expect("200");
     }
+
     save(begin(&request(&endpoint, &[("in", "photos/a/")])), &path);
     assert_eq!(streamed_sizes(&path), Some(sizes.to_vec()));
     assert_eq!(entries(&path).len(), sizes.len());
@@ -172,6 +177,7 @@ async fn only_files_that_no_board_has_are_listed_as_damaged() {
     cluster.bucket("photos").await;
     let endpoints = cluster.endpoints(&cluster.access_key("phone", &[]).await);
     let path = cluster.path().join("download.zip");
+
     let [at_peers, lost] = [1, 2].map(|seed| Noise::new(seed, 100_000).into_bytes());
     let video = Noise::new(3, PART_BYTES as u64 + 100_000).into_bytes();
     endpoints[0].put("photos/a/1.jpg", at_peers.clone()).await.unwrap().expect("200");
@@ -179,18 +185,20 @@ async fn only_files_that_no_board_has_are_listed_as_damaged() {
     put_in_parts(&endpoints, "photos/a/3.mp4", &video).await;
     let copies = async || cluster.nodes.iter().map(|node| node.blobs().len()).sum::<usize>();
     eventually(60, "each board has the four blobs", copies, |copies| *copies == 12).await;
+
     for (bytes, boards) in [(&at_peers[..], 1), (&lost[..], 3), (&video[PART_BYTES..], 3)] {
         for node in &cluster.nodes[..boards] {
             fs::remove_file(node.blob_file(blake3::hash(bytes).as_bytes())).unwrap();
         }
     }
+
     let album = request(&endpoints[0], &[("in", "photos/a/")]);
     save(begin(&album), &path);
     let found = entries(&path);
     assert_eq!(names(&found), ["1.jpg", "MISSING.txt"]);
     assert!(found[1][1].as_str().unwrap().ends_with("intact copy:\n\nphotos/a/2.jpg\nphotos/a/3.mp4\n"));
 
-    // A board that is off might have them.
+    // A board that is off might have the missing blobs, so the download must abort instead of listing them.
     cluster.nodes[2].kill();
     let is_aborted = async || {
         let response = album.send().await;
@@ -211,6 +219,7 @@ async fn days_albums_and_selections() {
         fs::write(&path, request(endpoint, query).send().await.unwrap().expect("200").body).unwrap();
         entries(&path)
     };
+
     for name in
         ["2025-03-01T22-30-00Z", "2025-03-01T23-30-00Z", "2025-03-02/20250302_101112", "2025-03-02T23-30-00Z"]
     {
@@ -227,7 +236,7 @@ async fn days_albums_and_selections() {
     ];
     assert_eq!(download(&endpoint, &day).await, expected);
 
-    // More than one listing returns.
+    // More files than one listing returns.
     let album: Vec<String> = (0..501).map(|number| format!("\u{e4}\u{1F4F7} {number:03}.jpg")).collect();
     for name in &album {
         endpoint.put(&format!("photos/Rome/{name}"), name.clone()).await.unwrap().expect("200");
@@ -249,6 +258,7 @@ async fn days_albums_and_selections() {
     let family = cluster.endpoints(&key).remove(0);
     let found = download(&family, &[("in", "photos/Rome/")]).await;
     assert_eq!(names(&found), album[..10]);
+
     let camera = cluster.endpoints(&cluster.access_key("camera", &["--role", "add"]).await).remove(0);
     for (refused, status) in [
         (request(&family, &day), 403),
@@ -298,6 +308,7 @@ async fn slow_clients_deletions_and_errors() {
     save(failing, &path);
     assert!(fs::metadata(&path).unwrap().len() > LARGE_BYTES / 2 && !unzip_accepts(&path));
     assert_eq!(streamed_sizes(&path), None);
+
     save(begin(&album), &path);
     assert_eq!(names(&entries(&path)), ["1.mp4", "MISSING.txt"]);
     cluster.assert_no_panics();
@@ -309,11 +320,13 @@ async fn five_gigabytes_need_little_memory() {
     const COPIES: usize = 150;
     require_readers();
     let (cluster, endpoint) = board("pictures-archive-large").await;
+
     // Copies share their bytes, and the archive is saved as a sparse file.
     endpoint.put("photos/zeros", vec![0; LARGE_BYTES as usize]).await.unwrap().expect("200");
     for number in 0..COPIES {
         copy(&endpoint, "photos/zeros", &format!("photos/a/{number:03}.mp4")).await;
     }
+
     let path = cluster.path().join("download.zip");
     save(begin(&request(&endpoint, &[("in", "photos/a/")])), &path);
     cluster.nodes[0].assert_little_memory();

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const PICTURE: &[u8] = b"\xff\xd8\xff\xda\0\x02 a picture \xff\xd9";
 
-/// Returns once the cluster has its feature level.
+/// Starts three nodes with HTTP and FTP, and returns once the cluster has its feature level.
 async fn cluster(test: &str) -> Cluster {
     let cluster = Cluster::new(test, 3, Discovery::Peers).serving_http().serving_ftp().formed().await;
     cluster.bucket("other").await;
@@ -56,10 +56,12 @@ async fn printed_settings_work() {
     curl.run_ok(&post);
     let path = format!("{}:{}:/usr/bin:/bin", home.display(), curl.folder());
     Program::at("/bin/sh", &home).with("PATH", &path).run_ok(&["-ec", setting("Pi camera")]);
+
     let viewer = cluster.access_key("viewer", &["--role", "read", "--prefix", "cams/front/"]).await;
     let viewer = format!("{}:{}", viewer.id, viewer.secret);
     curl.run_ok(&["-fsS", "-u", &viewer, "-o", "latest.jpg", setting("latest")]);
     assert_eq!(fs::read(home.join("latest.jpg")).unwrap(), PICTURE);
+
     let front = objects(&cluster, &["camera", "list"]).remove(0);
     assert_eq!([&front["files"], &front["bytes"]], [3, 3 * PICTURE.len()]);
     assert_eq!(front["silent_after_s"], 7_200);
@@ -91,6 +93,7 @@ async fn restore_brings_back_all_but_removed_cameras() {
         old.cli(&["camera", "add", name, "--silent-after", "1m"], 0);
     }
     old.cli(&["backup", &dir], 0);
+
     old.cli(&["key", "revoke", "revoked"], 0);
     old.cli(&["camera", "remove", "stolen"], 0);
     let restore = ["restore", &dir, "--number", "1", "--access-keys"];
@@ -103,11 +106,13 @@ async fn restore_brings_back_all_but_removed_cameras() {
     assert!(without_pictures.contains("1 camera restored"), "{without_pictures}");
     new.cli(&restore[..4], 0);
     assert_eq!(listed(&new, "has_key"), json!([false, false]));
+
     new.cli(&restore, 0);
     for field in ["name", "id", "has_key", "silent_after_s"] {
         assert_eq!(listed(&new, field), listed(&old, field), "{field}");
     }
     assert_eq!(objects(&new, &["key", "list"]).len(), 1);
+
     new.cli(&["camera", "add", "revoked"], 0);
     assert_eq!(listed(&new, "has_key"), json!([true, true]));
     new.assert_no_panics();

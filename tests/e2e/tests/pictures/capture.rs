@@ -15,7 +15,8 @@ const CAMERA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/network_camer
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
 const PASSWORD: &str = "hunter2";
 const SOON_S: u64 = 20;
-/// On a machine that has just booted and has no synchronized clock, pictures wait for five minutes.
+/// The time limit for storing pictures. On a machine that has just booted and has no synchronized clock,
+/// pictures wait for five minutes.
 const STORED_S: u64 = 120;
 const TOOLS: [&str; 2] = ["curl", "ffmpeg"];
 
@@ -27,6 +28,7 @@ async fn capture_survives_outage_and_kill() {
     let mut cluster = Cluster::of_three("pictures-capture").await;
     let home = cluster.path().join("user");
     fs::create_dir_all(&home).unwrap();
+
     Program::at(ffmpeg, &home).run_ok(&[
         "-i",
         PHOTO,
@@ -40,6 +42,7 @@ async fn capture_survives_outage_and_kill() {
     let camera = Program::at(python, &home).start(&[CAMERA, "frame.jpg", "frame.h264", PASSWORD]);
     let port = async || camera.printed()[0].split_once('\n').map(|(port, _)| port.to_owned());
     let port = eventually(SOON_S, "the camera listens", port, Option::is_some).await.unwrap();
+
     let user = User::of(&cluster, &home);
     let start = |tool: &str, password: &str| -> Running {
         let command = match tool {
@@ -69,6 +72,7 @@ async fn capture_survives_outage_and_kill() {
     let waiting = || TOOLS.map(|tool| pictures(&home.join(tool)));
     let lengths = async || waiting().map(|all| all.len());
     eventually(SOON_S, "pictures wait", lengths, |now| now.iter().all(|count| *count >= 3)).await;
+
     for capture in captures {
         capture.signal(Signal::KILL);
         capture.end();
@@ -89,7 +93,8 @@ async fn capture_survives_outage_and_kill() {
     }
     user.run_ok(&["download", "cams/", "back"]);
 
-    // Each snapshot once, in the order in which the camera took them, under a name from before it arrived.
+    // Each snapshot is stored once, in the camera's order. Spooled ones are named by the time of their
+    // capture, not of their upload.
     let snapshots = pictures(&home.join("back/curl"));
     let numbers: Vec<u64> = snapshots.iter().map(|(_, bytes)| number(bytes)).collect();
     assert!(numbers.is_sorted_by(|a, b| a < b), "{numbers:?}");
@@ -122,10 +127,12 @@ fn rtsp_recipe_waits_for_a_key_frame() {
     let home = tempfile::tempdir().unwrap();
     let ffmpeg = Program::at(ffmpeg, home.path());
     let run = |line: &str| ffmpeg.run(&line.split_whitespace().collect::<Vec<_>>());
+
     let encode = "-f lavfi -i smptebars=s=160x120:d=1 -pix_fmt yuv420p -c:v libx265 \
                   -x265-params keyint=10:bframes=0:open-gop=0 whole.hevc";
     assert!(run(encode).status.success(), "this ffmpeg cannot encode H.265; run `sudo apt install ffmpeg`");
-    // The first key frame is left out. Types 19 and 20 are key frames.
+
+    // Cut out the first key frame. NAL units of the types 19 and 20 are key frames.
     let mut stream = fs::read(home.path().join("whole.hevc")).unwrap();
     let units: Vec<usize> = (0..stream.len()).filter(|at| stream[*at..].starts_with(&[0, 0, 1])).collect();
     let key_frame = units.windows(2).find(|unit| matches!(stream[unit[0] + 3] >> 1, 19 | 20)).unwrap();
@@ -148,12 +155,14 @@ async fn oversized_picture_does_not_block_the_spool() {
     let home = cluster.path().join("user");
     fs::create_dir_all(&home).unwrap();
     let user = User::of(&cluster, &home);
+
     let script = "printf GIF8; n=$(cat $0 | wc -l); echo >> $0; \
                   case $n in 0) head -c 20000 /dev/zero;; 1) head -c 200000 /dev/zero;; esac";
     for rule in ["refuse", "delete-oldest"] {
         user.run_ok(&["bucket", "create", rule, "--max", "10kB", "--when-full", rule]);
         let (key, value) = (format!("{rule}/value"), "x".repeat(20_000));
         assert!(cluster.cli(&["set", &key, &value], 5).contains("larger than its whole bucket"));
+
         let capture = user.start(&[
             "capture",
             rule,
@@ -168,6 +177,7 @@ async fn oversized_picture_does_not_block_the_spool() {
             &format!("{rule}.runs"),
         ]);
         eventually(STORED_S, "a small picture passes", async || user.count(rule), |count| *count > 0).await;
+
         capture.signal(Signal::TERM);
         let log = capture.end().assert_success().err;
         assert!(log.contains("tried again every hour"), "{log}");

@@ -14,7 +14,8 @@ use super::cli::User;
 
 const SEEDS: u64 = 3;
 const DISK_BYTES: u64 = 128 << 20;
-/// On a machine that has just booted and has no synchronized clock, pictures wait for five minutes.
+/// The time limit for each wait. On a machine that has just booted and has no synchronized clock, pictures
+/// wait for five minutes.
 const SOON_S: u64 = 120;
 /// Prints the number of the run, unless the camera is paused.
 const CAMERA: &str = "test ! -e paused && echo >> runs && printf GIF8 && wc -l < runs";
@@ -47,7 +48,7 @@ impl Site {
         self.start(&["sh", "-c", line, "sh", card, mount_point], "").end().assert_success();
     }
 
-    /// Returns what `capture` must report.
+    /// Causes the fault, and returns the text with which `capture` must report it.
     fn begin(&mut self, fault: Fault) -> &'static str {
         match fault {
             Fault::Gone => {
@@ -88,7 +89,8 @@ impl Site {
         eventually(SOON_S, "the schedule continues", async || self.runs(), |runs| *runs > before + 2).await;
     }
 
-    /// Pauses the camera first, so that no run is interrupted.
+    /// Stops the capture, and checks that it reported no loss. Pauses the camera first, so that no run is
+    /// interrupted.
     async fn stop(&self, capture: Running) {
         let is_paused = async || capture.printed()[1].contains("exited with 1");
         fs::write(self.home.join("paused"), "").unwrap();
@@ -109,6 +111,7 @@ async fn every_picture_arrives_whatever_the_disk_does() {
         fs::create_dir_all(&mount_point).unwrap();
         let card = Card::insert(&home, "card", DISK_BYTES);
         let mut site = Site { card, mount_point, home };
+
         let (user, prefix, addresses) =
             (User::of(&cluster, &site.home), format!("cam{seed}/"), cluster.addresses());
         let capture = |site: &Site| {
@@ -120,7 +123,7 @@ async fn every_picture_arrives_whatever_the_disk_does() {
         };
         let mut random = Noise::new(seed, 64).into_bytes().into_iter().map(usize::from);
 
-        // The disk is mounted late, while pictures wait below it.
+        // The disk is mounted late, and hides the pictures that wait below its mount point.
         cluster.nodes.iter_mut().for_each(|node| node.kill());
         let running = capture(&site);
         site.take_pictures().await;
@@ -137,6 +140,7 @@ async fn every_picture_arrives_whatever_the_disk_does() {
             let (logged, report) = (running.printed()[1].len(), site.begin(fault));
             let log = async || running.printed()[1][logged..].to_owned();
             eventually(SOON_S, "the fault is reported", log, |log| log.contains(report)).await;
+
             // Only these can be added to any other fault.
             let second = [None, Some(Fault::Gone), Some(Fault::Frozen)][random.next().unwrap() % 3];
             let second = second.filter(|second| *second != fault);
@@ -145,22 +149,26 @@ async fn every_picture_arrives_whatever_the_disk_does() {
                 site.begin(second);
             }
             site.take_pictures().await;
+
             if !std::mem::replace(&mut is_up, true) {
                 cluster.start();
                 cluster.settled().await;
             }
             let (newest, stored) = (site.runs(), async || numbers(&user, &site, &prefix));
             eventually(SOON_S, "new pictures arrive", stored, |stored| stored.contains(&newest)).await;
+
             if !faults.is_empty() && random.next().unwrap() % 2 == 0 {
                 cluster.nodes.iter_mut().for_each(|node| node.kill());
                 is_up = false;
                 site.take_pictures().await;
             }
+
             for fault in second.into_iter().chain([fault]) {
                 site.end(fault);
                 site.take_pictures().await;
             }
-            // So that the next fault is news, whatever the last one was.
+
+            // Wait for the recovery, so that the next fault is reported anew, whatever the last one was.
             let is_recovered = |log: &String| log.rfind("cannot write") <= log.rfind(" works again");
             eventually(
                 SOON_S,

@@ -28,12 +28,13 @@ async fn interrupted_transfers_resume() {
     let user = User::of(&cluster, &home);
     cluster.command(&["bucket", "create", "cams"]);
 
-    // It is killed in the middle, and the leader dies during the second attempt.
+    // The first upload is killed in the middle, and the leader dies during the second.
     let upload = ["upload", "photos/", "--to", "cams/holiday/"];
     let first = user.start(&upload);
     eventually(60, "some pictures are stored", async || user.count("cams/"), |count| *count >= SOME).await;
     first.signal(Signal::KILL);
     assert!(!first.end().status.success(), "it ended before it could be interrupted");
+
     let second = user.start(&upload);
     let leader = cluster.settled().await;
     cluster.nodes[leader].kill();
@@ -43,6 +44,7 @@ async fn interrupted_transfers_resume() {
     println!("{output}");
     assert!(output.contains(" unchanged"), "it began from the start: {output}");
     assert_eq!(user.count("cams/holiday/"), PICTURES as usize);
+
     let unchanged = format!("{PICTURES} unchanged");
     let output = user.run_ok(&upload).err;
     assert!(output.contains(&unchanged), "{output}");
@@ -59,6 +61,7 @@ async fn interrupted_transfers_resume() {
     first.signal(Signal::INT);
     let output = first.end();
     assert_eq!(output.status.code(), Some(EXIT_INTERRUPTED), "{output:?}");
+
     let output = user.run_ok(&download).err;
     println!("{output}");
     assert!(output.contains(" unchanged"), "it began from the start: {output}");
@@ -66,7 +69,7 @@ async fn interrupted_transfers_resume() {
     let output = user.run_ok(&download).err;
     assert!(output.contains(&unchanged), "{output}");
 
-    // A mirror follows what is changed, what is new and what is gone.
+    // `sync --delete` carries over changed, new and deleted files.
     write(&photos.join(name(1)), PICTURES, 70_000);
     write(&photos.join("new folder/a new one.jpg"), PICTURES + 1, 90_000);
     fs::remove_dir_all(photos.join("day 3")).unwrap();

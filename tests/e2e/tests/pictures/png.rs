@@ -1,6 +1,6 @@
 //! Generated PNG pictures: a landscape at different hours.
 
-/// More than 64 KiB, so that they are stored as cameras' pictures are.
+/// With these dimensions a view has more than 64 KiB, so it is stored as a blob, as cameras' pictures are.
 pub const WIDTH: u32 = 320;
 pub const HEIGHT: u32 = 240;
 
@@ -14,6 +14,7 @@ pub fn view(hour: u32, garden: u8) -> Vec<u8> {
     let height = (std::f64::consts::PI * (f64::from(hour) - 6.0) / 12.0).sin();
     let light = height.clamp(0.0, 1.0).sqrt();
     let sun = (f64::from(WIDTH) * (f64::from(hour) - 5.0) / 14.0, HORIZON - 140.0 * height);
+
     png(WIDTH, HEIGHT, |x, y| {
         let (x, y) = (f64::from(x), f64::from(y));
         let hill = HORIZON + 12.0 * (x / 40.0 + f64::from(garden)).sin();
@@ -40,6 +41,7 @@ fn png(width: u32, height: u32, pixel: impl Fn(u32, u32) -> [u8; 3]) -> Vec<u8> 
         rows.push(0);
         (0..width).for_each(|x| rows.extend(pixel(x, y)));
     }
+
     let mut file = b"\x89PNG\r\n\x1a\n".to_vec();
     // Eight bits for each of red, green and blue.
     let head = [&width.to_be_bytes()[..], &height.to_be_bytes(), &[8, 2, 0, 0, 0]].concat();
@@ -52,7 +54,7 @@ fn png(width: u32, height: u32, pixel: impl Fn(u32, u32) -> [u8; 3]) -> Vec<u8> 
     file
 }
 
-/// The bytes as a stream of zlib that does not compress them.
+/// Wraps the bytes in a zlib stream without compressing them.
 fn stored(bytes: &[u8]) -> Vec<u8> {
     let mut stream = vec![0x78, 0x01];
     let blocks = bytes.chunks(BLOCK_MAX_BYTES);
@@ -64,6 +66,8 @@ fn stored(bytes: &[u8]) -> Vec<u8> {
         stream.extend((!length).to_le_bytes());
         stream.extend(block);
     }
+
+    // The Adler-32 checksum.
     let (mut sum, mut sum_of_sums) = (1, 0);
     for byte in bytes {
         sum = (sum + u32::from(*byte)) % 65_521;

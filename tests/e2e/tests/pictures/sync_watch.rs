@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use super::cli::User;
 use crate::http::files::{assert_same, write};
 
-/// Between two pictures.
+/// The time between two pictures.
 const PAUSE: Duration = Duration::from_millis(150);
 const ABSENCE: Duration = Duration::from_secs(5);
 /// A picture is stored soon after it is closed. Files that existed before must first stay unchanged for a
@@ -42,6 +42,7 @@ async fn watched_folder_survives_outage() {
     eventually(SOON_S, "the renamed one is stored", async || user.has("cams/motion/later.jpg"), |is| *is)
         .await;
     assert_eq!(user.count("cams/motion/"), 2, "something was stored before it was complete");
+
     open.write_all(&content[100_000..]).unwrap();
     drop(open);
     eventually(SOON_S, "the closed one is stored", async || user.has("cams/motion/open.jpg"), |is| *is).await;
@@ -56,6 +57,7 @@ async fn watched_folder_survives_outage() {
     }
     tokio::time::sleep(ABSENCE).await;
     assert!(!watch.is_over(), "it gave up: {:?}", watch.end());
+
     cluster.start();
     cluster.settled().await;
     let all = 3 + 20;

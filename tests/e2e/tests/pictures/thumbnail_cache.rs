@@ -34,7 +34,7 @@ async fn with_picture(cluster: &Cluster) -> Endpoint {
     endpoint
 }
 
-/// Also returns whether it was cached.
+/// Requests a thumbnail. Returns the JPEG, and whether it came from the cache.
 async fn view(cluster: &Cluster, request: &Request) -> (Bytes, bool) {
     let before = children_page_faults(cluster.nodes[0].pid());
     let jpeg = request.send().await.unwrap().expect("200").body;
@@ -62,7 +62,7 @@ fn heads(cluster: &Cluster) -> [[u8; 8]; 2] {
 /// Views a thumbnail that is not on the disk, and waits until it is.
 async fn first_view(cluster: &Cluster, request: &Request) -> Bytes {
     let before = heads(cluster);
-    // Memory has it until just after it was saved.
+    // Retry, because the node keeps an earlier copy of the thumbnail in memory until just after saving it.
     let (jpeg, _) =
         eventually(LIMIT_S, "it is made", async || view(cluster, request).await, |seen| !seen.1).await;
     eventually(LIMIT_S, "it is saved", async || heads(cluster), |now| *now != before).await;
@@ -80,6 +80,7 @@ async fn restart(cluster: &mut Cluster, signal: Signal) {
 async fn survives_restarts_and_damage() {
     let mut cluster = node("thumbnails-restart", false).formed().await;
     let endpoint = with_picture(&cluster).await;
+
     // Each size has its own file, which takes one step of its budget.
     for (side, files) in [(320, 1), (640, 2)] {
         let request = thumbnail_request(&endpoint, KEY, side).await;
@@ -93,6 +94,7 @@ async fn survives_restarts_and_damage() {
         }
         assert_eq!(first_view(&cluster, &request).await, jpeg);
         assert_eq!(view(&cluster, &request).await, (jpeg.clone(), true));
+
         fs::remove_dir_all(cache_dir(&cluster)).unwrap();
         assert_eq!(first_view(&cluster, &request).await, jpeg);
         restart(&mut cluster, Signal::TERM).await;
@@ -118,6 +120,7 @@ async fn shows_nothing_forbidden_replaced_or_deleted() {
     assert_eq!(request.send().await.unwrap().status, 409);
     let request = thumbnail_request(&endpoint, KEY, 320).await;
     assert_ne!(view(&cluster, &request).await.0, jpeg);
+
     cluster.cli(&["delete", KEY], 0);
     assert_eq!(request.send().await.unwrap().status, 404);
     cluster.assert_no_panics();
@@ -147,12 +150,13 @@ async fn gives_way_on_a_full_or_hung_disk() {
     cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "64");
     cluster.nodes[0].set_data_dir(&disk.path().join("data"));
     let cluster = cluster.formed().await;
+
     let endpoint = with_picture(&cluster).await;
     let request = thumbnail_request(&endpoint, KEY, 320).await;
     let jpeg = first_view(&cluster, &request).await;
     assert_eq!(cache_bytes(&cluster), STEP_BYTES);
 
-    // Without the cache, the disk is above the mark.
+    // Fill the disk so far that only dropping the cache brings it back above the low mark.
     disk.fill_but(64 * MIB - STEP_BYTES / 8);
     eventually(LIMIT_S, "the cache is dropped", async || cache_bytes(&cluster), |bytes| *bytes == 0).await;
     endpoint.put("cams/front/2.jpg", photo(640, 480)).await.unwrap().expect("200");

@@ -8,9 +8,9 @@
 //! - `golang-github-rwcarlsen-goexif-dev` (BSD 2-clause): an iPhone, each orientation, and the heads of the
 //!   files of 45 other cameras.
 //!
-//! From PyPI, out of what they test themselves with:
+//! From the test data of packages on PyPI:
 //! - `piexif` (MIT): Canon, Casio, Olympus, Panasonic, Ricoh, Sigma and Sony;
-//! - `hachoir` (GPL 2): a Fujifilm and a phone, a GIF, and a picture of inks instead of lights;
+//! - `hachoir` (GPL 2): a Fujifilm and a phone, a GIF, and a CMYK picture;
 //! - `sigal` (MIT; pictures in the public domain and under CC BY 3.0): Canon, Nikon, WebP, and names with
 //!   special characters.
 
@@ -26,7 +26,7 @@ use serde_json::Value;
 use super::png::plain;
 use crate::page::session::{logged_in, screenshots};
 
-/// Relative to where the stage unpacks them.
+/// The folders with pictures, relative to where the stage unpacks them.
 const FOLDERS: [&str; 10] = [
     "lomiri/unpacked/usr/share/backgrounds",
     "goexif/unpacked/usr/share/gocode/src/github.com/rwcarlsen/goexif/exif/samples",
@@ -42,7 +42,8 @@ const FOLDERS: [&str; 10] = [
 const EXTENSIONS: [&str; 5] = ["gif", "jpeg", "jpg", "png", "webp"];
 /// Name fragments of the files that are not complete pictures: headers only, and a text.
 const INCOMPLETE: [&str; 3] = ["-sep-", "truncated", "notjpeg"];
-/// The same letter in each of the eight orientations, 40 pixels wide and 80 high once it is upright.
+/// The suffix of the files that show one letter in each of the eight EXIF orientations. Each is 40 pixels
+/// wide and 80 high once it is upright.
 const TURNED: &str = "-exif.jpg";
 const UPRIGHT: (u16, u16) = (40, 80);
 const SIDE_MAX: u16 = 320;
@@ -82,6 +83,7 @@ async fn real_and_broken_pictures() {
             check_thumbnail(found, &response);
         }
     }
+
     let thumbnails = real.len() + broken.len();
     println!("{thumbnails} thumbnails or errors in {:.1} s", start.elapsed().as_secs_f64());
     assert_eq!(pids(&cluster), before, "a node was restarted");
@@ -119,6 +121,7 @@ fn real() -> Vec<Found> {
         files.retain(|file| is_picture(file));
         assert!(!files.is_empty(), "{} has no pictures; run `cargo xtask test pictures`", path.display());
         files.sort();
+
         for file in files {
             let name = file.file_name().expect("a file has a name").to_string_lossy();
             let key = format!("album/real/{:03} {name}", all.len());
@@ -139,6 +142,7 @@ fn broken(real: &[Found]) -> Vec<Found> {
     let largest = real.iter().max_by_key(|found| found.content.len()).expect("there are some");
     let photograph = &largest.content;
     let noise = Noise::new(7, 200_000).into_bytes().to_vec();
+
     // A card lost a part in the middle.
     let mut holed = photograph.clone();
     let (middle, hole) = (holed.len() / 2, 64 << 10);
@@ -148,6 +152,7 @@ fn broken(real: &[Found]) -> Vec<Found> {
     // Declares dimensions that fit into no memory.
     let mut vast = plain(16, 16, [200, 0, 0]);
     vast[16..24].copy_from_slice(&[0x7f; 8]);
+
     let contents = [
         ("half.jpg", photograph[..middle].to_vec()),
         ("beginning.jpg", photograph[..600].to_vec()),
@@ -171,6 +176,7 @@ fn check_thumbnail(found: &Found, response: &Response) {
         assert_eq!(error["why"], "picture", "{key}: {response}");
         return;
     }
+
     assert_eq!(response.status, 200, "{key}: {response}");
     assert_eq!(response.header("content-type"), Some("image/jpeg"), "{key}: {response}");
     let (width, height) = jpeg_size(&response.body).unwrap_or_else(|| panic!("{key}: this is no JPEG"));

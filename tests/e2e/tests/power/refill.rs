@@ -12,7 +12,7 @@ use super::{WARM_LIMIT, assert_no_loss, eatmydata, expect_leader, pseudorandom_d
 
 const BLOBS: u64 = 200;
 const SMALL_BYTES: u64 = 70_000;
-/// The first blob is synced in several steps.
+/// The size of the first blob, which is large enough to be synced in several steps.
 const LARGE_BYTES: u64 = 5 << 20;
 const BLOBS_BETWEEN_CUTS: u64 = 30;
 const REFILLS: usize = 4;
@@ -31,7 +31,7 @@ async fn a_refill_reports_only_durable_blobs() {
     test.power.cluster.assert_no_panics();
 }
 
-/// The control experiment.
+/// The control experiment: the test above must detect a node that syncs nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn a_refill_without_syncs_is_detected() {
@@ -40,6 +40,7 @@ async fn a_refill_without_syncs_is_detected() {
     test.power.cluster.nodes[test.victim]
         .env
         .push(("LD_PRELOAD".into(), library.to_string_lossy().into_owned()));
+
     let loss =
         test.refill_under_cuts().await.expect_err("the cuts took nothing from a node that syncs nothing");
     println!("detected at cut {}: {loss}", test.cuts);
@@ -49,7 +50,7 @@ async fn a_refill_without_syncs_is_detected() {
 struct RefillTest {
     power: PowerCluster,
     victim: usize,
-    /// The log refers to all blobs by this index.
+    /// A log index at which all blobs are stored.
     index: u64,
     cuts: usize,
     cuts_midway: usize,
@@ -62,6 +63,7 @@ impl RefillTest {
         let leader = expect_leader(&mut power).await;
         let victim = power.cluster.followers(leader)[0];
         let client = power.cluster.client_at_node(leader, WARM_LIMIT).await;
+
         power.cut(&[victim]);
         for number in 0..BLOBS {
             let content =
@@ -72,11 +74,13 @@ impl RefillTest {
                 .await
                 .expect("a quorum is up");
         }
+
         let index = power.cluster.kv(leader).status().await.expect("it runs").last_index;
         RefillTest { power, victim, index, cuts: 0, cuts_midway: 0 }
     }
 
-    /// The first refill learns of the blobs from the log, and the later ones by checking the folders.
+    /// Lets the victim fetch all blobs `REFILLS` times, while its power is cut repeatedly. The first refill
+    /// learns of the blobs from the log, and the later ones by checking the folders.
     async fn refill_under_cuts(&mut self) -> Result<(), Loss> {
         for _ in 0..REFILLS {
             let mut held = 0;
@@ -88,6 +92,7 @@ impl RefillTest {
                 }
                 self.power.cut(&[self.victim]);
                 self.cuts += 1;
+
                 held = self.count_intact_blobs()?;
                 if held < reported {
                     return Err(format!(
@@ -96,16 +101,19 @@ impl RefillTest {
                 }
                 self.cuts_midway += usize::from(held < BLOBS);
             }
+
             fs::remove_dir_all(self.power.blob_dir(self.victim)).expect("the card is writable");
             self.power.sync_cards();
         }
         Ok(())
     }
 
-    /// Returns how many blobs the victim claims to have. It had `held` at its start.
+    /// Waits until the victim is complete or has fetched `BLOBS_BETWEEN_CUTS` blobs, and returns how many it
+    /// claims to have. It had `held` at its start.
     async fn wait_for_progress(&mut self, held: u64) -> Result<u64, Loss> {
         self.power.awake(&[self.victim]).await?;
         let kv = self.power.cluster.kv(self.victim);
+
         let start = Instant::now();
         while start.elapsed() < WARM_LIMIT {
             if let Ok(status) = kv.status().await {

@@ -18,6 +18,7 @@ const BLOB_BYTES: u64 = 700_000;
 async fn repairs_damaged_blobs() {
     let cluster = Cluster::of_three("scrub").await;
     put_blobs(&cluster).await;
+
     // Readers would find the damage as well, so they ask the board whose card is good.
     let (stops, reader) = (Arc::new(AtomicBool::new(false)), cluster.kv(2));
     let reading = {
@@ -44,11 +45,13 @@ async fn repairs_damaged_blobs() {
         let line = printed.lines().find(|printed| printed.starts_with(&line)).expect("each board reports");
         assert!(line.ends_with(found), "{line}");
     }
+
     for (node, number) in [(0, 0), (0, 1), (1, 2)] {
         assert_eq!(blake3::hash(&fs::read(file(&cluster, node, number)).unwrap()), blob(number).hash());
     }
     assert_eq!(cluster.nodes[0].count_logged("the copy of a blob on this disk is damaged"), 2);
     assert_eq!(cluster.cli(&["scrub"], 0).matches("all intact").count(), 3);
+
     stops.store(true, Ordering::Relaxed);
     println!("{} files read meanwhile", reading.await.expect("the reader saw what was stored"));
     cluster.converged().await;
@@ -60,6 +63,7 @@ async fn repairs_damaged_blobs() {
 async fn reports_and_keeps_lost_blob() {
     let mut cluster = Cluster::of_three("scrub-lost").await;
     put_blobs(&cluster).await;
+
     (0..3).for_each(|node| flip(&cluster, node, 3));
     let printed = cluster.cli(&["scrub"], 6);
     assert!(printed.contains(&key(3)) && !printed.contains(&key(4)), "{printed}");

@@ -18,17 +18,17 @@ const PLAN: Plan = Plan {
     timeout: Duration::from_secs(20),
 };
 const VALUES: u64 = 600;
-/// Small enough to be in the tables. Larger values are repaired one by one (`value_repair`).
+/// Small enough to be in the tables. Larger values are repaired one by one (see `values.rs`).
 const VALUE_BYTES: u64 = 3_500;
 /// The log is cut early, so that it cannot replace the state.
 const LOG_KEEP_MIB: &str = "1";
 const WATCHDOG: Duration = Duration::from_secs(30);
-/// The first blocks of a table. They hold what a start reads.
+/// The size of a table's first blocks, which hold the data that a node reads at its start.
 const FIRST_BLOCKS: u64 = 128 << 10;
 const DISK_BYTES: u64 = 400 << 20;
-/// Less than a copy of the state must leave free.
+/// The free space on a full disk: less than a new copy of the state must leave free.
 const FULL_DISK_FREE_BYTES: u64 = 30 << 20;
-/// The node that is on such a disk.
+/// The index of the node that has the small disk.
 const SMALL: usize = 2;
 /// Enough time for further attempts, if the node did not wait for space.
 const NO_ATTEMPT_TIME: Duration = Duration::from_secs(15);
@@ -43,10 +43,12 @@ async fn damaged_tables_are_fetched_again() {
     let leader = cluster.settled().await;
     let victim = cluster.followers(leader)[0];
     let id = cluster.kv(victim).status().await.unwrap().node_id;
+
     let load = Load::start(&cluster, PLAN).await;
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
     damage(cluster.nodes[victim].data_dir(), 0);
     cluster.nodes[victim].start();
+
     load.wait_for_progress(100).await;
     comes_back(&cluster, victim, id, 1).await;
     load.verify(&cluster).await;
@@ -62,11 +64,13 @@ async fn unreadable_tables_are_fetched_again() {
     let leader = cluster.settled().await;
     let victim = cluster.followers(leader)[0];
     let id = cluster.kv(victim).status().await.unwrap().node_id;
+
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
     let state = tables(cluster.nodes[victim].data_dir())[0].parent().unwrap().to_owned();
     let failing = failing_reads(&state, cluster.path());
     cluster.nodes[victim].env.extend(failing);
     cluster.nodes[victim].start();
+
     comes_back(&cluster, victim, id, 1).await;
     cluster.converged().await;
     cluster.assert_no_panics();
@@ -81,12 +85,14 @@ async fn runtime_damage_is_repaired_on_restart() {
     fill(&cluster).await;
     let leader = cluster.settled().await;
     let id = cluster.kv(leader).status().await.unwrap().node_id;
+
     let load = Load::start(&cluster, PLAN).await;
     assert!(cluster.nodes[leader].stop(Signal::TERM).status.success());
     damage(cluster.nodes[leader].data_dir(), FIRST_BLOCKS);
     cluster.nodes[leader].start();
 
-    // A compaction or a client is the first to read it. A client gets an error, and never wrong bytes.
+    // A compaction or a client is the first to read the damage. A client gets an error, and never wrong
+    // bytes.
     let (kv, deadline) = (cluster.kv(leader), Instant::now() + Duration::from_secs(120));
     let mut numbers = (0..VALUES).cycle();
     let ended = loop {
@@ -101,7 +107,8 @@ async fn runtime_damage_is_repaired_on_restart() {
     };
     assert_eq!(ended.code(), Some(1));
     assert_eq!(cluster.nodes[leader].count_logged(FETCHED), 0, "the start had not read the damaged part");
-    // The service manager does this on a board.
+
+    // On a board, the service manager restarts the node.
     cluster.nodes[leader].start();
     comes_back(&cluster, leader, id, 1).await;
     load.verify(&cluster).await;
@@ -116,6 +123,7 @@ async fn scrub_reports_damaged_tables() {
     cluster.start();
     cluster.settled().await;
     assert!(cluster.cli(&["scrub"], 0).contains("all intact"));
+
     // The node has all blocks in its cache by now.
     damage(cluster.nodes[0].data_dir(), FIRST_BLOCKS);
     assert!(cluster.cli(&["scrub"], 6).contains("the database is damaged"));
@@ -129,6 +137,7 @@ async fn damage_everywhere_deletes_nothing() {
     let mut cluster = Cluster::of_three("damage-all").await;
     fill(&cluster).await;
     let id = cluster.kv(2).status().await.unwrap().node_id;
+
     let mut intact = Vec::new();
     for node in &mut cluster.nodes {
         assert!(node.stop(Signal::TERM).status.success());
@@ -138,6 +147,7 @@ async fn damage_everywhere_deletes_nothing() {
         intact.push(tables);
     }
     let damaged: Vec<_> = cluster.nodes.iter().map(|node| contents(node.data_dir())).collect();
+
     let (manager, begun) = (ServiceManager::of(&mut cluster.nodes[2], WATCHDOG), Instant::now());
     cluster.start();
     for node in &cluster.nodes {
@@ -159,7 +169,8 @@ async fn damage_everywhere_deletes_nothing() {
         }
         node.start();
     }
-    // With the third one back, they get their own repairs without a long pause. Each restarts for that.
+
+    // Once the third node is back, the other two are repaired without a long pause. Each restarts for that.
     let deadline = Instant::now() + Duration::from_secs(400);
     while cluster.nodes.iter().any(|node| node.count_logged(FETCHED) == 0) {
         assert!(Instant::now() < deadline, "a node goes on with its damaged state");
@@ -170,6 +181,7 @@ async fn damage_everywhere_deletes_nothing() {
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
+
     comes_back(&cluster, 2, id, 1).await;
     cluster.assert_no_panics();
 }
@@ -184,6 +196,7 @@ async fn stopped_node_is_repaired_when_space_returns() {
     let thumbnails = cluster.nodes[SMALL].data_dir().join("thumbnails");
     fs::create_dir(&thumbnails).unwrap();
     fs::write(thumbnails.join("tiles"), "cached").unwrap();
+
     start_and_expect_one_attempt(&mut cluster).await;
     let has_kept_thumbnails = thumbnails.exists();
 
@@ -205,7 +218,7 @@ async fn running_node_is_repaired_when_space_returns() {
     disk.free_up();
     let node = std::cell::RefCell::new(&mut cluster.nodes[SMALL]);
     eventually(60, "it exits", async || node.borrow_mut().ended(), Option::is_some).await;
-    // The service manager does this on a board.
+    // On a board, the service manager restarts the node.
     cluster.nodes[SMALL].start();
     comes_back(&cluster, SMALL, id, 1).await;
     cluster.assert_no_panics();
@@ -213,7 +226,7 @@ async fn running_node_is_repaired_when_space_returns() {
 
 const FETCHED: &str = "fetched a new copy of the state";
 
-/// Also returns the id of the stopped node.
+/// Fills a cluster, stops the node `SMALL`, and fills its disk. Also returns that disk and the node's id.
 async fn stopped_on_a_full_disk(test: &str) -> (Cluster, SmallDisk, u64) {
     let mut cluster = Cluster::new(test, 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "20");

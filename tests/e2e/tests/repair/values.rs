@@ -56,6 +56,7 @@ async fn lost_value_is_reported() {
     let mut cluster = filled("small-values-lost").await;
     let backup = cluster.path().join("backup");
     cluster.cli(&["backup", backup.to_str().unwrap()], 0);
+
     (0..3).for_each(|node| flip(&cluster, node, 7));
     let printed = cluster.cli(&["scrub"], 6);
     assert!(printed.contains(&key(7)) && !printed.contains(&key(8)), "{printed}");
@@ -68,7 +69,7 @@ async fn lost_value_is_reported() {
         |printed: &String| printed.matches("has 1 damaged value").count() == 3 && printed.contains(&key(7));
     eventually(60, "status still knows", status, is_shown).await;
 
-    // No node could apply an entry that reads it, so none is appended.
+    // No node could apply an entry that reads the lost value, so no such entry is appended.
     cluster.cli(&["bucket", "create", "cams"], 0);
     for verb in ["copy", "move"] {
         assert!(!cluster.command(&["--timeout", "5s", verb, &key(7), "cams/other.jpg"]).status.success());
@@ -101,6 +102,7 @@ async fn lost_value_is_reported() {
     cluster.cli(&["upload", cluster.path().join("09.jpg").to_str().unwrap(), "--to", "cams/"], 0);
     assert!(cluster.kv(0).get(key(9).as_bytes()).await.unwrap() == Some(value(9)));
     assert!(cluster.kv(0).get(key(7).as_bytes()).await.unwrap() == Some(value(7)));
+
     // The lost versions are in the trash now.
     cluster.cli(&["trash", "empty", "cams/", "--yes"], 0);
     assert_eq!(cluster.cli(&["scrub"], 0).matches("all intact").count(), 3);
@@ -113,6 +115,7 @@ async fn shared_values_are_repaired() {
     let mut cluster = filled("small-values-shared").await;
     cluster.cli(&["bucket", "create", "cams"], 0);
     cluster.cli(&["bucket", "create", "kept"], 0);
+
     cluster.cli(&["move", &key(0), "cams/moved.jpg"], 0);
     cluster.cli(&["move", &key(1), "kept/moved.jpg"], 0);
     cluster.cli(&["copy", &key(2), "kept/copied.jpg"], 0);
@@ -123,6 +126,7 @@ async fn shared_values_are_repaired() {
     cluster.cli(&["move", &key(5), "kept/trashed.jpg"], 0);
     cluster.cli(&["delete", "kept/trashed.jpg"], 0);
     cluster.cli(&["trash", "empty", &key(5), "--yes"], 0);
+
     let holders =
         ["cams/moved.jpg", "kept/moved.jpg", "kept/copied.jpg", &key(3), &key(4), "kept/trashed.jpg"];
     let numbers = 0..holders.len() as u64;
@@ -151,6 +155,7 @@ async fn shared_values_are_repaired() {
             );
         }
     }
+
     cluster.cli(&["scrub"], 0);
     cluster.converged().await;
     assert!(cluster.nodes.iter().all(|node| node.count_logged("database on this disk is damaged") == 0));
@@ -167,6 +172,7 @@ async fn lost_shared_value_is_named_by_a_key_that_holds_it() {
     cluster.cli(&["copy", &key(7), "kept/other.jpg"], 0);
     cluster.cli(&["move", "kept/other.jpg", "kept/moved.jpg"], 0);
     cluster.converged().await;
+
     (0..3).for_each(|node| flip(&cluster, node, 7));
     assert!(cluster.cli(&["scrub"], 6).contains(&key(7)));
 
@@ -175,7 +181,7 @@ async fn lost_shared_value_is_named_by_a_key_that_holds_it() {
     cluster.cli(&["set", "kept/copy.jpg", "replaced"], 0);
     wait_until_status_names(&cluster, "kept/moved.jpg", "kept/copy.jpg").await;
 
-    // Now only the trash holds it.
+    // From here on, only the trash holds the value.
     cluster.cli(&["delete", "kept/moved.jpg"], 0);
     cluster.converged().await;
     let printed = cluster.cli(&["scrub"], 6);
@@ -192,14 +198,17 @@ async fn apply_gets_a_damaged_source_that_the_peers_have_moved() {
     let mut cluster = filled("small-values-moved").await;
     let late = cluster.followers(cluster.settled().await)[0];
     assert!(cluster.nodes[late].stop(Signal::TERM).status.success());
+
     flip(&cluster, late, 7);
     cluster.cli(&["bucket", "create", "kept"], 0);
     cluster.cli(&["set", "before", "1"], 0);
     cluster.cli(&["move", &key(7), "kept/7.jpg"], 0);
+
     // Within a bucket, a move is one entry.
     flip(&cluster, late, 8);
     cluster.cli(&["bucket", "create", "cams"], 0);
     cluster.cli(&["move", &key(8), "cams/moved.jpg"], 0);
+
     cluster.nodes[late].start();
     cluster.converged().await;
     assert!(cluster.kv(late).get(b"cams/moved.jpg").await.unwrap() == Some(value(8)));
@@ -215,6 +224,7 @@ async fn blocked_node_stays_up_until_the_others_can_spare_it() {
     let leader = cluster.settled().await;
     let late = cluster.followers(leader)[0];
     assert!(cluster.nodes[late].stop(Signal::TERM).status.success());
+
     flip(&cluster, late, 7);
     cluster.cli(&["bucket", "create", "kept", "--trash", "off"], 0);
     cluster.cli(&["move", &key(7), "kept/7.jpg"], 0);
@@ -224,7 +234,8 @@ async fn blocked_node_stays_up_until_the_others_can_spare_it() {
 
     cluster.nodes[late].start();
     cluster.nodes[late].logged("goes on with a damaged database for now", 90).await;
-    // Nor does a restart make it wait for a state that nobody can give.
+
+    // After a restart, too, the node must go on instead of waiting for a state that no peer can give.
     cluster.nodes[late].kill();
     cluster.nodes[late].start();
     eventually(
@@ -235,6 +246,7 @@ async fn blocked_node_stays_up_until_the_others_can_spare_it() {
     )
     .await;
     assert_eq!(cluster.nodes[late].count_logged("the log is sound"), 0);
+
     cluster.nodes[other].start();
     let late_node = std::cell::RefCell::new(&mut cluster.nodes[late]);
     eventually(90, "it exits", async || late_node.borrow_mut().ended(), Option::is_some).await;
@@ -251,9 +263,11 @@ async fn single_node_replays_its_log_past_a_lost_source() {
     cluster.cli(&["bucket", "create", "kept"], 0);
     cluster.cli(&["copy", &key(7), "kept/7.jpg"], 0);
     cluster.cli(&["copy", &key(8), "kept/8.jpg"], 0);
+
     cluster.nodes[0].kill();
     flip(&cluster, 0, 7);
     cluster.start();
+
     cluster.nodes[0].logged("its copy or move has no effect", 60).await;
     cluster.settled().await;
     assert!(cluster.kv(0).get(b"kept/8.jpg").await.unwrap() == Some(value(8)));
@@ -301,7 +315,7 @@ async fn fill(mut cluster: Cluster) -> Cluster {
         Noise::new(number, VALUE_BYTES).store(&client, &key(number)).await;
     }
     cluster.converged().await;
-    // Only then are the values in files.
+    // The database has the values in its value files only after a restart.
     restart(&mut cluster).await;
     cluster
 }
@@ -343,7 +357,7 @@ fn places_of(cluster: &Cluster, node: usize, number: u64) -> Vec<(PathBuf, usize
     found.collect()
 }
 
-/// Changes one bit of a value on the disk of a running node.
+/// Changes one bit of a value on the disk of a node, which may be running.
 fn flip(cluster: &Cluster, node: usize, number: u64) {
     let (path, at) = places_of(cluster, node, number).into_iter().max().expect("the value is in a file");
     let flipped = value(number)[MIDDLE] ^ 1;

@@ -37,7 +37,7 @@ fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-/// Writes the picture of a day, of which the tenth is today.
+/// Writes a picture that is dated `10 - day` days ago.
 fn shoot(folder: &Path, day: u64) {
     let mut file = File::create(folder.join(format!("{day}.jpg"))).unwrap();
     file.write_all(&Noise::new(day, MB).into_bytes()).unwrap();
@@ -51,6 +51,7 @@ async fn oversized_file_is_rejected_on_every_path() {
     let cluster = with_rule(cluster, &["--max", "3MB"]).await;
     let key = cluster.access_key("camera", &[]).await;
     let http = &cluster.endpoints(&key)[0];
+
     cluster.bucket("films").await;
     let (film, path) = (Noise::new(0, 3 * MB + 1).into_bytes(), cluster.path().join("film"));
     fs::write(&path, &film).unwrap();
@@ -66,6 +67,7 @@ async fn oversized_file_is_rejected_on_every_path() {
     let _rejected_early = piped.stdin.take().unwrap().write_all(&film);
     assert_eq!(piped.wait().unwrap().code(), Some(5));
     cluster.cli(&["cp", "films/1", "cams/film"], 5);
+
     let ftp = format!("ftp://127.0.0.1:{}/cams/film", cluster.nodes[0].ftp.unwrap());
     let url = |path: &str| format!("http://{}/{path}", cluster.nodes[0].http_address());
     let data = format!("@{}", text(&path));
@@ -80,6 +82,7 @@ async fn oversized_file_is_rejected_on_every_path() {
         let ended = curl.status().unwrap();
         assert_eq!(ended.code(), Some(code), "{request:?}");
     }
+
     let begun =
         http.send(http.request("POST", "cams/film").query("uploads", "")).await.unwrap().expect("200");
     for (number, verdict) in [("1", "200"), ("2", "400 EntityTooLarge")] {
@@ -93,13 +96,13 @@ async fn oversized_file_is_rejected_on_every_path() {
     }
     assert_eq!(keys(&cluster), ["1.jpg", "2.jpg"]);
 
-    // Nor does a folder that fits only file by file.
+    // A folder that fits only file by file is rejected, too.
     for name in ["films/parts/1", "films/parts/2"] {
         http.put(name, film.slice(..2_000_000)).await.unwrap().expect("200");
     }
     assert!(cluster.cli(&["move", "films/parts/", "cams/"], 5).contains("nothing was moved"));
 
-    // A file of exactly that size fits, and stays.
+    // A file of exactly the bucket's maximum size fits, and stays.
     http.put("cams/film", film.slice(1..)).await.unwrap().expect("200");
     settles_at(&cluster, &["film"]).await;
     cluster.assert_no_panics();
@@ -116,7 +119,8 @@ async fn old_files_do_not_evict_newer_ones() {
     cluster.cli(&sync, 0);
     cluster.cli(&["set", "settings", "1"], 0);
     cluster.cli(&["backup", text(&backup)], 0);
-    // These are older than the writes of the others, and still newer than their pictures.
+
+    // These pictures are dated before the upload of the first three, but after the dates of those three.
     (4..=6).for_each(|day| shoot(&folder, day));
     cluster.cli(&sync, 0);
     let newest = ["4.jpg", "5.jpg", "6.jpg"];
@@ -134,7 +138,8 @@ async fn old_files_do_not_evict_newer_ones() {
     cluster.cli(&["bucket", "set", "cams", "--max", "4500kB"], 0);
     assert!(cluster.cli(&sync, 1).contains("skipped 2 old files"));
     assert_eq!(keys(&cluster), ["3.jpg", "4.jpg", "5.jpg", "6.jpg"]);
-    // The backup's smaller size would delete one of them.
+
+    // The bucket's smaller maximum in the backup is not restored, because it would evict one of these files.
     cluster.cli(&["restore", text(&backup), "--overwrite"], 1);
     let buckets = String::from_utf8(cluster.command(&["bucket", "list", "-o", "json"]).stdout).unwrap();
     assert!(buckets.contains("4500000"), "{buckets}");
@@ -153,12 +158,14 @@ async fn moved_files_keep_their_age_within_a_bucket() {
     let key = cluster.access_key("camera", &[]).await;
     let http = &cluster.endpoints(&key)[0];
     cluster.bucket("album").await;
+
     let put = async |name: &str, seed| {
         http.put(name, Noise::new(seed, MB).into_bytes()).await.unwrap().expect("200")
     };
     for (name, seed) in ["album/0", "cams/old/2", "cams/old/1", "cams/3", "cams/4"].into_iter().zip(0..) {
         put(name, seed).await;
     }
+
     let mut curl = std::process::Command::new(required("curl"));
     curl.args(["-fsS", "--noproxy", "*", "-u", &format!("{}:{}", key.id, key.secret)]);
     curl.args(["-Q", "RNFR /cams/3", "-Q", "RNTO /cams/renamed"]);
@@ -182,6 +189,7 @@ async fn growing_log_file_leaves_the_newest_half() {
     let card = SmallDisk::mount(cluster.path(), "card", 512 << 20);
     cluster.nodes[0].set_data_dir(&card.path().join("data"));
     let mut cluster = with_rule(cluster, &[]).await;
+
     let client = cluster.client(Duration::from_secs(30)).await;
     for number in 0..PICTURES {
         Noise::new(number, MB).store(&client, &format!("cams/{number:03}.jpg")).await;
@@ -197,7 +205,7 @@ async fn growing_log_file_leaves_the_newest_half() {
     assert!(cluster.cli(&["upload", "cams/film", text(&film)], 3).contains("does not fit on the disks"));
     assert_eq!(keys(&cluster).len() as u64, PICTURES);
 
-    // The log takes whatever becomes free, also after a restart.
+    // A runaway log file takes whatever space becomes free, also after the node restarts.
     let mut log = File::create(card.path().join("runaway.log")).unwrap();
     let mut grow = |free_bytes: u64| {
         log.write_all(&vec![b'x'; card.free_bytes().saturating_sub(free_bytes) as usize]).unwrap();
@@ -212,6 +220,7 @@ async fn growing_log_file_leaves_the_newest_half() {
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
+
     let left = keys(&cluster);
     assert!((45..PICTURES as usize).contains(&left.len()), "{} are left", left.len());
     assert_eq!(left[0], format!("{:03}.jpg", PICTURES as usize - left.len()), "they are the newest");
@@ -233,16 +242,19 @@ async fn video_in_pieces_evicts_nothing_if_it_fits() {
     cluster.nodes[0].set_data_dir(&card.path().join("data"));
     let mut cluster = with_rule(cluster, &["--trash", "7d"]).await;
     let key = cluster.access_key("camera", &["--role", "add", "--prefix", "cams/"]).await;
+
     let client = cluster.client(Duration::from_secs(30)).await;
     for number in 0..PICTURES {
         Noise::new(number, MB).store(&client, &format!("cams/{number:03}.jpg")).await;
     }
+
     // A restart ends the burst of the pictures, for which some may have been evicted in advance.
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
     cluster.start();
     cluster.settled().await;
     let pictures = keys(&cluster).len() as u64;
-    // The video has 5 MB, and all its beginnings have 120 MB.
+
+    // The video has 5 MB, but the versions that the appends leave in the trash add up to 120 MB.
     let low_mark_bytes = cluster.kv(0).status().await.unwrap().low_mark_bytes;
     card.fill_but(low_mark_bytes * 3 / 2 + 60 * MB);
 
@@ -271,6 +283,7 @@ async fn sync_waits_for_space_but_not_for_ever() {
     let card = SmallDisk::mount(cluster.path(), "card", 256 << 20);
     cluster.nodes[0].set_data_dir(&card.path().join("data"));
     let cluster = with_rule(cluster, &[]).await;
+
     let folder = cluster.path().join("camera");
     fs::create_dir(&folder).unwrap();
     shoot(&folder, 1);
