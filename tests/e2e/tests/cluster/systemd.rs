@@ -15,6 +15,7 @@ const PHASE_S: u64 = 30;
 /// Enough time for everything that is written or reported periodically.
 const IDLE_TIME: Duration = Duration::from_secs(12);
 
+/// Gives each node a stand-in for systemd, which records the node's messages.
 fn supervised(cluster: &mut Cluster) -> Vec<ServiceManager> {
     cluster.nodes.iter_mut().map(|node| ServiceManager::of(node, WATCHDOG)).collect()
 }
@@ -24,6 +25,7 @@ fn supervised(cluster: &mut Cluster) -> Vec<ServiceManager> {
 async fn ready_without_quorum() {
     let mut cluster = Cluster::new("phases", 3, Discovery::Peers);
     let managers = supervised(&mut cluster);
+
     let start = Instant::now();
     cluster.nodes[0].start();
     managers[0].wait_for(start, "READY=1", READY_S).await;
@@ -39,7 +41,7 @@ async fn ready_without_quorum() {
             .await;
     }
 
-    // All boards lose power and only one returns. It knows the others from its notes on disk.
+    // All boards lose power and only one returns. It knows the others from its `peers.toml`.
     let noted =
         async || fs::read_to_string(cluster.nodes[0].data_dir().join("peers.toml")).unwrap_or_default();
     eventually(PHASE_S, "the others are noted", noted, |noted| {
@@ -47,6 +49,7 @@ async fn ready_without_quorum() {
     })
     .await;
     cluster.nodes.iter_mut().for_each(|node| node.kill());
+
     let restart = Instant::now();
     cluster.nodes[0].start();
     managers[0].wait_for(restart, "READY=1", READY_S).await;
@@ -59,6 +62,7 @@ async fn ready_without_quorum() {
     for part in ["node2", "node3", ": 2 of 3 voters must be up"] {
         assert!(messages.contains(part), "{messages}");
     }
+
     let alone = cluster.nodes[0].stop(Signal::TERM);
     println!("without a successor it stopped in {:?}", alone.took);
     assert!(alone.status.success());
@@ -76,9 +80,11 @@ async fn stopping_leader_hands_over() {
     // No other message for the service manager is pending, and every possible successor has all entries.
     managers[leader].wait_for(start, "STATUS=leader of 3 members", PHASE_S).await;
     cluster.converged().await;
+
     let stop = Instant::now();
     let ended = cluster.nodes[leader].stop(Signal::TERM);
     assert!(ended.status.success());
+
     let messages = managers[leader].messages(stop);
     let steps = [
         "STOPPING=1",
@@ -89,6 +95,7 @@ async fn stopping_leader_hands_over() {
     assert_eq!(messages.into_iter().filter(|line| line != "WATCHDOG=1").collect::<Vec<_>>(), steps);
     let log = cluster.nodes[leader].log_text();
     assert!(!log.contains("no other node took over in time"), "{log}");
+
     let successor = cluster.settled().await;
     assert_ne!(successor, leader);
     cluster.assert_no_panics();
@@ -104,6 +111,7 @@ async fn idle_node_only_feeds_watchdog() {
     managers[leader].wait_for(Instant::now() - IDLE_TIME, "STATUS=leader of 3 members", PHASE_S).await;
     // Waits until streams and mDNS announcements have settled.
     sleep(IDLE_TIME / 2).await;
+
     let logs: Vec<String> = cluster.nodes.iter().map(|node| node.log_text()).collect();
     let idle = Instant::now();
     sleep(IDLE_TIME).await;
@@ -152,6 +160,7 @@ async fn sighup_reloads_config() {
         cluster.nodes[0].signal(Signal::HUP);
         manager.wait_for(asked, "READY=1", PHASE_S).await;
         node.logged(logged, PHASE_S).await;
+
         let messages = manager.messages(asked);
         let answer: Vec<&str> = messages
             .iter()
@@ -160,6 +169,7 @@ async fn sighup_reloads_config() {
             .collect();
         assert_eq!(answer, ["RELOADING", "MONOTONIC_USEC", "READY"]);
     }
+
     cluster.assert_no_panics();
 }
 
@@ -173,6 +183,7 @@ async fn hung_disk_trips_watchdog() {
     let hung = SlowSync::new(&subdirectory(&cluster, "hung"), 600_000);
     cluster.nodes[1].env.extend(slow.env());
     cluster.nodes[2].env.extend(hung.env());
+
     cluster.start();
     cluster.settled().await;
     let client = cluster.client(Duration::from_secs(30)).await;
@@ -191,6 +202,7 @@ async fn hung_disk_trips_watchdog() {
             .expect("two disks of three write");
         writes += 1;
     }
+
     println!(
         "{writes} writes; longest watchdog gaps {:?}",
         managers.iter().map(|manager| manager.longest_watchdog_gap(stalled)).collect::<Vec<_>>()
@@ -210,9 +222,11 @@ async fn slow_start_extends_timeout() {
     let slow = SlowSync::new(cluster.path(), 500);
     cluster.nodes[0].env.extend(slow.env());
     slow.begin();
+
     let start = Instant::now();
     cluster.start();
     managers[0].wait_for(start, "READY=1", 60).await;
+
     let messages = managers[0].messages(start);
     println!("ready after {:?}: {messages:?}", start.elapsed());
     assert!(

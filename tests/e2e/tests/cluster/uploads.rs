@@ -19,6 +19,7 @@ async fn large_upload_uses_little_memory() {
     let hash = noise.clone().hash();
     put(&cluster, "large", noise).await;
     cluster.blobs_replicated(120).await;
+
     for node in &cluster.nodes {
         assert_eq!(node.kv().digest(b"large").await.unwrap(), Some((1024 * MIB, hash)), "{}", node.name);
     }
@@ -52,6 +53,7 @@ async fn upload_survives_leader_kill() {
     within(30, "half of the upload", halfway).await.unwrap();
     cluster.nodes[leader].kill();
     within(90, "the upload", upload).await.unwrap().expect("the upload starts again at the new leader");
+
     cluster.nodes[leader].start();
     cluster.converged().await;
     for node in &cluster.nodes {
@@ -79,6 +81,7 @@ async fn aborted_upload_stores_nothing() {
     while let Some(chunk) = noise.chunk(CHUNK_BYTES) {
         parts.send(UploadRequest { part: Some(Part::Chunk(chunk)) }).await.expect("the leader takes chunks");
     }
+
     call.abort();
     assert!(call.await.is_err_and(|error| error.is_cancelled()));
     drop(parts);
@@ -103,6 +106,7 @@ async fn follower_fetches_missed_blobs() {
     let leader = cluster.settled().await;
     let absent = cluster.followers(leader)[0];
     cluster.nodes[absent].kill();
+
     let photos: Vec<(String, Noise)> =
         (10..15).map(|seed| (format!("photo{seed}"), Noise::new(seed, 5 * MIB))).collect();
     for (key, noise) in &photos {
@@ -116,6 +120,7 @@ async fn follower_fetches_missed_blobs() {
     let stored = async || files_below(&blobs).iter().map(|(_, meta)| meta.len()).sum::<u64>();
     eventually(60, "all blobs are on its disk", stored, |bytes| *bytes >= 25 * MIB).await;
     cluster.converged().await;
+
     // Each of the other nodes is down once, so neither is needed for the data. (They cannot both be down,
     // because reads need a leader to be current.)
     for other in cluster.followers(absent) {
@@ -128,6 +133,7 @@ async fn follower_fetches_missed_blobs() {
         cluster.nodes[other].start();
         cluster.settled().await;
     }
+
     cluster.assert_no_panics();
 }
 

@@ -41,6 +41,7 @@ async fn python_examples_reach_a_closed_cluster() {
         (printed, fs::read_to_string(home.join("tls/ca.pem")).unwrap().matches("-BEGIN ").count())
     };
     let (printed, _) = eventually(LIMIT_S, "both CAs are exported", export, |(_, cas)| *cas == 2).await;
+
     let expires_ms = serde_json::from_str::<Value>(&printed).unwrap()["expires_ms"].as_u64().unwrap();
     let days_left = (expires_ms / 1_000 - UNIX_EPOCH.elapsed().unwrap().as_secs()) / DAY_S;
     assert!((36_499..=36_500).contains(&days_left), "{printed}");
@@ -53,8 +54,9 @@ async fn python_examples_reach_a_closed_cluster() {
     python.run(&lock).assert_failure("RUSTY_KV_TLS");
     let python = python.with("RUSTY_KV_TLS", "tls");
     assert_eq!(python.run_ok(&lock).trim(), "held");
+
     let watch = python.start(&[WATCH, "w/", &address]);
-    // It does not say when it has begun.
+    // The example prints nothing when its watch begins, so write until it reports a change.
     let write = async || {
         user.run_ok(&["set", "w/beat", "1"]);
         watch.printed().concat()

@@ -18,12 +18,14 @@ const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
 /// A command that still runs after this time has renewed its lock.
 const LEASE: Duration = Duration::from_secs(30);
-/// A node notices a new cluster time within 5 s, and each command has a timer that is shorter.
+/// Long enough for a jump in time to be noticed. A node notices a new cluster time within 5 s, and each
+/// command has a shorter timer.
 const NOTICE: Duration = Duration::from_secs(6);
 const SAMPLES: u32 = 200;
 const SAMPLE_PERIOD: Duration = Duration::from_millis(97);
 const WAKEUPS_MAX_PER_S: u64 = 30;
 
+/// Who runs the commands.
 #[derive(Clone, Copy)]
 enum User {
     /// On the first board, with a certificate for a day.
@@ -53,10 +55,12 @@ impl Site {
             node_clocks.push(clock);
         }
         let cluster = cluster.closed().await;
+
         let root = Program::at(binary("client"), &dir)
             .with("RUSTY_KV_SOCKET", &cluster.nodes[0].socket().to_string_lossy());
         let mut site = Site { commands: Vec::new(), root, node_clocks, command_clock, cluster };
         site.transfer_to(0).await;
+
         let mut count = 0;
         let next_user = || {
             count += 1;
@@ -95,7 +99,8 @@ impl Site {
         local_status(&self.cluster.nodes[0].socket(), TIMEOUT).await.unwrap().cluster_time_s
     }
 
-    /// The time passes on a follower, which then leads and writes it to the log. On a leader it would end all leases.
+    /// Advances the cluster time. The time passes on `follower`, which then leads and writes it to the log.
+    /// On a leader, the jump would end all leases.
     async fn pass_time(&self, follower: usize, seconds: u64) {
         let end_s = self.cluster_time_s().await + seconds;
         self.node_clocks[follower].advance(seconds);
@@ -119,7 +124,8 @@ impl Site {
         }
     }
 
-    /// Certificates are checked only when a connection begins.
+    /// Restarts the nodes one by one, and asserts that every command still works. This forces new
+    /// connections, and certificates are checked only when a connection begins.
     async fn assert_all_survive_new_connections(&mut self) {
         for index in 0..self.cluster.nodes.len() {
             self.cluster.nodes[index].stop(Signal::TERM);
@@ -127,15 +133,19 @@ impl Site {
             self.as_root(&["wait", "--healthy"]).await;
             self.assert_all_work().await;
         }
+
         sleep(LEASE).await;
         self.assert_all_work().await;
     }
 
+    /// Kills all nodes, applies `meanwhile` to each, and starts them again. Each command must keep working or
+    /// exit with its `exit_at_restart` code.
     async fn restart_all(&mut self, meanwhile: fn(&mut Node)) {
         self.cluster.nodes.iter_mut().for_each(Node::kill);
         self.cluster.nodes.iter_mut().for_each(meanwhile);
         self.cluster.start();
         sleep(LEASE).await;
+
         for mut command in std::mem::take(&mut self.commands) {
             if command.works().await {
                 self.commands.push(command);
@@ -146,6 +156,8 @@ impl Site {
         }
     }
 
+    /// Kills all nodes, and recovers the cluster from the first. Each command must exit with its
+    /// `exit_at_recovery` code, or keep working if it has none.
     async fn recover(&mut self) {
         self.cluster.nodes.iter_mut().for_each(Node::kill);
         let data = self.cluster.nodes[0].data_dir().to_string_lossy();
@@ -155,6 +167,7 @@ impl Site {
         expect_exit(&recover.env("RUSTY_KV_CLUSTER_NAME", name).output().unwrap(), 0);
         self.cluster.nodes[0].start();
         sleep(LEASE).await;
+
         for mut command in std::mem::take(&mut self.commands) {
             if let Some(code) = command.spec.exit_at_recovery {
                 command.assert_exits(Some(code)).await;
@@ -187,6 +200,7 @@ fn commands_sleep_when_idle() {
                 *count += u32::from(command.is_asleep());
             }
         }
+
         for (index, command) in site.commands.iter().enumerate() {
             let rate = command.wakeups().saturating_sub(wakeups_before[index]) / begun.elapsed().as_secs();
             let seen = format!(
@@ -196,6 +210,7 @@ fn commands_sleep_when_idle() {
             println!("{seen}");
             assert!(rate <= WAKEUPS_MAX_PER_S && asleep[index] > SAMPLES / 2, "{seen}");
         }
+
         site.assert_all_work().await;
     });
 }
@@ -206,7 +221,7 @@ fn commands_of_root_outlive_a_day() {
     at_site("long-day", User::Root, async |site| {
         site.pass_time(1, 17 * HOUR_S).await;
         site.idle_for_hours().await;
-        // As if their board had been cut off, they get no chance to renew in time.
+        // As if their board had been cut off, the commands get no chance to renew their certificates in time.
         site.pass_time(2, 3 * DAY_S).await;
         site.assert_all_survive_new_connections().await;
     });
@@ -220,6 +235,7 @@ fn logins_outlive_a_year() {
         let old_watch = site.with_clock(laptop.clone()).start(&["watch", "none/", "--from", "0"]);
         eventually(LIMIT_S, "it watches", async || old_watch.printed(), |[out, _]| out.contains("current"))
             .await;
+
         let logins = site.cluster.path().join("commands/laptop/.config/rusty-kv/logins");
         fs::remove_dir_all(&logins).unwrap();
         site.log_in("laptop");

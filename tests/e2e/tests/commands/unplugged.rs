@@ -20,7 +20,8 @@ enum Fault {
     Failing,
 }
 
-/// Shell commands around the folder `disk/folder`. The files are in `files`, under `all/`, and in `backup`.
+/// A client command that uses `disk/folder`, with shell scripts that prepare for it and verify its result.
+/// The test files are in the folder `files`, under the prefix `all/`, and in the backup `backup`.
 struct Case {
     prepare: &'static str,
     command: &'static str,
@@ -56,6 +57,7 @@ const CASES: [Case; 8] = [
     },
 ];
 
+/// A one-node cluster, and the home directory of a user who runs commands against it.
 struct Desk {
     cluster: Cluster,
     home: PathBuf,
@@ -65,6 +67,7 @@ impl Desk {
     async fn new(test: &str) -> Desk {
         let cluster = Cluster::new(test, 1, Discovery::Alone).formed().await;
         ready_client(&cluster).await;
+
         let home = cluster.path().join("desk");
         for number in 0..FILES {
             let folder = home.join(format!("files/{}", number % 4));
@@ -72,11 +75,13 @@ impl Desk {
             fs::create_dir_all(&folder).unwrap();
             fs::write(folder.join(format!("{number}.jpg")), Noise::new(number, bytes).into_bytes()).unwrap();
         }
+
         let desk = Desk { cluster, home };
         desk.shell("mkdir disk; kv sync files all/; kv backup backup");
         desk
     }
 
+    /// Runs a script in which `kv` is the client, and returns its output. The script must succeed.
     #[track_caller]
     fn shell(&self, script: &str) -> String {
         let client = e2e::binary("client");
@@ -92,16 +97,19 @@ impl Desk {
         Program::cli(&self.cluster, &self.home).start(&Vec::from_iter(command.split(' ')))
     }
 
-    /// Inflicts the fault that long after the command has opened the disk. Returns its success and its duration.
+    /// Runs a case on a new disk, and inflicts the fault, if any, after its delay. Returns whether the
+    /// command succeeded, and how long it ran. Both times count from when the command opens the disk.
     fn attempt(&self, case: &Case, fault: Option<(Fault, Duration)>) -> (bool, Duration) {
         self.shell("rm -rf out disk.img; mkfs.ext4 -q disk.img 32M; mount disk.img disk; mkdir disk/folder");
         self.shell(&format!("{}\nsync -f disk", case.prepare));
+
         let disk = self.home.join("disk");
         let mut running = self.start(case.command);
         while !has_opened(&running, &disk) && !running.is_over() {
             std::thread::sleep(Duration::from_millis(1));
         }
         let opened = Instant::now();
+
         if let Some((fault, delay)) = fault {
             std::thread::sleep(delay);
             match fault {
@@ -110,11 +118,13 @@ impl Desk {
                 Fault::Failing => shut_down(File::open(&disk).unwrap()).unwrap(),
             }
         }
+
         let finished = running.end();
         let duration = opened.elapsed();
         println!("{}, {fault:?}: {}", case.command, finished.status);
         assert!(!finished.err.contains("panicked"), "{}", finished.err);
 
+        // Undo the fault, so that the files can be verified.
         self.shell("umount disk || true; rm -rf disk/*; mount disk.img disk");
         self.shell("if [ -e disk/away ]; then rm -rf disk/folder; mv disk/away disk/folder; fi");
         if finished.status.success() || case.command.contains("--delete") {
@@ -146,6 +156,7 @@ fn has_opened(running: &Running, disk: &Path) -> bool {
 fn success_means_that_every_file_is_there() {
     in_sandbox(async || {
         let desk = Desk::new("unplugged").await;
+
         let mut random = Noise::new(1, 1_000).into_bytes().into_iter();
         let mut failures = 0;
         for case in &CASES {
@@ -157,6 +168,7 @@ fn success_means_that_every_file_is_there() {
                 failures += usize::from(!is_success);
             }
         }
+
         assert!(failures > 0, "every fault came too late");
     });
 }
@@ -170,6 +182,7 @@ fn a_vanished_file_keeps_its_copies_and_a_vanished_disk_fails() {
             "echo deleted > files/deleted.jpg; echo renamed twice > files/first.jpg; kv sync files all/",
         );
         desk.shell("rm files/deleted.jpg; mv files/first.jpg files/3/second.jpg");
+
         let renamed =
             desk.interrupt("-o json sync files all/ --delete", "mv files/3 files/00").await.assert_success();
         assert!(
@@ -200,6 +213,7 @@ async fn download_names_or_keeps_an_edited_file() {
     desk.start("download -n all/ files").end().assert_failure("2 kept");
     desk.start("download -n all/0/0.jpg files/0").end().assert_failure("is kept");
     assert_eq!(desk.shell("cat files/0/0.jpg files/1/1.jpg"), "edited\nedited\n");
+
     let printed = desk.shell("kv download all/0/ files/0 2>&1");
     assert!(printed.contains("replaced files/0/0.jpg") && printed.contains("1 replaced"), "{printed}");
     assert_eq!(desk.shell("kv -o json download all/ files").matches(r#""replaced":true"#).count(), 1);

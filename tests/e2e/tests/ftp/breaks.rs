@@ -1,5 +1,6 @@
-//! A camera outlives any broken connection. Each dialogue of a camera is broken at every step. Afterwards the camera
-//! gets its usual replies, its next pictures have their own names, and what the break has left is unchanged.
+//! A camera outlives any broken connection. Each dialogue of a camera is broken at every step. Afterwards the
+//! camera gets its usual replies, its next pictures have their own names, and the files that the break left
+//! behind are unchanged.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -10,9 +11,10 @@ use e2e::Noise;
 use super::picture;
 use super::protocol::{Ftp, one_node, reset};
 
-/// The extension of the camera's files, and its commands for one of them, whose name is `NAME`.
+/// For each kind of camera, its file extension and the commands that store one file, called `NAME`.
 ///
-/// An upload ends with the thirds of the file that it sends, and `REST` takes a third too. `test` is a fixed text.
+/// Offsets count in thirds of the file: `STOR NAME 0..2` sends the first two thirds, and `REST 1` resumes
+/// after the first. An upload with `test` in place of a range sends that word.
 const DIALOGUES: &[(&str, &[&str])] = &[
     ("jpg", &["MKD day", "ALLO 100", "STOR NAME 0..3", "SIZE NAME"]),
     ("jpg", &["STOR upload.tmp 0..3", "SIZE upload.tmp", "RNFR upload.tmp", "RNTO NAME", "SIZE NAME"]),
@@ -28,6 +30,7 @@ const DIALOGUES: &[(&str, &[&str])] = &[
     ("dav", &["STOR NAME_ 0..2", "REST 1", "STOR NAME_ 1..3", "RNFR NAME_", "RNTO NAME"]),
 ];
 
+/// How a step of a dialogue is interrupted.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Break {
     /// The node executes the step, whether or not the camera learns that.
@@ -40,6 +43,7 @@ enum Break {
     DataOnly,
 }
 
+/// One dialogue, broken at one step in one way.
 #[derive(Debug)]
 struct Trial {
     extension: &'static str,
@@ -61,6 +65,7 @@ struct File {
 async fn camera_outlives_a_break_at_every_step() {
     let (cluster, owner) = one_node("ftp-breaks").await;
     let camera = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
+
     let run = |file_bytes, repeats| {
         let trials = trials(file_bytes, repeats);
         for (number, trial) in trials.iter().enumerate() {
@@ -74,6 +79,7 @@ async fn camera_outlives_a_break_at_every_step() {
             trial.run(&mut login(&owner), || login(&camera));
         }
     };
+
     thread::scope(|scope| {
         // The first third of the larger file fits into the log, and the whole is a blob.
         for (file_bytes, repeats) in [(9_000, false), (9_000, true), (120_000, false), (120_000, true)] {
@@ -108,7 +114,7 @@ fn is_upload(step: &str) -> bool {
 
 impl Trial {
     fn run(&self, owner: &mut Ftp, login: impl Fn() -> Ftp) {
-        // The second break meets what the first has left.
+        // Break twice, so that the second attempt meets the leftovers of the first.
         self.interrupt(login(), &self.file(0));
         let mut left = stored(owner);
         let interrupted = self.file(1);
@@ -127,6 +133,7 @@ impl Trial {
             };
             assert_eq!(stored(owner).iter().filter(|file| is_whole(*file)).count(), 1, "the repeated file");
         }
+
         let before = stored(owner);
         let next = [2, 3].map(|number| self.file(number));
         next[0].send(&mut ftp, self.steps);
@@ -148,17 +155,19 @@ impl Trial {
         File { name: format!("shot{number}.{}", self.extension), bytes }
     }
 
-    /// Returns the control connection if it survives.
+    /// Sends `file` up to the break. Returns the control connection if it survives.
     fn interrupt(&self, mut ftp: Ftp, file: &File) -> Option<Ftp> {
         if self.how == Break::After {
             file.send(&mut ftp, &self.steps[..=self.broken_step]);
             return None;
         }
+
         file.send(&mut ftp, &self.steps[..self.broken_step]);
         let (line, bytes, _) = file.upload(self.steps[self.broken_step]);
         let sent = if self.how == Break::AtEnd { bytes } else { &bytes[..bytes.len() / 2] };
         let mut data = ftp.transfer(&line, 150);
         data.write_all(sent).unwrap();
+
         if self.how == Break::DataOnly {
             reset(data);
             ftp.expect(426);
@@ -170,7 +179,7 @@ impl Trial {
 }
 
 impl File {
-    /// Each step must get the reply that it gets in an empty folder.
+    /// Runs these steps for this file. Each must get the reply that it would get in an empty folder.
     fn send(&self, ftp: &mut Ftp, steps: &[&str]) {
         for step in steps {
             let line = step.replace("NAME", &self.name);
@@ -190,7 +199,7 @@ impl File {
         }
     }
 
-    /// The command of an upload, its bytes, and its final reply.
+    /// Parses an upload step into its FTP command, the bytes to send, and the expected final reply code.
     fn upload(&self, step: &str) -> (String, &[u8], u16) {
         let (line, thirds) = step.rsplit_once(' ').unwrap();
         let line = line.replace("NAME", &self.name);
@@ -212,7 +221,8 @@ fn stored(owner: &mut Ftp) -> BTreeMap<String, Vec<u8>> {
     names(owner).into_iter().map(|name| (name.clone(), owner.download(&format!("RETR {name}")))).collect()
 }
 
-/// Only an empty file may be filled.
+/// Asserts that no file of `before` was changed or deleted. Empty files are exempt, because they may be
+/// filled.
 #[track_caller]
 fn assert_unchanged(before: &BTreeMap<String, Vec<u8>>, after: &BTreeMap<String, Vec<u8>>) {
     for (name, bytes) in before.iter().filter(|(_, bytes)| !bytes.is_empty()) {

@@ -15,9 +15,9 @@ use crate::http::failover::survives_leader_kill;
 
 const CAMERA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/ftp_camera.py");
 const BASIC_FTP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/basic_ftp.cjs");
-/// The camera has begun to store pictures by then.
+/// Time for the camera to begin storing pictures.
 const BEGINNING: Duration = Duration::from_secs(2);
-/// Time for a node to store what it should not.
+/// Time for a transfer to begin, or for a faulty node to store an interrupted one.
 const A_WHILE: Duration = Duration::from_secs(2);
 
 /// Noise between JPEG start and end markers, without any marker inside.
@@ -65,11 +65,13 @@ async fn camera_uploads_survive_leader_kill() {
     let names: Vec<&str> = output.out.lines().collect();
     println!("{} pictures were stored, one after the other", names.len());
     assert!(!names.is_empty());
+
     cluster.settled().await;
     for name in names {
         let stored = endpoints[beside].get(&format!("cams/front/{name}")).await.unwrap().expect("200");
         assert!(stored.body == content, "{name} has other bytes");
     }
+
     cluster.converged().await;
     cluster.assert_no_panics();
 }
@@ -86,6 +88,7 @@ async fn curl_upload_list_rename_download() {
     let user = cluster.access_key("user", &["--prefix", "cams/front/"]).await;
     let content = picture(2, 3_000_000);
     fs::write(home.join("picture.jpg"), &content).unwrap();
+
     let port = cluster.nodes[1].ftp.expect("it serves FTP");
     let at = |key: &AccessKey, path: &str| format!("ftp://{}:{}@127.0.0.1:{port}/{path}", key.id, key.secret);
     let quiet = ["--silent", "--show-error"];
@@ -96,11 +99,13 @@ async fn curl_upload_list_rename_download() {
         .assert_success();
     run(&["-T", "picture.jpg", &at(&camera, "new/1.jpg"), "--ftp-create-dirs"]).assert_success();
     assert_eq!(endpoints[2].list("cams", "").await.unwrap(), ["front/new/1.jpg", "front/old/1.jpg"]);
+
     // Active mode, with EPRT and with PORT. The picture is there already.
     for flag in ["--eprt", "--disable-eprt"] {
         run(&["--ftp-port", "127.0.0.1", flag, "-T", "picture.jpg", &at(&camera, "new/1.jpg")])
             .assert_success();
     }
+
     // With the role add, nothing is replaced or read.
     fs::write(home.join("other.jpg"), picture(3, 3_000_000)).unwrap();
     run(&["-T", "other.jpg", &at(&camera, "old/1.jpg")]).assert_success();
@@ -114,6 +119,7 @@ async fn curl_upload_list_rename_download() {
     assert_eq!(listed.lines().collect::<Vec<_>>(), ["2.jpg"]);
     run(&["-o", "back.jpg", &at(&user, "new/2.jpg")]).assert_success();
     assert!(fs::read(home.join("back.jpg")).unwrap() == content, "other bytes came back");
+
     let other = at(&AccessKey { secret: "guessed".into(), ..user.clone() }, "");
     run(&[&other]).assert_failure("Access denied");
 
@@ -146,6 +152,7 @@ async fn lftp_mirrors_and_removes() {
     let user = cluster.access_key("user", &["--prefix", "cams/front/"]).await;
     fs::create_dir_all(home.join("out/day 1")).unwrap();
     fs::write(home.join("out/day 1/é.jpg"), &content).unwrap();
+
     let lftp = Program::at(lftp, &home);
     let run = |key: &AccessKey, script: &str| {
         let (id, secret, port) = (&key.id, &key.secret, port(&cluster));
@@ -169,6 +176,7 @@ async fn busybox_ftpput_stores_and_repeats() {
     let (cluster, home, content) = with_picture("pictures-busybox").await;
     let (endpoints, camera) = prepared(&cluster).await;
     fs::write(home.join("other.jpg"), picture(5, 100)).unwrap();
+
     let (busybox, port) = (Program::at(busybox, &home), port(&cluster));
     let put = |file| {
         busybox.run(&[
@@ -184,6 +192,7 @@ async fn busybox_ftpput_stores_and_repeats() {
             file,
         ])
     };
+
     put("picture.jpg").assert_success();
     put("picture.jpg").assert_success();
     assert_stored(&endpoints[0], &["front/day/1.jpg"], &content).await;
@@ -205,7 +214,7 @@ async fn basic_ftp_uploads_appends_and_lists() {
     assert_stored(&endpoints[0], &["add/2026/12/1.jpg", "write/2026/12/1.jpg"], &content).await;
 }
 
-/// One node, and a client's home with `picture.jpg`, whose bytes are returned too.
+/// Starts one node, and creates a client's home with `picture.jpg`. Also returns the picture's bytes.
 async fn with_picture(test: &str) -> (Cluster, PathBuf, Vec<u8>) {
     let cluster = Cluster::new(test, 1, Discovery::Alone).serving_http().serving_ftp().formed().await;
     let (home, content) = (cluster.path().join("user"), picture(4, 400_000));
@@ -218,7 +227,7 @@ fn port(cluster: &Cluster) -> String {
     cluster.nodes[0].ftp.expect("it serves FTP").to_string()
 }
 
-/// The bucket has these files and no others.
+/// Asserts that the bucket `cams` has exactly these files, each with `content`.
 async fn assert_stored(endpoint: &Endpoint, names: &[&str], content: &[u8]) {
     assert_eq!(endpoint.list("cams", "").await.unwrap(), names);
     for name in names {
@@ -227,7 +236,7 @@ async fn assert_stored(endpoint: &Endpoint, names: &[&str], content: &[u8]) {
     }
 }
 
-/// An endpoint with full access for each node, and the access key of a camera.
+/// Creates the bucket `cams`. Returns an endpoint with full access for each node, and a camera's access key.
 async fn prepared(cluster: &Cluster) -> (Vec<Endpoint>, AccessKey) {
     let owner = cluster.access_key("owner", &[]).await;
     cluster.bucket("cams").await;

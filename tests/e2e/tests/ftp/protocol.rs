@@ -13,6 +13,7 @@ use super::picture;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const ORIGINAL: &[u8] = b"the complete file";
 
+/// An FTP control connection to the first node. Its methods panic at an unexpected reply code.
 pub struct Ftp(BufReader<TcpStream>);
 
 impl Ftp {
@@ -33,7 +34,7 @@ impl Ftp {
         self.0.get_mut().write_all(bytes).unwrap();
     }
 
-    /// Returns the last line of the reply.
+    /// Reads a reply, asserts that it has this code, and returns its last line.
     #[track_caller]
     pub fn expect(&mut self, code: u16) -> String {
         let mut lines = self.0.by_ref().lines().map(Result::unwrap);
@@ -49,6 +50,7 @@ impl Ftp {
         self.expect(code)
     }
 
+    /// Opens a passive data connection, sends the command `line`, and returns the data connection.
     #[track_caller]
     pub fn transfer(&mut self, line: &str, code: u16) -> TcpStream {
         let data = connect(self.command("EPSV", 229).split('|').nth(3).unwrap().parse().unwrap());
@@ -61,6 +63,7 @@ impl Ftp {
         self.upload_ending(line, bytes, 226);
     }
 
+    /// Uploads `bytes`, and expects `code` as the final reply.
     #[track_caller]
     pub fn upload_ending(&mut self, line: &str, bytes: &[u8], code: u16) {
         self.transfer(line, 150).write_all(bytes).unwrap();
@@ -90,6 +93,7 @@ impl Ftp {
     }
 }
 
+/// Closes the socket with a TCP reset.
 pub fn reset(socket: TcpStream) {
     set_socket_linger(&socket, Some(Duration::ZERO)).unwrap();
 }
@@ -114,6 +118,7 @@ async fn aborted_upload_stores_nothing() {
     let (cluster, key) = one_node("ftp-abort").await;
     let mut ftp = Ftp::login(&cluster, &key);
     ftp.upload("STOR clip", ORIGINAL);
+
     for (command, bytes) in [("STOR clip", 10), ("STOR clip", 300_000), ("APPE new", 10), ("STOU", 10)] {
         let begin = |ftp: &mut Ftp| {
             let mut data = ftp.transfer(command, 150);
@@ -122,12 +127,12 @@ async fn aborted_upload_stores_nothing() {
         };
         let aborted = |ftp: &mut Ftp| [426, 226].map(|code| ftp.expect(code));
 
-        // As ftplib does it; the data connection stays open.
+        // ABOR as urgent data, as Python's ftplib sends it. The data connection stays open.
         let _data = begin(&mut ftp);
         send(ftp.0.get_ref(), b"ABOR\r\n", SendFlags::OOB).unwrap();
         aborted(&mut ftp);
 
-        // Right before the end of the data, and after another command.
+        // ABOR arrives right before the end of the data, and after another command.
         let data = begin(&mut ftp);
         ftp.send(b"NOOP\r\nABOR\r\n");
         drop(data);
@@ -164,14 +169,17 @@ async fn aborted_upload_stores_nothing() {
 async fn session_survives_failed_commands() {
     let (cluster, key) = one_node("ftp-session").await;
     let mut ftp = Ftp::login(&cluster, &key);
+
     let long = "A".repeat(20_000);
     for (line, code) in [("OPTS X", 501), ("CWD ", 501), (&long, 500), ("STOR a", 425), ("ABOR", 226)] {
         ftp.command(line, code);
     }
+
     ftp.command("MKD day", 257);
     ftp.command("CWD day/../day", 250);
     assert_eq!(ftp.command("PWD", 257), "257 \"/day\"");
     ftp.upload("APPE a", ORIGINAL);
+
     for failing in [("RETR a", 425), ("STOR a", 425), ("RETR", 501), ("REST x", 501), ("ABOR", 226)] {
         ftp.commands(&[("REST 4", 350), failing]);
         assert_eq!(ftp.download("RETR a"), ORIGINAL, "the offset outlives {failing:?}");
@@ -183,7 +191,8 @@ async fn session_survives_failed_commands() {
         ftp.commands(&[("RNFR a", 350), failing, ("RNTO b", 503)]);
     }
 
-    // A rejected download leaves the data port. An upload does not, because its bytes may have been sent.
+    // A rejected download keeps the data port open. A rejected upload does not, because its bytes may have
+    // been sent.
     let mut data = ftp.transfer("RETR missing", 550);
     ftp.command("RETR a", 150);
     assert_eq!(data.read_to_end(&mut Vec::new()).unwrap(), ORIGINAL.len());
@@ -224,6 +233,7 @@ async fn role_add_changes_only_its_own_files() {
     let (cluster, owner) = one_node("ftp-own").await;
     let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
     let (mut owner, mut ftp) = (Ftp::login(&cluster, &owner), Ftp::login(&cluster, &key));
+
     owner.upload("STOR theirs", ORIGINAL);
     ftp.upload("STOR a.tmp", b"first");
     ftp.upload("STOR a.tmp", b"second");
@@ -255,6 +265,7 @@ async fn grouping_does_not_change_replies() {
     let login = format!("USER {}\r\nPASS {}\r\n", key.id, key.secret);
     let dialogue =
         format!("PASS x\r\n{login}\r\n\0PASS x\nALLO 9\r\nXYZ\r\nCWD\r\nCWD a\r\nRNTO b\r\nQUIT\r\n");
+
     for length in [1, 2, 7, dialogue.len()] {
         let mut ftp = Ftp::connect(&cluster);
         dialogue.as_bytes().chunks(length).for_each(|chunk| ftp.send(chunk));
@@ -281,6 +292,7 @@ async fn active_mode_connects_only_to_the_client() {
     let mut ftp = Ftp::login(&cluster, &key);
     let [own, other] = ["127.0.0.1:0", "127.0.0.2:0"].map(|address| TcpListener::bind(address).unwrap());
     let [port, other_port] = [&own, &other].map(|listener| listener.local_addr().unwrap().port());
+
     ftp.commands(&[(&format!("PORT 127,0,0,1,{},{}", port >> 8, port & 0xff), 200), ("STOR a", 150)]);
     own.accept().unwrap().0.write_all(ORIGINAL).unwrap();
     ftp.expect(226);
@@ -293,6 +305,7 @@ async fn active_mode_connects_only_to_the_client() {
     assert_eq!(bytes, ORIGINAL);
 
     ftp.commands(&[(&extended, 200), (&format!("EPRT |1|127.0.0.2|{other_port}|"), 504), ("RETR a", 425)]);
+
     // A port that is bound, but where nobody listens.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -309,6 +322,7 @@ async fn empty_folders_can_be_used() {
         ("RNFR New folder", 350),
         ("RNTO gate", 250),
     ]);
+
     let mut ftp = Ftp::login(&cluster, &key);
     ftp.command("CWD /gate", 250);
     assert_eq!(ftp.download("LIST"), b"");
@@ -322,7 +336,7 @@ async fn empty_folders_can_be_used() {
     ]);
     ftp.commands(&[("DELE gate/a", 250), ("CWD gate", 250), ("RMD /gate", 250)]);
 
-    // As S3 clients make a folder.
+    // S3 clients mark a folder with an empty key that ends in a slash.
     cluster.cli(&["set", "cams/marked/", ""], 0);
     let reader = cluster.access_key("reader", &["--role", "read", "--prefix", "cams/"]).await;
     let mut reader = Ftp::login(&cluster, &reader);
@@ -344,13 +358,15 @@ async fn role_add_may_send_the_same_bytes_again() {
     let (cluster, owner) = one_node("ftp-again").await;
     let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
     let mut owner = Ftp::login(&cluster, &owner);
-    // In the key's record, apart from it, and in a blob.
+
+    // Values of these sizes are stored in the key's record, apart from it, and in a blob.
     for size in [5, 10_000, 300_000] {
         let (bytes, store) = (Noise::new(1, size).into_bytes().to_vec(), format!("STOR {size}"));
         Ftp::login(&cluster, &key).upload(&store, &bytes);
         let mut ftp = Ftp::login(&cluster, &key);
         ftp.upload(&store, &bytes);
         assert_eq!(ftp.command(&format!("SIZE {size}"), 213), format!("213 {size}"));
+
         // Whatever the session then does with its file, the older one stays.
         let delete = format!("DELE {size}");
         ftp.commands(&[(&delete, 250), (&delete, 550)]);
@@ -359,6 +375,7 @@ async fn role_add_may_send_the_same_bytes_again() {
             ftp.upload(&store, other);
             ftp.command(&delete, 250);
         }
+
         ftp.upload(&store, &bytes);
         ftp.upload(&format!("APPE {size}"), b"more");
         ftp.command(&delete, 250);
@@ -393,6 +410,7 @@ async fn role_add_keeps_every_picture_of_one_name() {
     let (cluster, owner) = one_node("ftp-one-name").await;
     let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
     let mut ftp = Ftp::login(&cluster, &key);
+
     for name in ["webcam.jpg", "upload.tmp"] {
         for seed in 1..=3 {
             ftp.upload(&format!("STOR {name}"), &picture(seed, 100));
@@ -402,7 +420,8 @@ async fn role_add_keeps_every_picture_of_one_name() {
         ftp.expect(426);
         ftp.command(&format!("DELE {name}"), 550);
     }
-    // The new name is the free name that the file has already.
+
+    // Renaming a file to the free name that the node has already given it must succeed.
     ftp.transfer("STOR webcam.jpg", 150).write_all(&picture(4, 100)).unwrap();
     let reply = ftp.expect(226);
     let (_, free_name) = reply.split_once("stored as ").unwrap();
@@ -418,6 +437,7 @@ async fn own_file_can_be_continued() {
     let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
     let (mut owner, mut ftp) = (Ftp::login(&cluster, &owner), Ftp::login(&cluster, &key));
     let clip = Noise::new(1, 400_000).into_bytes();
+
     ftp.upload("STOR clip", b"");
     ftp.upload("APPE clip", &clip[..100]);
     ftp.upload("APPE clip", &clip[100..200_000]);
@@ -459,6 +479,7 @@ async fn own_file_can_be_continued() {
 #[ignore = "end-to-end"]
 async fn rejections_are_logged_without_secrets() {
     let (cluster, key) = one_node("ftp-log").await;
+
     let mut ftp = Ftp::connect(&cluster);
     ftp.expect(220);
     ftp.commands(&[
@@ -467,10 +488,12 @@ async fn rejections_are_logged_without_secrets() {
         (&format!("PASS {}", key.id), 530),
     ]);
     ftp.commands(&[(&format!("USER {}", key.id), 331), ("PASS wrong", 530)]);
+
     let mut ftp = Ftp::login(&cluster, &key);
     for _ in 0..20 {
         ftp.commands(&[("AUTH TLS", 502), ("DELE missing", 550), ("CWD a\x1bb", 553)]);
     }
+
     let mut open: Vec<Ftp> = (0..62).map(|_| Ftp::connect(&cluster)).collect();
     open.iter_mut().for_each(|ftp| _ = ftp.expect(220));
     Ftp::connect(&cluster).expect(421);
@@ -509,11 +532,13 @@ async fn download_waits_for_a_permit() {
     let mut ftp = Ftp::login(&cluster, &key);
     // More than the buffers of a connection hold.
     ftp.upload("STOR large", &vec![7; 48 << 20]);
+
     let stall = |_| {
         let mut ftp = Ftp::login(&cluster, &key);
         (ftp.transfer("RETR large", 150), ftp)
     };
     let mut stalled: Vec<_> = (0..PERMITS).map(stall).collect();
+
     ftp.transfer("RETR large", 451);
     stalled.pop();
     ftp.transfer("RETR large", 150);
@@ -528,6 +553,7 @@ async fn http_and_ftp_requests_are_counted_once() {
     let cluster = cluster.formed().await;
     cluster.bucket("cams").await;
     let key = cluster.access_key("camera", &["--prefix", "cams/"]).await;
+
     let counts = || {
         let (mut socket, mut text) = (connect(port), String::new());
         socket.write_all(b"GET /metrics HTTP/1.1\r\nHost: node\r\n\r\n").unwrap();

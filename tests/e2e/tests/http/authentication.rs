@@ -37,6 +37,7 @@ async fn unauthenticated_requests_are_rejected() {
                 assert!(!text.contains(secret), "{what}: the response leaks a secret: {text}");
             }
         }
+
         let kept = endpoint.get("cams/private.txt").await.unwrap().expect("200");
         assert_eq!(kept.text(), VALUE);
         assert_eq!(endpoint.list("cams", "").await.unwrap(), ["private.txt"]);

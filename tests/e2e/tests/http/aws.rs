@@ -11,7 +11,7 @@ use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, export_authority, write};
 
 pub const BOTO3_CLIENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/boto3_client.py");
-/// Python has started by then, and has begun to write.
+/// Time for Python to start and begin writing.
 const BEGINNING: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -30,6 +30,7 @@ async fn boto3() {
     let [http, https] = ["http", "https"].map(|scheme| format!("{scheme}://{endpoint}"));
     print!("{}", python.run_ok(&[BOTO3_CLIENT, "calls", &http, "photos"]));
     print!("{}", python.run_ok(&[BOTO3_CLIENT, "calls", &https, "photos", "ca.pem"]));
+
     let steady = python.start(&[BOTO3_CLIENT, "steady", &https, "photos", "ca.pem"]);
     tokio::time::sleep(BEGINNING).await;
     print!("{}", survives_leader_kill(&mut cluster, leader, steady).await.out);
@@ -53,14 +54,17 @@ async fn aws_cli() {
         let address = cluster.nodes[node].http_address();
         let endpoint = format!("--endpoint-url={scheme}://{address}");
         let run_ok = |args: &[&str]| aws.run_ok(&[&[endpoint.as_str()], args].concat());
-        // The first is sent in parts.
+
+        // The film is large enough for a multipart upload.
         run_ok(&["s3", "cp", "film.mp4", "s3://photos/film.mp4"]);
         let sync = ["s3", "sync", "--no-progress", "folder", "s3://photos/folder"];
         run_ok(&sync);
         assert_eq!(run_ok(&sync), "", "everything is there already");
+
         let listed = run_ok(&["s3", "ls", "--recursive", "s3://photos/"]);
         assert!(listed.contains(" 20000000 film.mp4\n"), "{listed}");
         assert!(listed.contains(" 300000 folder/b/picture 3.jpg\n"), "{listed}");
+
         run_ok(&["s3", "cp", "s3://photos/film.mp4", "film back.mp4"]);
         assert_same(&home.join("film back.mp4"), &home.join("film.mp4"));
         run_ok(&["s3", "sync", "s3://photos/folder", &format!("back by {scheme}")]);
@@ -72,7 +76,7 @@ async fn aws_cli() {
         aws.run(&[&[endpoint.as_str()], &once[..]].concat()).assert_failure("PreconditionFailed");
 
         if scheme == "http" {
-            // In the region us-east-1, aws presigns URLs with version 2.
+            // In the region us-east-1, aws would presign the URL with signature version 2.
             let signed = run_ok(&["--region=home", "s3", "presign", "s3://photos/folder/a/picture 1.jpg"]);
             let mut request = Request::new(&address, "GET", "");
             request.path = signed.trim().split_once(&address).expect("it is an address here").1.into();
@@ -82,6 +86,7 @@ async fn aws_cli() {
                 "other bytes by {signed}"
             );
         }
+
         run_ok(&["s3", "rm", "--recursive", "s3://photos/"]);
         assert_eq!(run_ok(&["s3", "ls", "--recursive", "s3://photos/"]), "");
     }
@@ -97,6 +102,7 @@ async fn s3cmd() {
     let cluster = cluster.formed().await;
     let key = prepared(&cluster).await;
     fill(&home);
+
     let address = cluster.nodes[0].http_address();
     let settings = format!(
         "[default]\naccess_key = {}\nsecret_key = {}\nhost_base = {address}\nhost_bucket = {address}\n\
@@ -108,13 +114,16 @@ async fn s3cmd() {
     s3cmd.run_ok(&["put", "film.mp4", "s3://photos/film.mp4"]);
     s3cmd.run_ok(&["get", "s3://photos/film.mp4", "back.mp4"]);
     assert_same(&home.join("back.mp4"), &home.join("film.mp4"));
+
     s3cmd.run_ok(&["sync", "folder/", "s3://photos/folder/"]);
     assert_eq!(s3cmd.run_ok(&["sync", "folder/", "s3://photos/folder/"]), "", "everything is there already");
     let listed = s3cmd.run_ok(&["ls", "--recursive", "s3://photos/"]);
     assert!(listed.contains("s3://photos/folder/b/picture 3.jpg\n"), "{listed}");
+
     fs::create_dir(home.join("back")).unwrap();
     s3cmd.run_ok(&["sync", "s3://photos/folder/", "back/"]);
     assert_same(&home.join("back"), &home.join("folder"));
+
     s3cmd.run_ok(&["del", "--recursive", "--force", "s3://photos/"]);
     assert_eq!(s3cmd.run_ok(&["ls", "--recursive", "s3://photos/"]), "");
     cluster.assert_no_panics();

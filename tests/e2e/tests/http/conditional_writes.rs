@@ -1,7 +1,8 @@
 //! Sixty-four clients write the same key at once, each under a condition, through all nodes, while the leader
 //! is killed. This detects a condition that is not checked atomically with its write.
 //!
-//! The value is a counter with the number of the write. For the checker, the counter is the key's revision.
+//! Each value holds a counter and the unique number of its write. The linearizability checker treats the
+//! counter as the key's revision.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -14,19 +15,20 @@ use linearizability::{Action, Call, Held, History, Reply, STEPS_MAX, When, check
 use tokio::task::JoinSet;
 
 const WRITERS: u64 = 64;
-/// Keys that all writers try to create.
+/// The number of keys that all writers try to create.
 const CREATIONS: u64 = 9;
 /// In every third round the leader is killed, after this delay times the number of the round.
 const LATER: Duration = Duration::from_millis(5);
-/// Counters that all writers increment, one after the other.
+/// The number of counters. All writers increment one counter, and then the next.
 const COUNTERS: u64 = 3;
 /// Increments of each counter before the leader's death, and at least as many after it.
 const INCREMENTS: u64 = 40;
-/// Between two increments of one writer, so that the history stays short enough for the checker.
+/// The pause between two increments of one writer, which keeps the history short enough for the checker.
 const PAUSE: Duration = Duration::from_millis(50);
-/// The number of the first client that reads at the end.
+/// Keeps the client numbers of the final reads above those of the writers.
 const LAST_READER: u64 = 1_000;
 
+/// The outcome of a write, as its client sees it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fate {
     Done,
@@ -36,7 +38,7 @@ enum Fate {
     Unknown,
 }
 
-/// All that the writers of one key share.
+/// The state that the writers of one key share.
 struct Race {
     key: u64,
     endpoints: Vec<Endpoint>,
@@ -63,17 +65,20 @@ async fn only_one_create_wins() {
                 (history, fate)
             });
         }
+
         let leader_dies = key % 3 == 2;
         if leader_dies {
             tokio::time::sleep(LATER * key as u32).await;
             cluster.nodes[leader].kill();
         }
+
         let (mut history, mut fates) = (History::new(), Vec::new());
         while let Some(writer) = within(60, "each writer has its answer", writers.join_next()).await {
             let (seen, fate) = writer.unwrap();
             history.merge(seen);
             fates.push(fate);
         }
+
         let count = |fate: Fate| fates.iter().filter(|other| **other == fate).count() as u64;
         let (done, refused) = (count(Fate::Done), count(Fate::Refused));
         println!(
@@ -87,10 +92,12 @@ async fn only_one_create_wins() {
         } else {
             assert_eq!((done, refused), (1, WRITERS - 1), "key {key}, all nodes were up");
         }
+
         let last = race.read_everywhere(&mut history).await;
         assert!(done == 0 || last.is_some(), "key {key} was created, and is gone");
         judge(&history);
     }
+
     cluster.converged().await;
     cluster.assert_no_panics();
 }
@@ -104,25 +111,30 @@ async fn counter_loses_no_increment() {
         let race = Race::new(key, &endpoints);
         let mut history = History::new();
         assert_eq!(race.put(0, None, &mut history).await, Fate::Done, "nobody else creates the counter");
+
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             writers.spawn(race.clone().increment(writer));
         }
+
         race.wait_for_progress("at first").await;
         cluster.nodes[leader].kill();
         race.wait_for_progress("after the leader has died").await;
         cluster.nodes[leader].start();
         cluster.settled().await;
+
         race.stop.store(true, Ordering::Relaxed);
         while let Some(seen) = within(60, "each writer has its answer", writers.join_next()).await {
             history.merge(seen.unwrap());
         }
+
         let last = race.read_everywhere(&mut history).await.expect("the counter is gone").revision;
         let (done, unknown) = (race.done.load(Ordering::Relaxed), race.unknown.load(Ordering::Relaxed));
         println!("counter {key}: {last} after {done} increments and {unknown} of unknown outcome");
         assert!((done..=done + unknown).contains(&last), "counter {key} is {last}");
         judge(&history);
     }
+
     cluster.converged().await;
     cluster.assert_no_panics();
 }
@@ -161,12 +173,12 @@ impl Race {
         format!("race/{}", self.key)
     }
 
-    /// The same client always uses the same node.
+    /// Returns the node that this client always uses.
     fn endpoint(&self, client: u64) -> &Endpoint {
         &self.endpoints[client as usize % self.endpoints.len()]
     }
 
-    /// Creates the counter, or increments it if it still is what was read.
+    /// Creates the counter if `read` is `None`. Otherwise increments it, provided that its ETag is unchanged.
     async fn put(&self, client: u64, read: Option<&(Held, String)>, history: &mut History) -> Fate {
         let value = self.writes.fetch_add(1, Ordering::Relaxed);
         let (when, next, header, condition) = match read {
@@ -175,11 +187,13 @@ impl Race {
                 (When::Revision(held.revision), held.revision + 1, "if-match", etag.as_str())
             }
         };
+
         let action = |reply| Action::Put { value, when, reply };
         let call = Call::new(client, self.key, action(None), self.now());
         let endpoint = self.endpoint(client);
         let request = endpoint.request("PUT", &self.path()).header(header, condition);
         let fate = fate(endpoint.send(request.body(format!("{next} {value}"))).await);
+
         match fate {
             Fate::Done => {
                 history.done(call, action(Some(Reply::Done { revision: Some(next) })), self.now());
@@ -189,16 +203,18 @@ impl Race {
                 history.unknown(call);
                 self.unknown.fetch_add(1, Ordering::Relaxed);
             }
-            // It is left out of the history, so the checker rejects any read of its value.
+            // The write is left out of the history, so the checker rejects any read of its value.
             Fate::Refused | Fate::NotExecuted => {}
         }
         fate
     }
 
-    /// The counter with its ETag. `Err` if the node does not answer.
+    /// Reads the counter and its ETag; `None` if it does not exist. Fails if the node does not answer, or
+    /// answers with a server error.
     async fn get(&self, client: u64, history: &mut History) -> Result<Option<(Held, String)>, String> {
         let call = Call::new(client, self.key, Action::Get { found: None }, self.now());
         let response = self.endpoint(client).get(&self.path()).await.map_err(|error| error.to_string())?;
+
         let found = match response.status {
             200 => {
                 let text = response.text();
@@ -212,6 +228,7 @@ impl Race {
             500.. => return Err(response.to_string()),
             _ => panic!("a read was refused: {response}"),
         };
+
         history.done(call, Action::Get { found: found.as_ref().map(|(held, _)| *held) }, self.now());
         Ok(found)
     }
@@ -239,12 +256,14 @@ impl Race {
     async fn read_everywhere(&self, history: &mut History) -> Option<Held> {
         let mut found = Vec::new();
         for reader in 0..self.endpoints.len() as u64 {
-            // `LAST_READER` keeps the numbers of the clients apart, and not the nodes.
+            // Adding a multiple of the number of nodes gives an unused client number that maps to node
+            // `reader`.
             let client = LAST_READER * self.endpoints.len() as u64 + reader;
             let read =
                 self.get(client, history).await.unwrap_or_else(|error| panic!("no last read: {error}"));
             found.push(read.map(|(held, _)| held));
         }
+
         assert!(found.iter().all(|held| *held == found[0]), "the nodes differ: {found:?}");
         found[0]
     }

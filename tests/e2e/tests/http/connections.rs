@@ -11,8 +11,9 @@ use tokio::task::JoinSet;
 use super::files::export_authority;
 use super::javascript::HTTP_PORT;
 
-/// The requests of one address that are active or waiting.
+/// How many requests from one address may be active or waiting.
 const ADMITTED: usize = 32 + 128;
+/// How many connections from one address may stay open between requests.
 const KEPT_ALIVE: usize = 64;
 
 async fn connect(address: &str, head: &str) -> BufReader<TcpStream> {
@@ -45,7 +46,7 @@ fn requests_wait_and_then_get_slow_down() {
         let address = format!("{}:{HTTP_PORT}", lan.boards[0].address);
         let request = |method, path: &str| Request::new(&address, method, path);
 
-        // These stay open until the end, and take nothing from the uploads.
+        // These idle connections stay open until the end, and must not count against the uploads.
         let mut idle = Vec::new();
         for number in 0..=KEPT_ALIVE {
             let mut socket = connect(&address, &request("HEAD", "cams").signed(&key).head()).await;
@@ -54,6 +55,7 @@ fn requests_wait_and_then_get_slow_down() {
             idle.push(socket);
         }
 
+        // Each upload holds back its body until `finish`, so the one beyond the limit is refused.
         let (finish, may_finish) = tokio::sync::watch::channel(false);
         let mut uploads = JoinSet::new();
         for number in 0..=ADMITTED {
@@ -68,6 +70,7 @@ fn requests_wait_and_then_get_slow_down() {
                 response_head(&mut socket).await
             });
         }
+
         let refused = uploads.join_next().await.unwrap().unwrap();
         assert!(refused.starts_with("HTTP/1.1 503"), "{refused}");
         request("PUT", "cams/late").body("x").signed(&key).send().await.unwrap().expect("503 SlowDown");

@@ -15,28 +15,34 @@ const EXIF: &[u8] = b"MM\0*\0\0\0\x08\
 /// S3's smallest part.
 const PART_BYTES: usize = 5 << 20;
 
+/// Encodes a box, the building block of HEIC and QuickTime files.
 fn boxed(kind: &[u8], parts: &[&[u8]]) -> Vec<u8> {
     let body = parts.concat();
     [&(body.len() as u32 + 8).to_be_bytes()[..], kind, &body].concat()
 }
 
-/// Files that end with their time, after so many bytes of pixels, with their extensions and types.
+/// Returns the extension, content type and bytes of three files whose time comes at the end, after
+/// `pixel_bytes` of pixels.
 fn files(pixel_bytes: usize) -> [(&'static str, &'static str, Vec<u8>); 3] {
     let pixels = vec![0; pixel_bytes];
+
     let heic_head = |offset: usize| {
         let iinf = boxed(b"iinf", &[b"\0\0\0\0\0\x01", &boxed(b"infe", &[b"\x02\0\0\0\0\x01\0\0Exif\0"])]);
         let iloc = boxed(b"iloc", &[b"\0\0\0\0\x40\0\0\x01\0\x01\0\0\0\x01", &(offset as u32).to_be_bytes()]);
         [boxed(b"ftyp", &[b"heic"]), boxed(b"meta", &[&[0; 4], &iinf, &iloc])].concat()
     };
     let heic = [heic_head(heic_head(0).len() + 8 + pixel_bytes), boxed(b"mdat", &[&pixels, &[0; 4], EXIF])];
+
     let chunk = |kind: &[u8], body: &[u8]| [kind, &(body.len() as u32).to_le_bytes(), body].concat();
     let webp = chunk(b"RIFF", &[b"WEBP".to_vec(), chunk(b"VP8 ", &pixels), chunk(b"EXIF", EXIF)].concat());
+
     let keys =
         boxed(b"keys", &[&1_u64.to_be_bytes(), &boxed(b"mdta", &[b"com.apple.quicktime.creationdate"])]);
     let date = boxed(&[0, 0, 0, 1], &[&boxed(b"data", &[&[0; 8], SHOWN.as_bytes(), b"+0200"])]);
     let exported = boxed(b"mvhd", &[&[0; 4], &3_840_000_000_u32.to_be_bytes()]);
     let movie = boxed(b"moov", &[&exported, &boxed(b"meta", &[&keys, &boxed(b"ilst", &[&date])])]);
     let video = [boxed(b"ftyp", &[b"qt  "]), boxed(b"mdat", &[&pixels]), movie];
+
     [
         ("heic", "image/heic", heic.concat()),
         ("webp", "image/webp", webp),
@@ -44,10 +50,11 @@ fn files(pixel_bytes: usize) -> [(&'static str, &'static str, Vec<u8>); 3] {
     ]
 }
 
-/// The second part begins in the middle of the time.
+/// Uploads `file` in two parts. The second begins in the middle of the embedded time.
 async fn put_in_parts(endpoint: &Endpoint, key: &str, file: &[u8]) {
     let send = async |request| endpoint.send(request).await.unwrap().expect("200");
     let id = send(endpoint.request("POST", key).query("uploads", "")).await.elements("UploadId").remove(0);
+
     let mut parts = String::new();
     for (number, part) in ["1", "2"].into_iter().zip(file.chunks(file.len() - 10)) {
         let request = endpoint.request("PUT", key).query("partNumber", number).query("uploadId", &id);
@@ -55,6 +62,7 @@ async fn put_in_parts(endpoint: &Endpoint, key: &str, file: &[u8]) {
         let etag = stored.header("etag").unwrap();
         parts += &format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
     }
+
     let list = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
     send(endpoint.request("POST", key).query("uploadId", &id).body(list)).await;
 }
@@ -76,18 +84,22 @@ async fn time_is_the_same_on_every_path() {
             fs::write(path("file"), &file).unwrap();
             cluster.cli(&["upload", &name("grpc"), &path("file")], 0);
             endpoint.put(&name("s3"), file.clone()).await.unwrap().expect("200");
+
             let mut ftp = Ftp::login(&cluster, &key);
             ftp.upload("STOR /cams/a/upload.tmp", &file);
             ftp.command("RNFR /cams/a/upload.tmp", 350);
             ftp.command(&format!("RNTO /{}", name("ftp")), 250);
+
             let post = endpoint.request("POST", "cams/a/").header("content-type", content_type).body(file);
             post.with_password(&key).send().await.unwrap().expect("201");
         }
     }
+
     for (extension, _, file) in files(PART_BYTES) {
         put_in_parts(endpoint, &format!("cams/a/20250101_000000.{extension}"), &file).await;
     }
-    // This one has nothing but its first name.
+
+    // This file has its time only in the name under which it is first stored.
     endpoint.put("cams/b/2025-07-13/10-15-42.gif", "GIF89a").await.unwrap().expect("200");
     cluster.cli(&["move", "cams/b/2025-07-13/", "cams/a/"], 0);
 
@@ -102,11 +114,13 @@ async fn time_is_the_same_on_every_path() {
         }
     };
     assert_dated("cams", "a/").await;
+
     cluster.cli(&["copy", "cams/a/", "photos/inbox/"], 0);
     assert_dated("photos", "inbox/").await;
     let album = "photos/party-2025-08-01/";
     cluster.cli(&["move", "photos/inbox/", album], 0);
     assert_dated("photos", "party").await;
+
     cluster.cli(&["backup", &path("backup")], 0);
     cluster.cli(&["bucket", "set", "photos", "--trash", "7d"], 0);
     for restore in [&["trash", "restore", album][..], &["restore", &path("backup")]] {

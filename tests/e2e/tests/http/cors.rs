@@ -30,6 +30,7 @@ async fn rules_are_replicated_and_restored() {
     cluster.bucket("cams").await;
     let endpoints = cluster.endpoints(&key);
     let first = &endpoints[0];
+
     for (at, endpoint) in endpoints.iter().enumerate() {
         allow(endpoint, &format!("{APP}:{at}")).await;
         assert!(is_allowed(&endpoints[(at + 1) % 3], &format!("{APP}:{at}")).await);

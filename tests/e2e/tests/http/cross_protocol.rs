@@ -9,7 +9,7 @@ use client::Source;
 use e2e::web::{Endpoint, Response, utc};
 use e2e::{Cluster, Discovery, Noise};
 
-/// The first is part of the log, the second a blob.
+/// A size that is stored in the log, and one that is stored as a blob.
 const SIZES: [u64; 2] = [1_000, 300_000];
 /// S3 allows no smaller parts, except for the last one.
 pub const PART_BYTES: usize = 5 << 20;
@@ -36,7 +36,7 @@ async fn all_clients_see_the_same_objects() {
     for (seed, bytes) in (1..).zip(SIZES) {
         for writer in ["command line", "library", "password", "signature"] {
             let key = format!("cams/{writer}/{bytes}.jpg");
-            // Each has bytes of its own.
+            // Each object has different bytes.
             let value = Noise::new(seed << 8 | all.len() as u64, bytes).into_bytes();
             let before = utc(SystemTime::now());
             match writer {
@@ -58,6 +58,7 @@ async fn all_clients_see_the_same_objects() {
             all.push(Stored { key, value, between: [before, utc(SystemTime::now())] });
         }
     }
+
     let key = "cams/parts/11.jpg".to_owned();
     let value = Noise::new(100, 2 * PART_BYTES as u64 + 11).into_bytes();
     let before = utc(SystemTime::now());
@@ -73,6 +74,7 @@ async fn all_clients_see_the_same_objects() {
         for node in &cluster.nodes {
             assert_eq!(node.kv().digest(key.as_bytes()).await.unwrap(), digest, "{key} at {}", node.name);
         }
+
         let mut headers = Vec::new();
         for endpoint in &endpoints {
             let by_password = endpoint.request("GET", key).with_password(&endpoint.key).send().await.unwrap();
@@ -89,6 +91,7 @@ async fn all_clients_see_the_same_objects() {
             "the endpoints return different headers for {key}: {headers:#?}"
         );
         assert_eq!(headers[0][..2], [Some(value.len().to_string()), Some("image/jpeg".into())], "{key}");
+
         let [before, after] = &stored.between;
         let time = listed_time(&endpoints[2], key).await;
         assert!(*before <= time && time <= *after, "{key}, written from {before} to {after}, says {time}");
@@ -112,7 +115,7 @@ fn describe(response: &Response) -> [Option<String>; 6] {
     headers
 }
 
-/// Without the fraction of a second.
+/// Returns the key's `LastModified` in a listing, without the fraction of a second.
 async fn listed_time(endpoint: &Endpoint, key: &str) -> String {
     let (bucket, name) = key.split_once('/').unwrap();
     let request = endpoint.request("GET", bucket).query("list-type", "2").query("prefix", name);
@@ -122,11 +125,12 @@ async fn listed_time(endpoint: &Endpoint, key: &str) -> String {
     times[0].chars().take("2026-12-20T09:38:12".len()).collect()
 }
 
-/// Each part goes to another node.
+/// Stores `value` with a multipart upload, sending the parts to the endpoints in turn.
 pub async fn put_in_parts(endpoints: &[Endpoint], key: &str, value: &Bytes) {
     let begin = endpoints[0].request("POST", key).query("uploads", "");
     let begun = endpoints[0].send(begin).await.unwrap().expect("200");
     let upload = begun.elements("UploadId").pop().unwrap_or_else(|| panic!("no upload began: {begun}"));
+
     let mut list = String::new();
     for (at, part) in value.chunks(PART_BYTES).enumerate() {
         let (endpoint, number) = (&endpoints[at % endpoints.len()], (at + 1).to_string());
@@ -135,10 +139,11 @@ pub async fn put_in_parts(endpoints: &[Endpoint], key: &str, value: &Bytes) {
         let etag = taken.header("etag").expect("each part has an ETag");
         list += &format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>");
     }
+
     let endpoint = &endpoints[endpoints.len() - 1];
     let request = endpoint.request("POST", key).query("uploadId", &upload);
     let list = format!("<CompleteMultipartUpload>{list}</CompleteMultipartUpload>");
     let done = endpoint.send(request.body(list)).await.unwrap().expect("200");
-    // The status is sent before the parts are read, so an error may stand in the body.
+    // The status is sent before the parts are read, so the body may still report an error.
     assert_eq!(done.elements("ETag").len(), 1, "the parts were not put together: {done}");
 }

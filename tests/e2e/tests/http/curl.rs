@@ -45,6 +45,7 @@ async fn put_get_resume_and_post() {
     let user = curl(cluster.access_key("laptop", &[]).await);
     let camera = curl(cluster.access_key("front", &["--role", "add", "--prefix", "cams/front/"]).await);
     cluster.bucket("cams").await;
+
     let url = |node: usize, path: &str| format!("http://{}{path}", cluster.nodes[node].http_address());
     let file = |name: &str| home.join(name);
     write(&file("1.jpg"), 1, PICTURE_BYTES);
@@ -59,6 +60,7 @@ async fn put_get_resume_and_post() {
     for line in ["content-length: 500000", "content-type: image/jpeg", "etag:", "last-modified:"] {
         assert!(head.contains(line), "no {line} in {head}");
     }
+
     user.run_ok(&["-r", "499990-", "-o", "end", &stored]);
     let content = fs::read(file("1.jpg")).unwrap();
     assert_eq!(fs::read(file("end")).unwrap(), content[499_990..]);
@@ -88,6 +90,7 @@ async fn put_get_resume_and_post() {
         user.run_ok(&["-o", "fetched", &url(0, &scene.replace(".jpg", end))]);
         assert_same(&file("fetched"), &file(sent));
     }
+
     let too_many = ["-F", "event=@event.xml"].repeat(17);
     assert_eq!(user.ask(&[&[url(0, "/cams/many/").as_str()], &too_many[..]].concat()).0, "400");
     assert!(!user.run_ok(&[&url(0, "/cams?list-type=2")]).contains("many/"));
@@ -108,6 +111,7 @@ async fn put_get_resume_and_post() {
 fn posted(curl: &Curl, args: &[&str]) -> String {
     let (status, response) = curl.ask(args);
     assert_eq!(status, "201", "{response}");
+
     let location = response.lines().find_map(|line| {
         let (name, value) = line.split_once(':')?;
         name.eq_ignore_ascii_case("location").then(|| value.trim().to_owned())

@@ -36,6 +36,7 @@ async fn is_served_reloaded_and_watched() {
     cluster.set("RUSTY_KV_NETWORK_HTTPS_KEY", home.join("live.key").to_str().unwrap());
     let cluster = cluster.formed().await;
     cluster.access_key("phone", &[]).await;
+
     for (ca, key, days) in [("old", "rsa:2048", "3"), ("new", "ec -pkeyopt ec_paramgen_curve:P-384", "60")] {
         Program::at("sh", &home).run_ok(&["-ec", ISSUE, "sh", ca, key, days]);
     }
@@ -54,7 +55,7 @@ async fn is_served_reloaded_and_watched() {
         eventually(TIMEOUT_S, text, &alerts, |shown| shown.contains(text)).await;
     };
 
-    // The node has started without its files, and gives its root to anybody.
+    // The node has started without the certificate files, and serves the cluster's root without a login.
     shows("live.chain: No such file").await;
     curl.run_ok(&["-fsS", "-o", "cluster.pem", &format!("http://{address}/-/ca.crt")]);
     assert_eq!(fs::read(home.join("cluster.pem")).unwrap(), cluster.command(&["ca", "export"]).stdout);
@@ -66,7 +67,7 @@ async fn is_served_reloaded_and_watched() {
     assert!(accepts("old.pem", NAME));
     assert!(accepts("cluster.pem", "localhost") && accepts("cluster.pem", "127.0.0.1"));
 
-    // Half a renewal changes nothing.
+    // A new chain without its key leaves the old certificate in use.
     install("new", "chain");
     shows("the private key does not belong to the certificate").await;
     assert!(accepts("old.pem", NAME));

@@ -33,6 +33,7 @@ async fn every_protocol_fails_on_a_damaged_range() {
     cluster.bucket("cams").await;
     let endpoints = cluster.endpoints(&key);
     let node = &cluster.nodes[0];
+
     // The range spans two parts, and only the first is large enough to have its checksums on the disk.
     let range = PART_BYTES - 400_000..PART_BYTES + 400_000;
     let mut seeds = 1..;
@@ -43,12 +44,14 @@ async fn every_protocol_fails_on_a_damaged_range() {
             let part = value.chunks(PART_BYTES).nth(damaged / PART_BYTES).unwrap();
             let file =
                 File::options().write(true).open(node.blob_file(blake3::hash(part).as_bytes())).unwrap();
+
             if has_cache {
                 let bytes = reader.read(node, &endpoints[0], &range).await;
                 assert!(bytes == Some(value.slice(range.clone())), "{reader:?} cannot read an intact file");
             } else {
                 fs::remove_dir_all(node.data_dir().join("blobs/checksums")).unwrap();
             }
+
             file.write_all_at(&[!value[damaged]], (damaged % PART_BYTES) as u64).unwrap();
             let bytes = reader.read(node, &endpoints[0], &range).await;
             assert!(bytes.is_none(), "{reader:?} succeeds with damage at {damaged}; cache: {has_cache}");
@@ -66,6 +69,7 @@ async fn scrub_brings_the_checksums_up_to_date() {
     let dir = cluster.nodes[0].data_dir().join("blobs/checksums");
     let file = dir.join(blake3::Hash::from(video.hash()).to_string());
     let on_receipt = fs::read(&file).unwrap();
+
     // As if an older version had deleted one video and received another.
     let orphan = dir.join(blake3::hash(b"deleted").to_string());
     fs::rename(&file, &orphan).unwrap();
@@ -75,7 +79,7 @@ async fn scrub_brings_the_checksums_up_to_date() {
 }
 
 impl Reader {
-    /// Returns `None` if the client sees an error.
+    /// Reads a range of `KEY` with this protocol. Returns `None` if the client sees an error.
     async fn read(self, node: &Node, endpoint: &Endpoint, range: &Range<usize>) -> Option<Bytes> {
         let span = format!("{}-{}", range.start, range.end - 1);
         match self {
@@ -113,10 +117,12 @@ async fn copy_part(endpoint: &Endpoint, span: &str) -> Option<Bytes> {
     const COPY: &str = "cams/copy";
     let begun = endpoint.send(endpoint.request("POST", COPY).query("uploads", "")).await.unwrap();
     let upload = begun.elements("UploadId").remove(0);
+
     let copy = endpoint.request("PUT", COPY).query("partNumber", "1").query("uploadId", &upload);
     let copy =
         copy.header("x-amz-copy-source", KEY).header("x-amz-copy-source-range", &format!("bytes={span}"));
     let etag = copy.signed(&endpoint.key).send().await.unwrap().elements("ETag").pop()?;
+
     let part = format!("<Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part>");
     let list = format!("<CompleteMultipartUpload>{part}</CompleteMultipartUpload>");
     endpoint.send(endpoint.request("POST", COPY).query("uploadId", &upload).body(list)).await.unwrap();
@@ -130,6 +136,7 @@ async fn download(node: &Node, range: &Range<usize>) -> Option<Bytes> {
         length: range.len() as u64,
         revision: 0,
     };
+
     let mut stream = node.kv().service().download(request).await.ok()?.into_inner();
     let mut bytes = Vec::new();
     while let Some(message) = stream.message().await.ok()? {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::files::{assert_same, date, dates, write};
 use super::rclone::configured;
 
-/// Empty, part of the log, sent from memory, and streamed from the file.
+/// Sizes of files that are empty, stored in the log, sent from memory, and streamed from the disk.
 const SIZES: [u64; 4] = [0, 1_000, 100_000, 1_000_000];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -23,6 +23,7 @@ async fn files_keep_their_modification_times() {
         write(&source.join(format!("{bytes}.jpg")), seed, bytes);
         date(&source.join(format!("{bytes}.jpg")), seed);
     }
+
     let assert_restored = |folder: &str| {
         assert_same(&source, &home.join(folder));
         assert_eq!(dates(&home.join(folder)), dates(&source), "{folder}");
@@ -31,11 +32,12 @@ async fn files_keep_their_modification_times() {
         cluster.cli(&["download", &format!("photos/{folder}/"), &path(folder)], 0);
         assert_restored(folder);
     };
+
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("photos").await;
 
     fs::create_dir(home.join("single")).unwrap();
-    // A file with a second name is overwritten in place.
+    // A file with a second hard link is overwritten in place.
     fs::write(home.join("link"), "old").unwrap();
     fs::hard_link(home.join("link"), home.join("single/1000.jpg")).unwrap();
     for bytes in SIZES {
@@ -51,6 +53,7 @@ async fn files_keep_their_modification_times() {
     cluster.cli(&["move", "outside/", "photos/moved/"], 0);
     assert!(!cluster.cli(&["list", "--older-than", "1d"], 0).contains(".jpg"), "ages go by the write");
     assert!(cluster.cli(&["list", "--newer-than", "1d"], 0).contains("photos/moved/0.jpg"));
+
     cluster.cli(&["backup", &path("backup")], 0);
     cluster.cli(&["delete", "--prefix", "photos/moved/", "--yes"], 0);
     cluster.cli(&["restore", &path("backup")], 0);
@@ -72,6 +75,7 @@ async fn exif_times_and_date_conditions() {
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("photos").await;
     let endpoint = &cluster.endpoints(&key)[0];
+
     let mut photograph = [
         &b"\xff\xd8\xff\xe1\0\x48Exif\0\0MM\0*\0\0\0\x08"[..],
         b"\0\x01\x87\x69\0\x04\0\0\0\x01\0\0\0\x1a\0\0\0\0",
@@ -79,12 +83,14 @@ async fn exif_times_and_date_conditions() {
         b"2025:07:13 10:15:42\0",
     ]
     .concat();
+
     // Small values take another path through the node than large ones.
     for bytes in [1_000, 100_000] {
         photograph.resize(bytes, 0);
         let file = cluster.path().join("1.jpg");
         fs::write(&file, &photograph).unwrap();
         cluster.cli(&["upload", "photos/1.jpg", file.to_str().unwrap()], 0);
+
         let request = endpoint.request("GET", "-/file").query("key", "photos/1.jpg");
         let response = request.with_password(&key).send().await.unwrap().expect("200");
         let shown: Value = serde_json::from_slice(&response.body).unwrap();

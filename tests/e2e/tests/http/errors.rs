@@ -51,7 +51,7 @@ async fn truncated_or_endless_body_stores_nothing() {
         }
     }
 
-    // The node must stop reading long before the end: the text of a request has a limit.
+    // The node must stop reading long before the end, because an XML body has a size limit.
     let mut endless = endpoints[1].request("POST", "cams").query("delete", "");
     endless.body = vec![noise(3, MIB); 1_024];
     if let Ok(response) = endless.signed(&key).send().await {
@@ -69,6 +69,7 @@ async fn truncated_or_endless_body_stores_nothing() {
         within(AFTER_SILENT_CLIENTS.as_secs(), "an upload beside silent ones", endpoints[0].send(late)).await;
     late.unwrap().expect("200");
     drop(silent);
+
     for endpoint in &endpoints {
         assert_eq!(endpoint.list("cams", "").await.unwrap(), ["late.jpg"]);
     }
@@ -86,25 +87,30 @@ async fn errors_have_s3_codes() {
     cluster.bucket("cams").await;
     let endpoints = cluster.endpoints(&key);
     endpoints[0].put("cams/a/b", "value").await.unwrap().expect("200");
+
     for (endpoint, number) in endpoints.iter().zip(0..) {
         for (request, expected) in mistakes(endpoint) {
             let what = format!("{} {} {:?}", request.method, request.path, request.query);
             let response = endpoint.send(request).await.unwrap_or_else(|error| panic!("{what}: {error}"));
             assert_eq!(response.verdict(), expected, "{what}: {response}");
         }
+
         // An encoded slash is a slash.
         let mut encoded = endpoint.request("GET", "");
         encoded.path = "/cams/a%2Fb".into();
         assert_eq!(encoded.with_password(&endpoint.key).send().await.unwrap().expect("200").text(), "value");
-        // Deleting what is not there is no mistake.
+
+        // Deleting a missing key is not an error.
         endpoint.send(endpoint.request("DELETE", "cams/none")).await.unwrap().expect("204");
-        // Names are text, whatever they look like.
+
+        // Special characters in a name are taken literally.
         let odd = format!("cams/odd/{number} ü+&%2F?#'\"<>\\..");
         endpoint.put(&odd, "odd").await.unwrap().expect("200");
         for other in &endpoints {
             assert_eq!(other.get(&odd).await.unwrap().expect("200").text(), "odd", "{odd}");
         }
     }
+
     assert_eq!(endpoints[1].list("cams", "a").await.unwrap(), ["a/b"]);
     assert_eq!(endpoints[1].list("cams", "").await.unwrap().len(), 1 + endpoints.len());
     cluster.assert_no_panics();

@@ -5,10 +5,10 @@ use std::time::Duration;
 use e2e::Cluster;
 use e2e::web::{Finished, Running};
 
-/// Long enough for the others to elect a leader, and for it to do some of the work.
+/// How long the leader stays down: enough for a new leader to be elected and do some of the work.
 const ABSENCE: Duration = Duration::from_secs(1);
 
-/// Waits until the program has ended, which it must do as if nothing had happened.
+/// Kills and restarts the leader, then waits for `program`, which must succeed.
 pub async fn survives_leader_kill(cluster: &mut Cluster, leader: usize, mut program: Running) -> Finished {
     assert!(!program.is_over(), "it ended before the leader could die: {:?}", program.end());
     cluster.nodes[leader].kill();

@@ -14,7 +14,7 @@ pub fn write(path: &Path, seed: u64, bytes: u64) {
     fs::write(path, Noise::new(seed, bytes).into_bytes()).unwrap();
 }
 
-/// Gives the file a time of its own, years ago.
+/// Sets the file's modification time to one years ago that depends on `seed`.
 pub fn date(path: &Path, seed: u64) {
     let time = UNIX_EPOCH + Duration::from_secs(1_500_000_000 + 1_000 * seed) + Duration::from_millis(123);
     File::options().write(true).open(path).unwrap().set_modified(time).unwrap();
@@ -28,7 +28,7 @@ pub fn assert_same(one: &Path, other: &Path) {
     assert!(output.status.success(), "they differ:\n{printed}");
 }
 
-/// The times of all files below a folder.
+/// Returns the modification times of all files below a folder, by relative path.
 pub fn dates(folder: &Path) -> BTreeMap<PathBuf, SystemTime> {
     let files = files_below(folder).into_iter();
     files.map(|(path, meta)| (path.strip_prefix(folder).unwrap().into(), meta.modified().unwrap())).collect()

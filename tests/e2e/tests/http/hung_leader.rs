@@ -6,7 +6,7 @@ use client::Source;
 use e2e::web::Request;
 use e2e::{Cluster, Discovery, SlowSync, free_ports};
 
-/// Longer than the test.
+/// How long a sync of the hung disk takes: longer than the test.
 const SYNC_MS: u64 = 3_600_000;
 const TIMED_OUT: &str = "rusty_kv_proposals_failed_total{outcome=\"unknown\"}";
 
@@ -25,11 +25,13 @@ async fn write_follows_the_new_leader() {
             cluster.nodes[index].env.extend(disks[index].env());
             cluster.nodes[index].env.push(("RUSTY_KV_NETWORK_METRICS".into(), metrics[index].clone()));
         }
+
         let cluster = cluster.formed().await;
         cluster.bucket("cams").await;
         let endpoints = cluster.endpoints(&cluster.access_key("camera", &[]).await);
         let leader = cluster.settled().await;
         let follower = cluster.followers(leader)[0];
+
         let timed_out = async || {
             let text = Request::new(&metrics[leader], "GET", "metrics").send().await.unwrap().text();
             text.lines().find(|line| line.starts_with(TIMED_OUT)).expect("it is a metric").to_owned()
@@ -46,6 +48,7 @@ async fn write_follows_the_new_leader() {
         // A large value over gRPC waits for the leader's own disk, and has to start again at the next leader.
         let (large, progress) = (Source::Bytes(vec![7; 300_000].into()), &mut |_, _| {});
         let (put, uploaded) = tokio::join!(put.send(), client.put(b"large", large, None, progress));
+
         put.unwrap().expect("200");
         uploaded.expect("the new leader takes it");
         assert_eq!(timed_out().await, before, "the write waited for the former leader's timeout");

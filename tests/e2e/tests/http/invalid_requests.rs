@@ -7,7 +7,7 @@ use e2e::{Cluster, Discovery};
 const RULE: &str = "<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status>\
     <Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>";
 
-/// With the buckets `cams` and `photos`, and the file `photos/1.jpg`.
+/// Starts a node with the buckets `cams` and `photos`, and the file `photos/1.jpg`.
 async fn one_node(test: &str) -> (Cluster, Endpoint) {
     let cluster = Cluster::new(test, 1, Discovery::Alone).serving_http().formed().await;
     cluster.bucket("cams").await;
@@ -30,7 +30,8 @@ async fn bucket_in_the_host_is_rejected() {
         headers: vec![("host".into(), format!("{host}:50080"))],
         ..endpoint.request(method, path)
     };
-    // From the calls that are rejected at the most hosts to those that are rejected at the fewest.
+
+    // Groups of calls, from those that the most host names reject to those that the fewest do.
     let calls = |host| {
         let root = |name, value| at(host, "GET", "").query(name, value);
         [
@@ -51,6 +52,7 @@ async fn bucket_in_the_host_is_rejected() {
             ],
         ]
     };
+
     // Each kind of host, with the number of these groups that it rejects.
     for (hosts, rejected) in [
         (&["10.0.0.1", "[::1]", "localhost", "node1", "node1.local", "node1.example.com", "nas"][..], 0),
@@ -69,6 +71,7 @@ async fn bucket_in_the_host_is_rejected() {
         }
         assert_unchanged(&cluster, &endpoint).await;
     }
+
     at("cams.node1.lan", "GET", "photos/1.jpg")
         .with_password(&endpoint.key)
         .send()
@@ -105,6 +108,7 @@ async fn mistyped_request_changes_nothing() {
         endpoint.request("PUT", "photos/1.jpg").query("partNumber", "2").body("part"),
         endpoint.request("DELETE", "photos/1.jpg").query("uploadid", "7"),
     ]);
+
     for request in mistyped {
         let response = endpoint.send(request.clone()).await.unwrap();
         assert_eq!(response.status, 400, "{request:?}: {response}");
@@ -112,7 +116,7 @@ async fn mistyped_request_changes_nothing() {
     }
     assert_unchanged(&cluster, &endpoint).await;
 
-    // S3 does not know the size of a bucket, so that rule stays.
+    // S3's lifecycle rules cannot express a bucket's size limit, so deleting them keeps that limit.
     endpoint.send(lifecycle("DELETE")).await.unwrap().expect("204");
     let post = endpoint.request("POST", "cams/").body(vec![7; 2_000]).with_password(&endpoint.key);
     post.send().await.unwrap().expect("507");

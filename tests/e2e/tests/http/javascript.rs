@@ -22,6 +22,7 @@ fn aws_sdk() {
         cluster.start();
         cluster.settled().await;
         cluster.bucket("photos").await;
+
         let login = |key: AccessKey| format!("{}:{}", key.id, key.secret);
         let adder = cluster.access_key("inbox", &["--role", "add", "--prefix", "photos/inbox/"]).await;
         let node = node
@@ -29,6 +30,7 @@ fn aws_sdk() {
             .with("ADD_KEY", &login(adder))
             .with("READ_KEY", &login(cluster.access_key("viewer", &["--role", "read"]).await))
             .with("NODE_EXTRA_CA_CERTS", &export_authority(&cluster, &home.join("ca.pem")).to_string_lossy());
+
         for scheme in ["http", "https"] {
             let endpoint = format!("{scheme}://{}:{HTTP_PORT}", lan.boards[0].address);
             print!("{}", node.run_ok(&[CLIENT, &endpoint, "photos"]));

@@ -22,6 +22,7 @@ async fn printed_commands_work() {
         folders.push(Program::find(name, &home).folder());
     }
     cluster.bucket("photos").await;
+
     let output = cluster.command(&["key", "new", "laptop"]);
     let printed = String::from_utf8(output.stdout).unwrap();
     let lines: Vec<&str> = printed.lines().skip_while(|line| !line.starts_with("curl ")).collect();
@@ -30,6 +31,7 @@ async fn printed_commands_work() {
         let is_there = lines.iter().any(|line| line.starts_with(&format!("{name} ")));
         assert!(is_there, "no line for {name}: {printed}{}", String::from_utf8_lossy(&output.stderr));
     }
+
     // Without an access key, some programs would look for one elsewhere in the network.
     let export = lines.iter().position(|line| line.starts_with("export AWS_ACCESS_KEY_ID="));
     let first = lines.iter().position(|line| line.starts_with("restic ") || line.starts_with("aws "));
@@ -55,7 +57,7 @@ async fn printed_commands_work() {
     cluster.assert_no_panics();
 }
 
-/// In a bucket that rclone has created, a later `rclone sync` would delete for good.
+/// A bucket that rclone created would have no trash, so a later `rclone sync` would delete files for good.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn no_bucket_lacks_its_trash_unnoticed() {
@@ -64,6 +66,7 @@ async fn no_bucket_lacks_its_trash_unnoticed() {
     write(&home.join("photos/1.jpg"), 1, 1_000);
     let rclone = Program::find("rclone", &home);
     cluster.bucket("other").await;
+
     let printed = cluster.cli(&["key", "new", "laptop", "--prefix", "photos/"], 0);
     let lines: Vec<&str> = printed.lines().filter(|line| line.starts_with("rclone c")).collect();
     let script = ["-ec", &lines.join("\n")];

@@ -24,6 +24,7 @@ async fn parallel_uploads_use_little_memory() {
     if mib < FILE_MAX_MIB {
         println!("little free space: files of {mib} MiB instead of {FILE_MAX_MIB}");
     }
+
     let cluster = cluster.formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("films").await;
@@ -35,6 +36,7 @@ async fn parallel_uploads_use_little_memory() {
         let first = Noise::new(number, MIB).into_bytes();
         std::iter::once(first).chain((1..mib).map(|_| chunk.clone())).collect()
     };
+
     let start = Instant::now();
     let mut uploads = JoinSet::new();
     for number in 1..=FILES {

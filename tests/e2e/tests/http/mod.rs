@@ -1,5 +1,5 @@
-//! The nodes' HTTP listener, tested with real S3 clients and with invalid requests. In most tests a node is
-//! killed meanwhile.
+//! The nodes' HTTP listener, tested with real S3 clients and with invalid requests. Several tests kill a node
+//! meanwhile.
 
 mod authentication;
 pub mod aws;

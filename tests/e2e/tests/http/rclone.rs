@@ -12,7 +12,8 @@ use super::files::{assert_same, date, dates, write};
 const SMALL_FILES: u64 = 60;
 /// By then rclone has started to copy.
 const BEGINNING: Duration = Duration::from_secs(1);
-/// rclone uploads a larger file in parts, and compares the hash that it has left with them.
+/// Flags that make rclone upload files above 5 MiB in parts. It then compares them by a hash that it stores
+/// with each upload.
 const IN_PARTS: [&str; 2] = ["--s3-upload-cutoff=5M", "--s3-chunk-size=5M"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -27,6 +28,7 @@ async fn sync_survives_leader_kill() {
     }
     write(&source.join("film.mp4"), 1_000, 20_000_000);
     date(&source.join("film.mp4"), 1_000);
+
     let rclone = Program::find("rclone", &home);
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("photos").await;
@@ -56,7 +58,7 @@ async fn sync_survives_leader_kill() {
         survives_leader_kill(&mut cluster, leader, copying).await;
         is_equal();
 
-        // Two files get other bytes, one gets another time only, and one goes.
+        // Two files get new contents, one gets only a new time, and one is deleted.
         write(&source.join("film.mp4"), 1_000 + turn, 20_000_000);
         write(&source.join(name(10 + turn)), 1_000, 2_000);
         date(&source.join(name(20 + turn)), 1_000);
@@ -71,15 +73,17 @@ async fn sync_survives_leader_kill() {
         rclone.run_ok(&["purge", &there]);
         assert_eq!(rclone.run_ok(&["lsf", "there:photos"]), "", "{provider}");
     }
+
     cluster.converged().await;
     cluster.assert_no_panics();
 }
 
-/// Names that have to be encoded in more than one way.
+/// Returns a file name that has to be escaped in more than one way.
 fn name(seed: u64) -> String {
     format!("Köln & more/{}/picture {seed} +1.jpg", seed % 7)
 }
 
+/// Returns rclone with the remote `there:` pointing to `endpoint`.
 pub fn configured(rclone: &Program, provider: &str, endpoint: &str, key: &AccessKey) -> Program {
     let settings = [
         ("TYPE", "s3"),

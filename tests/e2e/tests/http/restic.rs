@@ -9,11 +9,11 @@ use e2e::{Cluster, Discovery, eventually};
 use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, write};
 
-/// In addition to some large files.
+/// The number of small files in the backup, which also has a few large ones.
 const SMALL_FILES: u64 = 3_000;
 /// At this rate a backup of 60 MB takes at least six seconds, during which the leader dies.
 const UPLOAD_KIB_PER_S: &str = "10000";
-/// Small, so that there are many of them to store while the leader dies.
+/// The size of restic's pack files: small, so that there are many to store while the leader dies.
 const PACK_MIB: &str = "4";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -38,6 +38,7 @@ async fn backup_survives_leader_kill() {
         .with("RESTIC_REPOSITORY", &format!("s3:http://{}/backup/pi", beside(&cluster, leader)))
         .with("RESTIC_PASSWORD", "garden");
     restic.run_ok(&["init"]);
+
     let before = cluster.nodes[leader].blobs().len();
     let limits = ["--limit-upload", UPLOAD_KIB_PER_S, "--pack-size", PACK_MIB];
     let backup = restic.start(&[&["backup", "photos"], &limits[..]].concat());
@@ -45,16 +46,18 @@ async fn backup_survives_leader_kill() {
     eventually(60, "the first files of the backup are stored", stored, |stored| *stored > 1).await;
     let output = survives_leader_kill(&mut cluster, leader, backup).await;
     println!("{}restic repeated {} calls", output.out, output.err.matches("retrying").count());
+
     restic.run_ok(&["check", "--read-data"]);
     restore(&restic, &home, "first");
 
-    // The second backup sends only what is new; what only the first one had is removed.
+    // The second backup sends only new data, and pruning removes the data that only the first one had.
     fs::remove_file(source.join("film 1.mp4")).unwrap();
     write(&source.join("film 2.mp4"), 1, 8_400_000);
     restic.run_ok(&["backup", "photos"]);
     restic.run_ok(&["forget", "--keep-last", "1", "--prune", "--max-unused", "0"]);
     restic.run_ok(&["check", "--read-data"]);
     restore(&restic, &home, "second");
+
     cluster.converged().await;
     cluster.assert_no_panics();
 }

@@ -24,6 +24,7 @@ async fn nginx_as_in_the_manual() {
     let mut cluster = cluster.formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("photos").await;
+
     let [port] = free_ports();
     let _nginx = start(&nginx, &cluster, &home, port).await;
     let origin = format!("https://localhost:{port}");
@@ -57,6 +58,7 @@ async fn nginx_as_in_the_manual() {
     let leader = cluster.settled().await;
     cluster.nodes[leader].kill();
     cluster.settled().await;
+
     for _board in &cluster.nodes {
         let chunked = ["-u", &login, "-T", "video.mp4", "-H", "Transfer-Encoding: chunked"];
         assert_eq!(request("/photos/video.mp4", &chunked).err, "200");
@@ -86,6 +88,7 @@ async fn start(nginx: &Program, cluster: &Cluster, home: &Path, port: u16) -> Ru
         assert!(site.contains(example), "the manual no longer has {example}");
         site = site.replace(example, &actual);
     }
+
     let directories =
         ["client_body", "proxy", "fastcgi", "scgi", "uwsgi"].map(|kind| format!("{kind}_temp_path {kind};"));
     let config = format!(
@@ -93,6 +96,7 @@ async fn start(nginx: &Program, cluster: &Cluster, home: &Path, port: u16) -> Ru
         directories.join(" ")
     );
     fs::write(home.join("nginx.conf"), config).unwrap();
+
     let running = nginx.start(&["-p", &home.to_string_lossy(), "-c", "nginx.conf"]);
     let state = async || (TcpStream::connect(("127.0.0.1", port)).is_ok(), running.printed());
     eventually(START_LIMIT_S, "nginx listens", state, |(listens, _)| *listens).await;

@@ -24,6 +24,7 @@ async fn role_and_prefix_are_enforced() {
         read_only(&by(&viewer)).await;
         store_only(&by(&camera), &format!("cams/front/by-{number}.jpg")).await;
     }
+
     // Each camera's picture, and whatever the traversal attempts stored inside the camera's folder.
     let everything = endpoints[0].list("cams", "").await.unwrap();
     for number in 0..endpoints.len() {

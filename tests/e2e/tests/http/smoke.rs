@@ -9,7 +9,7 @@ use e2e::{Cluster, Discovery, Noise, within};
 
 /// How long writes continue before the leader dies, and after there is a new one.
 const A_WHILE: Duration = Duration::from_millis(300);
-/// Between two pictures, so that one listing shows them all.
+/// The pause between two pictures, which keeps them few enough for one listing.
 const PAUSE: Duration = Duration::from_millis(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,6 +31,7 @@ async fn put_and_get_survive_leader_kill() {
         assert_eq!(range.header("content-range"), Some("bytes 100000-100099/300000"), "{range}");
         assert_eq!(endpoint.list("cams", "front/").await.unwrap(), ["front/1.jpg"]);
     }
+
     let thief =
         Endpoint { key: AccessKey { secret: "guessed".into(), ..key.clone() }, ..endpoints[1].clone() };
     thief.get("cams/front/1.jpg").await.unwrap().expect("403 SignatureDoesNotMatch");
@@ -44,11 +45,13 @@ async fn put_and_get_survive_leader_kill() {
         .iter()
         .map(|index| tokio::spawn(write(endpoints[*index].clone(), format!("by{index}/"), stop.clone())))
         .collect();
+
     tokio::time::sleep(A_WHILE).await;
     cluster.nodes[leader].kill();
     cluster.settled().await;
     tokio::time::sleep(A_WHILE).await;
     stop.store(true, Ordering::Relaxed);
+
     for (index, writer) in followers.iter().zip(writers) {
         let written = within(60, "the last write ends", writer).await.unwrap();
         assert!(!written.is_empty());
@@ -57,12 +60,13 @@ async fn put_and_get_survive_leader_kill() {
             assert_eq!(listed, written, "acknowledged by {index}, listed by {reader}");
         }
     }
+
     cluster.nodes[leader].start();
     cluster.converged().await;
     cluster.assert_no_panics();
 }
 
-/// Stores one picture after the other, each of which must be taken. Returns their names.
+/// Stores pictures until `stop` is set, and returns their names. Every write must succeed.
 async fn write(endpoint: Endpoint, folder: String, stop: Arc<AtomicBool>) -> Vec<String> {
     let mut written = Vec::new();
     while !stop.load(Ordering::Relaxed) {

@@ -9,7 +9,8 @@ use e2e::{Cluster, Discovery, eventually, expect_exit, free_ports, required};
 use super::files::export_authority;
 
 const CA_FILE: &str = "ca.pem";
-/// A name and an address for documentation. Clients verify them, but connect only to loopback.
+/// A name and an address that are reserved for documentation. Clients verify them, but connect only to
+/// loopback.
 const PUBLIC_NAME: &str = "bank.example";
 const PUBLIC_ADDRESS: &str = "203.0.113.7";
 
@@ -48,6 +49,7 @@ impl Library {
         let (url, port) = (format!("https://{name}:{port}/"), port.to_string());
         let run = |program: &str, args: &[&str]| Program::at(program, home).run(args);
         let own = |program: &str| Program::at(home.join(program), home).run(&[CA_FILE, name, &port]);
+
         let (finished, rejection) = match self {
             OpenSsl => {
                 let args = ["-sS", "-o", "body", "--cacert", CA_FILE, "--connect-to", "::127.0.0.1:", &url];
@@ -62,17 +64,19 @@ impl Library {
             WolfSsl => (own("wolfssl"), "Name Constraint error"),
             MbedTls => (own("mbedtls"), "Certificate verification failed"),
             Chromium => {
-                // It resolves no other name, so it makes no requests of its own.
+                // Chromium can resolve no other name, so it makes no requests of its own.
                 let rules = format!("--host-resolver-rules=MAP {name} 127.0.0.1, MAP * ~NOTFOUND");
                 let quiet =
                     ["--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking"];
                 (run("chromium", &[&quiet[..], &[&rules, "--dump-dom", &url]].concat()), "ERR_CERT_")
             }
         };
+
         let Finished { status, out, err, .. } = finished;
         if out.contains(rejection) || err.contains(rejection) {
             return false;
         }
+
         // Chromium also exits with 0 if it could not load the page.
         let is_loaded = self != Chromium || out.contains("<body") && !out.contains("ERR_");
         assert!(status.success() && is_loaded, "{self:?} with {name}: {status}\n{out}{err}");
@@ -107,6 +111,7 @@ async fn libraries_trust_nodes_and_enforce_constraints() {
     let cluster = Cluster::new("http-tls", 1, Discovery::Mdns).serving_http().closed().await;
     let home = home_in(&cluster);
     export_authority(&cluster, &home.join(CA_FILE));
+
     let libraries = [OpenSsl, GnuTls, Java, Chromium, WolfSsl, MbedTls];
     let (name, port) = (format!("{}.local", cluster.nodes[0].name), cluster.nodes[0].http.unwrap());
     for library in libraries {
@@ -114,7 +119,7 @@ async fn libraries_trust_nodes_and_enforce_constraints() {
         assert!(library.accepts(&home, &name, port), "{library:?}");
         let by_address = library.accepts(&home, "127.0.0.1", port);
         println!("{library:?} accepts a node by its address: {by_address}");
-        // Later versions of these two may.
+        // These two libraries need not accept an address, though later versions may.
         assert!(by_address || matches!(library, WolfSsl | MbedTls), "{library:?}");
     }
 
@@ -123,7 +128,7 @@ async fn libraries_trust_nodes_and_enforce_constraints() {
                         -noenc -keyout leaf.key -out leaf.pem -days 2 -config /dev/null -subj "/CN=$1" \
                         -addext extendedKeyUsage=serverAuth ${2:+-addext "subjectAltName=$2"}"#;
     for (name, common_name, alternative_names) in [
-        // The control: what is rejected below is rejected for its names.
+        // The control case: it shows that the certificates below are rejected only for their names.
         ("other.local", "a server", "DNS:other.local"),
         (PUBLIC_NAME, "a server", "DNS:bank.example"),
         (PUBLIC_NAME, "a server", "DNS:other.local,DNS:bank.example"),
@@ -143,6 +148,7 @@ async fn libraries_trust_nodes_and_enforce_constraints() {
             |up| *up,
         )
         .await;
+
         let accepted: Vec<_> =
             libraries.into_iter().filter(|library| library.accepts(&home, name, port)).collect();
         println!("{name} with CN={common_name} and [{alternative_names}] is accepted by {accepted:?}");
@@ -164,6 +170,7 @@ async fn rotation_reaches_running_and_returning_nodes() {
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("cams").await;
     cluster.cli(&["set", "cams/a", "picture"], 0);
+
     let login = format!("{}:{}", key.id, key.secret);
     let urls: Vec<_> =
         cluster.nodes.iter().map(|node| format!("https://{}/cams/a", node.http_address())).collect();
@@ -179,6 +186,7 @@ async fn rotation_reaches_running_and_returning_nodes() {
         .await;
     cluster.cli(&["ca", "rotate", "--https", "--yes"], 0);
     export_authority(&cluster, &home.join("new.pem"));
+
     cluster.nodes[2].start();
     for url in &urls {
         eventually(30, "the new root", async || get("new.pem", url).out, |out| out == "picture").await;

@@ -19,15 +19,17 @@ const LOST_MAX: Duration = Duration::from_secs(90);
 const IDLE: Duration = Duration::from_secs(8);
 const STATUS_LAG_MAX: Duration = Duration::from_millis(500);
 
+/// Writes a key with a time to live. Returns the key, the time just before the write, and the time to live.
 async fn set(client: &Client, key: &str, seconds: u64) -> (String, Instant, Duration) {
-    // The earliest time at which it can have been written.
+    // The earliest time at which the key can have been written.
     let (begun, ttl) = (Instant::now(), Duration::from_secs(seconds));
     let done = client.put_for(key.as_bytes(), Source::Bytes(Bytes::from_static(b"1")), None, ttl).await;
     assert!(matches!(done, Ok(Transacted::Done { .. })), "{done:?}");
     (key.into(), begun, ttl)
 }
 
-/// The revision at which each key ended, and when that was seen.
+/// Watches until `keys` keys have expired. Returns the revision at which each expired, and when that was
+/// seen.
 async fn ends(client: Client, begin: u64, keys: usize) -> BTreeMap<String, (u64, Instant)> {
     let mut watch = client.watch(b"short/", Some(begin));
     let mut ends = BTreeMap::new();
@@ -62,6 +64,7 @@ async fn keys_never_expire_early() {
         let client = cluster.client_at_node(node, TIMEOUT).await;
         watchers.push(tokio::spawn(ends(client, first.modify_revision, KEYS)));
     }
+
     let mut written = Vec::new();
     for number in 0..KEYS {
         written.push(set(&client, &format!("short/{number}"), 1 + number as u64 % 12).await);
@@ -70,10 +73,12 @@ async fn keys_never_expire_early() {
             restart_leader(&mut cluster).await;
         }
     }
+
     let mut seen = Vec::new();
     for watcher in watchers {
         seen.push(within(LIMIT_S, "a watcher sees all keys end", watcher).await.unwrap());
     }
+
     let mut latest = Duration::ZERO;
     for (key, begun, ttl) in &written {
         let ends: Vec<(u64, Instant)> = seen.iter().map(|ends| ends[key]).collect();
@@ -89,12 +94,14 @@ async fn keys_never_expire_early() {
     let permanent = set(&client, "short/permanent", 20).await.0;
     client.set(permanent.as_bytes(), "2", None).await.unwrap();
     tokio::time::sleep(Duration::from_secs(5)).await;
+
     for node in &mut cluster.nodes {
         assert!(node.stop(Signal::TERM).status.success(), "{} did not end well", node.name);
     }
     tokio::time::sleep(Duration::from_secs(20)).await;
     cluster.start();
     cluster.settled().await;
+
     assert!(is_there(&client, &key).await, "it ended while all boards were off");
     while is_there(&client, &key).await {
         assert!(begun.elapsed() < ttl + LOST_MAX, "it does not end");
@@ -102,7 +109,7 @@ async fn keys_never_expire_early() {
     }
     println!("with a restart of all boards, a key ended {:?} after its time", begun.elapsed() - ttl);
 
-    // Under one leader.
+    // Without a change of leader, a key expires at most `LATE` after its time.
     let (key, begun, ttl) = set(&client, "short/last", 4).await;
     while is_there(&client, &key).await {
         assert!(begun.elapsed() < ttl + LATE, "it ends too late");
@@ -114,7 +121,8 @@ async fn keys_never_expire_early() {
     assert!(is_there(&client, &permanent).await, "a value without a time to live replaced it");
     cluster.converged().await;
 
-    // A new leader writes an entry, and a busy machine may cause an election.
+    // An idle cluster writes nothing to its log. Repeat the check if the term has changed: a busy machine may
+    // cause an election, and a new leader writes an entry.
     let last = || async {
         let leader = cluster.leader_status().await;
         (leader.term, leader.last_index)
@@ -139,6 +147,7 @@ async fn cli_sets_and_copies_ttl() {
     let cluster = Cluster::new("expiry-commands", 1, Discovery::Alone).formed().await;
     let client = ready_client(&cluster).await;
     cluster.cli(&["bucket", "create", "cams"], 0);
+
     let large = cluster.path().join("large");
     std::fs::write(&large, vec![7; 65_537]).unwrap();
     let refused = cluster.cli(&["set", "a", "--file", large.to_str().unwrap(), "--ttl", "3s"], 5);
@@ -149,10 +158,12 @@ async fn cli_sets_and_copies_ttl() {
     assert!(output.contains(r#""key":"a","result":"done","create_revision":"#), "{output}");
     let output = cluster.cli(&["set", "a", "2", "--ttl", "10s", "--if-absent"], 1);
     assert!(output.contains("a is left as it is: the key has revision"), "{output}");
+
     cluster.cli(&["copy", "a", "b"], 0);
     cluster.cli(&["copy", "a", "cams/c"], 0);
     cluster.cli(&["set", "kept", "1", "--ttl", "10s"], 0);
     cluster.cli(&["set", "kept", "2"], 0);
+
     let copies = ["a", "b", "cams/c"];
     for key in copies {
         assert!(is_there(&client, key).await, "{key} is gone early");

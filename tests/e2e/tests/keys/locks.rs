@@ -1,7 +1,7 @@
 //! Commands that run on one machine at a time.
 //!
-//! Each command writes the number of its lock into one file, again and again. The numbers never go back
-//! unless two commands run at the same time.
+//! Each command appends the fencing number of its lock to one file, again and again. The numbers never
+//! decrease unless two commands run at the same time.
 
 use std::fs;
 use std::path::Path;
@@ -23,7 +23,7 @@ const SECTION: &str = "for i in 1 2 3 4 5 6 7 8 9 10; do echo $RUSTY_KV_FENCE >>
 const ENDLESS: &str = "while :; do echo $RUSTY_KV_FENCE >> sections; sleep 0.05; done";
 const LEASE: Duration = Duration::from_secs(5);
 const MACHINES: usize = 4;
-/// Longer than a lease.
+/// How long the leader is frozen: longer than a lease.
 const FROZEN: Duration = Duration::from_secs(7);
 
 /// The command line on machines that know all nodes. All have the same home.
@@ -35,7 +35,8 @@ async fn alone(test: &str) -> Cluster {
     Cluster::new(test, 1, Discovery::Alone).formed().await
 }
 
-/// The numbers in the order in which they were written. Panics if two commands ran at the same time.
+/// Returns the distinct fencing numbers in the order in which they were written. Panics if two commands ran
+/// at the same time.
 fn fences(home: &Path) -> Vec<u64> {
     let text = fs::read_to_string(home.join("sections")).unwrap_or_default();
     // The last line may be half written.
@@ -103,6 +104,7 @@ async fn wait_for_progress(cluster: &Cluster) {
 async fn mutual_exclusion_under_failover() {
     let mut cluster = Cluster::of_three("locks").await;
     let crowd = Crowd::start(&cluster);
+
     for _ in 0..2 {
         wait_for_progress(&cluster).await;
         let leader = cluster.settled().await;
@@ -115,6 +117,7 @@ async fn mutual_exclusion_under_failover() {
         tokio::time::sleep(FROZEN).await;
         cluster.nodes[leader].signal(Signal::CONT);
     }
+
     wait_for_progress(&cluster).await;
     within(60, "all machines are done", crowd.end()).await;
     println!("{} commands ran", fences(cluster.path()).len());
@@ -133,19 +136,23 @@ fn partitioned_holder_stops_first() {
             let args = ["lock", "shared", "--ttl", "8s", "--", "sh", "-c", script];
             lan.boards[board].network.run(|| machine(&cluster).start(&args))
         };
-        // It does not end when it is asked to.
+
+        // The first command ignores SIGTERM.
         let first = lock(3, &format!("trap '' TERM; {ENDLESS}"));
         begun(&cluster, 1).await;
         let second = lock(4, SECTION);
+
         for node in 0..3 {
             lan.cut(3, node);
             lan.cut(node, 3);
         }
         let start = Instant::now();
+
         let first = end_of(first).await;
         assert_eq!(first.status.code(), Some(124), "{first:?}");
         assert_eq!(fences(cluster.path()).len(), 1, "nobody else has begun");
         println!("ended after {:?}", start.elapsed());
+
         end_of(second).await.assert_success();
         println!("the other one was done after {:?}", start.elapsed());
         assert_eq!(fences(cluster.path()).len(), 2);
@@ -159,6 +166,7 @@ async fn killed_holder_loses_lease() {
     let sleeper = "echo $$ > pid; echo $RUSTY_KV_FENCE >> sections; exec sleep 1000";
     let holder = machine(&cluster).start(&["lock", "shared", "--ttl", "5s", "--", "sh", "-c", sleeper]);
     begun(&cluster, 1).await;
+
     holder.signal(Signal::KILL);
     let killed = Instant::now();
     end_of(holder).await;
@@ -166,8 +174,9 @@ async fn killed_holder_loses_lease() {
     let command = Pid::from_raw(command.trim().parse().expect("a number")).expect("a process");
     let is_gone = async || test_kill_process(command).is_err();
     eventually(5, "its command ends with it", is_gone, |gone| *gone).await;
+
     end_of(machine(&cluster).start(&["lock", "shared", "--", "sh", "-c", SECTION])).await.assert_success();
-    // The last renewal was up to a sixth of the lease before.
+    // The last renewal was up to a sixth of the lease before the kill.
     assert!(killed.elapsed() > LEASE * 4 / 5, "{:?}", killed.elapsed());
     println!("free and used again after {:?}", killed.elapsed());
     assert_eq!(fences(cluster.path()).len(), 2);
@@ -208,7 +217,7 @@ async fn job_with_child(cluster: &Cluster, verb: &str, child: &str, job: &str) -
     (running, eventually(30, "the child runs", pid, |pid| pid.ends_with('\n')).await.trim().into())
 }
 
-/// Waits for the lock, and returns whether the process still ran when it got it.
+/// Takes the lock, and returns whether the process `pid` was still running at that moment.
 fn next_holder_meets(cluster: &Cluster, pid: &str) -> bool {
     let look = format!("grep -qs '^State:.[^Z]' /proc/{pid}/status");
     let output = machine(cluster).run(&["--timeout", "60s", "lock", "job", "--", "sh", "-c", &look]);
@@ -233,7 +242,8 @@ async fn children_exit_before_next_holder() {
         assert!(!next_holder_meets(&cluster, &pid), "{verb} {job} {signal:?}");
         end_of(holder).await;
     }
-    // The remains of a service that has crashed do not keep it from moving.
+
+    // The leftover children of a crashed service do not keep the lock from passing on.
     let crash = "[ -e pid ] && exit; sh child & until [ -e pid ]; do sleep 0.05; done";
     let (holder, pid) = job_with_child(&cluster, "elect", "trap '' TERM", crash).await;
     assert!(!next_holder_meets(&cluster, &pid));
@@ -257,6 +267,7 @@ async fn waits_for_children_not_daemons() {
         go();
         assert_eq!(end_of(holder).await.status.code(), Some(code));
     }
+
     let (holder, pid) = job_with_child(&cluster, "lock", "", "setsid sh child >/dev/null 2>&1 &").await;
     end_of(holder).await.assert_success();
     assert!(next_holder_meets(&cluster, &pid));
@@ -268,11 +279,13 @@ async fn waits_for_children_not_daemons() {
 async fn elected_service_fails_over() {
     let cluster = alone("locks-elect").await;
     let elect = |script| machine(&cluster).start(&["elect", "service", "--", "sh", "-c", script]);
+
     let first = elect(ENDLESS);
     begun(&cluster, 1).await;
     let second = elect(SECTION);
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(fences(cluster.path()).len(), 1, "one of them waits");
+
     first.signal(Signal::TERM);
     end_of(first).await.assert_success();
     // The second command ends by itself, and is started again.
@@ -287,11 +300,13 @@ async fn python_example() {
     let cluster = Cluster::new("locks-python", 3, Discovery::Peers);
     let python = python(cluster.path());
     let mut cluster = cluster.formed().await;
+
     let script = "for i in $(seq 150); do echo $RUSTY_KV_FENCE >> sections; sleep 0.1; done; exit 3";
     let example = python.start(&[EXAMPLE, &cluster.addresses(), "shared", "sh", "-c", script]);
     begun(&cluster, 1).await;
     let late = machine(&cluster).run(&["--timeout", "1s", "lock", "shared", "--", "true"]);
     assert_eq!(late.status.code(), Some(125), "{late:?}");
+
     let leader = cluster.settled().await;
     cluster.nodes[leader].kill();
     let next = machine(&cluster).start(&["lock", "shared", "--", "sh", "-c", SECTION]);
@@ -314,6 +329,7 @@ async fn login_prefix_is_enforced() {
     let home = cluster.path().join("camera");
     fs::create_dir(&home).expect("the scratch directory is writable");
     let camera = Program::at(binary("client"), &home);
+
     for (role, code) in [("read", 125), ("write", 0)] {
         let new = ["token", "new", "--client", "--role", role, "--prefix", "cams/"];
         let token = token_in(&cluster.cli(&new, 0));

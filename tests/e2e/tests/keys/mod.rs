@@ -1,4 +1,4 @@
-//! Watches, locks, transactions and expiry. In most tests a node dies meanwhile.
+//! Watches, locks, transactions and expiry. Many tests kill a node meanwhile.
 
 use std::path::Path;
 use std::time::Duration;
@@ -34,7 +34,7 @@ async fn restart_leader(cluster: &mut Cluster) {
     cluster.nodes[leader].start();
 }
 
-/// Restarts one leader after the other, and returns when the cluster has recovered from the last time.
+/// Restarts the current leader `KILLS` times, then waits for the cluster to settle.
 async fn restart_leaders(cluster: &mut Cluster) {
     for _ in 0..KILLS {
         tokio::time::sleep(KILL_PERIOD).await;

@@ -18,6 +18,7 @@ async fn a_prefix_never_shows_half_a_transaction() {
     for number in 0..20 {
         client.set(format!("db/m{number}").as_bytes(), "x".repeat(40_000), None).await.unwrap();
     }
+
     let writer = client.clone();
     let writing = tokio::spawn(async move {
         for turn in 0_u64.. {
@@ -28,6 +29,7 @@ async fn a_prefix_never_shows_half_a_transaction() {
     });
     eventually(LIMIT_S, "the writer has begun", async || client.get(b"db/z").await.unwrap(), Option::is_some)
         .await;
+
     for _ in 0..30 {
         let printed = cluster.cli(&["get", "db/", "--prefix"], 0);
         let lines = Vec::from_iter(printed.lines());
@@ -52,15 +54,17 @@ async fn a_prefix_never_shows_half_a_transaction() {
 async fn stat_shows_the_expiry_and_watch_the_value() {
     let cluster = Cluster::new("shown", 1, Discovery::Alone).formed().await;
     ready_client(&cluster).await;
+
     cluster.cli(&["set", "code", "4711", "--ttl", "10h"], 0);
     assert!(cluster.cli(&["stat", "code"], 0).lines().last().unwrap().starts_with("expires:  in "));
     assert!(!cluster.cli(&["stat", "first"], 0).contains("expires"));
+
     let watch = Program::cli(&cluster, cluster.path()).start(&["watch", "code", "--from", "0", "--values"]);
     let printed = async || watch.printed().concat();
     eventually(LIMIT_S, "the value is printed", printed, |text| text.contains("put code\n4711\ncurrent"))
         .await;
 
-    // Reading this would take hours.
+    // The command must refuse this sparse file by its size, because reading it would take hours.
     let huge = cluster.path().join("huge");
     std::fs::File::create(&huge).unwrap().set_len(1 << 40).unwrap();
     cluster.cli(&["set", "code", "--file", huge.to_str().unwrap(), "--ttl", "1h"], 5);

@@ -12,6 +12,7 @@ use e2e::{Cluster, Discovery, client, eventually, token_in, within};
 use super::{LIMIT_S, TIMEOUT, ready_client, restart_leaders};
 
 const ACCOUNTS: u64 = 8;
+/// The opening balance of each account.
 const EACH: u64 = 50;
 const CLERKS: usize = 6;
 
@@ -26,7 +27,7 @@ fn account(number: u64) -> Vec<u8> {
     format!("bank/{number}").into_bytes()
 }
 
-/// An empty account has no key.
+/// Returns an account's balance, and a check that it is unchanged. An empty account has no key.
 async fn balance(client: &Client, account: &[u8]) -> (u64, Check) {
     match client.get(account).await.expect("the cluster is there") {
         Some(Value::Inline(_, text)) => (number(&text), Check::Value(text)),
@@ -58,6 +59,7 @@ async fn clerk(client: Client, seed: u64, tally: Arc<Tally>, stop: Arc<AtomicBoo
         if sum == 0 {
             continue;
         }
+
         let pay = Transaction::new().require(&from, from_is).require(&to, to_is);
         let pay = put(put(pay, &from, has - sum), &to, had + sum);
         let count = match client.transact(&pay).await {
@@ -70,18 +72,21 @@ async fn clerk(client: Client, seed: u64, tally: Arc<Tally>, stop: Arc<AtomicBoo
     }
 }
 
-/// Adds up all accounts after each revision, and returns how many there were.
+/// Asserts after each revision that the total of all accounts is unchanged. Returns the number of revisions
+/// before `bank/closed` was written.
 async fn auditor(client: Client, begin: u64) -> usize {
     let mut watch = client.watch(b"bank/", Some(begin));
     let mut accounts: BTreeMap<Bytes, u64> =
         (0..ACCOUNTS).map(|number| (account(number).into(), EACH)).collect();
     let mut revisions = 0;
+
     loop {
         let changes = match watch.next().await {
             Ok(Watched::Changes(changes)) => changes,
             Err(error) if error.kind == Kind::NotExecuted => continue,
             other => panic!("{other:?}"),
         };
+
         for together in changes.chunk_by(|a, b| a.revision == b.revision) {
             for change in together {
                 match &change.what {
@@ -95,6 +100,7 @@ async fn auditor(client: Client, begin: u64) -> usize {
                     }
                 }
             }
+
             revisions += 1;
             let revision = together[0].revision;
             assert_eq!(accounts.values().sum::<u64>(), ACCOUNTS * EACH, "revision {revision}: {accounts:?}");
@@ -109,6 +115,7 @@ async fn transfers_survive_leader_kills() {
     let client = ready_client(&cluster).await;
     let open = (0..ACCOUNTS).fold(Transaction::new(), |open, number| put(open, &account(number), EACH));
     let Transacted::Done { revision } = client.transact(&open).await.unwrap() else { panic!("no condition") };
+
     let (tally, stop) = (Arc::new(Tally::default()), Arc::new(AtomicBool::new(false)));
     let (mut clerks, mut auditors) = (Vec::new(), Vec::new());
     for number in 0..CLERKS {
@@ -119,12 +126,14 @@ async fn transfers_survive_leader_kills() {
         let client = cluster.client_at_node(node, TIMEOUT).await;
         auditors.push(tokio::spawn(auditor(client, revision)));
     }
+
     restart_leaders(&mut cluster).await;
     let counts = async || [&tally.paid, &tally.refused].map(|count| count.load(Ordering::Relaxed));
     eventually(LIMIT_S, "enough happens to show something", counts, |[paid, refused]| {
         *paid > 100 && *refused > 0
     })
     .await;
+
     stop.store(true, Ordering::Relaxed);
     for clerk in clerks {
         within(LIMIT_S, "the clerks end", clerk).await.unwrap();
@@ -134,12 +143,14 @@ async fn transfers_survive_leader_kills() {
     for auditor in auditors {
         revisions.push(within(LIMIT_S, "an auditor sees the end", auditor).await.unwrap());
     }
+
     let [paid, refused, unknown] =
         [&tally.paid, &tally.refused, &tally.unknown].map(|count| count.load(Ordering::Relaxed));
     println!("{paid} transfers, {refused} refused, {unknown} unknown; revisions seen: {revisions:?}");
     assert!(revisions.iter().all(|seen| *seen == revisions[0]), "the nodes report different histories");
     let done = paid as usize..=(paid + unknown) as usize;
     assert!(done.contains(&revisions[0]), "a transfer was lost or doubled");
+
     let mut left = 0;
     for number in 0..ACCOUNTS {
         left += balance(&client, &account(number)).await.0;
@@ -155,6 +166,7 @@ async fn cli_txn_is_atomic() {
     let cluster = Cluster::new("transactions-commands", 1, Discovery::Alone).formed().await;
     let client = ready_client(&cluster).await;
     cluster.cli(&["set", "anna", "10"], 0);
+
     let file = cluster.path().join("pay.txt");
     let text = b"# Anna pays Ben.\nif anna value 10\nif 'b\xffn' absent\nset anna 7\nset 'b\xffn' \"3 \"\n";
     std::fs::write(&file, text).unwrap();
@@ -162,6 +174,7 @@ async fn cli_txn_is_atomic() {
     assert!(cluster.cli(&pay, 0).contains("committed: 2 sets, 0 deletes"));
     let output = cluster.cli(&[&pay[..], &["-o", "json"]].concat(), 1);
     assert!(output.starts_with(r#"{"key":"anna","line":2,"result":"condition_false"}"#), "{output}");
+
     let Some(Value::Inline(meta, value)) = client.get(b"b\xffn").await.unwrap() else { panic!("no key") };
     assert_eq!(value, "3 ");
     let Some(Value::Inline(of_anna, value)) = client.get(b"anna").await.unwrap() else { panic!("no key") };
@@ -180,6 +193,7 @@ async fn login_prefix_is_enforced() {
     std::fs::create_dir_all(&home).unwrap();
     let run = |args: &[&str]| client(&home, &[&["--addr", &address], args].concat());
     assert!(run(&["login", &token]).status.success());
+
     for (text, code) in [
         ("set anna/a 1\nset ben/a 1", 5),
         ("set anna/a 1\ndelete ben/a", 5),

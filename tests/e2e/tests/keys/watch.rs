@@ -21,7 +21,7 @@ use super::{KILLS, LIMIT_S, TIMEOUT, python, ready_client, restart_leader, resta
 const CROWD: usize = 1_000;
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/watch.py");
 
-/// A key, and the revision of the change; whether it was written or deleted.
+/// A change: its revision, its key, and whether the key was written (true) or deleted.
 type Seen = (u64, Bytes, bool);
 
 fn seen(change: &KeyChanged) -> Seen {
@@ -43,6 +43,7 @@ async fn write(client: Client, number: usize, results: Arc<Mutex<Results>>, stop
         if stop.load(Ordering::Relaxed) {
             return;
         }
+
         let value = || Bytes::from(format!("{round}"));
         let outcome = match round % 4 {
             0 => {
@@ -61,6 +62,7 @@ async fn write(client: Client, number: usize, results: Arc<Mutex<Results>>, stop
                 Written::ConditionFalse(_) => panic!("there is no condition"),
             }),
         };
+
         match outcome {
             Ok(Some((revision, keys))) => {
                 results.lock().unwrap().puts.entry(revision).or_default().extend(keys);
@@ -86,6 +88,7 @@ async fn watched(client: Client, from: Option<u64>) -> Vec<Seen> {
             Err(error) if error.kind == Kind::NotExecuted => continue,
             Err(error) => panic!("{error}"),
         };
+
         if let (Some(last), Some(first)) = (all.last(), changes.first()) {
             assert!(from == Some(0) || last.0 < first.revision, "a revision came in two parts");
         }
@@ -105,6 +108,7 @@ async fn changes_arrive_once_and_in_order() {
         Written::Done(meta) => meta.modify_revision,
         other => panic!("{other:?}"),
     };
+
     let mut watchers = Vec::new();
     for node in 0..3 {
         for _ in 0..2 {
@@ -112,6 +116,7 @@ async fn changes_arrive_once_and_in_order() {
             watchers.push(tokio::spawn(watched(client, Some(begin))));
         }
     }
+
     let (results, stop) = (Arc::new(Mutex::new(Results::default())), Arc::new(AtomicBool::new(false)));
     let mut writers = Vec::new();
     for number in 0..4 {
@@ -122,9 +127,11 @@ async fn changes_arrive_once_and_in_order() {
             stop.clone(),
         )));
     }
+
     restart_leaders(&mut cluster).await;
     let puts = async || results.lock().unwrap().puts.len();
     eventually(LIMIT_S, "enough is written to show something", puts, |puts| *puts > 100).await;
+
     stop.store(true, Ordering::Relaxed);
     for writer in writers {
         within(LIMIT_S, "the writers end", writer).await.unwrap();
@@ -141,6 +148,7 @@ async fn changes_arrive_once_and_in_order() {
     for (number, other) in histories.iter().enumerate() {
         assert!(other == history, "watcher {number} saw another history");
     }
+
     let results = results.lock().unwrap();
     let mut puts: BTreeMap<u64, BTreeSet<Bytes>> = BTreeMap::new();
     for (revision, key, _) in history.iter().filter(|(_, _, is_put)| *is_put) {
@@ -149,6 +157,7 @@ async fn changes_arrive_once_and_in_order() {
     for (revision, keys) in &results.puts {
         assert_eq!(puts.get(revision), Some(keys), "revision {revision}");
     }
+
     let deletes = history.iter().filter(|(_, _, is_put)| !is_put).count();
     println!(
         "{} writes and {deletes} deletes, {KILLS} kills, {} outcomes unknown",
@@ -172,6 +181,7 @@ async fn initial_listing_misses_no_change() {
         });
         client.transact(&some).await.unwrap();
     }
+
     let (results, stop) = (Arc::new(Mutex::new(Results::default())), Arc::new(AtomicBool::new(false)));
     let mut writers = Vec::new();
     for number in [1, 30, 60, 90] {
@@ -182,6 +192,7 @@ async fn initial_listing_misses_no_change() {
             stop.clone(),
         )));
     }
+
     let mut watchers = Vec::new();
     for number in 0..WATCHERS {
         let client = cluster.client_at_node(number % 3, TIMEOUT).await;
@@ -191,6 +202,7 @@ async fn initial_listing_misses_no_change() {
             restart_leader(&mut cluster).await;
         }
     }
+
     cluster.settled().await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     stop.store(true, Ordering::Relaxed);
@@ -198,11 +210,13 @@ async fn initial_listing_misses_no_change() {
         within(LIMIT_S, "the writers end", writer).await.unwrap();
     }
     client.set(b"w/end", "1", None).await.unwrap();
+
     let mut present = BTreeMap::new();
     let mut listing = client.list(b"w/", b"", None);
     while let Some(page) = listing.next_page().await.unwrap() {
         present.extend(page.into_iter().map(|item| (item.key, item.meta.modify_revision)));
     }
+
     for watcher in watchers {
         let history = within(LIMIT_S, "a watcher sees the end", watcher).await.unwrap();
         let mut known = BTreeMap::new();
@@ -220,7 +234,7 @@ async fn initial_listing_misses_no_change() {
     cluster.assert_no_panics();
 }
 
-/// Waits until the program has printed this.
+/// Waits until the program's output contains `what`.
 async fn prints(program: &Running, what: &str) {
     let printed = async || program.printed().concat();
     eventually(LIMIT_S, &format!("{what:?} is printed"), printed, |text| text.contains(what)).await;
@@ -235,13 +249,16 @@ async fn cli_reconnects_and_runs_commands() {
     let home = cluster.path().join("watcher");
     std::fs::create_dir(&home).expect("the scratch directory is writable");
     let user = Program::cli(&cluster, &home);
+
     let line = "echo \"$RUSTY_KV_TYPE:$RUSTY_KV_KEY:$RUSTY_KV_REVISION\" >> commands
                 test \"$RUSTY_KV_KEY\" != cams/b";
     let watcher = user.start(&["watch", "cams/", "--from", "0", "--exec", line]);
     prints(&watcher, "put cams/a\ncurrent\n").await;
+
     cluster.cli(&["set", "other", "1"], 0);
     cluster.cli(&["set", "cams/b", "1"], 0);
     cluster.cli(&["set", "cams/$(touch owned)", "1"], 0);
+
     cluster.nodes[0].stop(Signal::TERM);
     prints(&watcher, "waiting for the cluster").await;
     cluster.start();
@@ -249,19 +266,21 @@ async fn cli_reconnects_and_runs_commands() {
     cluster.cli(&["delete", "cams/a"], 0);
     let commands = async || std::fs::read_to_string(home.join("commands")).unwrap_or_default();
     eventually(LIMIT_S, "the last command runs", commands, |text| text.contains("delete:cams/a:")).await;
+
     watcher.signal(Signal::INT);
     let output = watcher.end().assert_success();
     assert_eq!(output.out, "put cams/a\ncurrent\nput cams/b\nput cams/$(touch owned)\ndelete cams/a\n");
     for line in ["the command for put cams/b: exit status: 1", "the cluster is back"] {
         assert!(output.err.contains(line), "{}", output.err);
     }
+
     let commands = commands().await;
     let commands: Vec<&str> =
         commands.lines().filter_map(|line| line.rsplit_once(':')).map(|line| line.0).collect();
     assert_eq!(commands, ["put:cams/a", "put:cams/b", "put:cams/$(touch owned)", "delete:cams/a"]);
     assert!(!home.join("owned").exists(), "a key was run as a command");
 
-    // The node has started since, and knows nothing from before.
+    // The node has restarted, and no longer has the changes from before.
     let late = cluster.cli(&["watch", "--from", "2"], 1);
     let begin = late
         .split("--from ")
@@ -287,7 +306,8 @@ async fn python_example() {
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.address()).collect();
     let example = python
         .start(&[&[EXAMPLE, "w/"][..], &addresses.iter().map(String::as_str).collect::<Vec<_>>()].concat());
-    // It does not say when it has begun.
+
+    // The example prints nothing when its watch begins, so write until it reports a change.
     let mut beats = 0;
     while example.printed()[0].is_empty() {
         beats += 1;
@@ -295,10 +315,12 @@ async fn python_example() {
         client.set(b"w/beat", "1", None).await.unwrap();
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+
     cluster.nodes[0].kill();
     client.set(b"w/while it was away", "1", None).await.unwrap();
     client.delete(b"w/beat", None).await.unwrap();
     prints(&example, "delete w/beat\n").await;
+
     example.signal(Signal::TERM);
     let output = example.end();
     let lines: Vec<&str> =
@@ -310,7 +332,7 @@ async fn python_example() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn slow_watcher_gets_too_old() {
-    // More than a node keeps.
+    // More changes than a node keeps for its watches.
     const WRITES: usize = 600;
     let cluster = Cluster::new("watch-slow", 1, Discovery::Alone).formed().await;
     let client = ready_client(&cluster).await;
@@ -319,12 +341,14 @@ async fn slow_watcher_gets_too_old() {
     let reader = tokio::spawn(watched(cluster.client_at_node(0, TIMEOUT).await, None));
     let mut last = slow.message().await.unwrap().expect("the first message comes at once").complete;
     let begin = last;
+
     tokio::time::sleep(Duration::from_secs(1)).await;
     for number in 0..WRITES {
         client.set(format!("w/{number}").as_bytes(), vec![7; 64 << 10], None).await.unwrap();
     }
     client.set(b"w/end", "1", None).await.unwrap();
     assert_eq!(within(LIMIT_S, "the other one", reader).await.unwrap().len(), WRITES + 1);
+
     let end = loop {
         match slow.message().await {
             Ok(message) => last = last.max(message.expect("this is no regular end").complete),
@@ -333,7 +357,8 @@ async fn slow_watcher_gets_too_old() {
     };
     assert_eq!(end.reason(), Reason::TooOld);
     assert!(end.begin_after > last, "{} after {last}", end.begin_after);
-    // The library asks all nodes, and says the same.
+
+    // The client library asks all nodes, and also reports that the revision is too old.
     let event = client.watch(b"", Some(begin)).next().await.unwrap();
     let Watched::TooOld { begin_after } = event else { panic!("{event:?}") };
     let rest = watched(client.clone(), Some(begin_after)).await;
@@ -341,7 +366,7 @@ async fn slow_watcher_gets_too_old() {
     cluster.assert_no_panics();
 }
 
-/// Opens this many watches at one node, and reads them all. Watch `n` has the prefix that `prefix` gives.
+/// Opens `CROWD` watches at one node, and keeps reading them all. Watch `n` has the prefix `prefix(n)`.
 async fn crowd(cluster: &Cluster, node: usize, prefix: impl Fn(usize) -> String) -> JoinSet<()> {
     let mut crowd = JoinSet::new();
     // A connection has at most 256 streams.
@@ -356,7 +381,7 @@ async fn crowd(cluster: &Cluster, node: usize, prefix: impl Fn(usize) -> String)
     crowd
 }
 
-/// The median time of a write, and the time that nine of ten do not exceed.
+/// Measures the median and the 90th percentile of the time that a write takes.
 async fn time_of_a_write(client: &Client) -> [Duration; 2] {
     const WRITES: usize = 400;
     let mut times = Vec::with_capacity(WRITES);
@@ -375,18 +400,22 @@ async fn idle_watchers_do_not_slow_writes() {
     let cluster = Cluster::of_three("watch-crowd").await;
     let client = ready_client(&cluster).await;
     let leader = cluster.settled().await;
+
     time_of_a_write(&client).await;
     let alone = time_of_a_write(&client).await;
     println!("a write without watchers: {alone:?}");
+
     let others = crowd(&cluster, leader, |number| format!("idle/{number}/")).await;
     let beside = time_of_a_write(&client).await;
     println!("with {CROWD} at the leader that watch other keys: {beside:?}");
     drop(others);
     tokio::time::sleep(Duration::from_secs(1)).await;
+
     let same = crowd(&cluster, leader, |_| "busy/".into()).await;
     println!("with {CROWD} at the leader that watch these keys: {:?}", time_of_a_write(&client).await);
     drop(same);
-    // Other programs run on this machine, too.
+
+    // The bound is generous, because other programs run on this machine too.
     assert!(beside[0] < 2 * alone[0] + Duration::from_millis(2), "{beside:?} instead of {alone:?}");
     cluster.assert_no_panics();
 }

@@ -20,6 +20,7 @@ fn survives_address_changes() {
         cluster.close(3).await;
         let members = cluster.statuses().await[0].as_ref().unwrap().members.len();
         write(&cluster, "at first").await;
+
         // The clients of this load know only the first addresses. Their operations in progress have an
         // unknown outcome when the addresses change.
         let plan = Plan {
@@ -60,6 +61,7 @@ fn survives_address_changes() {
         println!("nodes started at new addresses: a write after {:.1?}", start.elapsed());
         cluster.settled().await;
         check_all(&cluster, "after the night").await;
+
         assert_eq!(
             cluster.statuses().await[0].as_ref().unwrap().members.len(),
             members,
@@ -76,6 +78,7 @@ fn move_all(lan: &mut Lan, cluster: &mut Cluster, address: impl Fn(u8) -> Ipv4Ad
     }
     let [a, b, c, _] = address(0).octets();
     lan.client.move_to(Ipv4Addr::new(a, b, c, CLIENT_NUMBER));
+
     // A host that gets an address by DHCP announces it (RFC 5227), so that nobody sends to the previous
     // owner.
     for board in lan.boards.iter().chain([&lan.client]) {
@@ -83,8 +86,8 @@ fn move_all(lan: &mut Lan, cluster: &mut Cluster, address: impl Fn(u8) -> Ipv4Ad
     }
 }
 
-/// Uses the command line, which finds the cluster by itself, because the addresses that it remembers are out
-/// of date.
+/// Sets the key `where` with the command line. After a move, the command line must find the cluster by
+/// itself, because the addresses that it remembers are out of date.
 async fn write(cluster: &Cluster, value: &str) {
     let home = cluster.path();
     let set = || async { client(home, &["set", "where", value]) };

@@ -25,6 +25,7 @@ fn coexists_with_avahi() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::open_on_lan("lan-avahi", &lan.boards);
         let dir = cluster.path().to_path_buf();
+
         // avahi starts before the node, as when a board boots.
         let first = Avahi::start(&lan.boards[0], "pi1", &dir);
         is_up(&first).await;
@@ -45,9 +46,11 @@ fn coexists_with_avahi() {
         }
         assert_eq!(first.resolve("pi2.local"), Ok(lan.boards[1].address), "they see each other, too");
         all_are_seen(&cluster);
+
         drop(others);
         drop(first);
         all_are_seen(&cluster);
+
         let again = Avahi::start(&lan.boards[leader], "pi9", &dir);
         is_up(&again).await;
         let load = Load::start(&cluster, PLAN).await;
@@ -65,7 +68,7 @@ async fn is_up(avahi: &Avahi) {
     eventually(20, "avahi starts", || async { avahi.log_text() }, |_| avahi.is_up()).await;
 }
 
-/// Checked with the command line on another computer.
+/// Asserts that the command line on another computer discovers every node, and can write and read.
 fn all_are_seen(cluster: &Cluster) {
     for look in 0..LOOKS {
         let seen = String::from_utf8(client_ok(cluster.path(), &["discover"])).unwrap();
@@ -77,12 +80,12 @@ fn all_are_seen(cluster: &Cluster) {
             );
         }
     }
+
     client_ok(cluster.path(), &["set", "key", "value"]);
     assert_eq!(client_ok(cluster.path(), &["get", "key"]), b"value");
 }
 
-/// Programs on a board that ask its avahi-daemon find the nodes of other boards and the one on the same
-/// board.
+/// Asserts that a board's avahi-daemon resolves the name of every node, including the one on the same board.
 async fn shows_the_names(cluster: &Cluster, avahi: &Avahi) {
     for (node, status) in cluster.nodes.iter().zip(cluster.statuses().await) {
         let host = format!("rusty-kv-{:016x}.local", status.expect("it answers").node_id);

@@ -46,6 +46,7 @@ fn idle_copy_of_a_voter_is_named_and_can_be_stopped() {
         let mut cluster = Cluster::on_lan("lan-idle-clone", &lan.boards);
         cluster.close(3).await;
         cluster.converged().await;
+
         let [witness, original, copy] = &mut cluster.nodes[..] else { unreachable!() };
         original.stop(Signal::TERM);
         copy.kill();
@@ -61,6 +62,7 @@ fn idle_copy_of_a_voter_is_named_and_can_be_stopped() {
                 eventually(LIMIT_S, "a copy is named", alerts, |text| text.contains("is idle, so")).await;
             assert!(text.contains(&format!("the one at {}:", copy.host)), "{text}");
         }
+
         copy.kill();
         succeed(witness, &["set", "it", "still serves"]).await;
     });
@@ -73,6 +75,7 @@ fn token_from_the_other_side_of_a_recovery_is_refused() {
         let mut cluster = Cluster::on_lan("lan-recovered", &lan.boards);
         cluster.close(3).await;
         cluster.converged().await;
+
         let name = cluster.name().to_owned();
         let recovered = &mut cluster.nodes[2];
         recovered.stop(Signal::TERM);
@@ -82,6 +85,7 @@ fn token_from_the_other_side_of_a_recovery_is_refused() {
         );
         assert!(recovered.wait_for_end(LIMIT_S).success());
         recovered.start();
+
         for (issuer, joiner) in [(2, 0), (0, 2)] {
             let token = token_in(&succeed(&cluster.nodes[issuer], &["token", "new"]).await);
             assert_join_fails(&cluster.nodes[joiner], &token, "does not know that token");

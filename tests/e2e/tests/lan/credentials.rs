@@ -32,6 +32,7 @@ fn invalid_credentials_are_rejected() {
         let forger = Forger::of_cluster(&mut cluster).await;
         cluster.close(VOTERS).await;
         let (removed_id, removed_credentials) = remove_the_last(&mut cluster).await;
+
         let mut newcomers = Cluster::on_lan("lan-credentials-new", &lan.boards[VOTERS + 1..VOTERS + 2]);
         newcomers.nodes[0].args = ["--cluster", cluster.name()].map(String::from).into();
         newcomers.start();
@@ -70,6 +71,7 @@ fn invalid_credentials_are_rejected() {
 
         let probes = attacker.probe_all(std::slice::from_ref(&removed_credentials), removed_id);
         target.withstands("a removed member's certificate", probes).await;
+
         let of_client = forger.credentials_of(admin);
         target
             .withstands(
@@ -77,6 +79,7 @@ fn invalid_credentials_are_rejected() {
                 attacker.probe_as_nodes(&of_client, [NOBODY, leader]),
             )
             .await;
+
         let follower = target.cluster.followers(target.leader)[0];
         let of_follower = Forger::stolen(target.cluster.nodes[follower].data_dir());
         target
@@ -102,6 +105,7 @@ fn invalid_credentials_are_rejected() {
                 &token.to_string(),
             ])
         };
+
         let impostors = impostor.credentials_of(Principal::Node(leader));
         let relay =
             Relay::between(&attacker.attack_host, &impostors, tls.clone(), leader_address.clone()).await;
@@ -116,6 +120,7 @@ fn invalid_credentials_are_rejected() {
             relay.met()
         );
         assert_eq!(relay.believed(), 0, "a joining node trusted an authority that the token does not name");
+
         let relay = Relay::between(&attacker.attack_host, &removed_credentials, tls, leader_address).await;
         let before = target.refused().await;
         let output = target
@@ -131,6 +136,7 @@ fn invalid_credentials_are_rejected() {
         target.assert_logged_once(&[attacker.attack_host.address]);
         let members = target.cluster.leader_status().await.members.len();
         assert_eq!(members, VOTERS, "a member was added");
+
         // The same token, board and cluster, without an attacker in between.
         let honest = newcomers.nodes[0].local_cli(&["cluster", "join", &token.to_string()]);
         assert!(honest.status.success(), "{honest:?}");
@@ -153,6 +159,7 @@ impl Attacker {
                 let kv = Kv::new(&address);
                 assert_denied(&probe_as_node(&kv, NOBODY, &status).await);
                 assert_denied(&probe_as_user(&kv).await);
+
                 for words in [
                     &b"GET / HTTP/1.1\r\nHost: node\r\n\r\n"[..],
                     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0",
@@ -172,12 +179,14 @@ impl Attacker {
         self.attack_host.run(run).await;
     }
 
-    /// Makes all calls at all nodes, with each of these credentials, or without any.
+    /// Asserts that every node denies all calls with each of these credentials, or without any if the slice
+    /// is empty. `me` is the node id that the caller claims.
     async fn probe_all(&self, credentials: &[Credentials], me: u64) {
         let mut clients: Vec<TlsClient> = credentials.iter().map(tls).collect();
         if clients.is_empty() {
             clients.push(TlsClient::anonymous(&self.token));
         }
+
         let victims = self.victims.clone();
         let run = move || async move {
             for (address, status) in &victims {
@@ -212,6 +221,7 @@ impl Attacker {
         let me = fake_identity(NOBODY, &self.victims[0].1.cluster_name);
         let for_a_board =
             admit_request(for_boards, &exporter, Applicant::Node(NodeApplicant { me: Some(me) }));
+
         let (leader, token) = (leader.to_owned(), self.token.clone());
         let replay = move || async move {
             for recorded in [recorded, for_a_board] {
@@ -234,6 +244,7 @@ async fn remove_the_last(cluster: &mut Cluster) -> (u64, Credentials) {
     AdminClient::new(cluster.kv(leader).channel()).change_member(change).await.unwrap();
     let mut node = cluster.nodes.pop().unwrap();
     node.kill();
+
     let gone = |statuses: &Vec<Option<StatusResponse>>| {
         let mut members =
             statuses.iter().map(|status| status.as_ref().map_or(0, |status| status.members.len()));

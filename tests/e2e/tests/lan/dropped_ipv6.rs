@@ -12,10 +12,12 @@ fn closed_cluster_is_reached_by_name() {
         let mut cluster = Cluster::on_lan("lan-dropped-ipv6", &lan.boards);
         cluster.close(1).await;
         cluster.cli(&["set", "greeting", "hello"], 0);
+
         // Nobody has this MAC address, so packets vanish without an error.
         let black_hole = "addr add 2001:db8::20/64 dev eth0 nodad\n\
                           neigh add 2001:db8::11 lladdr 02:00:00:00:ff:11 dev eth0\n";
         lan.client.network.ip(black_hole).unwrap();
+
         let hosts = format!("2001:db8::11 pi1.test\n{} pi1.test\n", lan.boards[0].address);
         fs::write(cluster.path().join("hosts"), hosts).unwrap();
         let run = |command: &[&str]| {

@@ -1,5 +1,5 @@
 //! Cameras that know only the shared address keep uploading while boards fail. Real keepalived moves the
-//! address; the stage `board` covers its systemd unit.
+//! address; the stage `board` covers its systemd unit. The *holder* is the board that has the address.
 
 mod services;
 mod settings;
@@ -40,6 +40,7 @@ fn each_board_loses_power() {
                 site.restore_power(victim);
             }
         }
+
         site.cluster.converged().await;
         site.cluster.assert_no_panics();
     });
@@ -61,7 +62,8 @@ fn holder_fails_with_power_on() {
         sleep(A_WHILE).await;
         assert_eq!(site.holders(), [holder], "a board that returns leaves the address where it is");
 
-        // The cameras still reach it, so there are two holders, of which one cannot store anything.
+        // Cut the holder off from the other boards. The cameras still reach it, so there are two holders, of
+        // which one cannot store anything.
         site.arrange(holder, holder, &cameras).await;
         let since = Instant::now();
         for other in site.cluster.followers(holder) {
@@ -69,6 +71,7 @@ fn holder_fails_with_power_on() {
             site.lan.cut(other, holder);
         }
         sleep(A_WHILE).await;
+
         let in_use = || ip(&site.lan.client, &["neighbour", "show", &SHARED.to_string()]);
         let (mac, end) = (site.lan.boards[holder].mac_address(), Instant::now() + A_WHILE);
         while Instant::now() < end {
@@ -76,6 +79,7 @@ fn holder_fails_with_power_on() {
             sleep(Duration::from_millis(200)).await;
         }
         cameras.recover("the holder is cut off from the other boards", since).await;
+
         let since = Instant::now();
         site.lan.heal();
         let holder = site.holder().await;
@@ -85,6 +89,7 @@ fn holder_fails_with_power_on() {
         let since = Instant::now();
         site.lan.boards[holder].conditions().unplugged = true;
         cameras.recover("the holder's cable is pulled", since).await;
+
         let since = Instant::now();
         site.lan.boards[holder].conditions().unplugged = false;
         site.holder().await;
@@ -100,6 +105,7 @@ fn address_follows_free_space() {
         let disks = site.move_to_small_disks();
         let mut cameras = site.cameras().await;
         let low_mark_bytes = site.cluster.leader_status().await.low_mark_bytes;
+
         let (first, since) = (site.holder().await, Instant::now());
         disks[first].fill_but(low_mark_bytes / 2);
         eventually(LIMIT_S, "the address moves", async || site.holders(), |all| !all.contains(&first)).await;
@@ -122,10 +128,12 @@ fn address_follows_free_space() {
 fn address_stays_without_quorum() {
     with_site("lan-no-quorum", async |mut site| {
         let mut cameras = site.cameras().await;
+
         let last = site.cluster.followers(site.holder().await)[0];
         let others = site.cluster.followers(last);
         others.iter().for_each(|index| site.cut_power(*index));
         let since = Instant::now();
+
         sleep(A_WHILE).await;
         assert_eq!(site.holder().await, last);
         serde_json::from_slice::<serde_json::Value>(&cameras.get("-/state")).expect("the page gets JSON");
@@ -143,6 +151,7 @@ fn address_of_another_device_is_not_taken() {
     with_site("lan-taken", async |mut site| {
         let device = site.lan.boards[BOARDS].network.clone();
         device.ip(&format!("addr add {SHARED}/24 dev eth0\n")).unwrap();
+
         site.services.iter_mut().for_each(Node::start);
         for service in &site.services {
             service.logged(&format!("another device has {SHARED}"), LIMIT_S).await;
@@ -163,11 +172,13 @@ fn python_example_counts_on_while_the_holder_dies() {
         let python = crate::keys::python(site.cluster.path());
         let cameras = site.cameras().await;
         site.arrange(0, 1, &cameras).await;
+
         let login = site.cluster.path().join("tls").display().to_string();
         site.cluster.cli(&["login", "export", &login], 0);
         let address = format!("{SHARED}:{}", site.cluster.nodes[0].port);
         let counter = python.with("RUSTY_KV_TLS", &login).start(&[EXAMPLE, &address, "visits", "40"]);
         eventually(LIMIT_S, "it counts", async || counter.printed(), |[out, _]| out.contains("3\n")).await;
+
         site.cut_power(0);
         assert!(!counter.printed()[0].contains("39"));
 
@@ -186,7 +197,7 @@ pub struct Site {
     lan: Lan,
 }
 
-/// The nodes run, and the services do not yet.
+/// Runs `test` at a site with the shared address and FTP. Its nodes run, but its address services do not yet.
 pub fn with_site(name: &str, test: impl AsyncFnOnce(Site) + Send) {
     let configure = |cluster: &mut Cluster| {
         cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", &SHARED.to_string());
@@ -222,7 +233,7 @@ impl Site {
         self.cluster.nodes.iter_mut().map(move_node).collect()
     }
 
-    /// Returns the board that has taken the address.
+    /// Starts the address services, and returns the board that has taken the address.
     pub async fn start_services(&mut self) -> usize {
         self.services.iter_mut().for_each(Node::start);
         self.holder().await
@@ -239,6 +250,7 @@ impl Site {
         (0..BOARDS).filter(|index| !ip(&self.lan.boards[*index], &list).is_empty()).collect()
     }
 
+    /// Waits until exactly one board has the address, and returns that board.
     async fn holder(&self) -> usize {
         eventually(LIMIT_S, "one board has the address", async || self.holders(), |all| all.len() == 1).await
             [0]
@@ -253,9 +265,11 @@ impl Site {
             assert_eq!(self.holder().await, holder);
             others.iter().for_each(|index| self.start_service(*index));
         }
+
         for service in &self.services {
             service.logged("Entering BACKUP STATE", LIMIT_S).await;
         }
+
         self.transfer_leadership(leader).await;
         cameras.steady(Instant::now()).await;
         assert_eq!((self.holder().await, self.cluster.settled().await), (holder, leader));
@@ -267,7 +281,8 @@ impl Site {
         eventually(LIMIT_S, "leadership is transferred", transfer, |output| output.status.success()).await;
     }
 
-    /// The cable goes first, because a board without power does not close its connections.
+    /// Simulates a power cut. The cable is pulled first, because a board without power does not close its
+    /// connections.
     pub fn cut_power(&mut self, index: usize) {
         self.lan.boards[index].conditions().unplugged = true;
         self.cluster.nodes[index].kill();
@@ -281,13 +296,13 @@ impl Site {
         self.start_service(index);
     }
 
-    /// Also removes the address, as a reboot would.
+    /// Kills a board's address service, and removes the address, as a reboot would.
     fn kill_service(&mut self, index: usize) {
         self.services[index].kill();
         let _ = self.lan.boards[index].network.ip(&format!("addr del {SHARED}/32 dev eth0\n"));
     }
 
-    /// With an empty log, so that it describes only this run.
+    /// Starts a board's address service with an empty log, so that the log describes only this run.
     fn start_service(&mut self, index: usize) {
         let log = self.services[index].log_path();
         fs::rename(log, log.with_extension("log.1")).unwrap();

@@ -21,7 +21,7 @@ fn failing_uploads_name_the_leader() {
         let camera = Endpoint { address: format!("{}:50080", lan.boards[follower].address), key };
         camera.put("cams/0.jpg", "picture").await.unwrap().expect("200");
 
-        // That board has led so far, so it has no connection on which to relay writes to the next leader.
+        // `follower` has led so far, so it has no connection on which to relay writes to the next leader.
         let leader = cluster.followers(follower)[0];
         cluster.cli(&["leader", "transfer", &cluster.nodes[leader].name], 0);
         assert_eq!(cluster.settled().await, leader);

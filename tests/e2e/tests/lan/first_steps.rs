@@ -15,13 +15,14 @@ fn step_names(examination: &Value) -> Value {
     examination["missing_steps"].as_array().unwrap().iter().map(|step| step["name"].clone()).collect()
 }
 
-/// Logins are recorded only once the cluster has reached its feature level.
+/// Waits until the cluster has reached the feature level at which logins are recorded.
 async fn await_features(cluster: &Cluster) {
     let list = async || cluster.command(&["login", "list"]);
     eventually(30, "logins are recorded", list, |output| output.status.success()).await;
 }
 
-/// Root on the first board reaches its node over loopback.
+/// Asserts that root on the first board sees every node's LAN address, although it reaches its own node over
+/// loopback.
 fn assert_shows_lan_addresses(cluster: &Cluster) {
     for args in [&["status"][..], &["member", "list"]] {
         let shown = expect_exit(&cluster.nodes[0].local_cli(args), 0);
@@ -37,6 +38,7 @@ fn single_board_shows_its_address_and_what_it_lacks() {
         cluster.close(1).await;
         await_features(&cluster).await;
         assert_shows_lan_addresses(&cluster);
+
         let all = [
             "three boards",
             "shared address",
@@ -72,6 +74,7 @@ fn single_board_shows_its_address_and_what_it_lacks() {
         let missing = async || step_names(&object(&cluster, &["doctor"]));
         let left = json!(["three boards", "shared address", "notification", "off-site copy"]);
         eventually(30, "a heartbeat is no notification", &missing, |names| *names == left).await;
+
         cluster.cli(&["notify", "add", "http://127.0.0.1:9/"], 0);
         let left = json!(["three boards", "shared address", "off-site copy"]);
         eventually(30, "five steps are done", &missing, |names| *names == left).await;
@@ -98,6 +101,7 @@ fn each_phone_has_its_own_access_key() {
             openssl.run_ok(&["x509", "-noout", "-sha256", "-fingerprint", "-in", &root.to_string_lossy()]);
         let fingerprint = hashed.trim().split_once('=').unwrap().1;
         assert_eq!(anna["fingerprint"], fingerprint);
+
         let shown = cluster.cli(&["page", "--key", "anna"], 0);
         assert!(shown.contains(fingerprint) && shown.contains("browser warns"), "{shown}");
         println!("{shown}");
@@ -105,7 +109,7 @@ fn each_phone_has_its_own_access_key() {
             anna["certificate_page"].as_str().unwrap().strip_prefix("http://").unwrap().trim_end_matches('/');
         Request::new(address, "GET", "").send().await.unwrap().expect("200");
 
-        // The status of a request by the phone, which keeps its cookie in a file.
+        // `send` returns the HTTP status of a request by a phone, which keeps its cookie in a file.
         let curl = Program::at("curl", cluster.path());
         let send = |phone: &str, path: &str, more: &[&str]| {
             let jar = cluster.path().join(phone).to_string_lossy().into_owned();
@@ -120,6 +124,7 @@ fn each_phone_has_its_own_access_key() {
                 "200"
             );
         }
+
         let upload = |phone, key| send(phone, &format!("-/upload?key={key}"), &["--data-binary", "picture"]);
         assert_eq!([upload("anna", "photos/1"), upload("ben", "photos/2")], ["200", "403"]);
 
@@ -127,6 +132,7 @@ fn each_phone_has_its_own_access_key() {
         let login = object(&cluster, &["login", "list"]);
         let hint = cluster.cli(&["key", "revoke", login["name"].as_str().unwrap()], 1);
         assert!(hint.contains(": rusty-kv login revoke "), "{hint}");
+
         assert_eq!(send("anna", "photos/1", &[]), "200");
         cluster.cli(&["key", "revoke", "anna"], 0);
         assert!(["401", "403"].contains(&send("anna", "photos/1", &[]).as_str()));

@@ -29,6 +29,7 @@ fn clients_are_served_during_floods() {
         let forger = Forger::of_cluster(&mut cluster).await;
         cluster.close(VOTERS).await;
         let target = Target::begin(cluster).await;
+
         let attack_host = AttackHost::on(&lan.boards[VOTERS]);
         let addresses = attack_host.take_addresses(FIRST_ADDRESS, ADDRESSES);
         let token: Token = target.cluster.token().parse().unwrap();
@@ -53,6 +54,7 @@ fn clients_are_served_during_floods() {
                 let (a, b, c, d) = tokio::join!(by_anonymous.0, by_anonymous.1, by_reader.0, by_reader.1);
                 (a.and(b), c.and(d))
             };
+
             let (by_anonymous, by_reader) =
                 target.withstands(&format!("{flood:?}"), attack_host.run(send_frames)).await;
             println!("  without a certificate: {by_anonymous:?}\n  by a reader: {by_reader:?}");
@@ -79,6 +81,7 @@ fn clients_are_served_during_floods() {
             let both = async { tokio::join!(connections, newcomer(&target)) };
             let (established, (asked, longest)) =
                 target.withstands(&format!("{behavior:?} connections"), both).await;
+
             println!(
                 "  {established} of {total} connections established; {asked} new clients were served within {longest:.1?}"
             );
@@ -87,6 +90,7 @@ fn clients_are_served_during_floods() {
                 "only {established} connections were established: this was no flood"
             );
         }
+
         target.assert_logged_once(&addresses);
         target.end().await;
     });

@@ -36,6 +36,7 @@ fn cluster_forms_and_is_discovered() {
         for node in &cluster.nodes {
             assert!(seen.contains(&node.address()), "{} is not in sight:\n{seen}", node.address());
         }
+
         let start = Instant::now();
         client_ok(home, &["set", "greeting", "hello"]);
         assert_eq!(client_ok(home, &["get", "greeting"]), b"hello");
@@ -61,6 +62,7 @@ fn two_clusters_stay_apart() {
         for cluster in [&first, &second] {
             cluster.settled().await;
         }
+
         let (members_of_first, members_of_second) = (member_ids(&first).await, member_ids(&second).await);
         assert_eq!((members_of_first.len(), members_of_second.len()), (3, 3));
         assert!(members_of_first.is_disjoint(&members_of_second));
@@ -72,6 +74,7 @@ fn two_clusters_stay_apart() {
         for cluster in [&first, &second] {
             client_ok(home, &["--cluster", cluster.name(), "set", "whose", cluster.name()]);
         }
+
         for cluster in [&first, &second] {
             assert_eq!(
                 client_ok(home, &["--cluster", cluster.name(), "get", "whose"]),
@@ -100,6 +103,7 @@ fn container_bridge_is_ignored() {
             node.port += index as u16;
         }
         let ports: Vec<u16> = cluster.nodes.iter().map(|node| node.port).collect();
+
         // On a board with a container bridge, the bridge's address belongs to the board itself, so traps
         // there detect connections to another node's port. The third board and the client have no such
         // bridge, so frames to this address are visible on their cables.
@@ -109,6 +113,7 @@ fn container_bridge_is_ignored() {
             let others = ports.iter().enumerate().filter(|(other, _)| *other != index);
             traps.extend(others.map(|(_, port)| board.network.run(|| Trap::set(*port))));
         }
+
         for board in [&lan.boards[2], &lan.client] {
             board.network.ip("route add 172.17.0.0/16 dev eth0\n").unwrap();
         }
@@ -131,12 +136,14 @@ fn container_bridge_is_ignored() {
             timeout: Duration::from_secs(15),
         };
         let load = Load::start(&cluster, plan).await;
+
         // The others search for an absent member at all its possible addresses.
         let absent = cluster.followers(leader)[0];
         cluster.nodes[absent].kill();
         tokio::time::sleep(WATCH_TIME).await;
         cluster.nodes[absent].start();
         cluster.settled().await;
+
         let seen = String::from_utf8(client_ok(cluster.path(), &["discover"])).unwrap();
         assert!(!seen.contains(&DOCKER_ADDRESS.to_string()), "{seen}");
         load.verify(&cluster).await;

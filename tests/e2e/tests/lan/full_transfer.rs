@@ -1,4 +1,5 @@
-//! A full leader sends a snapshot for longer than its margin lasts.
+//! A leader with a full disk sends a snapshot for longer than its margin lasts. The margin is the free space
+//! that eviction keeps above the low mark.
 
 use std::time::Duration;
 
@@ -36,6 +37,7 @@ fn transfer_that_outlasts_the_margin_ends_and_refuses_no_picture() {
             upload(&boards, OLD_PICTURES + sent).await;
             sent += 1;
         }
+
         let leader = &boards.cluster.nodes[0];
         let restarts = leader.count_logged("a snapshot begins again");
         let kept = boards.list().len() as u64;

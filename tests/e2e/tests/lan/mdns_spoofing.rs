@@ -26,6 +26,7 @@ fn spoofed_announcements_are_harmless() {
         let mut cluster = Cluster::on_lan("lan-names", &lan.boards[..VOTERS]);
         let forger = Forger::of_cluster(&mut cluster).await;
         cluster.close(VOTERS).await;
+
         let mut others = Cluster::on_lan("lan-names-others", &lan.boards[VOTERS..VOTERS + 2]);
         for node in &mut others.nodes {
             node.args = ["--cluster", cluster.name()].map(String::from).into();
@@ -42,11 +43,13 @@ fn spoofed_announcements_are_harmless() {
             })
             .await;
         assert!(made.status.success(), "{made:?}");
+
         // The token identifies the right cluster.
         let invited = target.cluster.nodes[0].local_cli(&["token", "new", "--client"]);
         let invitation = token_in(&String::from_utf8_lossy(&invited.stdout));
         let log_in = async { block_in_place(|| client_ok(others.path(), &["login", &invitation])) };
         target.withstands("a login while two clusters are visible", log_in).await;
+
         // The two clusters do not contact each other, and members that are connected do not search for other
         // nodes.
         let belong = || lan.boards[..VOTERS].iter().chain([&lan.boards[VOTERS + rival]]);
@@ -72,6 +75,7 @@ fn spoofed_announcements_are_harmless() {
             target.cluster.nodes[0].address(),
         )
         .await;
+
         let spoofer = Spoofer::on(&attack_host).await;
         let lie = async {
             for node in 0..VOTERS {
@@ -117,6 +121,7 @@ fn spoofed_announcements_are_harmless() {
 
         assert_eq!(relay.believed(), 0, "a caller trusted the impostor");
         println!("{} callers reached the spoofed address, and none trusted it", relay.met());
+
         // The new node is the only one that was added, and the other cluster has not changed.
         let members = target.cluster.leader_status().await.members;
         assert_eq!(members.len(), VOTERS + 1, "{members:?}");

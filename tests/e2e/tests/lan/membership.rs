@@ -29,6 +29,7 @@ fn changes_during_partitions() {
         cluster.close(VOTERS).await;
         let load = Load::start(&cluster, PLAN).await;
         let mut churn = MemberChurn::of(&cluster).await;
+
         let (mut renewed, mut in_change) = (0, 0);
         for (number, cut) in [Cut::BothWays, Cut::Mute, Cut::Deaf, Cut::BothWays, Cut::Mute, Cut::BothWays]
             .into_iter()
@@ -39,21 +40,25 @@ fn changes_during_partitions() {
             let statuses = cluster.statuses().await;
             let victim =
                 if number % 2 == 0 { leader } else { cluster.followers(leader)[number / 2 % VOTERS] };
+
             churn.propose(&cluster, &statuses, statuses[leader].as_ref().expect("it has just answered"));
             cut_off(&lan, &cluster, victim, cut);
             load.wait_for_progress(WRITES).await;
             in_change += usize::from(is_changing(&cluster.leader_status().await));
             lan.heal();
         }
+
         followed(&cluster).await;
         let accepted = churn.settle().await;
         end_changes(&mut cluster, &mut churn, &mut renewed).await;
+
         let snapshots: usize =
             cluster.nodes.iter().map(|node| node.count_logged("a snapshot is installed")).sum();
         println!(
             "{accepted:?}; {in_change} partitions during a change, {renewed} boards rejoined as new nodes, {snapshots} snapshots installed"
         );
         println!("the longest time without an acknowledged write: {:.1?}", load.longest_gap());
+
         assert!(accepted.replaced > 0 && renewed > 0, "the membership hardly changed");
         assert!(snapshots > 0, "no node needed a snapshot");
         for node in &cluster.nodes {
@@ -74,7 +79,7 @@ async fn followed(cluster: &Cluster) -> usize {
     eventually(60, "all members follow one leader", leader, Option::is_some).await.expect("just seen")
 }
 
-/// Wipes the boards of removed nodes and lets them join again.
+/// Wipes the boards of removed nodes and lets them join again. Returns their number.
 async fn renew(cluster: &mut Cluster) -> usize {
     followed(cluster).await;
     let removed = cluster.removed().await;

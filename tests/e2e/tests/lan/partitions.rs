@@ -41,10 +41,12 @@ fn minority_serves_nothing() {
         let mut cluster = Cluster::on_lan("lan-cut", &lan.boards);
         cluster.close(3).await;
         let load = Load::start(&cluster, PLAN).await;
+
         for cut in [Cut::BothWays, Cut::Mute, Cut::Deaf] {
             let leader = cluster.settled().await;
             live_through(&lan, &cluster, &load, leader, cut).await;
         }
+
         let leader = cluster.settled().await;
         live_through(&lan, &cluster, &load, cluster.followers(leader)[0], Cut::BothWays).await;
         load.verify(&cluster).await;
@@ -61,6 +63,7 @@ fn planted_stale_reads_are_detected() {
         cluster.plant("local-reads");
         let leader = cluster.close(3).await;
         let load = Load::start(&cluster, PLAN).await;
+
         let victim = cluster.followers(leader)[0];
         cut_off(&lan, &cluster, victim, Cut::BothWays);
         tokio::time::sleep(GRACE).await;
@@ -70,6 +73,7 @@ fn planted_stale_reads_are_detected() {
             *reads > SERVED && *writes > SERVED
         })
         .await;
+
         lan.heal();
         cluster.settled().await;
         match check(&load.finish(&cluster).await, STEPS_MAX) {
@@ -90,6 +94,8 @@ pub fn cut_off(lan: &Lan, cluster: &Cluster, victim: usize, cut: Cut) {
     }
 }
 
+/// Cuts `victim` off, asserts that the others serve writes and reads while it serves none, and heals the
+/// network.
 async fn live_through(lan: &Lan, cluster: &Cluster, load: &Load, victim: usize, cut: Cut) {
     let others = cluster.followers(victim);
     let of_victim = cluster.kv(victim).status().await.expect("it is well");
@@ -110,6 +116,7 @@ async fn live_through(lan: &Lan, cluster: &Cluster, load: &Load, victim: usize, 
     )
     .await;
     let elected = start.elapsed();
+
     // Writers of the load that wait for the old leader continue to wait, because their writes may still take
     // effect.
     let kv = cluster.kv(leader.expect("just seen"));
@@ -120,14 +127,17 @@ async fn live_through(lan: &Lan, cluster: &Cluster, load: &Load, victim: usize, 
     for number in 0..SERVED {
         kv.set(format!("majority/{number}").as_bytes(), "x").await.expect("a majority takes writes");
     }
+
     let reads = || async { others.iter().map(|other| load.reads_at(*other)).collect::<Vec<_>>() };
     let before = reads().await;
     let served = |now: &Vec<u64>| now.iter().zip(&before).all(|(now, before)| *now >= before + SERVED);
     eventually(30, "the majority serves reads", reads, served).await;
     let serving = start.elapsed();
+
     let (answered, asked) = probes.await.expect("asking does not panic");
     assert_eq!(answered, Vec::<String>::new(), "{cut:?}: a node that reaches no quorum answered");
     assert_eq!(load.reads_at(victim), reads_before, "{cut:?}: a node that reaches no quorum served a read");
+
     lan.heal();
     cluster.settled().await;
     let role = if victim_led { "leader" } else { "follower" };
@@ -169,5 +179,6 @@ async fn probe(kv: Kv, until: Instant) -> (Vec<String>, u64) {
         asked += 2;
         tokio::time::sleep(PROBE_PERIOD).await;
     }
+
     (answers.join_all().await.into_iter().flatten().collect(), asked)
 }

@@ -1,6 +1,7 @@
 //! Unary calls without a session at random nodes are linearizable, under kills and partitions.
 //!
-//! A write that was "not executed" is left out of the history, so the checker notices if it was.
+//! A write that is reported as "not executed" is left out of the history, so the checker notices if it took
+//! effect after all.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,7 +18,7 @@ use super::partitions::{Cut, cut_off};
 const CLIENTS: u64 = 9;
 const KEYS: u64 = 4;
 const FAULT_TIME: Duration = Duration::from_secs(6);
-/// Shorter and longer than an election.
+/// The timeouts of calls: one shorter and one longer than an election.
 const TIMEOUTS: [Duration; 2] = [Duration::from_millis(600), Duration::from_secs(10)];
 
 struct Run {
@@ -36,6 +37,7 @@ fn linearizable_at_any_node() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-plain", &lan.boards);
         cluster.close(3).await;
+
         let run = Arc::new(Run {
             start: Instant::now(),
             nodes: (0..3).map(|index| cluster.kv(index)).collect(),
@@ -49,6 +51,7 @@ fn linearizable_at_any_node() {
                 .await
                 .unwrap();
         }
+
         let clients = JoinSet::from_iter((0..CLIENTS).map(|number| run.clone().client(number)));
         for cut in [None, Some(Cut::BothWays), Some(Cut::Mute), Some(Cut::Deaf)] {
             for after_leader in [0, 0, 1] {
@@ -66,6 +69,7 @@ fn linearizable_at_any_node() {
                 run.wait_for_writes_at_each_node().await;
             }
         }
+
         run.is_over.store(true, Ordering::Relaxed);
         let mut history = History::new();
         clients.join_all().await.into_iter().for_each(|seen| history.merge(seen));
@@ -92,6 +96,7 @@ impl Run {
             if self.is_over.load(Ordering::Relaxed) {
                 break;
             }
+
             let node = usize::from(random[0]) % 3;
             let key = self.first_key.load(Ordering::Relaxed) + u64::from(random[1]) % KEYS;
             let action = match random[2] % 8 {
@@ -99,6 +104,7 @@ impl Run {
                 1..4 => Action::Write { value: self.next_value.fetch_add(1, Ordering::Relaxed) },
                 _ => Action::Read { found: None },
             };
+
             let call = Call::new(number, key, action, self.now());
             match self.send(node, key, action, TIMEOUTS[usize::from(random[3] % 4 == 0)]).await {
                 Ok(action) => history.done(call, action, self.now()),
@@ -111,6 +117,7 @@ impl Run {
         history
     }
 
+    /// Makes the call at `node`, and returns the action with its result filled in.
     async fn send(
         &self,
         node: usize,

@@ -40,7 +40,7 @@ fn past_outage_is_told_once_and_a_lasting_one_is_urgent() {
     });
 }
 
-/// Returns when every board has tried to report its `nth` outage.
+/// Unplugs all boards, and waits until each has tried to report its `nth` outage.
 async fn switch_router_off(lan: &Lan, cluster: &Cluster, nth: usize) {
     lan.boards.iter().for_each(|board| board.conditions().unplugged = true);
     for node in &cluster.nodes {

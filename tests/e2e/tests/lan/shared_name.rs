@@ -46,6 +46,7 @@ fn name_follows_the_leader() {
             resolves_to(&avahi, lan.boards[board].address).await;
             announcers_are(&cluster, json!([cluster.nodes[board].name])).await;
             camera.next_success().await;
+
             let before = Instant::now();
             lan.boards[board].conditions().unplugged = true;
             cluster.nodes[board].kill();
@@ -54,10 +55,12 @@ fn name_follows_the_leader() {
                 "board {board} lost power as the leader: no upload by name for {:.1?}",
                 before.elapsed()
             );
+
             lan.boards[board].conditions().unplugged = false;
             cluster.nodes[board].start();
             cluster.settled().await;
         }
+
         for path in &camera.stored {
             assert_eq!(cluster.command(&["get", path]).stdout, path.as_bytes());
         }
@@ -82,6 +85,7 @@ fn other_host_keeps_its_name() {
         let leader = cluster.close(3).await;
         let witness = start_avahi(&lan.boards[0], "pi1", cluster.path()).await;
         let host = lan.client.address.to_string();
+
         for node in &cluster.nodes {
             node.logged("another host has the shared name", 30).await;
         }
@@ -116,16 +120,18 @@ fn shared_address_is_served_but_no_boards_own() {
         lan.boards[0].network.ip(&take).unwrap();
         let avahi = start_avahi(&lan.client, "laptop", cluster.path()).await;
         cluster.close(3).await;
+
         resolves_to(&avahi, ADDRESS).await;
         assert_eq!(shared(&cluster)["holders"], json!([cluster.nodes[0].name]));
         let printed = cluster.cli(&["camera", "add", "front"], 0);
         assert!(printed.contains(&format!("FTP server  {ADDRESS}\n")), "{printed}");
 
-        // A board that has made its certificate before it gets the address.
+        // The address moves to a board that has already made its certificate.
         let key = cluster.access_key("camera", &["--allow-http"]).await;
         std::fs::write(cluster.path().join("ca.pem"), cluster.command(&["ca", "export"]).stdout).unwrap();
         let upload = |url: String| curl_upload(cluster.path(), &key, &url);
         upload(format!("https://{}:{HTTP_PORT}/cams/own", lan.boards[1].address));
+
         lan.boards[0].network.ip(&format!("addr del {ADDRESS}/32 dev eth0\n")).unwrap();
         lan.boards[1].network.ip(&take).unwrap();
         for host in [&ADDRESS.to_string(), NAME, "cams.lan", "cams.home.arpa"] {
@@ -150,7 +156,8 @@ fn shared_address_is_served_but_no_boards_own() {
             assert!(text.contains("10.77.0.2") && !text.contains(&ADDRESS.to_string()), "{text}");
         }
 
-        // A goodbye would remove the record from the cache within a second, though other boards may announce it.
+        // Stopping nodes must send no mDNS goodbye for the name. It would remove the record from the cache
+        // within a second, though other boards may announce it.
         for node in &mut cluster.nodes {
             node.stop(Signal::TERM);
         }
@@ -173,6 +180,7 @@ impl Camera<'_> {
         let mut ticks = interval(UPLOAD_PERIOD);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticks.tick().await;
+
         let path = format!("cams/{}.jpg", self.stored.len());
         let mut failures = String::new();
         loop {
@@ -235,7 +243,8 @@ fn shared(cluster: &Cluster) -> Value {
     status["shared"].clone()
 }
 
-/// All names lead to the shared address, and FTP connects to the address in the passive reply.
+/// Uploads a file to `url` with curl. All names resolve to the shared address, and FTP connects to the
+/// address in the passive reply.
 fn curl_upload(dir: &Path, key: &AccessKey, url: &str) {
     let mut curl = Command::new("curl");
     curl.current_dir(dir).args(["-sS", "--fail", "--noproxy", "*", "--max-time", "60", "--cacert", "ca.pem"]);

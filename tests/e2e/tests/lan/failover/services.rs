@@ -10,7 +10,7 @@ use super::{SHARED, Site, with_site};
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples");
 /// Three times the examples' time to live.
 const LIMIT_S: u64 = 90;
-/// Ends between two renewals.
+/// A pause that ends between two of the examples' renewals.
 const QUIET: Duration = Duration::from_secs(2);
 
 #[test]
@@ -35,7 +35,8 @@ fn examples_outlive_the_holder_and_the_leader() {
         let rival = start("elect.py", "app/bell", "rival");
         let successor = start("elect.py", "app/gate", "successor");
         prints(&watch, "put app/lamp").await;
-        // Their keys have to expire across both failures.
+
+        // The keys of these two programs have to expire across both power cuts.
         lamp.kill_with_children();
         victim.kill_with_children();
 
@@ -43,6 +44,7 @@ fn examples_outlive_the_holder_and_the_leader() {
         tokio::time::sleep(QUIET).await;
         site.cut_power(holder);
         sees_renewals(&site, &watch, "app/without-holder").await;
+
         site.restore_power(holder);
         site.cluster.settled().await;
         let leader = site.cluster.followers(site.holder().await)[0];
@@ -76,7 +78,7 @@ fn logged_in_python(site: &Site) -> Program {
     crate::keys::python(site.cluster.path()).with("RUSTY_KV_TLS", &login)
 }
 
-/// Returns all that the program has printed by then.
+/// Waits until the program has printed `text`, and returns its output so far.
 async fn prints(program: &Running, text: &str) -> String {
     let [out, _] = eventually(LIMIT_S, text, async || program.printed(), |[out, _]| out.contains(text)).await;
     out

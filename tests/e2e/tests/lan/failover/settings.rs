@@ -36,6 +36,7 @@ fn boards_follow_without_a_restart_or_a_quorum() {
         site.cluster.cli(&["cluster", "set", "--shared-address", "10.77.0.60", "--shared-name", "cams"], 0);
         site.shows(&["status"], "cams.local: announced by node").await;
         site.shows(&["status"], "10.77.0.60: held by node").await;
+
         // Each board now has a certificate that lacks the next address.
         for node in &site.cluster.nodes {
             let url = format!("https://{}:50080/", node.host);
@@ -54,9 +55,11 @@ fn boards_follow_without_a_restart_or_a_quorum() {
         assert!(printed.contains(" holds 10.77.0.50\n"), "{printed}");
         let holder = site.holder().await;
         assert!(site.lan.boards.iter().all(|board| !ip(board, &["address"]).contains("10.77.0.60")));
+
         site.cluster.cli(&SET, 0);
         let printed = site.cluster.cli(&["camera", "add", "porch"], 0);
         assert!(printed.contains("FTP server  10.77.0.50") && !printed.contains("is off"), "{printed}");
+
         let mut cameras =
             Cameras::start(site.cluster.path(), SHARED, |args| site.cluster.command(args).stdout).await;
         let since = Instant::now();
@@ -77,6 +80,7 @@ fn boards_follow_without_a_restart_or_a_quorum() {
         site.cluster.cli(&["cluster", "set", "--shared-address", "off", "--ftp", "off"], 0);
         eventually(LIMIT_S, "the address is released", async || site.holders(), Vec::is_empty).await;
         eventually(LIMIT_S, "FTP is off", is_open, |is_open| !is_open).await;
+
         site.cluster.cli(&SET, 0);
         site.holder().await;
         site.cluster.assert_no_panics();
@@ -99,6 +103,7 @@ fn typos_are_refused_and_forced_ones_stop_no_node() {
         site.refuses(&["--ftp", "50100"], "in use for passive");
         let refused = site.cluster.cli(&["cluster", "set", "--ftp", "50051"], 5);
         assert_eq!(refused.matches("in use for gRPC").count(), 1, "{refused}");
+
         site.cluster.nodes[2].kill();
         site.cluster.settled().await;
         site.refuses(&["--shared-address", "10.77.0.3", "--force"], "own address");
@@ -106,6 +111,7 @@ fn typos_are_refused_and_forced_ones_stop_no_node() {
 
         site.cluster
             .cli(&["cluster", "set", "--shared-address", "10.77.0.50", "--ftp", "50051", "--force"], 0);
+
         // DHCP gives the shared address to a member.
         site.lan.boards[2].move_to(SHARED);
         site.cluster.nodes[2].host = SHARED.to_string();
@@ -113,6 +119,7 @@ fn typos_are_refused_and_forced_ones_stop_no_node() {
         site.cluster.nodes[1].kill();
         site.cluster.start();
         site.cluster.converged().await;
+
         site.shows(&["alerts"], "in use for gRPC").await;
         site.shows(&["alerts"], "own address").await;
         site.cluster.assert_no_panics();
@@ -131,6 +138,7 @@ fn remembered_address_is_accepted_whatever_arp_says() {
         site.cluster.converged().await;
         site.services[0].start();
         site.services[0].logged("idle: no shared address", LIMIT_S).await;
+
         // Here the other device is real, so the wait for a holder runs out.
         let printed = site.cluster.cli(&["cluster", "set", "--shared-address", "10.77.0.4"], 0);
         assert!(printed.contains("no board holds 10.77.0.4 yet"), "{printed}");
@@ -149,16 +157,19 @@ fn board_with_other_settings_is_the_last_resort() {
             printed.contains(&format!("{} overrides the cluster with its own --ftp off", names[2])),
             "{printed}"
         );
+
         site.services[2].start();
         assert_eq!(site.holder().await, 2);
         site.services[0].start();
         eventually(LIMIT_S, "the complete board takes over", async || site.holders(), |all| *all == [0])
             .await;
+
         site.shows(&["alerts"], "lacks the FTP port 50021").await;
         site.shows(&["alerts"], "address service does not run").await;
         assert!(site.cluster.cli(&["can-stop", &names[0]], 0).contains("no other board could take"));
         assert!(!site.cluster.cli(&["can-stop", &names[1]], 0).contains("warning"));
         site.cluster.cli(&["wait", "--healthy"], 0);
+
         site.cut_power(0);
         assert_eq!(site.holder().await, 2);
     });
@@ -175,6 +186,7 @@ fn service_ignores_a_listener_of_another_user() {
             UnixListener::bind_addr(&name).unwrap()
         });
         listener.set_nonblocking(true).unwrap();
+
         let mut service = cluster.nodes[0].address_service();
         service.start();
         for _ in 0..5 {
@@ -182,6 +194,7 @@ fn service_ignores_a_listener_of_another_user() {
                 eventually(LIMIT_S, "the service connects", async || listener.accept(), Result::is_ok).await;
             let _ = accepted.unwrap().0.write_all(&[10, 77, 0, 50, 50]);
         }
+
         service.logged("ignoring a program of user 54321", LIMIT_S).await;
         assert_eq!(service.count_logged("10.77.0.50"), 0);
     });
