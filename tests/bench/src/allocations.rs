@@ -49,9 +49,9 @@ async fn per_write(program: Option<&Path>) -> [f64; 2] {
     let write =
         |count| closed_loop(&store, &corpus, Kind::Writes, 1, Connections::OneEach, Until::Count(count));
     write(WARM_UP_WRITES).await;
-    let before = read(&counters);
+    let before = read_counters(&counters);
     write(WRITES).await;
-    let after = read(&counters);
+    let after = read_counters(&counters);
     assert!(after[0] > before[0], "the program does not use the C library's allocator");
     [0, 1].map(|index| (after[index] - before[index]) as f64 / WRITES as f64)
 }
@@ -67,7 +67,7 @@ fn compile_counter(dir: &Path) -> PathBuf {
 }
 
 /// The calls and their bytes.
-fn read(counters: &Path) -> [u64; 2] {
+fn read_counters(counters: &Path) -> [u64; 2] {
     let bytes = fs::read(counters).expect("the file exists");
     [0, 8].map(|at| u64::from_ne_bytes(bytes[at..at + 8].try_into().expect("eight bytes")))
 }

@@ -48,17 +48,20 @@ pub async fn capped(scale: Scale) {
         megabytes(NODE_CAP_BYTES)
     );
     for connections in [1, count] {
-        let cluster = node(&node_cap).await;
+        let cluster = start_node(&node_cap).await;
         let errors = large_transactions(&cluster.nodes[0].address(), count, connections).await;
         let retries = errors.iter().filter(|error| is_overloaded(error)).count();
         let failed = errors.len() - retries;
-        println!("  connections: {connections:<4} {}, {retries} retries, {failed} failed", peak(&cluster));
+        println!(
+            "  connections: {connections:<4} {}, {retries} retries, {failed} failed",
+            peak_text(&cluster)
+        );
         if let Some(error) = errors.iter().find(|error| !is_overloaded(error)) {
             println!("    the first failure: {error:?}");
         }
     }
 
-    let cluster = node(&node_cap).await;
+    let cluster = start_node(&node_cap).await;
     let files = scale.of(FILES);
     write_files(cluster.path(), files);
     let max = format!("{}B", files * CONTENTS.len() as u64);
@@ -72,10 +75,10 @@ pub async fn capped(scale: Scale) {
         // Lets a signal end the benchmark.
         tokio::task::yield_now().await;
     }
-    println!("  the node meanwhile: {}", peak(&cluster));
+    println!("  the node meanwhile: {}", peak_text(&cluster));
 }
 
-async fn node(cap: &MemoryCap) -> Cluster {
+async fn start_node(cap: &MemoryCap) -> Cluster {
     let mut cluster = Cluster::new("bench-capped", 1, Discovery::Alone).with_slow_timing();
     let preload = no_sync(cluster.path());
     cluster.nodes[0].env.push(preload);
@@ -83,7 +86,7 @@ async fn node(cap: &MemoryCap) -> Cluster {
     cluster.formed().await
 }
 
-fn peak(cluster: &Cluster) -> String {
+fn peak_text(cluster: &Cluster) -> String {
     Memory::if_running(cluster.nodes[0].pid())
         .map_or("KILLED".into(), |memory| format!("{} MB", megabytes(memory.peak)))
 }
@@ -110,7 +113,7 @@ fn measure(cluster: &Cluster, words: &str, expected_code: i32) {
     let home = cluster.path();
     let cap = MemoryCap::new("command", COMMAND_CAP_BYTES).expect("a memory cgroup needs root");
     let line = format!("/usr/bin/time -q -f %M -o peak sh -c '{}' sh \"$CLIENT\" {words}", cap.script());
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let status = Command::new("script")
         .args(["-qec", &line, "/dev/null"])
         .current_dir(home)
@@ -126,11 +129,14 @@ fn measure(cluster: &Cluster, words: &str, expected_code: i32) {
         .expect("script is installed");
     let peak = fs::read_to_string(home.join("peak")).expect("GNU time is installed");
     let peak_kib: u64 = peak.trim().parse().expect("it prints a number");
-    println!("  {words:<32} {:>4} MB {:>5} s", megabytes(peak_kib << 10), begun.elapsed().as_secs());
+    println!("  {words:<32} {:>4} MB {:>5} s", megabytes(peak_kib << 10), started_at.elapsed().as_secs());
     if status.code() != Some(expected_code) {
-        let shown = fs::read_to_string(home.join("shown")).unwrap_or_default();
-        let last: Vec<&str> = shown.rsplit(['\r', '\n']).filter(|line| !line.is_empty()).take(3).collect();
-        println!("    FAILED with {status} (137 if the cap killed it); from the last line up: {last:?}");
+        let output = fs::read_to_string(home.join("shown")).unwrap_or_default();
+        let last_lines: Vec<&str> =
+            output.rsplit(['\r', '\n']).filter(|line| !line.is_empty()).take(3).collect();
+        println!(
+            "    FAILED with {status} (137 if the cap killed it); from the last line up: {last_lines:?}"
+        );
     }
 }
 

@@ -43,15 +43,15 @@ pub struct Stats {
 impl Stats {
     /// Combines runs of equal load and duration: the mean rate and the median latencies.
     pub fn of_turns(turns: &[Stats]) -> Stats {
-        let middle = |latency: fn(&Stats) -> Duration| {
+        let median = |latency: fn(&Stats) -> Duration| {
             let mut latencies: Vec<Duration> = turns.iter().map(latency).collect();
             latencies.sort_unstable();
             latencies[latencies.len() / 2]
         };
         Stats {
             per_second: turns.iter().map(|turn| turn.per_second).sum::<f64>() / turns.len() as f64,
-            p50: middle(|turn| turn.p50),
-            p99: middle(|turn| turn.p99),
+            p50: median(|turn| turn.p50),
+            p99: median(|turn| turn.p99),
             done: turns.iter().map(|turn| turn.done).sum(),
             failed: turns.iter().map(|turn| turn.failed).sum(),
             usage: Usage {
@@ -81,24 +81,25 @@ pub async fn closed_loop(
             .unwrap_or_else(|reason| panic!("{} does not write: {reason}", store.name()));
     }
     let pids = store.pids();
-    let (before, began) = (Usage::now(&pids), Instant::now());
-    let end = match until {
-        Until::Time(time) => Goal { end: Some(began + time), left: AtomicU64::new(u64::MAX) },
+    let before = Usage::now(&pids);
+    let started_at = Instant::now();
+    let goal = match until {
+        Until::Time(time) => Goal { end: Some(started_at + time), left: AtomicU64::new(u64::MAX) },
         Until::Count(count) => Goal { end: None, left: AtomicU64::new(count) },
     };
-    let goal = Arc::new(end);
+    let goal = Arc::new(goal);
     let mut loops = JoinSet::new();
     for (number, caller) in callers.into_iter().enumerate() {
-        loops.spawn(one_client(caller, corpus.clone(), kind, number as u64, goal.clone()));
+        loops.spawn(run_client(caller, corpus.clone(), kind, number as u64, goal.clone()));
     }
     let mut latencies_us: Vec<u32> = Vec::new();
     let mut failed = 0;
-    while let Some(done) = loops.join_next().await {
-        let (one, failures) = done.expect("a loop does not panic");
-        latencies_us.extend(one);
+    while let Some(result) = loops.join_next().await {
+        let (client_latencies_us, failures) = result.expect("a loop does not panic");
+        latencies_us.extend(client_latencies_us);
         failed += failures;
     }
-    let elapsed = began.elapsed().as_secs_f64();
+    let elapsed = started_at.elapsed().as_secs_f64();
     let usage = Usage::now(&pids).since(before);
     latencies_us.sort_unstable();
     let quantile = |q: f64| {
@@ -123,14 +124,14 @@ impl Goal {
         }
     }
 
-    fn count(&self) {
+    fn count_success(&self) {
         if self.end.is_none() {
             let _ = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         }
     }
 }
 
-async fn one_client(
+async fn run_client(
     caller: Caller,
     corpus: Arc<Corpus>,
     kind: Kind,
@@ -157,13 +158,14 @@ async fn one_client(
             Ok(()) => {
                 latencies_us.push(u32::try_from((now - start).as_micros()).unwrap_or(u32::MAX));
                 failed_in_a_row = 0;
-                goal.count();
+                goal.count_success();
             }
             Err(reason) => {
                 if failed == 0 {
                     eprintln!("client {number}: {reason}");
                 }
-                (failed, failed_in_a_row) = (failed + 1, failed_in_a_row + 1);
+                failed += 1;
+                failed_in_a_row += 1;
                 assert!(failed_in_a_row < FAILURES_MAX, "client {number} is never served: {reason}");
             }
         }

@@ -31,14 +31,14 @@ impl Corpus {
     /// The next key and its value. Keys repeat only after all [`KEYS`] were written.
     pub fn next(&self) -> (Bytes, Bytes) {
         let number = self.written.fetch_add(1, Ordering::Relaxed) % KEYS;
-        let at = mixed(number) as usize % (POOL_BYTES - VALUE_BYTES);
-        (key(number), self.pool.slice(at..at + VALUE_BYTES))
+        let offset = mix(number) as usize % (POOL_BYTES - VALUE_BYTES);
+        (key(number), self.pool.slice(offset..offset + VALUE_BYTES))
     }
 
     /// One of the keys written; `draw` is any number.
     pub fn old(&self, draw: u64) -> Bytes {
         let written = self.written().clamp(1, KEYS);
-        key(mixed(draw) % written)
+        key(mix(draw) % written)
     }
 
     /// Writes begun so far.
@@ -51,13 +51,13 @@ impl Corpus {
 fn key(number: u64) -> Bytes {
     let mut key = Vec::with_capacity(KEY_BYTES);
     for word in 0..KEY_BYTES as u64 / 8 {
-        key.extend_from_slice(&mixed(number << 8 | word).to_le_bytes());
+        key.extend_from_slice(&mix(number << 8 | word).to_le_bytes());
     }
     key.into()
 }
 
 /// SplitMix64's output function: a bijection that leaves no pattern.
-fn mixed(number: u64) -> u64 {
+fn mix(number: u64) -> u64 {
     let mut word = number.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     word = (word ^ word >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     word = (word ^ word >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);

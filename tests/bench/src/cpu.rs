@@ -72,7 +72,8 @@ impl CpuClock {
 
     /// Waits until the process is idle.
     pub async fn read_when_idle(&mut self) -> Reading {
-        let (mut last, mut idle_s) = (self.read(), 0);
+        let mut last = self.read();
+        let mut idle_s = 0;
         for _ in 0..IDLE_LIMIT_S {
             sleep(Duration::from_secs(1)).await;
             let now = self.read();

@@ -14,12 +14,12 @@ pub async fn failovers(cluster: &mut Cluster, times: u64) -> Vec<Duration> {
         let client = cluster.client(CALL_TIMEOUT).await;
         client.set(b"failover/warm", "x", None).await.expect("the cluster serves");
         cluster.nodes[leader].kill();
-        let killed = Instant::now();
+        let killed_at = Instant::now();
         // A write that was in flight to the dead leader has an unknown outcome, so it is retried.
         while client.set(format!("failover/{number}").as_bytes(), "x", None).await.is_err() {
-            assert!(killed.elapsed() < CALL_TIMEOUT, "two of three nodes elect a leader");
+            assert!(killed_at.elapsed() < CALL_TIMEOUT, "two of three nodes elect a leader");
         }
-        gaps.push(killed.elapsed());
+        gaps.push(killed_at.elapsed());
         cluster.nodes[leader].start();
         cluster.converged().await;
     }

@@ -13,8 +13,8 @@ use super::{report::Table, upload::REPLICATION_LIMIT_S};
 const PICTURES: u64 = 10_000;
 const FOLDERS: u64 = 20;
 /// The size range of pictures from a two-megapixel camera.
-const LEAST_BYTES: u64 = 200_000;
-const MOST_BYTES: u64 = 600_000;
+const PICTURE_MIN_BYTES: u64 = 200_000;
+const PICTURE_MAX_BYTES: u64 = 600_000;
 /// The number of nodes, each of which stores a copy.
 const COPIES: u64 = 3;
 /// The source folder, in the user's home.
@@ -27,30 +27,31 @@ pub async fn files() {
     let home = cluster.path().join("user");
     let bytes = write_pictures(&home.join(PHOTOS));
     println!("{PICTURES} pictures, {} MB", bytes / 1_000_000);
-    let copied = timed(&home, || (0..COPIES).for_each(|copy| copy_photos(&home, &format!("copy {copy}"))));
+    let all_copies_time =
+        timed(&home, || (0..COPIES).for_each(|copy| copy_photos(&home, &format!("copy {copy}"))));
     // The copies stay: for minutes after thousands of files were deleted, ext4 takes longer to make new ones.
 
     let addresses = cluster.addresses();
-    let does =
+    let time_client =
         |args: &[&str]| timed(&home, || drop(client_ok(&home, &[&["--addr", &addresses], args].concat())));
     let upload = ["upload", "photos/", "--to", "photos/"];
-    let stored = does(&upload);
+    let upload_time = time_client(&upload);
     cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
-    let stored_again = does(&upload);
-    let copied_once = timed(&home, || copy_photos(&home, "copy"));
+    let second_upload_time = time_client(&upload);
+    let one_copy_time = timed(&home, || copy_photos(&home, "copy"));
     let download = ["download", "photos/", "back"];
-    let fetched = does(&download);
-    let fetched_again = does(&download);
-    let compared =
+    let download_time = time_client(&download);
+    let second_download_time = time_client(&download);
+    let diff_status =
         Command::new("diff").args(["--recursive", "--brief", PHOTOS, "back"]).current_dir(&home).status();
-    assert!(compared.is_ok_and(|status| status.success()), "other files came back");
+    assert!(diff_status.is_ok_and(|status| status.success()), "other files came back");
 
     let speed = |took: Duration| bytes as f64 / 1e6 / took.as_secs_f64();
     let mut table = Table::new("rusty-kv", "cp -r, sync");
-    table.add("10,000 pictures stored three times, MB/s", speed(stored), Some(speed(copied)));
-    table.add("  the same command again, s", stored_again.as_secs_f64(), None);
-    table.add("10,000 pictures fetched, MB/s", speed(fetched), Some(speed(copied_once)));
-    table.add("  the same command again, s", fetched_again.as_secs_f64(), None);
+    table.add("10,000 pictures stored three times, MB/s", speed(upload_time), Some(speed(all_copies_time)));
+    table.add("  the same command again, s", second_upload_time.as_secs_f64(), None);
+    table.add("10,000 pictures fetched, MB/s", speed(download_time), Some(speed(one_copy_time)));
+    table.add("  the same command again, s", second_download_time.as_secs_f64(), None);
     table.print();
 }
 
@@ -59,7 +60,7 @@ fn write_pictures(folder: &Path) -> u64 {
     let mut bytes = 0;
     for number in 0..PICTURES {
         let folder = folder.join(format!("day {}", number % FOLDERS));
-        let size = LEAST_BYTES + number * 7_919 % (MOST_BYTES - LEAST_BYTES);
+        let size = PICTURE_MIN_BYTES + number * 7_919 % (PICTURE_MAX_BYTES - PICTURE_MIN_BYTES);
         fs::create_dir_all(&folder)
             .and_then(|()| {
                 fs::write(folder.join(format!("{number:05}.jpg")), Noise::new(number, size).into_bytes())
@@ -72,9 +73,9 @@ fn write_pictures(folder: &Path) -> u64 {
 }
 
 fn copy_photos(home: &Path, to: &str) {
-    let copied =
+    let cp_status =
         Command::new("cp").args(["--recursive", "--reflink=never", PHOTOS, to]).current_dir(home).status();
-    assert!(copied.is_ok_and(|status| status.success()), "cp failed");
+    assert!(cp_status.is_ok_and(|status| status.success()), "cp failed");
 }
 
 /// How long something takes until its files are on the disk.

@@ -24,7 +24,9 @@ impl Garage {
     /// Returns once each node serves `bucket`. Without `fsync`, Garage has its default settings.
     pub async fn start(program: &Path, fsync: bool, bucket: &str) -> Garage {
         let key = AccessKey { id: format!("GK{}", random_hex::<12>()), secret: random_hex::<32>() };
-        let (rpc_ports, s3_ports, rpc_secret) = (free_ports::<3>(), free_ports::<3>(), random_hex::<32>());
+        let rpc_ports = free_ports::<3>();
+        let s3_ports = free_ports::<3>();
+        let rpc_secret = random_hex::<32>();
         let endpoint = |port| Endpoint { address: format!("127.0.0.1:{port}"), key: key.clone() };
         let mut garage = Garage {
             program: program.into(),
@@ -34,7 +36,8 @@ impl Garage {
         };
         for (node, rpc_port) in rpc_ports.into_iter().enumerate() {
             let dir = garage.dir(node);
-            let (rpc, s3) = (format!("127.0.0.1:{rpc_port}"), garage.endpoints[node].address.as_str());
+            let rpc = format!("127.0.0.1:{rpc_port}");
+            let s3 = garage.endpoints[node].address.as_str();
             let rpc_secret = rpc_secret.as_str();
             let rpc = rpc.as_str();
             // Without a public address, Garage would announce that of another interface.

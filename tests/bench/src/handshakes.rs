@@ -24,27 +24,28 @@ pub async fn handshakes(address: &str, tls: &TlsClient, time: Duration) -> Hands
     for _ in 0..AT_A_TIME {
         let (address, tls) = (address.to_owned(), tls.clone());
         callers.spawn(async move {
-            let (mut took, mut failed) = (Vec::new(), 0);
+            let mut latencies = Vec::new();
+            let mut failed = 0;
             while start.elapsed() < time {
-                let began = Instant::now();
+                let handshake_start = Instant::now();
                 match handshake(&address, &tls).await {
-                    Ok(()) => took.push(began.elapsed()),
+                    Ok(()) => latencies.push(handshake_start.elapsed()),
                     Err(_) => failed += 1,
                 }
             }
-            (took, failed)
+            (latencies, failed)
         });
     }
-    let each = callers.join_all().await;
+    let results = callers.join_all().await;
     let seconds = start.elapsed().as_secs_f64();
-    let failed = each.iter().map(|(_, failed)| failed).sum();
-    let mut took: Vec<Duration> = each.into_iter().flat_map(|(took, _)| took).collect();
-    took.sort_unstable();
-    let p99 = took.get(took.len() * 99 / 100).copied().unwrap_or_default();
-    Handshakes { per_second: took.len() as f64 / seconds, p99, failed }
+    let failed = results.iter().map(|(_, failed)| failed).sum();
+    let mut latencies: Vec<Duration> = results.into_iter().flat_map(|(latencies, _)| latencies).collect();
+    latencies.sort_unstable();
+    let p99 = latencies.get(latencies.len() * 99 / 100).copied().unwrap_or_default();
+    Handshakes { per_second: latencies.len() as f64 / seconds, p99, failed }
 }
 
 async fn handshake(address: &str, tls: &TlsClient) -> std::io::Result<()> {
-    let mut handshaken = tls.handshake(TcpStream::connect(address).await?).await?;
-    tokio::io::AsyncWriteExt::shutdown(&mut handshaken).await
+    let mut stream = tls.handshake(TcpStream::connect(address).await?).await?;
+    tokio::io::AsyncWriteExt::shutdown(&mut stream).await
 }

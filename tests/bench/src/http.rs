@@ -31,7 +31,7 @@ struct Mover<'a> {
 }
 
 /// In millions of bytes per second, and in bytes written per payload byte and node.
-struct Moved {
+struct TransferFigures {
     up: f64,
     down: f64,
     written: f64,
@@ -44,23 +44,23 @@ pub async fn over_http(cluster: &Cluster) {
     let mover =
         Mover { cluster, endpoints: cluster.endpoints(&key), client: cluster.client(CALL_TIMEOUT).await };
     let http = mover.measure(Protocol::Http, FIRST_SEED).await;
-    let own = mover.measure(Protocol::Grpc, 2 * FIRST_SEED).await;
-    let copied = copied(cluster);
+    let grpc = mover.measure(Protocol::Grpc, 2 * FIRST_SEED).await;
+    let copy_speed = measure_copy(cluster);
 
-    let mut beside_own = Table::new("HTTP", "client");
-    let of = format!("of {} MiB, MB/s", FILE_BYTES >> 20);
-    beside_own.add(format!("uploads {of}"), http.up, Some(own.up));
-    beside_own.add(format!("downloads {of}"), http.down, Some(own.down));
-    beside_own.add("  written per payload byte and node", http.written, Some(own.written));
-    beside_own.print();
+    let mut beside_grpc = Table::new("HTTP", "client");
+    let size_and_unit = format!("of {} MiB, MB/s", FILE_BYTES >> 20);
+    beside_grpc.add(format!("uploads {size_and_unit}"), http.up, Some(grpc.up));
+    beside_grpc.add(format!("downloads {size_and_unit}"), http.down, Some(grpc.down));
+    beside_grpc.add("  written per payload byte and node", http.written, Some(grpc.written));
+    beside_grpc.print();
     let mut beside_copy = Table::new("HTTP", "cp, fsync");
-    beside_copy.add(format!("uploads {of}"), http.up, Some(copied));
-    beside_copy.add(format!("downloads {of}"), http.down, Some(copied));
+    beside_copy.add(format!("uploads {size_and_unit}"), http.up, Some(copy_speed));
+    beside_copy.add(format!("downloads {size_and_unit}"), http.down, Some(copy_speed));
     beside_copy.print();
 }
 
 impl Mover<'_> {
-    async fn measure(&self, protocol: Protocol, seed: u64) -> Moved {
+    async fn measure(&self, protocol: Protocol, seed: u64) -> TransferFigures {
         let pids: Vec<u32> = self.cluster.nodes.iter().map(|node| node.pid()).collect();
         let before = written_bytes_at_rest(&pids).await;
         let mut up = Duration::ZERO;
@@ -77,7 +77,7 @@ impl Mover<'_> {
             self.get(protocol, number, &path(seed, number)).await;
         }
         let payload = (FILES * FILE_BYTES) as f64;
-        Moved {
+        TransferFigures {
             up: payload / up.as_secs_f64() / 1e6,
             down: payload / start.elapsed().as_secs_f64() / 1e6,
             written: written as f64 / payload / pids.len() as f64,
@@ -123,7 +123,7 @@ fn path(seed: u64, number: u64) -> String {
 }
 
 /// Copies the same files on the disk of the nodes, each synced. In millions of bytes per second.
-fn copied(cluster: &Cluster) -> f64 {
+fn measure_copy(cluster: &Cluster) -> f64 {
     let [from, to] = ["from", "to"].map(|name| cluster.path().join(name));
     let mut took = Duration::ZERO;
     for number in 0..FILES {
@@ -131,8 +131,8 @@ fn copied(cluster: &Cluster) -> f64 {
         fs::write(&from, file).expect("the scratch directory is writable");
         sync(&from);
         let start = Instant::now();
-        let copied = Command::new("cp").arg("--reflink=never").args([&from, &to]).status();
-        assert!(copied.is_ok_and(|status| status.success()), "cp failed");
+        let cp_status = Command::new("cp").arg("--reflink=never").args([&from, &to]).status();
+        assert!(cp_status.is_ok_and(|status| status.success()), "cp failed");
         sync(&to);
         took += start.elapsed();
         fs::remove_file(&to).expect("it was just written");

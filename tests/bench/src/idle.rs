@@ -74,42 +74,43 @@ async fn start(program: Option<&Path>) -> Cluster {
 /// Prints what each node writes and logs.
 async fn idle_nodes(cluster: &Cluster, seconds: u64) -> Figures {
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
-    let written: Vec<u64> = {
+    let written_before: Vec<u64> = {
         let mut counts = Vec::new();
         for pid in &pids {
             counts.push(written_bytes_at_rest(&[*pid]).await);
         }
         counts
     };
-    let files: Vec<Files> = cluster.nodes.iter().map(|node| Files::below(node.data_dir())).collect();
-    let lines: Vec<usize> = cluster.nodes.iter().map(|node| node.log_text().lines().count()).collect();
+    let files_before: Vec<Files> = cluster.nodes.iter().map(|node| Files::below(node.data_dir())).collect();
+    let lines_before: Vec<usize> = cluster.nodes.iter().map(|node| node.log_text().lines().count()).collect();
     let mut clocks: Vec<CpuClock> = pids.iter().copied().map(CpuClock::of).collect();
     let readings: Vec<_> = clocks.iter_mut().map(CpuClock::read).collect();
     let all_wakeups = || pids.iter().copied().map(wakeups).sum::<u64>();
-    let (wakeups_before, packets_before) = (all_wakeups(), loopback_packets());
+    let wakeups_before = all_wakeups();
+    let packets_before = loopback_packets();
 
     tokio::time::sleep(Duration::from_secs(seconds)).await;
 
-    let woken = all_wakeups().saturating_sub(wakeups_before);
+    let new_wakeups = all_wakeups().saturating_sub(wakeups_before);
     let packets = loopback_packets() - packets_before;
     let cpu: Duration =
         clocks.iter_mut().zip(readings).map(|(clock, before)| clock.read().since(before, 0.0)).sum();
     for (index, node) in cluster.nodes.iter().enumerate() {
         let pid = pids[index];
-        let bytes = e2e::disk::written_bytes(&[pid]) - written[index];
+        let bytes = e2e::disk::written_bytes(&[pid]) - written_before[index];
         let now = Files::below(node.data_dir());
-        let logged = node.log_text().lines().count() - lines[index];
+        let new_lines = node.log_text().lines().count() - lines_before[index];
         println!(
-            "{}: {bytes} bytes written; {}; {logged} log lines; {:.1} MB RSS",
+            "{}: {bytes} bytes written; {}; {new_lines} log lines; {:.1} MB RSS",
             node.name,
-            now.against(&files[index]),
+            now.describe_change_since(&files_before[index]),
             Memory::of(pid).resident as f64 / 1e6,
         );
     }
     let minutes = seconds as f64 / 60.0;
     let node_minutes = minutes * pids.len() as f64;
     vec![
-        ("wakeups per node and minute", woken as f64 / node_minutes),
+        ("wakeups per node and minute", new_wakeups as f64 / node_minutes),
         ("CPU time per node and minute, ms", cpu.as_secs_f64() * 1e3 / node_minutes),
         ("packets of the cluster per minute", packets as f64 / minutes),
     ]
@@ -172,15 +173,14 @@ impl Files {
         files
     }
 
-    fn against(&self, before: &Files) -> String {
-        match self == before {
-            true => format!("{} files of {:.1} MB untouched", self.count, self.bytes as f64 / 1e6),
-            false => {
-                format!(
-                    "files were written ({} of {} bytes, before {} of {} bytes)",
-                    self.count, self.bytes, before.count, before.bytes
-                )
-            }
+    fn describe_change_since(&self, before: &Files) -> String {
+        if self == before {
+            format!("{} files of {:.1} MB untouched", self.count, self.bytes as f64 / 1e6)
+        } else {
+            format!(
+                "files were written ({} of {} bytes, before {} of {} bytes)",
+                self.count, self.bytes, before.count, before.bytes
+            )
         }
     }
 }

@@ -44,7 +44,7 @@ struct Subject<'a, S> {
     store: &'a S,
     corpus: Arc<Corpus>,
     /// Bytes that the disk had written before this store was written to.
-    before: u64,
+    disk_bytes_before: u64,
     measured: Measured,
 }
 
@@ -95,37 +95,37 @@ impl<A: Store, B: Store> Sides<'_, A, B> {
     async fn run(&mut self, kind: Kind, clients: usize, connections: Connections) {
         let Some(theirs) = &mut self.theirs else {
             let stats = self.ours.turn(kind, clients, connections, self.time).await;
-            return self.ours.note(kind, clients, connections, stats);
+            return self.ours.record(kind, clients, connections, stats);
         };
         let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
         for _ in 0..self.time.div_duration_f64(TURN).ceil() as u32 {
             their_turns.push(theirs.turn(kind, clients, connections, TURN).await);
             our_turns.push(self.ours.turn(kind, clients, connections, TURN).await);
         }
-        theirs.note(kind, clients, connections, Stats::of_turns(&their_turns));
-        self.ours.note(kind, clients, connections, Stats::of_turns(&our_turns));
+        theirs.record(kind, clients, connections, Stats::of_turns(&their_turns));
+        self.ours.record(kind, clients, connections, Stats::of_turns(&our_turns));
     }
 }
 
 impl<'a, S: Store> Subject<'a, S> {
     fn new(store: &'a S) -> Subject<'a, S> {
-        Subject { store, corpus: Arc::default(), before: 0, measured: Measured::default() }
+        Subject { store, corpus: Arc::default(), disk_bytes_before: 0, measured: Measured::default() }
     }
 
     async fn begin(&mut self, fill: bool) {
-        self.before = disk_written_bytes(&self.store.pids()).await;
+        self.disk_bytes_before = disk_written_bytes(&self.store.pids()).await;
         if fill {
             self.write(WRITES_MIN).await;
-            self.weigh().await;
+            self.measure_footprint().await;
         }
     }
 
     /// After a fill, the values from then are kept, because all stores are compared at that size.
     async fn end(&mut self, filled: bool) {
-        let at_that_size = (self.measured.written_per_byte, self.measured.rss);
-        self.weigh().await;
+        let after_fill = (self.measured.written_per_byte, self.measured.rss);
+        self.measure_footprint().await;
         if filled {
-            (self.measured.written_per_byte, self.measured.rss) = at_that_size;
+            (self.measured.written_per_byte, self.measured.rss) = after_fill;
         }
     }
 
@@ -135,25 +135,25 @@ impl<'a, S: Store> Subject<'a, S> {
     }
 
     async fn turn(&self, kind: Kind, clients: usize, connections: Connections, time: Duration) -> Stats {
-        let unread = READABLE_MIN.saturating_sub(self.corpus.written());
-        if kind == Kind::Reads && unread > 0 {
-            self.write(unread).await;
+        let missing_keys = READABLE_MIN.saturating_sub(self.corpus.written());
+        if kind == Kind::Reads && missing_keys > 0 {
+            self.write(missing_keys).await;
         }
         closed_loop(self.store, &self.corpus, kind, clients, connections, Until::Time(time)).await
     }
 
-    fn note(&mut self, kind: Kind, clients: usize, connections: Connections, stats: Stats) {
+    fn record(&mut self, kind: Kind, clients: usize, connections: Connections, stats: Stats) {
         row(self.store.name(), kind, clients, connections, &stats);
         self.measured.runs.push((kind, clients, connections, stats));
     }
 
     /// Bytes written since the beginning and memory in use.
-    async fn weigh(&mut self) {
+    async fn measure_footprint(&mut self) {
         let pids = self.store.pids();
         let rss: Vec<u64> = pids.iter().map(|pid| Memory::of(*pid).resident).collect();
         let peak = pids.iter().map(|pid| Memory::of(*pid).peak).max().unwrap_or(0);
         let payload = self.corpus.written() * PAYLOAD_BYTES * pids.len() as u64;
-        let per_byte = (disk_written_bytes(&pids).await - self.before) as f64 / payload as f64;
+        let per_byte = (disk_written_bytes(&pids).await - self.disk_bytes_before) as f64 / payload as f64;
         println!(
             "{:<10} after {} writes: {per_byte:.2} bytes written per payload byte and node; RSS of the nodes \
              {} MB, {:.0} MB at most",
@@ -162,6 +162,7 @@ impl<'a, S: Store> Subject<'a, S> {
             rss.iter().map(|bytes| format!("{:.0}", *bytes as f64 / 1e6)).collect::<Vec<_>>().join(", "),
             peak as f64 / 1e6
         );
-        (self.measured.written_per_byte, self.measured.rss) = (Some(per_byte), rss.into_iter().max());
+        self.measured.written_per_byte = Some(per_byte);
+        self.measured.rss = rss.into_iter().max();
     }
 }

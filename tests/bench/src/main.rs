@@ -78,12 +78,12 @@ fn main() -> ExitCode {
     if let Err(conflict) = options.check() {
         Options::command().error(ErrorKind::ArgumentConflict, conflict).exit();
     }
-    let clients = Builder::new_multi_thread()
+    let runtime = Builder::new_multi_thread()
         .worker_threads(2)
         .on_thread_start(use_batch_scheduling)
         .enable_all()
         .build();
-    clients.expect("the system has threads left").block_on(async {
+    runtime.expect("the system has threads left").block_on(async {
         // Dropping the future stops its processes and removes their files.
         tokio::select! {
             code = run(&options) => code,
@@ -107,7 +107,7 @@ async fn run(options: &Options) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if options.does(Part::Size) || SIZE_PARTS.into_iter().any(|part| options.does(part)) {
-        by_size(options).await;
+        run_size_parts(options).await;
         return ExitCode::SUCCESS;
     }
     if options.does(Part::Pictures) {
@@ -188,7 +188,7 @@ async fn run(options: &Options) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-async fn by_size(options: &Options) {
+async fn run_size_parts(options: &Options) {
     let scale = Scale { percent: options.percent };
     let does = |part| options.does(Part::Size) || options.does(part);
     if does(Part::Growth) {
@@ -261,15 +261,15 @@ async fn beside_tls(options: &Options) {
         measure_uploads(&mut table, &closed).await;
     }
     let tls = closed.tls().expect("the cluster is closed");
-    let handshaken =
+    let handshake_stats =
         handshakes(&closed.nodes[0].address(), &tls, Duration::from_secs(options.seconds())).await;
     println!(
         "handshakes: {:.0} per s, p99 {:.2} ms, {} failed",
-        handshaken.per_second,
-        handshaken.p99.as_secs_f64() * 1e3,
-        handshaken.failed
+        handshake_stats.per_second,
+        handshake_stats.p99.as_secs_f64() * 1e3,
+        handshake_stats.failed
     );
-    table.add("handshakes with one node, per s", handshaken.per_second, None);
+    table.add("handshakes with one node, per s", handshake_stats.per_second, None);
     table.print();
 }
 
@@ -295,8 +295,8 @@ fn api(options: &Options) -> Api {
 }
 
 fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>) {
-    for (at, (kind, clients, connections, stats)) in ours.runs.iter().enumerate() {
-        let beside = theirs.map(|theirs| theirs.runs[at].3);
+    for (index, (kind, clients, connections, stats)) in ours.runs.iter().enumerate() {
+        let beside = theirs.map(|theirs| theirs.runs[index].3);
         let what = format!("{} {clients} clients, {}", kind.name(), connections.name(*clients));
         let mut line = |unit: &str, of: fn(Stats) -> f64| {
             table.add(format!("{what}, {unit}"), of(*stats), beside.map(of));

@@ -129,18 +129,19 @@ impl Pictures<'_> {
                 let what = format!("{size}, {clients} at a time");
                 let subjects = self.measure(picture_bytes, clients).await;
                 for subject in &subjects {
-                    let figures =
-                        Vec::from_iter(metrics.iter().map(|(name, of)| format!("{:.2} {name}", of(subject))));
+                    let figures = Vec::from_iter(
+                        metrics.iter().map(|(name, metric)| format!("{:.2} {name}", metric(subject))),
+                    );
                     println!("{:<10} {what}: {}", subject.name, figures.join(", "));
                 }
                 let (ours, others) = subjects.split_first().expect("this build is always measured");
-                for at in 0..others.len().max(1) {
-                    let other = others.get(at);
-                    if at == tables.len() {
+                for index in 0..others.len().max(1) {
+                    let other = others.get(index);
+                    if index == tables.len() {
                         tables.push(Table::new(ours.name, other.map_or("-", |other| other.name)));
                     }
-                    for (name, of) in metrics {
-                        tables[at].add(format!("{what}, {name}"), of(ours), other.map(of));
+                    for (name, metric) in metrics {
+                        tables[index].add(format!("{what}, {name}"), metric(ours), other.map(metric));
                     }
                 }
             }
@@ -203,16 +204,21 @@ impl Subject {
         if let Some(program) = program {
             cluster.nodes.iter_mut().for_each(|node| node.program = program.into());
         }
-        for node in cluster.nodes.iter_mut().filter(|_| on_cards) {
-            let card = SdCard::insert().unwrap_or_else(|reason| panic!("no model of a card: {reason}"));
-            node.set_data_dir(&card.path().join("data"));
-            cards.push(card);
+        if on_cards {
+            for node in &mut cluster.nodes {
+                let card = SdCard::insert().unwrap_or_else(|reason| panic!("no model of a card: {reason}"));
+                node.set_data_dir(&card.path().join("data"));
+                cards.push(card);
+            }
         }
         let cluster = cluster.formed().await;
         // As after the first thousand pictures. On a card, the first turn is too short to create all folders.
-        for node in cluster.nodes.iter().filter(|_| on_cards) {
-            for file in (0..=u8::MAX).map(|folder| node.blob_file(&[folder; 32])) {
-                fs::create_dir_all(file.parent().expect("it is in a folder")).expect("the card is writable");
+        if on_cards {
+            for node in &cluster.nodes {
+                for file in (0..=u8::MAX).map(|folder| node.blob_file(&[folder; 32])) {
+                    fs::create_dir_all(file.parent().expect("it is in a folder"))
+                        .expect("the card is writable");
+                }
             }
         }
         let endpoints = cluster.endpoints(&cluster.access_key("bench", &[]).await);
@@ -222,7 +228,9 @@ impl Subject {
 
     async fn turn(&mut self, direction: Direction, clients: usize) {
         let pids = self.nodes.pids();
-        let (written, flushes, usage) = (self.flushed_bytes(), self.flushes(), Usage::now(&pids));
+        let written_before = self.flushed_bytes();
+        let flushes_before = self.flushes();
+        let usage_before = Usage::now(&pids);
         let (numbers, duration) = match direction {
             Direction::Up => {
                 let duration = if self.cards.is_empty() { UPLOAD_TURN } else { CARD_UPLOAD_TURN };
@@ -234,8 +242,9 @@ impl Subject {
         let requests = self.closed_loops(direction, clients, numbers, start + duration).await;
         let time = start.elapsed();
         self.nodes.wait_until_idle().await;
-        let (flushes, server_cpu) = (self.flushes() - flushes, Usage::now(&pids).since(usage).servers);
-        let written = self.flushed_bytes() - written;
+        let flushes = self.flushes() - flushes_before;
+        let server_cpu = Usage::now(&pids).since(usage_before).servers;
+        let written = self.flushed_bytes() - written_before;
         let totals = match direction {
             Direction::Up => {
                 self.stored += requests;
@@ -252,12 +261,12 @@ impl Subject {
 
     /// Of all nodes, as are the flushes.
     fn flushed_bytes(&self) -> u64 {
-        let of_machine = flushed_bytes(&self.nodes.pids());
+        let machine_bytes = flushed_bytes(&self.nodes.pids());
         self.cards
             .iter()
             .map(|card| card.counts().written_bytes)
             .reduce(|sum, more| sum + more)
-            .unwrap_or(of_machine)
+            .unwrap_or(machine_bytes)
     }
 
     fn flushes(&self) -> u64 {
@@ -272,16 +281,21 @@ impl Subject {
         numbers: Range<usize>,
         end: Instant,
     ) -> usize {
-        let (next, limit, stored) = (Arc::new(AtomicUsize::new(numbers.start)), numbers.end, self.stored);
+        let next = Arc::new(AtomicUsize::new(numbers.start));
+        let limit = numbers.end;
+        let stored = self.stored;
         let mut loops = JoinSet::new();
         for _ in 0..clients {
             let (workload, next) = (self.workload.clone(), next.clone());
             loops.spawn(async move {
                 while Instant::now() < end {
-                    match (next.fetch_add(1, Ordering::Relaxed), direction) {
-                        (number, _) if number >= limit => break,
-                        (number, Direction::Up) => workload.upload(number).await,
-                        (number, Direction::Down) => workload.download(number % stored).await,
+                    let number = next.fetch_add(1, Ordering::Relaxed);
+                    if number >= limit {
+                        break;
+                    }
+                    match direction {
+                        Direction::Up => workload.upload(number).await,
+                        Direction::Down => workload.download(number % stored).await,
                     }
                 }
             });

@@ -8,7 +8,7 @@
 pub fn use_batch_scheduling() {
     let priority = libc::sched_param { sched_priority: 0 };
     // SAFETY: the kernel only reads the parameter, which outlives the call.
-    let done =
+    let result =
         unsafe { libc::sched_setscheduler(0, libc::SCHED_BATCH | libc::SCHED_RESET_ON_FORK, &priority) };
-    assert_eq!(done, 0, "{}", std::io::Error::last_os_error());
+    assert_eq!(result, 0, "{}", std::io::Error::last_os_error());
 }

@@ -18,7 +18,7 @@ const START_POLL: Duration = Duration::from_millis(20);
 
 pub struct SdCard {
     mount: PathBuf,
-    served: PathBuf,
+    fuse_mount: PathBuf,
     model: Child,
     _scratch: Scratch,
 }
@@ -45,10 +45,10 @@ impl Counts {
 impl SdCard {
     pub fn insert() -> Result<SdCard, String> {
         let scratch = Scratch::new("sd-card");
-        let [image, served, mount] = ["image", "served", "mount"].map(|name| scratch.path().join(name));
+        let [image, fuse_mount, mount] = ["image", "served", "mount"].map(|name| scratch.path().join(name));
         let created = File::create(&image).and_then(|file| file.set_len(CARD_BYTES));
         created
-            .and(fs::create_dir(&served))
+            .and(fs::create_dir(&fuse_mount))
             .and(fs::create_dir(&mount))
             .map_err(|error| error.to_string())?;
         // Initializes everything now, so that no background work runs later.
@@ -58,13 +58,13 @@ impl SdCard {
                 .arg(&image),
         )?;
         let mut model = Command::new("/usr/bin/python3");
-        model.args(["-c", MODEL]).arg(&image).arg(&served).arg(WRITE_BYTES_PER_S.to_string());
+        model.args(["-c", MODEL]).arg(&image).arg(&fuse_mount).arg(WRITE_BYTES_PER_S.to_string());
         // Ctrl+C must not reach it: unmounting needs it.
         let model = model.process_group(0).spawn().map_err(|error| format!("python3: {error}"))?;
-        let device = served.join("card");
-        let mut card = SdCard { mount, served, model, _scratch: scratch };
+        let device = fuse_mount.join("card");
+        let mut card = SdCard { mount, fuse_mount, model, _scratch: scratch };
         while !device.exists() {
-            if card.model.try_wait().is_ok_and(|ended| ended.is_some()) {
+            if card.model.try_wait().is_ok_and(|status| status.is_some()) {
                 return Err("it needs root, /dev/fuse and the package python3-fusepy".into());
             }
             sleep(START_POLL);
@@ -86,7 +86,7 @@ impl SdCard {
             fs::read_to_string(about_device(device).join("stat")).expect("a block device has statistics");
         let fields: Vec<u64> =
             stat.split_whitespace().map(|field| field.parse().expect("a number")).collect();
-        let busy = fs::read_to_string(self.served.join("busy")).expect("the model runs");
+        let busy = fs::read_to_string(self.fuse_mount.join("busy")).expect("the model runs");
         let busy_s = busy.trim().parse().expect("a number");
         Counts { written_bytes: fields[SECTORS_WRITTEN] * SECTOR_BYTES, flushes: fields[FLUSHES], busy_s }
     }
@@ -95,7 +95,7 @@ impl SdCard {
 impl Drop for SdCard {
     fn drop(&mut self) {
         // The kernel detaches the loop device a little later, and the model ends when that has closed its file.
-        for mount in [&self.mount, &self.served] {
+        for mount in [&self.mount, &self.fuse_mount] {
             let _ = Command::new("umount").args(["--lazy", "--quiet"]).arg(mount).status();
         }
         let _ = self.model.wait();

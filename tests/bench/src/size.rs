@@ -83,27 +83,27 @@ pub async fn size(amount: Amount) -> Grown {
     let leader = cluster.settled().await;
     let follower = cluster.followers(leader)[0];
     cluster.nodes[follower].kill();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     cluster.nodes[follower].start();
-    caught_up(&cluster, follower).await;
-    let start = begun.elapsed();
+    wait_caught_up(&cluster, follower).await;
+    let start = started_at.elapsed();
 
     let old = cluster.kv(follower).status().await.expect("it runs").node_id;
     cluster.nodes[follower].stop(Signal::TERM);
     fs::remove_dir_all(cluster.nodes[follower].data_dir()).expect("it has stopped");
     cluster.nodes[follower].start();
     let new = cluster.wait_pending(follower).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     cluster
         .cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}"), "--timeout", "20m"], 0);
-    caught_up(&cluster, follower).await;
-    let new_board = begun.elapsed();
+    wait_caught_up(&cluster, follower).await;
+    let new_board = started_at.elapsed();
 
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
     let written_before = written_bytes_at_rest(&pids).await;
-    let begun = Instant::now();
+    let started_at = Instant::now();
     cluster.cli(&["delete", "--prefix", IMAGE_PREFIX, "--yes", "--timeout", "20m"], 0);
-    let deletion = begun.elapsed();
+    let deletion = started_at.elapsed();
     tokio::time::sleep(COMPACTION_DELAY).await;
     let deletion_bytes = (written_bytes_at_rest(&pids).await - written_before) / pids.len() as u64;
     Grown { start, rss, page, new_board, deletion, deletion_bytes }
@@ -111,10 +111,10 @@ pub async fn size(amount: Amount) -> Grown {
 
 async fn put_images(cluster: &Cluster, images: u64) {
     let next = Arc::new(AtomicU64::new(0));
-    let mut lanes = JoinSet::new();
+    let mut uploaders = JoinSet::new();
     for _ in 0..UPLOADERS {
         let (client, next) = (cluster.client(CALL_TIMEOUT).await, next.clone());
-        lanes.spawn(async move {
+        uploaders.spawn(async move {
             loop {
                 let number = next.fetch_add(1, Ordering::Relaxed);
                 if number >= images {
@@ -127,8 +127,8 @@ async fn put_images(cluster: &Cluster, images: u64) {
             }
         });
     }
-    while let Some(lane) = lanes.join_next().await {
-        lane.expect("an upload does not panic");
+    while let Some(result) = uploaders.join_next().await {
+        result.expect("an upload does not panic");
     }
 }
 
@@ -137,9 +137,9 @@ async fn page(cluster: &Cluster, corpus: &Corpus) -> Duration {
     let client = cluster.client(CALL_TIMEOUT).await;
     let mut times = Vec::new();
     for draw in 0..PAGES {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         client.list(b"", &corpus.old(draw), Some(PAGE_KEYS)).next_page().await.expect("the cluster answers");
-        times.push(begun.elapsed());
+        times.push(started_at.elapsed());
     }
     times.sort_unstable();
     times[times.len() / 2]
@@ -152,7 +152,7 @@ pub(super) fn is_complete_through(status: &StatusResponse, index: u64) -> bool {
 }
 
 /// Waits until a node is a member that has all entries and all blobs.
-async fn caught_up(cluster: &Cluster, node: usize) {
+async fn wait_caught_up(cluster: &Cluster, node: usize) {
     let is_complete = |statuses: &Vec<Option<StatusResponse>>| {
         let Some(status) = &statuses[node] else { return false };
         let newest = statuses.iter().flatten().map(|status| status.last_index).max();

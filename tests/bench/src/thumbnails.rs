@@ -34,13 +34,13 @@ const REST: Duration = Duration::from_secs(5);
 const BACKGROUND: &str = "RUSTY_KV_STORAGE_BACKGROUND_THUMBNAILS";
 
 pub async fn thumbnails() {
-    let has_peer = installed("djpeg").is_some() && installed("cjpeg").is_some();
-    if !has_peer {
+    let has_turbo = installed("djpeg").is_some() && installed("cjpeg").is_some();
+    if !has_turbo {
         println!("libjpeg-turbo is not measured: apt-get install libjpeg-turbo-progs");
     }
     let mut table = Table::new("rusty-kv", "turbo");
     for (width, height) in CAMERAS {
-        views(&mut table, width, height, has_peer).await;
+        measure_views(&mut table, width, height, has_turbo).await;
     }
     let burst = burst().await;
     table.print();
@@ -64,8 +64,9 @@ async fn upload(endpoint: &Endpoint, photo: &[u8], number: usize) -> String {
     key
 }
 
-async fn views(table: &mut Table, width: usize, height: usize, has_peer: bool) {
-    let (photo, (mut cluster, endpoint)) = (photo(width, height), start(1, false).await);
+async fn measure_views(table: &mut Table, width: usize, height: usize, has_turbo: bool) {
+    let photo = photo(width, height);
+    let (mut cluster, endpoint) = start(1, false).await;
     let file = cluster.path().join("photo.jpg");
     fs::write(&file, &photo).expect("the scratch directory is writable");
     let mut requests = SIDES.map(|_| Vec::new());
@@ -75,19 +76,20 @@ async fn views(table: &mut Table, width: usize, height: usize, has_peer: bool) {
             requests.push(thumbnail_request(&endpoint, &key, side).await);
         }
     }
-    let mut peer = [None; SIDES.len()];
+    let mut turbo_times = [None; SIDES.len()];
     for pass in ["first view", "after a restart"] {
         let pid = cluster.nodes[0].pid();
         let mut clock = CpuClock::of(pid);
         let baseline = clock.baseline().await;
-        for ((side, requests), peer) in SIDES.into_iter().zip(&requests).zip(&mut peer) {
-            let (before, children) = (clock.read(), children_time(pid));
+        for ((side, requests), turbo_time) in SIDES.into_iter().zip(&requests).zip(&mut turbo_times) {
+            let before = clock.read();
+            let children_before = children_time(pid);
             let (per_second, bytes) = view(requests).await;
-            let used = clock.read().since(before, baseline) + (children_time(pid) - children);
-            *peer = peer.or_else(|| has_peer.then(|| libjpeg_turbo(&file, width, side)));
+            let cpu = clock.read().since(before, baseline) + (children_time(pid) - children_before);
+            *turbo_time = turbo_time.or_else(|| has_turbo.then(|| libjpeg_turbo(&file, width, side)));
             let what = format!("{width} x {height} to {side}, {pass}");
             println!("{what}: {} KB become {} KB, {per_second:.0} per s", photo.len() / 1_000, bytes / 1_000);
-            table.add(format!("{what}, ms"), ms_each(used), peer.map(ms_each));
+            table.add(format!("{what}, ms"), ms_each(cpu), turbo_time.map(ms_each));
         }
         cluster.nodes[0].stop(Signal::TERM);
         cluster.nodes[0].start();
@@ -97,11 +99,13 @@ async fn views(table: &mut Table, width: usize, height: usize, has_peer: bool) {
 
 /// One after the other. Returns how many a second, and the size of the last.
 async fn view(requests: &[Request]) -> (f64, usize) {
-    let (mut connection, begun, mut bytes) = (Connection::default(), Instant::now(), 0);
+    let mut connection = Connection::default();
+    let started_at = Instant::now();
+    let mut bytes = 0;
     for request in requests {
         bytes = connection.send(request).await.expect("the node responds").expect("200").body.len();
     }
-    (requests.len() as f64 / begun.elapsed().as_secs_f64(), bytes)
+    (requests.len() as f64 / started_at.elapsed().as_secs_f64(), bytes)
 }
 
 /// `djpeg -scale N/8 | cjpeg`, at the scale that comes closest.
@@ -127,7 +131,8 @@ fn ms_each(total: Duration) -> f64 {
 async fn burst() -> Table {
     let (width, height) = CAMERAS[0];
     let photo = Arc::new(photo(width, height));
-    let (clusters, mut times) = ([start(3, true).await, start(3, false).await], [Duration::ZERO; 2]);
+    let clusters = [start(3, true).await, start(3, false).await];
+    let mut times = [Duration::ZERO; 2];
     for turn in 0..=BURST_TURNS {
         // The first turn does not count: it opens connections and creates directories.
         if turn == 1 {
@@ -135,7 +140,8 @@ async fn burst() -> Table {
         }
         for ((_, endpoint), time) in clusters.iter().zip(&mut times) {
             for first in [2 * turn, 2 * turn + 1].map(|number| number * BURST_PICTURES) {
-                let (mut clients, begun) = (JoinSet::new(), Instant::now());
+                let mut clients = JoinSet::new();
+                let started_at = Instant::now();
                 for client in 0..BURST_CLIENTS {
                     let (endpoint, photo) = (endpoint.clone(), photo.clone());
                     clients.spawn(async move {
@@ -145,7 +151,7 @@ async fn burst() -> Table {
                     });
                 }
                 clients.join_all().await;
-                *time += begun.elapsed();
+                *time += started_at.elapsed();
                 sleep(Duration::from_secs(1)).await;
             }
             sleep(REST).await;

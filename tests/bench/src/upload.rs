@@ -27,22 +27,22 @@ pub async fn uploads(cluster: &Cluster, images: u64, together: u64, seed: u64) -
     let contents: Vec<Bytes> =
         (0..images).map(|number| Noise::new(seed + number, IMAGE_BYTES).into_bytes()).collect();
     let before = written_bytes_at_rest(&pids).await;
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut lanes = JoinSet::new();
     for lane in 0..together {
         let client = cluster.client(CALL_TIMEOUT).await;
-        let mine: Vec<(u64, Bytes)> = (0..images)
+        let lane_images: Vec<(u64, Bytes)> = (0..images)
             .zip(&contents)
             .skip(lane as usize)
             .step_by(together as usize)
             .map(|(n, c)| (n, c.clone()))
             .collect();
-        lanes.spawn(put_all(client, seed, mine));
+        lanes.spawn(put_all(client, seed, lane_images));
     }
     while let Some(lane) = lanes.join_next().await {
         lane.expect("an upload does not panic");
     }
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started_at.elapsed().as_secs_f64();
     cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
     let written = written_bytes_at_rest(&pids).await - before;
     let payload = (images * IMAGE_BYTES) as f64;

@@ -25,12 +25,12 @@ pub fn edited(der: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     if script.flag() {
         return edited_bytes(der, script);
     }
-    let Some(mut elements) = read(der, DEPTH_MAX) else { return der.to_vec() };
+    let Some(mut elements) = parse(der, DEPTH_MAX) else { return der.to_vec() };
     for _ in 0..script.below(EDITS_MAX) {
         let mut index = usize::from(script.byte());
         edit(&mut elements, &mut index, script);
     }
-    write(&elements)
+    encode(&elements)
 }
 
 /// The tag and content of the first element, and the bytes after it.
@@ -92,7 +92,7 @@ fn edit(elements: &mut Vec<Element>, index: &mut usize, script: &mut Script<'_>)
                 }
                 4 => elements[at].content = Content::Bytes(script.bytes().to_vec()),
                 _ => {
-                    let bytes = edited_bytes(&written(&elements[at].content), script);
+                    let bytes = edited_bytes(&encode_content(&elements[at].content), script);
                     elements[at].content = Content::Bytes(bytes);
                 }
             }
@@ -109,14 +109,14 @@ fn edit(elements: &mut Vec<Element>, index: &mut usize, script: &mut Script<'_>)
 }
 
 /// Returns `None` unless the bytes consist only of complete elements.
-fn read(mut der: &[u8], depth: usize) -> Option<Vec<Element>> {
+fn parse(mut der: &[u8], depth: usize) -> Option<Vec<Element>> {
     let mut elements = Vec::new();
     while !der.is_empty() {
         let (tag, content, rest) = first(der)?;
         // An extension contains DER within an OCTET STRING.
         let may_hold_more =
             (tag & CONSTRUCTED != 0 || tag == OCTET_STRING) && !content.is_empty() && depth > 0;
-        let inner = may_hold_more.then(|| read(content, depth - 1)).flatten();
+        let inner = may_hold_more.then(|| parse(content, depth - 1)).flatten();
         elements.push(Element {
             tag,
             content: inner.map_or_else(|| Content::Bytes(content.to_vec()), Content::Elements),
@@ -129,13 +129,13 @@ fn read(mut der: &[u8], depth: usize) -> Option<Vec<Element>> {
 const CONSTRUCTED: u8 = 0x20;
 const OCTET_STRING: u8 = 0x04;
 
-fn write(elements: &[Element]) -> Vec<u8> {
-    elements.iter().flat_map(|inner| element(inner.tag, &written(&inner.content))).collect()
+fn encode(elements: &[Element]) -> Vec<u8> {
+    elements.iter().flat_map(|inner| element(inner.tag, &encode_content(&inner.content))).collect()
 }
 
-fn written(content: &Content) -> Vec<u8> {
+fn encode_content(content: &Content) -> Vec<u8> {
     match content {
         Content::Bytes(bytes) => bytes.clone(),
-        Content::Elements(elements) => write(elements),
+        Content::Elements(elements) => encode(elements),
     }
 }

@@ -65,7 +65,7 @@ pub fn caller() -> Arc<ClientConfig> {
 }
 
 /// Presents `chain` even if the key does not belong to it.
-pub fn showing(chain: &[Vec<u8>], key: &[u8]) -> Arc<SingleCertAndKey> {
+pub fn cert_resolver(chain: &[Vec<u8>], key: &[u8]) -> Arc<SingleCertAndKey> {
     let chain = chain.iter().map(|cert| CertificateDer::from(cert.clone())).collect();
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.to_vec()));
     Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, any_supported_type(&key).expect("made by us"))))

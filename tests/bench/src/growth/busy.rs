@@ -35,7 +35,7 @@ pub async fn measure(node: &mut CameraNode, time: Duration) {
     node.cluster.cli(&["bucket", "set", BUCKET, "--max", &format!("{}B", before.bytes), "--yes"], 0);
     let end = Instant::now() + time;
     let (mut uploads, thumbnails, backups) =
-        tokio::join!(write(node, end), browse(&node.endpoint, end), back_up(node, end));
+        tokio::join!(upload_pictures(node, end), browse(&node.endpoint, end), back_up(node, end));
     node.next += uploads.len() as u64;
     let memory = node.process().memory();
     let deleted = node.bucket().await.deleted_objects - before.deleted_objects;
@@ -66,16 +66,17 @@ pub async fn measure(node: &mut CameraNode, time: Duration) {
 }
 
 /// Returns the latency of each upload.
-async fn write(node: &CameraNode, end: Instant) -> Vec<Duration> {
-    let (mut connection, mut latencies) = (Connection::default(), Vec::new());
+async fn upload_pictures(node: &CameraNode, end: Instant) -> Vec<Duration> {
+    let mut connection = Connection::default();
+    let mut latencies = Vec::new();
     for number in (node.next..).take_while(|_| Instant::now() < end) {
         let picture = match number % PHOTOGRAPH_EVERY {
             0 => cameras::photograph(number),
             _ => cameras::picture(number, node.picture_bytes),
         };
-        let begun = Instant::now();
+        let started_at = Instant::now();
         cameras::upload(&node.endpoint, &mut connection, number, picture).await;
-        latencies.push(begun.elapsed());
+        latencies.push(started_at.elapsed());
         sleep(CAMERA_PAUSE).await;
     }
     latencies
@@ -83,7 +84,8 @@ async fn write(node: &CameraNode, end: Instant) -> Vec<Duration> {
 
 /// Goes from the start page to the newest day, again and again. Returns the number of thumbnails.
 async fn browse(endpoint: &Endpoint, end: Instant) -> usize {
-    let (mut page, mut thumbnails) = (Page::log_in(endpoint).await, 0);
+    let mut page = Page::log_in(endpoint).await;
+    let mut thumbnails = 0;
     while Instant::now() < end {
         let mut files = page.first_view().await;
         let day = page.days().await;
@@ -103,9 +105,11 @@ struct Backups {
 }
 
 async fn back_up(node: &CameraNode, end: Instant) -> Backups {
-    let (home, address) = (node.cluster.path(), node.cluster.addresses());
+    let home = node.cluster.path();
+    let address = node.cluster.addresses();
     let start = || Background::start(client_command(home, &["--addr", &address, "-q", "backup", "backup"]));
-    let (mut backup, mut backups) = (start(), Backups::default());
+    let mut backup = start();
+    let mut backups = Backups::default();
     while Instant::now() < end {
         if let Some(memory) = Memory::if_running(backup.0.id()) {
             backups.peak_bytes = backups.peak_bytes.max(memory.peak);

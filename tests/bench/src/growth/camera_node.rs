@@ -43,14 +43,15 @@ pub struct CameraNode {
 
 impl CameraNode {
     /// Creates the cluster, unless an earlier run has left one in `kept`.
-    pub async fn open(program: &Path, picture_bytes: usize, kept: Option<&Path>) -> CameraNode {
+    pub async fn open(program: &Path, picture_bytes: usize, persistent_dir: Option<&Path>) -> CameraNode {
         let mut cluster = Cluster::new("bench-growth", 1, Discovery::Alone).with_slow_timing().serving_http();
         cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", LOW_MARK_MIB);
         if picture_bytes <= INLINE_VALUE_BYTES {
             cluster.set("RUSTY_KV_TEST_BLOB_THRESHOLD", &(picture_bytes / 2).to_string());
         }
-        let dir = kept.unwrap_or(cluster.path()).to_owned();
-        let (data, notes) = (dir.join("node"), dir.join("bench.json"));
+        let dir = persistent_dir.unwrap_or(cluster.path()).to_owned();
+        let data = dir.join("node");
+        let notes = dir.join("bench.json");
         cluster.nodes[0].program = program.into();
         cluster.nodes[0].set_data_dir(&data);
         let (cluster_name, key, next) = if notes.exists() {
@@ -92,10 +93,10 @@ impl CameraNode {
     /// Starts the node with additional environment variables, and does not wait.
     pub fn start(&mut self, env: &[(&str, &str)]) -> CpuClock {
         let node = self.process();
-        let usual = node.env.len();
+        let usual_len = node.env.len();
         node.env.extend(env.iter().map(|&(name, value)| (name.into(), value.into())));
         node.start();
-        node.env.truncate(usual);
+        node.env.truncate(usual_len);
         CpuClock::of(node.pid())
     }
 
@@ -124,11 +125,16 @@ impl CameraNode {
         self.cluster.cli(&["bucket", "set", BUCKET, "--max", "none", "--yes"], 0);
         let mut stored = self.bucket().await.objects;
         while stored < pictures {
-            let (count, begun) = ((pictures - stored).min(BATCH), Instant::now());
+            let count = (pictures - stored).min(BATCH);
+            let started_at = Instant::now();
             cameras::upload_all(&self.endpoint, self.next..self.next + count, self.picture_bytes).await;
-            (self.next, stored) = (self.next + count, stored + count);
+            self.next += count;
+            stored += count;
             self.save_notes();
-            println!("{stored} pictures stored, {:.0} per s", count as f64 / begun.elapsed().as_secs_f64());
+            println!(
+                "{stored} pictures stored, {:.0} per s",
+                count as f64 / started_at.elapsed().as_secs_f64()
+            );
         }
         self.wait_complete(&mut clock).await;
         clock.read_when_idle().await;
@@ -149,12 +155,15 @@ impl CameraNode {
 
     /// Waits until the node reports that it has the blobs of all entries so far.
     pub async fn wait_complete(&self, clock: &mut CpuClock) {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let index = self.status().await.last_index;
         while !is_complete_through(&self.status().await, index) {
-            assert!(begun.elapsed() < COMPLETE_LIMIT, "the blobs are not complete after {COMPLETE_LIMIT:?}");
+            assert!(
+                started_at.elapsed() < COMPLETE_LIMIT,
+                "the blobs are not complete after {COMPLETE_LIMIT:?}"
+            );
             // Each poll costs the node CPU time.
-            sleep((begun.elapsed() / 10).clamp(POLL_MIN, POLL_MAX)).await;
+            sleep((started_at.elapsed() / 10).clamp(POLL_MIN, POLL_MAX)).await;
             clock.read();
         }
     }

@@ -16,7 +16,7 @@ pub const CAMERAS: [&str; 2] = ["front", "garden"];
 /// As many requests as a node serves at a time for one address.
 pub const WRITERS: usize = 32;
 /// 2023-01-01. The index ignores times in the future.
-const FIRST_S: u64 = 1_672_531_200;
+const FIRST_PICTURE_UNIX_S: u64 = 1_672_531_200;
 const SMALL_JPEG: &[u8] =
     include_bytes!("../../../../crates/thumbnails/tests/thumbnails/samples/restarts.jpg");
 /// 1400 x 655 pixels, 150 KB.
@@ -59,7 +59,7 @@ fn with_noise(jpeg: &[u8], seed: u64, bytes: usize) -> Vec<u8> {
 
 fn key(number: u64) -> String {
     let cameras = CAMERAS.len() as u64;
-    let time = utc(UNIX_EPOCH + Duration::from_secs(FIRST_S + number / cameras * 60));
+    let time = utc(UNIX_EPOCH + Duration::from_secs(FIRST_PICTURE_UNIX_S + number / cameras * 60));
     let camera = CAMERAS[(number % cameras) as usize];
     format!("{BUCKET}/{camera}/{}.jpg", time.replace(['-', ':'], "").replace('T', "_"))
 }
@@ -67,14 +67,14 @@ fn key(number: u64) -> String {
 /// Retries while the node is starting or busy.
 pub async fn upload(endpoint: &Endpoint, connection: &mut Connection, number: u64, picture: Vec<u8>) {
     let request = endpoint.request("PUT", &key(number)).with_password(&endpoint.key).body(picture);
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         match connection.send(&request).await {
             Ok(response) if response.status != 503 => {
                 response.expect_one_of(&["200", "201", "204"]);
                 return;
             }
-            failed => assert!(begun.elapsed() < UPLOAD_LIMIT, "{}: {failed:?}", request.path),
+            failed => assert!(started_at.elapsed() < UPLOAD_LIMIT, "{}: {failed:?}", request.path),
         }
         sleep(RETRY_PAUSE).await;
     }

@@ -30,7 +30,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const LIMIT_S: u64 = 600;
 /// The writer pauses, so that it does not compete with the catch-up for the processors.
 const WRITE_PAUSE: Duration = Duration::from_millis(10);
-const BEFORE: Duration = Duration::from_secs(5);
+const BASELINE_TIME: Duration = Duration::from_secs(5);
 
 /// Prints what it measures, for each build on a cluster of its own.
 pub async fn catch_up(scale: Scale, other_build: Option<&Path>, on_cards: bool) {
@@ -44,26 +44,26 @@ pub async fn catch_up(scale: Scale, other_build: Option<&Path>, on_cards: bool) 
 }
 
 async fn measure(program: &Path, pictures: u64) {
-    let (mut cluster, _) = filled(program, pictures, PICTURE_BYTES).await;
+    let (mut cluster, _) = filled_cluster(program, pictures, PICTURE_BYTES).await;
     let leader = cluster.settled().await;
     let follower = cluster.followers(leader)[0];
 
     // The old files and the copy stay: after thousands of files were deleted, ext4 takes longer to make new ones.
-    let copied = copy(&cluster.nodes[leader].data_dir().join("blobs"), &cluster.path().join("copy"));
+    let copy_time = timed_copy(&cluster.nodes[leader].data_dir().join("blobs"), &cluster.path().join("copy"));
 
     let [quiet, busy] = ["quiet", "busy"].map(|name| cluster.path().join(name));
     let client = cluster.client_at_node(leader, CALL_TIMEOUT).await;
     let took = replace(&mut cluster, follower, &quiet, pictures).await.await;
-    let (mut before, ()) = write_latencies(&client, sleep(BEFORE)).await;
+    let (mut before, ()) = write_latencies(&client, sleep(BASELINE_TIME)).await;
     let (mut during, beside_writes) =
         write_latencies(&client, replace(&mut cluster, follower, &busy, pictures).await).await;
 
     println!("\na new node, {pictures} pictures of {} KB: {}", PICTURE_BYTES / 1_000, program.display());
     let speed = |took: Duration| pictures as f64 * PICTURE_BYTES as f64 / 1e6 / took.as_secs_f64();
     let mut table = Table::new("new node", "cp -r, sync");
-    table.add("catches up, s", took.as_secs_f64(), Some(copied.as_secs_f64()));
-    table.add("catches up, MB/s", speed(took), Some(speed(copied)));
-    table.add("  while a client writes, s", beside_writes.as_secs_f64(), Some(copied.as_secs_f64()));
+    table.add("catches up, s", took.as_secs_f64(), Some(copy_time.as_secs_f64()));
+    table.add("catches up, MB/s", speed(took), Some(speed(copy_time)));
+    table.add("  while a client writes, s", beside_writes.as_secs_f64(), Some(copy_time.as_secs_f64()));
     table.print();
     let mut table = Table::new("meanwhile", "before");
     for percent in [50, 99] {
@@ -74,15 +74,15 @@ async fn measure(program: &Path, pictures: u64) {
 }
 
 /// How long `cp -r` and a sync take.
-pub(super) fn copy(from: &Path, to: &Path) -> Duration {
+pub(super) fn timed_copy(from: &Path, to: &Path) -> Duration {
     sync();
-    let begun = Instant::now();
+    let started_at = Instant::now();
     run_tool(
         Command::new("cp").args(["--recursive", "--reflink=never", "--preserve=mode"]).arg(from).arg(to),
     )
     .expect("the files can be copied");
     syncfs(File::open(to).expect("the copy exists")).expect("the copy can be synced");
-    begun.elapsed()
+    started_at.elapsed()
 }
 
 /// Restarts a node with an empty directory. The result replaces the old node by it, and returns how long it takes
@@ -105,17 +105,21 @@ pub(super) async fn replace(
         let (old, new) = (format!("{old:016x}"), format!("{new:016x}"));
         let replace =
             ["--addr", &cluster.addresses(), "-q", "member", "replace", &old, &new, "--timeout", "30m"];
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let _command = Background::start(client_command(cluster.path(), &replace));
         wait_complete(cluster, node, index).await;
-        let took = begun.elapsed();
+        let took = started_at.elapsed();
         assert!(cluster.nodes[node].blobs().len() as u64 >= pictures, "it has reported completeness");
         took
     }
 }
 
 /// Three nodes that each have all pictures. They skip their syncs until then, and are restarted.
-pub(super) async fn filled(program: &Path, pictures: u64, picture_bytes: usize) -> (Cluster, AccessKey) {
+pub(super) async fn filled_cluster(
+    program: &Path,
+    pictures: u64,
+    picture_bytes: usize,
+) -> (Cluster, AccessKey) {
     let mut cluster = Cluster::new("bench-catch-up", 3, Discovery::Peers).with_slow_timing().serving_http();
     let preload = no_sync(cluster.path());
     for node in &mut cluster.nodes {
@@ -158,9 +162,9 @@ async fn write_latencies<T>(client: &Client, work: impl Future<Output = T>) -> (
     let writer = tokio::spawn(async move {
         let mut latencies = Vec::new();
         while latencies.is_empty() || !stop.load(Ordering::Relaxed) {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             client.set(b"counter", latencies.len().to_string(), None).await.expect("a quorum is up");
-            latencies.push(begun.elapsed());
+            latencies.push(started_at.elapsed());
             sleep(WRITE_PAUSE).await;
         }
         latencies

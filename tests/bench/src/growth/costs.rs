@@ -47,7 +47,7 @@ struct Meter {
     baseline: f64,
 }
 
-struct Start {
+struct StartTimes {
     first_write: Duration,
     complete: Duration,
     /// Until the blobs are complete and the node is idle.
@@ -70,7 +70,7 @@ pub async fn measure(node: &mut CameraNode) -> Vec<Figure> {
     }
     node.add_picture().await;
     node.process().kill();
-    let killed = meter.start(node).await;
+    let after_kill = meter.start(node).await;
     let freeing = meter.freeing(node).await;
     let (snapshot, pause) = meter.snapshot(node).await;
     let status = meter.cost(UNCACHED, async || drop(node.cluster.cli(&["status"], 0))).await;
@@ -94,9 +94,9 @@ pub async fn measure(node: &mut CameraNode) -> Vec<Figure> {
         ("free one deleted picture, CPU ms", ms(freeing)),
         ("clean restart until idle, CPU ms", ms(percentile(&mut restarts, 50))),
         ("  the stop before it, ms", ms(percentile(&mut stops, 50))),
-        ("start after SIGKILL until idle, CPU ms", ms(killed.cpu)),
-        ("  until the first write, ms", ms(killed.first_write)),
-        ("  until the blobs are complete, ms", ms(killed.complete)),
+        ("start after SIGKILL until idle, CPU ms", ms(after_kill.cpu)),
+        ("  until the first write, ms", ms(after_kill.first_write)),
+        ("  until the blobs are complete, ms", ms(after_kill.complete)),
         ("snapshot, CPU ms", ms(snapshot)),
         ("  its pause: the slowest write, ms", ms(pause)),
         ("status, CPU ms", ms(status)),
@@ -111,14 +111,19 @@ pub async fn measure(node: &mut CameraNode) -> Vec<Figure> {
 }
 
 impl Meter {
-    async fn start(&mut self, node: &mut CameraNode) -> Start {
-        let (zero, begun) = (Reading::zero(), Instant::now());
+    async fn start(&mut self, node: &mut CameraNode) -> StartTimes {
+        let zero = Reading::zero();
+        let started_at = Instant::now();
         self.clock = node.start(COLLECT_SOON);
         node.add_picture().await;
-        let first_write = begun.elapsed();
+        let first_write = started_at.elapsed();
         node.wait_complete(&mut self.clock).await;
-        let complete = begun.elapsed();
-        Start { first_write, complete, cpu: self.clock.read_when_idle().await.since(zero, self.baseline) }
+        let complete = started_at.elapsed();
+        StartTimes {
+            first_write,
+            complete,
+            cpu: self.clock.read_when_idle().await.since(zero, self.baseline),
+        }
     }
 
     async fn cost(&mut self, (times, pause): Repeat, mut work: impl AsyncFnMut()) -> Duration {
@@ -144,7 +149,8 @@ impl Meter {
             assert!(file.exists(), "{key} is not a blob");
             blobs.push((key, file));
         }
-        let (kv, mut costs) = (node.cluster.kv(0), Vec::new());
+        let kv = node.cluster.kv(0);
+        let mut costs = Vec::new();
         let mut before = self.clock.read_when_idle().await;
         for (key, file) in blobs {
             kv.delete(key.as_bytes()).await.expect("the node responds");
@@ -158,11 +164,12 @@ impl Meter {
 
     /// The cost of a checkpoint of the state, as for a backup or a peer, and the slowest write during one.
     async fn snapshot(&mut self, node: &CameraNode) -> (Duration, Duration) {
-        let (client, kv) = (node.cluster.client(CALL_TIMEOUT).await, node.cluster.kv(0));
+        let client = node.cluster.client(CALL_TIMEOUT).await;
+        let kv = node.cluster.kv(0);
         let write = async || {
-            let begun = Instant::now();
+            let started_at = Instant::now();
             kv.set(SMALL_KEY, "1").await.expect("the node responds");
-            begun.elapsed()
+            started_at.elapsed()
         };
         let freeze = async || drop(client.freeze().await.expect("the node takes a snapshot"));
         let after_write = async || {

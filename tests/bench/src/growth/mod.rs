@@ -34,8 +34,8 @@ const BUSY_S: u64 = 150;
 /// Prints the costs at two sizes of one data directory. If there is another build, it writes all pictures, and
 /// the two builds take turns on its data.
 pub async fn growth(scale: Scale, other_build: Option<&Path>) {
-    let this = binary("server");
-    let builds: Vec<&Path> = other_build.into_iter().chain([this.as_path()]).collect();
+    let this_build = binary("server");
+    let builds: Vec<&Path> = other_build.into_iter().chain([this_build.as_path()]).collect();
     let mut node = CameraNode::open(builds[0], PICTURE_BYTES, None).await;
     let mut figures: Vec<Vec<Vec<Figure>>> = vec![Vec::new(); builds.len()];
     for pictures in PICTURES {
@@ -57,8 +57,8 @@ pub async fn growth(scale: Scale, other_build: Option<&Path>) {
 }
 
 /// Prints the same costs with a million tiny blobs, and the peak memory. The data in `kept` stays for the next run.
-pub async fn million(scale: Scale, kept: Option<&Path>, with_costs: bool) {
-    let mut node = CameraNode::open(&binary("server"), TINY_BYTES, kept).await;
+pub async fn million(scale: Scale, persistent_dir: Option<&Path>, with_costs: bool) {
+    let mut node = CameraNode::open(&binary("server"), TINY_BYTES, persistent_dir).await;
     node.fill(scale.of(TINY_PICTURES)).await;
     if with_costs {
         let figures = costs::measure(&mut node).await;

@@ -24,18 +24,18 @@ impl Page {
     /// The start page. Returns the newest picture of each camera.
     pub async fn first_view(&mut self) -> Vec<Value> {
         self.call("-/state", &[]).await;
-        let found = self.call("-/cameras", &[("ahead", "0")]).await;
-        let newest: Vec<Value> = list(&found["cameras"]).iter().map(|it| it["newest"].clone()).collect();
-        assert!(newest.len() == CAMERAS.len() && found["next"].is_null(), "{found}");
+        let response = self.call("-/cameras", &[("ahead", "0")]).await;
+        let newest: Vec<Value> = list(&response["cameras"]).iter().map(|it| it["newest"].clone()).collect();
+        assert!(newest.len() == CAMERAS.len() && response["next"].is_null(), "{response}");
         newest
     }
 
     /// The list of the first camera's days. Returns the newest one.
     pub async fn days(&mut self) -> Date {
-        let found = self.call("-/days", &[("in", &folder()), ("ahead", "0")]).await;
+        let response = self.call("-/days", &[("in", &folder()), ("ahead", "0")]).await;
         // A folder with few pictures has no days.
-        let time = found["days"][0]["last"]["time"].as_str().or(found["files"][0]["time"].as_str());
-        let day = time.and_then(|time| time.get(..10)).unwrap_or_else(|| panic!("no day in {found}"));
+        let time = response["days"][0]["last"]["time"].as_str().or(response["files"][0]["time"].as_str());
+        let day = time.and_then(|time| time.get(..10)).unwrap_or_else(|| panic!("no day in {response}"));
         Date::parse(day, format_description!("[year]-[month]-[day]")).expect("a time begins with its date")
     }
 
@@ -43,9 +43,9 @@ impl Page {
     pub async fn day_view(&mut self, day: Date) -> Vec<Value> {
         let [since, until] =
             [day, day.next_day().expect("time goes on")].map(|day| format!("{day}T00:00:00+00:00"));
-        let found = self.call("-/day", &[("in", &folder()), ("since", &since), ("until", &until)]).await;
-        assert!(!list(&found["entries"]).is_empty(), "{found}");
-        list(&found["entries"]).to_vec()
+        let response = self.call("-/day", &[("in", &folder()), ("since", &since), ("until", &until)]).await;
+        assert!(!list(&response["entries"]).is_empty(), "{response}");
+        list(&response["entries"]).to_vec()
     }
 
     pub async fn thumbnails(&mut self, files: &[Value]) {

@@ -20,7 +20,7 @@ use tokio::{sync::oneshot, time::sleep};
 
 use super::{
     cameras,
-    catch_up::{copy, filled, replace, wait_all_complete},
+    catch_up::{filled_cluster, replace, timed_copy, wait_all_complete},
     ms, percentile,
 };
 use crate::{
@@ -32,7 +32,7 @@ const PICTURES: u64 = 3_000;
 const PICTURE_BYTES: usize = 100_000;
 /// Long enough that a picture does not profit from a pause of the refill for the one before.
 const CAMERA_PAUSE: Duration = Duration::from_millis(700);
-const BEFORE: Duration = Duration::from_secs(10);
+const BASELINE_TIME: Duration = Duration::from_secs(10);
 
 /// One way to fill a card.
 struct Fill {
@@ -46,9 +46,9 @@ pub async fn measure(program: &Path, scale: Scale) {
         [(); 7].map(|()| SdCard::insert().unwrap_or_else(|reason| panic!("no model of a card: {reason}")));
     let [first_cards @ .., for_copy, quiet, beside_peer, beside_own] = &cards;
     let mut pictures = scale.of(PICTURES);
-    let (mut cluster, key) = filled(program, pictures, PICTURE_BYTES).await;
+    let (mut cluster, key) = filled_cluster(program, pictures, PICTURE_BYTES).await;
     let before = for_copy.counts();
-    let took = copy(&cluster.nodes[0].data_dir().join("blobs"), &for_copy.path().join("copy"));
+    let took = timed_copy(&cluster.nodes[0].data_dir().join("blobs"), &for_copy.path().join("copy"));
     let copied = Fill { took, counts: for_copy.counts().since(before) };
 
     move_to_cards(&mut cluster, first_cards);
@@ -58,7 +58,7 @@ pub async fn measure(program: &Path, scale: Scale) {
     let follower = cluster.followers(leader)[0];
     let endpoints = cluster.endpoints(&key);
 
-    evict_blobs(&cluster);
+    drop_cached_blobs(&cluster);
     let dir = quiet.path().join("data");
     let refill = replace(&mut cluster, follower, &dir, pictures).await;
     let before = quiet.counts();
@@ -68,8 +68,8 @@ pub async fn measure(program: &Path, scale: Scale) {
 
     let mut table = Table::new("together", "alone");
     for (name, node, card) in [("the leader", leader, beside_peer), ("the new node", follower, beside_own)] {
-        let (mut before, ()) = upload_latencies(&endpoints[node], &mut pictures, sleep(BEFORE)).await;
-        evict_blobs(&cluster);
+        let (mut before, ()) = upload_latencies(&endpoints[node], &mut pictures, sleep(BASELINE_TIME)).await;
+        drop_cached_blobs(&cluster);
         let dir = card.path().join("data");
         let refill = replace(&mut cluster, follower, &dir, pictures).await;
         let (mut during, took) = upload_latencies(&endpoints[node], &mut pictures, refill).await;
@@ -110,13 +110,13 @@ fn move_to_cards(cluster: &mut Cluster, cards: &[SdCard]) {
             let from = node.data_dir().to_path_buf();
             let to = card.path().join("data");
             node.set_data_dir(&to);
-            scope.spawn(move || copy(&from, &to));
+            scope.spawn(move || timed_copy(&from, &to));
         }
     });
 }
 
 /// A board's memory holds next to none of its pictures.
-fn evict_blobs(cluster: &Cluster) {
+fn drop_cached_blobs(cluster: &Cluster) {
     let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
     let folders = cluster.nodes.iter().flat_map(|node| entries(&node.data_dir().join("blobs")));
     for file in folders.flat_map(|folder| entries(&folder.path())).flat_map(|file| File::open(file.path())) {
@@ -139,9 +139,9 @@ async fn upload_latencies<T>(
         while latencies.is_empty() || stopped.try_recv().is_err() {
             let number = first + latencies.len() as u64;
             let picture = cameras::picture(number, PICTURE_BYTES);
-            let begun = Instant::now();
+            let started_at = Instant::now();
             cameras::upload(&endpoint, &mut connection, number, picture).await;
-            latencies.push(begun.elapsed());
+            latencies.push(started_at.elapsed());
             sleep(CAMERA_PAUSE).await;
         }
         latencies

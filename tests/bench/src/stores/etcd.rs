@@ -72,9 +72,9 @@ impl Etcd {
                 "--log-level",
                 "error",
             ]);
-            let started =
+            let child =
                 command.env("ETCD_UNSUPPORTED_ARCH", "").stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-            nodes.push(started.map_err(|error| format!("{}: {error}", program.display()))?);
+            nodes.push(child.map_err(|error| format!("{}: {error}", program.display()))?);
         }
         let mut etcd = Etcd { nodes, address: format!("127.0.0.1:{}", ports[0]), _scratch: scratch };
         etcd.find_leader(&ports[..3]).await;

@@ -31,7 +31,7 @@ use crate::VALUE_BYTES;
 
 const STREAM: &str = "kv";
 /// Names have printable characters, so this many random bytes make one as long as the other stores' keys.
-const NAMED_BYTES: usize = 192;
+const SUBJECT_KEY_BYTES: usize = 192;
 const START_LIMIT_S: u64 = 30;
 /// A node that has no leader yet says nothing.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -71,15 +71,14 @@ impl Nats {
             let path = scratch.path().join(format!("n{node}.conf"));
             fs::write(&path, config).map_err(|error| error.to_string())?;
             let mut command = Command::new(program);
-            let started =
-                command.arg("--config").arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-            nodes.push(started.map_err(|error| format!("{}: {error}", program.display()))?);
+            let child = command.arg("--config").arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+            nodes.push(child.map_err(|error| format!("{}: {error}", program.display()))?);
         }
         let mut nats = Nats { nodes, address: format!("127.0.0.1:{}", ports[0]), _scratch: scratch };
-        let made =
+        let stream_info =
             eventually(START_LIMIT_S, "NATS makes a stream", || make_stream(&nats.address), Result::is_ok)
                 .await?;
-        let leader = made["cluster"]["leader"]
+        let leader = stream_info["cluster"]["leader"]
             .as_str()
             .and_then(|name| name.strip_prefix('n'))
             .and_then(|node| node.parse::<usize>().ok());
@@ -99,11 +98,11 @@ impl Store for Nats {
     }
 
     async fn callers(&self, clients: usize, connections: Connections) -> Vec<Caller> {
-        let mut opened = Vec::new();
+        let mut nats_clients = Vec::new();
         for _ in 0..connections.of(clients) {
-            opened.push(NatsClient::connect(&self.address).await.expect("the leader listens"));
+            nats_clients.push(NatsClient::connect(&self.address).await.expect("the leader listens"));
         }
-        (0..clients).map(|number| Caller::Nats(opened[number % opened.len()].clone())).collect()
+        (0..clients).map(|number| Caller::Nats(nats_clients[number % nats_clients.len()].clone())).collect()
     }
 }
 
@@ -125,10 +124,10 @@ async fn make_stream(address: &str) -> Result<Value, String> {
     });
     let answer =
         client.request(&format!("$JS.API.STREAM.CREATE.{STREAM}"), stream.to_string().as_bytes()).await?;
-    accepted(&answer)
+    parse_answer(&answer)
 }
 
-fn accepted(answer: &[u8]) -> Result<Value, String> {
+fn parse_answer(answer: &[u8]) -> Result<Value, String> {
     let answer: Value = serde_json::from_slice(answer).map_err(|error| error.to_string())?;
     if answer["error"].is_null() { Ok(answer) } else { Err(answer["error"].to_string()) }
 }
@@ -145,18 +144,18 @@ struct Request {
     answer: oneshot::Sender<Bytes>,
 }
 
-type Waiting = Arc<Mutex<HashMap<u64, oneshot::Sender<Bytes>>>>;
+type PendingAnswers = Arc<Mutex<HashMap<u64, oneshot::Sender<Bytes>>>>;
 
 impl NatsClient {
     async fn connect(address: &str) -> io::Result<NatsClient> {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         let (reader, writer) = socket.into_split();
-        let (requests, wanted) = mpsc::unbounded_channel();
-        let waiting = Waiting::default();
-        let (pings, pinged) = mpsc::unbounded_channel();
-        tokio::spawn(hear(BufReader::new(reader), waiting.clone(), pings));
-        tokio::spawn(speak(writer, wanted, pinged, waiting));
+        let (requests, request_receiver) = mpsc::unbounded_channel();
+        let pending = PendingAnswers::default();
+        let (pings, ping_receiver) = mpsc::unbounded_channel();
+        tokio::spawn(read_answers(BufReader::new(reader), pending.clone(), pings));
+        tokio::spawn(write_requests(writer, request_receiver, ping_receiver, pending));
         Ok(NatsClient { requests })
     }
 
@@ -169,65 +168,66 @@ impl NatsClient {
     }
 
     pub async fn put(&self, key: &[u8], value: &[u8]) -> Result<(), String> {
-        accepted(&self.request(&subject(key), value).await?).map(drop)
+        parse_answer(&self.request(&subject(key), value).await?).map(drop)
     }
 
     pub async fn get(&self, key: &[u8]) -> Result<(), String> {
-        let wanted = json!({ "last_by_subj": subject(key) }).to_string();
-        let answer = self.request(&format!("$JS.API.STREAM.MSG.GET.{STREAM}"), wanted.as_bytes()).await?;
-        match answer.len() > VALUE_BYTES {
-            true => Ok(()),
-            false => accepted(&answer).and_then(|_| Err("an answer without a value".into())),
+        let query = json!({ "last_by_subj": subject(key) }).to_string();
+        let answer = self.request(&format!("$JS.API.STREAM.MSG.GET.{STREAM}"), query.as_bytes()).await?;
+        if answer.len() > VALUE_BYTES {
+            Ok(())
+        } else {
+            parse_answer(&answer).and_then(|_| Err("an answer without a value".into()))
         }
     }
 }
 
 fn subject(key: &[u8]) -> String {
-    format!("{STREAM}.{}", BASE64_URL_SAFE_NO_PAD.encode(&key[..NAMED_BYTES.min(key.len())]))
+    format!("{STREAM}.{}", BASE64_URL_SAFE_NO_PAD.encode(&key[..SUBJECT_KEY_BYTES.min(key.len())]))
 }
 
 /// Batches all queued requests into one write, as NATS's own clients do.
-async fn speak(
+async fn write_requests(
     mut writer: OwnedWriteHalf,
-    mut wanted: mpsc::UnboundedReceiver<Request>,
-    mut pinged: mpsc::UnboundedReceiver<()>,
-    waiting: Waiting,
+    mut request_receiver: mpsc::UnboundedReceiver<Request>,
+    mut ping_receiver: mpsc::UnboundedReceiver<()>,
+    pending: PendingAnswers,
 ) -> io::Result<()> {
     // Answers go to inboxes that no other connection listens to.
-    let own = writer.local_addr()?.port();
-    let mut text =
-        format!("CONNECT {{\"verbose\":false,\"headers\":false}}\r\nSUB inbox{own}.* 1\r\n").into_bytes();
+    let own_port = writer.local_addr()?.port();
+    let mut text = format!("CONNECT {{\"verbose\":false,\"headers\":false}}\r\nSUB inbox{own_port}.* 1\r\n")
+        .into_bytes();
     let mut number = 0_u64;
     loop {
         writer.write_all(&text).await?;
         text.clear();
         let mut next = tokio::select! {
-            request = wanted.recv() => match request {
+            request = request_receiver.recv() => match request {
                 Some(request) => Some(request),
                 None => return Ok(()),
             },
-            _ = pinged.recv() => {
+            _ = ping_receiver.recv() => {
                 text.extend_from_slice(b"PONG\r\n");
                 None
             }
         };
         while let Some(Request { subject, body, answer }) = next {
             number += 1;
-            waiting.lock().unwrap().insert(number, answer);
+            pending.lock().unwrap().insert(number, answer);
             text.extend_from_slice(
-                format!("PUB {subject} inbox{own}.{number} {}\r\n", body.len()).as_bytes(),
+                format!("PUB {subject} inbox{own_port}.{number} {}\r\n", body.len()).as_bytes(),
             );
             text.extend_from_slice(&body);
             text.extend_from_slice(b"\r\n");
-            next = wanted.try_recv().ok();
+            next = request_receiver.try_recv().ok();
         }
     }
 }
 
 /// `MSG <subject> <subscription> [reply-to] <bytes>`, then these bytes.
-async fn hear(
+async fn read_answers(
     mut reader: BufReader<OwnedReadHalf>,
-    waiting: Waiting,
+    pending: PendingAnswers,
     pings: mpsc::UnboundedSender<()>,
 ) -> io::Result<()> {
     let mut line = String::new();
@@ -239,7 +239,7 @@ async fn hear(
                 let mut body = vec![0; bytes.parse::<usize>().map_err(io::Error::other)? + "\r\n".len()];
                 reader.read_exact(&mut body).await?;
                 let number = subject.rsplit('.').next().and_then(|number| number.parse().ok());
-                if let Some(answer) = number.and_then(|number: u64| waiting.lock().unwrap().remove(&number)) {
+                if let Some(answer) = number.and_then(|number: u64| pending.lock().unwrap().remove(&number)) {
                     let _ = answer.send(body.into());
                 }
             }
@@ -249,6 +249,6 @@ async fn hear(
         line.clear();
     }
     // Dropping the senders fails all pending requests.
-    waiting.lock().unwrap().clear();
+    pending.lock().unwrap().clear();
     Ok(())
 }

@@ -42,8 +42,8 @@ impl Noop {
     /// Returns at once, unless [`Noop::start`] has started this process.
     pub fn serve_if_asked() {
         let Ok(address) = env::var(ADDRESS_VARIABLE) else { return };
-        let served = Server::builder().serve(address.parse().expect("an address"), service_fn(respond));
-        tokio::runtime::Runtime::new().expect("threads start").block_on(served).expect("the port is free");
+        let server = Server::builder().serve(address.parse().expect("an address"), service_fn(respond));
+        tokio::runtime::Runtime::new().expect("threads start").block_on(server).expect("the port is free");
     }
 }
 

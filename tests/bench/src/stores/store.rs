@@ -85,12 +85,13 @@ impl Store for RustyKv<'_> {
                 let connections = connections.of(clients);
                 // Clients that share connections share one `Client`. The others have one each, like separate
                 // programs.
-                let (libraries, each) = if connections < clients { (1, connections) } else { (clients, 1) };
+                let (handle_count, connections_per_handle) =
+                    if connections < clients { (1, connections) } else { (clients, 1) };
                 let mut handles = Vec::new();
-                for _ in 0..libraries {
+                for _ in 0..handle_count {
                     let options = Options {
                         timeout: CALL_TIMEOUT,
-                        connections: each,
+                        connections: connections_per_handle,
                         login: self.cluster.login(),
                         ..Options::default()
                     };
@@ -99,7 +100,7 @@ impl Store for RustyKv<'_> {
                         Client::connect(Targets::Given(peers), options).await.expect("nothing is sent yet"),
                     );
                 }
-                (0..clients).map(|number| Caller::Library(handles[number % libraries].clone())).collect()
+                (0..clients).map(|number| Caller::Library(handles[number % handle_count].clone())).collect()
             }
         }
     }

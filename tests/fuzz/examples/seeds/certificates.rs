@@ -14,18 +14,18 @@ use trust::{Clock, Credentials, UnixSecs};
 use super::{prefixed, put};
 
 /// One of the fixed certificates and keys.
-fn of_pki(name: &str) -> Vec<u8> {
+fn pki_file(name: &str) -> Vec<u8> {
     fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("pki").join(name).with_extension("der")).unwrap()
 }
 
 const CLUSTER: [u8; 16] = [7; 16];
 
-fn a_token() -> String {
+fn sample_token() -> String {
     format!("rkv1.{}.{}", URL_SAFE_NO_PAD.encode([0xfe; 32]), URL_SAFE_NO_PAD.encode([0xfb; 24]))
 }
 
 pub fn tokens() {
-    let token = a_token();
+    let token = sample_token();
     put("token_text", "intact", token.as_bytes());
     put("token_text", "cut", &token.as_bytes()[..70]);
     put("token_text", "without_its_mark", &token.as_bytes()[5..]);
@@ -49,12 +49,12 @@ pub fn certificates() {
     put("certificate", "client_serves", &[1, 1, 4]);
     put("certificate", "rogue_serves", &[1, 4, 2]);
     put("certificate", "rogue_serves_a_joiner", &[2, 4, 1]);
-    put("certificate", "authority_serves", &with([2, 6, 4], &of_pki("authority")));
-    put("certificate", "rogue_calls", &with([0, 6, 4], &of_pki("rogue_node")));
+    put("certificate", "authority_serves", &with([2, 6, 4], &pki_file("authority")));
+    put("certificate", "rogue_calls", &with([0, 6, 4], &pki_file("rogue_node")));
     put("certificate", "byte_flipped", &[1, 0, 4, 1, 1, 1, 0, 0, 1, 0xff]);
     put("certificate", "element_gone_and_signed", &[0, 2, 4, 0, 1, 30, 0]);
     put("certificate", "element_twice_and_signed", &[0, 3, 4, 0, 1, 40, 1]);
-    put("certificate", "cut", &with([0, 6, 4], &of_pki("client")[..300]));
+    put("certificate", "cut", &with([0, 6, 4], &pki_file("client")[..300]));
     put("certificate", "longer_than_it_says", &with([0, 6, 4], &[0x30, 0x82, 0xff, 0xff, 0x30, 0x80]));
     let cluster = "07".repeat(16);
     put(
@@ -76,17 +76,17 @@ pub fn certificates() {
     put("certificate_request", "signed_with_another_key", &[1, 0, 0, 0, 0, 0]);
     put("certificate_request", "for_ever_from_the_end_of_time", &[0, 0, 0, 0, 232, 232]);
     put("certificate_request", "from_1970_for_nothing", &[0, 0, 0, 0, 224, 224]);
-    put("certificate_request", "plain", &[&[3, 0, 0, 0, 0, 0], &of_pki("request")[..]].concat());
+    put("certificate_request", "plain", &[&[3, 0, 0, 0, 0, 0], &pki_file("request")[..]].concat());
     put("certificate_request", "element_gone_and_signed", &[0, 0, 0, 0, 0, 0, 0, 1, 4, 0]);
     put(
         "certificate_request",
         "followed_by_something",
-        &[&[3, 0, 0, 0, 0, 0], &of_pki("request")[..], &[0]].concat(),
+        &[&[3, 0, 0, 0, 0, 0], &pki_file("request")[..], &[0]].concat(),
     );
 }
 
 fn credentials(leaf: &str, key: &str) -> Credentials {
-    Credentials { leaf: of_pki(leaf), key: of_pki(key), authorities: vec![of_pki("authority")] }
+    Credentials { leaf: pki_file(leaf), key: pki_file(key), authorities: vec![pki_file("authority")] }
 }
 
 pub fn handshakes() {
@@ -127,31 +127,34 @@ pub fn admissions() {
         port: 50051,
         ..Default::default()
     };
-    let request = of_pki("request");
+    let request = pki_file("request");
     let proof = trust::prove(&[5; 32], &[6; 32], &request).to_vec();
     let by_node = wire::admit_request::Who::Node(wire::NodeApplicant { me: Some(identity) });
     let by_client = wire::admit_request::Who::Client(wire::ClientApplicant { name: "me@laptop".into() });
-    let asked = wire::AdmitRequest {
+    let admit_request = wire::AdmitRequest {
         token_id: vec![4; 8].into(),
         csr: request.into(),
         proof: proof.into(),
         who: Some(by_node),
     };
     let message = |kind: u8, bytes: Vec<u8>| [vec![kind], bytes].concat();
-    put("admission", "node_asks", &message(0, asked.encode_to_vec()));
+    put("admission", "node_asks", &message(0, admit_request.encode_to_vec()));
     put(
         "admission",
         "client_asks",
-        &message(0, wire::AdmitRequest { who: Some(by_client), ..asked.clone() }.encode_to_vec()),
+        &message(0, wire::AdmitRequest { who: Some(by_client), ..admit_request.clone() }.encode_to_vec()),
     );
     put(
         "admission",
         "half_a_proof",
-        &message(0, wire::AdmitRequest { proof: asked.proof.slice(..16), ..asked }.encode_to_vec()),
+        &message(
+            0,
+            wire::AdmitRequest { proof: admit_request.proof.slice(..16), ..admit_request }.encode_to_vec(),
+        ),
     );
     let certificate = |leaf, time_s| wire::Certificate {
-        leaf: of_pki(leaf).into(),
-        authorities: vec![of_pki("authority").into()],
+        leaf: pki_file(leaf).into(),
+        authorities: vec![pki_file("authority").into()],
         time_s,
     };
     let answer = |leaf, time_s| wire::AdmitResponse {
@@ -172,11 +175,11 @@ pub fn admissions() {
     put("admission", "client_given_the_last_number", &message(1, answer("client", u64::MAX).encode_to_vec()));
     put("admission", "renewed", &message(2, certificate("node", 1_800_000_000).encode_to_vec()));
     put("admission", "renewed_with_nothing", &message(2, Vec::new()));
-    let wanted =
+    let token_request =
         |role| wire::NewTokenRequest { role, prefix: b"garden/".to_vec().into(), ttl_s: 60, uses: 1 };
-    put("admission", "token_wanted", &message(3, wanted(2).encode_to_vec()));
-    put("admission", "token_wanted_for_a_role_of_the_future", &message(3, wanted(9).encode_to_vec()));
-    let join = wire::JoinClusterRequest { token: a_token(), addresses: vec!["pi1.local".into()] };
+    put("admission", "token_wanted", &message(3, token_request(2).encode_to_vec()));
+    put("admission", "token_wanted_for_a_role_of_the_future", &message(3, token_request(9).encode_to_vec()));
+    let join = wire::JoinClusterRequest { token: sample_token(), addresses: vec!["pi1.local".into()] };
     put("admission", "to_join", &message(4, join.encode_to_vec()));
     // A leaf certificate, a choice of edits, and authorities.
     put("admission", "made_for_a_node", &[5, 0, 0, 0, 1, 2]);
@@ -185,8 +188,8 @@ pub fn admissions() {
 }
 
 pub fn credential_files() {
-    let text = |name: &str| BASE64.encode(of_pki(name));
-    let of = |leaf: &str, key: &str| {
+    let text = |name: &str| BASE64.encode(pki_file(name));
+    let tls_fields = |leaf: &str, key: &str| {
         format!(
             "time_s = 1800000000\nkey = \"{}\"\nleaf = \"{}\"\nauthorities = [\"{}\"]\n",
             text(key),
@@ -194,7 +197,8 @@ pub fn credential_files() {
             text("authority")
         )
     };
-    let node = format!("format = 1\nformed_id = \"{}\"\n{}", BASE64.encode(CLUSTER), of("node", "node_key"));
+    let node =
+        format!("format = 1\nformed_id = \"{}\"\n{}", BASE64.encode(CLUSTER), tls_fields("node", "node_key"));
     put("credentials_file", "joined", node.as_bytes());
     let founding = format!("{node}\n[founding]\nauthority_key = \"{}\"\nvoters = 3\n", text("authority_key"));
     put("credentials_file", "founding", founding.as_bytes());
@@ -214,7 +218,7 @@ pub fn credential_files() {
     put("credentials_file", "made_with_an_edited_key", &[0, 0, 2, 1, 1, 0, 30, 0, 1, 0xff]);
     let client = format!(
         "format = 1\ncluster_name = \"home\"\naddresses = [\"pi1.local:50051\", \"?\"]\n{}",
-        of("client", "client_key")
+        tls_fields("client", "client_key")
     );
     put("login_file", "client", client.as_bytes());
     put("login_file", "with_node_credentials", client.replace(&text("client"), &text("node")).as_bytes());

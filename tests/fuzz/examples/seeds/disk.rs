@@ -52,8 +52,8 @@ pub fn logs_and_formations(scratch: &Path) {
     log.persist(&[raft::Batch { hard: Some(hard), entries: some_entries(), ..raft::Batch::default() }])
         .unwrap();
     put("log_files", "one_group", &log_script(&scratch.join("log")));
-    let instead = Entry { id: LogId::new(Term(3), 6), payload: Payload::Noop };
-    log.persist(&[raft::Batch { truncate: Some(6), entries: vec![instead], ..raft::Batch::default() }])
+    let replacement = Entry { id: LogId::new(Term(3), 6), payload: Payload::Noop };
+    log.persist(&[raft::Batch { truncate: Some(6), entries: vec![replacement], ..raft::Batch::default() }])
         .unwrap();
     put("log_files", "truncated", &log_script(&scratch.join("log")));
     log.persist(&[raft::Batch { cut: Some(LogId::new(Term(2), 3)), ..raft::Batch::default() }]).unwrap();

@@ -17,21 +17,26 @@ const EXPORTER: [u8; 32] = [6; 32];
 pub fn admission(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     match script.below(8) {
-        0 => wire::AdmitRequest::decode(script.rest()).ok().into_iter().for_each(applicant),
-        1 => drop(wire::AdmitResponse::decode(script.rest()).map(answer)),
-        2 => drop(wire::Certificate::decode(script.rest()).map(renewed)),
-        3 => drop(wire::NewTokenRequest::decode(script.rest()).map(wanted)),
-        4 => drop(wire::JoinClusterRequest::decode(script.rest()).map(|asked| asked.token.parse::<Token>())),
-        _ => answer(made(script)),
+        0 => wire::AdmitRequest::decode(script.rest()).ok().into_iter().for_each(check_request),
+        1 => drop(wire::AdmitResponse::decode(script.rest()).map(check_response)),
+        2 => drop(wire::Certificate::decode(script.rest()).map(check_renewal)),
+        3 => drop(wire::NewTokenRequest::decode(script.rest()).map(check_token_request)),
+        4 => drop(
+            wire::JoinClusterRequest::decode(script.rest()).map(|request| request.token.parse::<Token>()),
+        ),
+        _ => check_response(scripted_response(script)),
     }
 }
 
-fn applicant(asked: wire::AdmitRequest) {
-    let right = trust::prove(&SECRET_HASH, &EXPORTER, &asked.csr);
-    let is_believed = trust::verify_proof(&SECRET_HASH, &EXPORTER, &asked.csr, &asked.proof);
-    assert_eq!(is_believed, asked.proof == right[..], "a wrong proof, or none that is right");
-    assert!(trust::verify_proof(&SECRET_HASH, &EXPORTER, &asked.csr, &right), "the right proof is refused");
-    let id = match asked.who {
+fn check_request(request: wire::AdmitRequest) {
+    let correct_proof = trust::prove(&SECRET_HASH, &EXPORTER, &request.csr);
+    let is_accepted = trust::verify_proof(&SECRET_HASH, &EXPORTER, &request.csr, &request.proof);
+    assert_eq!(is_accepted, request.proof == correct_proof[..], "a wrong proof, or none that is right");
+    assert!(
+        trust::verify_proof(&SECRET_HASH, &EXPORTER, &request.csr, &correct_proof),
+        "the right proof is refused"
+    );
+    let id = match request.who {
         Some(wire::admit_request::Who::Node(node)) => match node.me.map(node::convert::identity_from_wire) {
             Some(Ok(me)) => me.id.0,
             _ => return,
@@ -39,12 +44,12 @@ fn applicant(asked: wire::AdmitRequest) {
         _ => pki::NODE_ID,
     };
     let subject = Subject { cluster_id: pki::CLUSTER, who: Principal::Node(id) };
-    if let Ok(leaf) = pki::authority().sign(&asked.csr, &subject, pki::NOW, pki::LIFE_S) {
+    if let Ok(leaf) = pki::authority().sign(&request.csr, &subject, pki::NOW, pki::LIFE_S) {
         assert_eq!(trust::subject_of(&leaf), Ok(subject), "signed for somebody else");
     }
 }
 
-fn made(mut script: Script<'_>) -> wire::AdmitResponse {
+fn scripted_response(mut script: Script<'_>) -> wire::AdmitResponse {
     let leaf = [pki::NODE, pki::CLIENT, pki::ROGUE_NODE, pki::AUTHORITY][script.below(4) as usize];
     let leaf = der::edited(leaf, &mut script);
     let authorities = (0..script.below(6)).map(|_| match script.below(3) {
@@ -62,11 +67,11 @@ fn made(mut script: Script<'_>) -> wire::AdmitResponse {
     wire::AdmitResponse { certificate: Some(certificate), cluster_id, cluster_name, addresses, formed_id }
 }
 
-fn answer(answer: wire::AdmitResponse) {
+fn check_response(response: wire::AdmitResponse) {
     let pinned = trust::hash_of(pki::AUTHORITY);
     let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
     if let Ok((credentials, _)) =
-        node::security::credentials::admitted(answer.clone(), NodeId(pki::NODE_ID), pinned, &key)
+        node::security::credentials::admitted(response.clone(), NodeId(pki::NODE_ID), pinned, &key)
     {
         assert_eq!(
             credentials.tls.subject().map(|subject| subject.who),
@@ -76,22 +81,22 @@ fn answer(answer: wire::AdmitResponse) {
         install(&credentials);
     }
     let key = KeyPair::from_pkcs8(pki::CLIENT_KEY).expect("made by us");
-    if let Ok(login) = Login::of(answer, &key) {
+    if let Ok(login) = Login::of(response, &key) {
         assert_ne!(login.grant(), "nothing", "a login that is none");
-        let works = login.tls().is_ok();
+        let has_tls = login.tls().is_ok();
         let scratch = Scratch::new();
         let logins = Logins::at(scratch.path().to_owned());
         logins.store(&login).expect("memory can be written");
-        let again = logins.matching(None).expect("in order").pop().expect("just written");
+        let reloaded = logins.matching(None).expect("in order").pop().expect("just written");
         assert_eq!(
-            (again.grant(), again.tls().is_ok(), again.peers),
-            (login.grant(), works, login.peers),
+            (reloaded.grant(), reloaded.tls().is_ok(), reloaded.peers),
+            (login.grant(), has_tls, login.peers),
             "another login"
         );
     }
 }
 
-fn renewed(certificate: wire::Certificate) {
+fn check_renewal(certificate: wire::Certificate) {
     let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
     if let Ok(credentials) = node::security::credentials::credentials_of(certificate, &key, pki::CLUSTER) {
         install(&credentials);
@@ -99,8 +104,8 @@ fn renewed(certificate: wire::Certificate) {
 }
 
 /// Checks credentials as a node does before it uses them: valid ones are stored.
-fn install(kept: &NodeCredentials) {
-    let credentials = &kept.tls;
+fn install(node_credentials: &NodeCredentials) {
+    let credentials = &node_credentials.tls;
     let _ = (credentials.expires(), credentials.renew_at());
     if trust::server_config(credentials, pki::clock()).is_err()
         || trust::client_config(credentials, pki::clock()).is_err()
@@ -109,13 +114,17 @@ fn install(kept: &NodeCredentials) {
     }
     let scratch = Scratch::new();
     let path = scratch.path().join("papers.toml");
-    kept.write(&path).expect("memory can be written");
-    let again = NodeCredentials::read(&path).expect("just written").expect("just written");
-    assert_eq!((&again.tls, again.time_s), (credentials, kept.time_s), "credentials differ after a round");
+    node_credentials.write(&path).expect("memory can be written");
+    let reloaded = NodeCredentials::read(&path).expect("just written").expect("just written");
+    assert_eq!(
+        (&reloaded.tls, reloaded.time_s),
+        (credentials, node_credentials.time_s),
+        "credentials differ after a round"
+    );
 }
 
-fn wanted(asked: wire::NewTokenRequest) {
-    if let Ok(role) = node::convert::token_role(asked.role) {
-        assert_eq!(role.is_none(), asked.role == 0, "a client's token lets in boards");
+fn check_token_request(request: wire::NewTokenRequest) {
+    if let Ok(role) = node::convert::token_role(request.role) {
+        assert_eq!(role.is_none(), request.role == 0, "a client's token lets in boards");
     }
 }

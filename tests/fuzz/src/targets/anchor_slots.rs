@@ -37,9 +37,9 @@ pub fn anchor_slots(bytes: &[u8]) {
 
 /// A slot in the format of a node, or with arbitrary bytes.
 fn slot(script: &mut Script<'_>) -> Vec<u8> {
-    let how = script.below(4);
+    let format = script.below(4);
     let data = script.bytes();
-    let mut slot = match how {
+    let mut slot = match format {
         0..=1 => {
             let sealed = sealed(data);
             [&(sealed.len() as u16).to_le_bytes()[..], &sealed].concat()

@@ -52,7 +52,7 @@ struct Driver {
     boot: u64,
     /// Batches that were handed out and are not reported as done yet.
     persisting: VecDeque<Seq>,
-    wanted: VecDeque<NeedEntries>,
+    entry_requests: VecDeque<NeedEntries>,
     /// The mark of a snapshot that the core wants.
     fetch: Option<LogId>,
     generation: u64,
@@ -65,7 +65,8 @@ impl Driver {
         let voters = Membership::of_voters((1..=script.below(4) + 1).map(NodeId));
         let formation = Formation { node: ME, cluster_name: "home".into(), promised: None, started: None };
         let disk = MemLog::create(&formation);
-        let (mut last, mut tail) = (LogId::ZERO, Vec::new());
+        let mut last = LogId::ZERO;
+        let mut tail = Vec::new();
         for _ in 0..script.below(6) {
             last = LogId { term: Term(last.term.0.max(1) + script.below(2)), index: last.index + 1 };
             tail.push(Entry { id: last, payload: Payload::Noop });
@@ -76,16 +77,17 @@ impl Driver {
         let applied = script.below(last.index + 1);
         let memberships = vec![(0, voters)];
         let terms = Terms::of(LogId::ZERO, tail.iter().map(|entry| entry.id));
-        let found = Recovered { hard, terms, tail, applied, memberships: memberships.clone() };
-        let (persisting, wanted) = (VecDeque::new(), VecDeque::new());
+        let recovered = Recovered { hard, terms, tail, applied, memberships: memberships.clone() };
+        let persisting = VecDeque::new();
+        let entry_requests = VecDeque::new();
         Driver {
-            node: Node::new(config(1), found),
+            node: Node::new(config(1), recovered),
             disk,
             applied,
             memberships,
             boot: 1,
             persisting,
-            wanted,
+            entry_requests,
             fetch: None,
             generation: 0,
             matched: BTreeMap::new(),
@@ -93,19 +95,20 @@ impl Driver {
     }
 
     fn step(&mut self, script: &mut Script<'_>) {
-        let before = (self.node.term(), self.node.commit());
+        let term_before = self.node.term();
+        let commit_before = self.node.commit();
         match script.below(25) {
-            0..=9 => self.hear(script),
+            0..=9 => self.receive_message(script),
             10..=11 => (0..script.below(64)).for_each(|_| self.node.tick()),
             12..=14 => self.take_output(),
-            15..=16 => self.complete(script),
+            15..=16 => self.complete_persist(script),
             17 => {
                 let _ = self.node.propose(script.bytes().into());
             }
             18 => self.node.read(script.below(8)),
             19 => self.change(script),
             20 => self.set_own_report(script),
-            21 => self.cut(script),
+            21 => self.compact_log(script),
             22 => self.install(script),
             23 => self.give_entries(script),
             _ => return self.restart(),
@@ -113,7 +116,10 @@ impl Driver {
         if script.flag() {
             self.take_output();
         }
-        assert!(self.node.term() >= before.0 && self.node.commit() >= before.1, "term or commit went back");
+        assert!(
+            self.node.term() >= term_before && self.node.commit() >= commit_before,
+            "term or commit went back"
+        );
     }
 
     fn take_output(&mut self) {
@@ -129,7 +135,7 @@ impl Driver {
             self.persisting.push_back(seq);
         }
         self.applied = output.apply_through;
-        self.wanted.extend(output.need_entries);
+        self.entry_requests.extend(output.need_entries);
         self.fetch = output.fetch.map(|fetch| fetch.mark).or(self.fetch);
         assert!(
             output.send.iter().all(|envelope| envelope.from == ME && envelope.term <= self.node.term()),
@@ -142,12 +148,12 @@ impl Driver {
         self.disk.crash();
         let image = self.disk.load(usize::MAX).expect("memory can be read");
         let applied = self.applied.max(image.mark.index);
-        let passed = self.memberships.partition_point(|(index, _)| *index <= applied);
-        let active = self.memberships[passed.saturating_sub(1)].clone();
+        let applied_count = self.memberships.partition_point(|(index, _)| *index <= applied);
+        let active = self.memberships[applied_count.saturating_sub(1)].clone();
         let terms = image.terms();
         let later = image.memberships.into_iter().map(|(id, membership)| (id.index, membership));
         let later: Vec<_> = later.filter(|(index, _)| *index > applied).collect();
-        let found = Recovered {
+        let recovered = Recovered {
             hard: image.hard,
             terms,
             tail: image.tail,
@@ -155,13 +161,13 @@ impl Driver {
             memberships: [vec![active], later].concat(),
         };
         self.boot += 1;
-        self.node = Node::new(config(self.boot), found);
+        self.node = Node::new(config(self.boot), recovered);
         self.persisting.clear();
-        self.wanted.clear();
+        self.entry_requests.clear();
         self.fetch = None;
     }
 
-    fn complete(&mut self, script: &mut Script<'_>) {
+    fn complete_persist(&mut self, script: &mut Script<'_>) {
         if self.persisting.is_empty() {
             return;
         }
@@ -203,7 +209,7 @@ impl Driver {
     }
 
     /// Only applied entries are compacted, and only committed and durable entries are applied.
-    fn cut(&mut self, script: &mut Script<'_>) {
+    fn compact_log(&mut self, script: &mut Script<'_>) {
         self.take_output();
         let index = script.below(1 + self.node.settled().index.min(255));
         if let Some(term) = self.node.term_at(index) {
@@ -225,8 +231,8 @@ impl Driver {
     }
 
     fn give_entries(&mut self, script: &mut Script<'_>) {
-        let Some(wanted) = self.wanted.pop_front() else { return };
-        let NeedEntries { peer, term, first, last, max_bytes } = wanted;
+        let Some(request) = self.entry_requests.pop_front() else { return };
+        let NeedEntries { peer, term, first, last, max_bytes } = request;
         let read = match script.below(4) {
             0 => Ok(Vec::new()),
             _ => self.disk.entries(first, last.max(first), max_bytes),
@@ -234,21 +240,21 @@ impl Driver {
         self.node.entries_read(EntriesRead { peer, term, entries: read.unwrap_or_default() });
     }
 
-    fn hear(&mut self, script: &mut Script<'_>) {
+    fn receive_message(&mut self, script: &mut Script<'_>) {
         let from = peer(script);
-        let now = self.node.term().0;
+        let current_term = self.node.term().0;
         let term = match script.below(8) {
-            0..=4 => now,
-            5 => now + 1,
-            6 => now.saturating_sub(1),
-            _ => script.near(now),
+            0..=4 => current_term,
+            5 => current_term + 1,
+            6 => current_term.saturating_sub(1),
+            _ => script.near(current_term),
         };
         let term = Term(term.min(TERM_MAX));
         let status = self.node.status();
         let last = status.last;
         let message = match script.below(16) {
             0 => Message::PreVote { last: log_id(last, script) },
-            1 => Message::PreVoteReply { granted: script.flag(), asked: Term(script.near(now)) },
+            1 => Message::PreVoteReply { granted: script.flag(), asked: Term(script.near(current_term)) },
             2 => Message::RequestVote { last: log_id(last, script) },
             3..=4 => Message::RequestVoteReply { granted: true },
             5..=9 => match self.append(from, term, script) {
@@ -265,18 +271,24 @@ impl Driver {
                 }
             }
             12 => {
-                let (prev, hint) = (script.near(last.index), log_id(last, script));
+                let prev = script.near(last.index);
+                let hint = log_id(last, script);
                 Message::Rejected { prev, hint, round: script.near(1), report: report(last.index, script) }
             }
             13 => Message::TimeoutNow,
             14 => Message::Forgot { durable: script.near(last.index) },
-            _ if script.flag() => Message::ReadIndex { id: read_id(script) },
-            _ => Message::ReadIndexReply {
-                id: read_id(script),
-                index: script.flag().then(|| script.near(last.index)),
-            },
+            _ => {
+                if script.flag() {
+                    Message::ReadIndex { id: read_id(script) }
+                } else {
+                    Message::ReadIndexReply {
+                        id: read_id(script),
+                        index: script.flag().then(|| script.near(last.index)),
+                    }
+                }
+            }
         };
-        let named = match &message {
+        let sent_ids = match &message {
             Message::Append(append) => {
                 append.entries.iter().map(|entry| entry.id).chain([append.prev]).collect()
             }
@@ -284,12 +296,12 @@ impl Driver {
         };
         self.node.receive(Envelope { from, to: ME, term, message });
         if (self.node.leader(), self.node.term()) == (Some(from), term) {
-            let held = named
+            let matching_indexes = sent_ids
                 .into_iter()
                 .filter(|id| self.node.term_at(id.index) == Some(id.term))
                 .map(|id| id.index);
             let matched = self.matched.entry((term, from)).or_default();
-            *matched = held.chain([*matched]).max().unwrap_or(0);
+            *matched = matching_indexes.chain([*matched]).max().unwrap_or(0);
         }
     }
 
@@ -384,15 +396,15 @@ fn report(index: Index, script: &mut Script<'_>) -> Report {
 }
 
 fn membership(script: &mut Script<'_>) -> Membership {
-    let some = |script: &mut Script<'_>| {
-        let chosen = script.byte();
-        (1..=6).filter(move |id| chosen >> id & 1 == 1).map(NodeId)
+    let subset = |script: &mut Script<'_>| {
+        let mask = script.byte();
+        (1..=6).filter(move |id| mask >> id & 1 == 1).map(NodeId)
     };
-    let voters = some(script).collect();
-    let outgoing = if script.below(3) == 0 { some(script).collect() } else { Default::default() };
+    let voters = subset(script).collect();
+    let outgoing = if script.below(3) == 0 { subset(script).collect() } else { Default::default() };
     let intent = [Intent::Stay, Intent::Promote, Intent::Replace(NodeId(1 + script.below(6)))]
         [script.below(3) as usize];
     let learners =
-        if script.below(3) == 0 { some(script).map(|id| (id, intent)).collect() } else { BTreeMap::new() };
+        if script.below(3) == 0 { subset(script).map(|id| (id, intent)).collect() } else { BTreeMap::new() };
     Membership { voters, outgoing, learners }
 }

@@ -33,8 +33,8 @@ pub fn certificate(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let verifier =
         [VerifyingEnd::Server, VerifyingEnd::Caller, VerifyingEnd::Joiner][script.below(3) as usize];
-    let made = script.below(7);
-    let beside = match script.below(5) {
+    let leaf_kind = script.below(7);
+    let intermediates = match script.below(5) {
         0 => vec![],
         1 => vec![pki::ROGUE.to_vec(), pki::AUTHORITY.to_vec()],
         2 => vec![pki::ROGUE.to_vec()],
@@ -42,7 +42,7 @@ pub fn certificate(bytes: &[u8]) {
         _ => vec![pki::AUTHORITY.to_vec()],
     };
     let part = |cert: &[u8], script: &mut Script<'_>| der::edited(pki::signed_part(cert), script);
-    let (leaf, key, is_ours) = match made {
+    let (leaf, key, is_signed_by_authority) = match leaf_kind {
         0 => (der::edited(pki::NODE, &mut script), pki::NODE_KEY, false),
         1 => (der::edited(pki::CLIENT, &mut script), pki::CLIENT_KEY, false),
         // The authority never signs anything this malformed, but the data that a peer presents may be
@@ -50,17 +50,17 @@ pub fn certificate(bytes: &[u8]) {
         2 => (pki::signed(&part(pki::NODE, &mut script), pki::AUTHORITY_KEY), pki::NODE_KEY, true),
         3 => (pki::signed(&part(pki::CLIENT, &mut script), pki::AUTHORITY_KEY), pki::CLIENT_KEY, true),
         4 => (pki::signed(&part(pki::ROGUE_NODE, &mut script), pki::ROGUE_KEY), pki::NODE_KEY, false),
-        5 => return uri(script.rest()),
+        5 => return check_uri(script.rest()),
         _ => (script.rest().to_vec(), pki::NODE_KEY, false),
     };
-    let is_ours = is_ours || leaf == pki::NODE || leaf == pki::CLIENT;
+    let is_signed_by_authority = is_signed_by_authority || leaf == pki::NODE || leaf == pki::CLIENT;
     let credentials =
         Credentials { leaf: leaf.clone(), key: key.to_vec(), authorities: vec![pki::AUTHORITY.to_vec()] };
-    read_as_owner(&credentials, is_ours);
-    let chain = [vec![leaf.clone()], beside.clone()].concat();
+    read_as_owner(&credentials, is_signed_by_authority);
+    let chain = [vec![leaf.clone()], intermediates.clone()].concat();
     let is_accepted = accepts_chain(&chain, key, verifier);
     if is_accepted {
-        assert!(is_ours, "believed, and not signed by the authority");
+        assert!(is_signed_by_authority, "believed, and not signed by the authority");
         let subject = trust::subject_of(&leaf).expect("believed, and names nobody");
         assert_eq!(subject.cluster_id, pki::CLUSTER, "believed, and of another cluster");
         assert!(
@@ -72,16 +72,16 @@ pub fn certificate(bytes: &[u8]) {
             "believed beyond its end"
         );
         assert!(
-            verifier != VerifyingEnd::Joiner || beside.iter().any(|cert| cert == pki::AUTHORITY),
+            verifier != VerifyingEnd::Joiner || intermediates.iter().any(|cert| cert == pki::AUTHORITY),
             "the token's authority is not there"
         );
     }
     let is_intact = leaf == pki::NODE || verifier == VerifyingEnd::Server && leaf == pki::CLIENT;
-    assert!(is_accepted || !is_intact || beside != [pki::AUTHORITY], "an honest chain is refused");
+    assert!(is_accepted || !is_intact || intermediates != [pki::AUTHORITY], "an honest chain is refused");
 }
 
 /// Reads the certificate as its owner does, before anybody has verified it.
-fn read_as_owner(credentials: &Credentials, is_ours: bool) {
+fn read_as_owner(credentials: &Credentials, is_signed_by_authority: bool) {
     if let Ok(subject) = credentials.subject() {
         assert_eq!(subject.to_uri().parse(), Ok(subject), "a subject is another one after a round");
     }
@@ -89,11 +89,14 @@ fn read_as_owner(credentials: &Credentials, is_ours: bool) {
         assert!(at <= end, "renewed after its end");
     }
     assert!(!format!("{credentials:?}").is_empty());
-    let served = trust::server_config(credentials, pki::clock());
-    assert!(is_ours || served.is_err(), "credentials that the authority has not signed are accepted");
+    let config = trust::server_config(credentials, pki::clock());
+    assert!(
+        is_signed_by_authority || config.is_err(),
+        "credentials that the authority has not signed are accepted"
+    );
 }
 
-fn uri(bytes: &[u8]) {
+fn check_uri(bytes: &[u8]) {
     let Ok(text) = str::from_utf8(bytes) else { return };
     if let Ok(subject) = text.parse::<Subject>() {
         assert_eq!(subject.to_uri(), text, "a second spelling");
@@ -110,12 +113,12 @@ fn accepts_chain(chain: &[Vec<u8>], key: &[u8], verifier: VerifyingEnd) -> bool 
         let mut server = ends.server.clone();
         let mut caller = ends.caller.clone();
         let mut name = trust::server_name(&pki::CLUSTER);
-        let shown = pki::showing(chain, key);
+        let resolver = pki::cert_resolver(chain, key);
         match verifier {
-            VerifyingEnd::Server => Arc::make_mut(&mut caller).client_auth_cert_resolver = shown,
-            VerifyingEnd::Caller => Arc::make_mut(&mut server).cert_resolver = shown,
+            VerifyingEnd::Server => Arc::make_mut(&mut caller).client_auth_cert_resolver = resolver,
+            VerifyingEnd::Caller => Arc::make_mut(&mut server).cert_resolver = resolver,
             VerifyingEnd::Joiner => {
-                Arc::make_mut(&mut server).cert_resolver = shown;
+                Arc::make_mut(&mut server).cert_resolver = resolver;
                 caller = ends.joiner.clone();
                 name = trust::joining_name();
             }

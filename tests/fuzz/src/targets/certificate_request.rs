@@ -16,12 +16,12 @@ const SIGNED_BY_ANOTHER: u64 = 1;
 /// whatever else the request contains.
 pub fn certificate_request(bytes: &[u8]) {
     let mut script = Script::new(bytes);
-    let made = script.below(4);
+    let request_kind = script.below(4);
     let subject = subject(&mut script);
     let now = UnixSecs(script.near(pki::NOW.0));
     let life_s = script.near(pki::LIFE_S);
     let mut part = || der::edited(pki::signed_part(pki::REQUEST), &mut script);
-    let request = match made {
+    let request = match request_kind {
         0 => pki::signed(&part(), pki::NODE_KEY),
         SIGNED_BY_ANOTHER => pki::signed(&part(), pki::CLIENT_KEY),
         2 => der::edited(pki::REQUEST, &mut script),
@@ -38,7 +38,7 @@ pub fn certificate_request(bytes: &[u8]) {
         return;
     };
     assert!(!too_long && subject.cluster_id == pki::CLUSTER, "signed for whom it must not");
-    assert!(made != SIGNED_BY_ANOTHER, "signed for a key whose holder did not ask");
+    assert!(request_kind != SIGNED_BY_ANOTHER, "signed for a key whose holder did not ask");
     assert!(leaf.len() <= CERTIFICATE_MAX_BYTES, "signed, and too long to be read");
     assert_eq!(trust::subject_of(&leaf).as_ref(), Ok(&subject), "signed for somebody else");
     let end = UnixSecs(now.0.saturating_add(life_s)).min(LAST_END);

@@ -27,11 +27,11 @@ pub fn client_request(bytes: &[u8]) {
             if let Ok(wire::UploadRequest { part: Some(Part::Header(header)), .. }) =
                 wire::UploadRequest::decode(bytes)
             {
-                let (stamp, condition) =
-                    (node::convert::stamp(header.session), node::convert::condition(header.condition));
+                let stamp = node::convert::stamp(header.session);
+                let condition = node::convert::condition(header.condition);
                 if let (Ok(key), Ok(condition)) = (Key::new(header.key), condition) {
                     let value = Value::Blob { hash: [7; 32], size: header.size.unwrap_or(0) };
-                    keep(Command {
+                    check_round_trip(Command {
                         session: stamp,
                         operation: Operation::Put { key, value, condition, expires: None },
                         origin: None,
@@ -50,7 +50,7 @@ pub fn client_request(bytes: &[u8]) {
         5 => {
             if let Ok(wire::CreateBucketRequest { name, .. }) = wire::CreateBucketRequest::decode(bytes) {
                 let make = BucketChange::Make { name, at: WallTime::default() };
-                keep(Command { session: None, operation: Operation::Bucket(make), origin: None });
+                check_round_trip(Command { session: None, operation: Operation::Bucket(make), origin: None });
             }
         }
         _ => wire::NewAccessKeyRequest::decode(bytes).ok().into_iter().for_each(add_access_key),
@@ -58,11 +58,11 @@ pub fn client_request(bytes: &[u8]) {
 }
 
 fn set(request: wire::SetRequest) {
-    let (stamp, condition) =
-        (node::convert::stamp(request.session), node::convert::condition(request.condition));
+    let stamp = node::convert::stamp(request.session);
+    let condition = node::convert::condition(request.condition);
     if let (Ok(key), Ok(condition)) = (Key::new(request.key), condition) {
         let value = Value::Inline(request.value.to_vec());
-        keep(Command {
+        check_round_trip(Command {
             session: stamp,
             operation: Operation::Put { key, value, condition, expires: None },
             origin: None,
@@ -71,10 +71,14 @@ fn set(request: wire::SetRequest) {
 }
 
 fn delete(request: wire::DeleteRequest) {
-    let (stamp, condition) =
-        (node::convert::stamp(request.session), node::convert::condition(request.condition));
+    let stamp = node::convert::stamp(request.session);
+    let condition = node::convert::condition(request.condition);
     if let (Ok(key), Ok(condition)) = (Key::new(request.key), condition) {
-        keep(Command { session: stamp, operation: Operation::Delete { key, condition }, origin: None });
+        check_round_trip(Command {
+            session: stamp,
+            operation: Operation::Delete { key, condition },
+            origin: None,
+        });
     }
 }
 
@@ -88,10 +92,14 @@ fn add_access_key(request: wire::NewAccessKeyRequest) {
         allow_http: request.allow_http,
         made: WallTime::default(),
     };
-    keep(Command { session: None, operation: Operation::Access(AccessChange::Add(key)), origin: None });
+    check_round_trip(Command {
+        session: None,
+        operation: Operation::Access(AccessChange::Add(key)),
+        origin: None,
+    });
 }
 
-fn keep(command: Command) {
+fn check_round_trip(command: Command) {
     let bytes = command.encode();
     let decoded = Command::decode(&bytes).map(|command| command.owned());
     assert_eq!(decoded, Ok(command), "the log keeps another command");

@@ -17,11 +17,11 @@ pub fn credentials_file(bytes: &[u8]) {
     SCRATCH.with(|scratch| {
         let scratch = scratch.get_or_init(Scratch::new);
         match bytes.split_first() {
-            Some((b'\0', script)) => put_to_use(&made(Script::new(script)), scratch),
+            Some((b'\0', script)) => check_credentials(&scripted_credentials(Script::new(script)), scratch),
             _ => {
                 let path = scratch.put("papers.toml", bytes);
                 match NodeCredentials::read(&path) {
-                    Ok(credentials) => put_to_use(&credentials.expect("there is a file"), scratch),
+                    Ok(credentials) => check_credentials(&credentials.expect("there is a file"), scratch),
                     Err(error) => assert!(!error.to_string().is_empty(), "a fault without a word"),
                 }
             }
@@ -29,20 +29,20 @@ pub fn credentials_file(bytes: &[u8]) {
     });
 }
 
-fn made(mut script: Script<'_>) -> NodeCredentials {
+fn scripted_credentials(mut script: Script<'_>) -> NodeCredentials {
     let (leaf, key) = match script.below(3) {
         0 => (pki::NODE, pki::NODE_KEY),
         1 => (pki::CLIENT, pki::CLIENT_KEY),
         _ => (pki::ROGUE_NODE, pki::NODE_KEY),
     };
     let edits = script.byte();
-    let mut perhaps = |bit: u8, der: &[u8]| {
+    let mut maybe_edit = |bit: u8, der: &[u8]| {
         if edits >> bit & 1 == 1 { der::edited(der, &mut script) } else { der.to_vec() }
     };
     let credentials = Credentials {
-        leaf: perhaps(0, leaf),
-        key: perhaps(1, key),
-        authorities: vec![perhaps(2, pki::AUTHORITY)],
+        leaf: maybe_edit(0, leaf),
+        key: maybe_edit(1, key),
+        authorities: vec![maybe_edit(2, pki::AUTHORITY)],
     };
     let founding = script
         .flag()
@@ -56,8 +56,8 @@ fn made(mut script: Script<'_>) -> NodeCredentials {
     }
 }
 
-fn put_to_use(kept: &NodeCredentials, scratch: &Scratch) {
-    let credentials = &kept.tls;
+fn check_credentials(node_credentials: &NodeCredentials, scratch: &Scratch) {
+    let credentials = &node_credentials.tls;
     let _ = (credentials.subject(), credentials.expires(), credentials.renew_at());
     let serves = trust::server_config(credentials, pki::clock()).is_ok();
     let calls = trust::client_config(credentials, pki::clock()).is_ok();
@@ -70,12 +70,12 @@ fn put_to_use(kept: &NodeCredentials, scratch: &Scratch) {
         assert!(!serves || matches!(subject.who, Principal::Node(_)), "a client serves");
     }
     let path = scratch.path().join("again.toml");
-    kept.write(&path).expect("memory can be written");
-    let again = NodeCredentials::read(&path).expect("just written").expect("just written");
+    node_credentials.write(&path).expect("memory can be written");
+    let reloaded = NodeCredentials::read(&path).expect("just written").expect("just written");
     let fields = |credentials: &NodeCredentials| {
         let founding =
             credentials.founding.as_ref().map(|founding| (founding.authority_key.clone(), founding.voters));
         (credentials.tls.clone(), credentials.formed_id, credentials.time_s, founding)
     };
-    assert!(fields(&again) == fields(kept), "credentials differ after a round");
+    assert!(fields(&reloaded) == fields(node_credentials), "credentials differ after a round");
 }

@@ -27,23 +27,23 @@ pub fn formation_record(bytes: &[u8]) {
     let is_intact = script.below(4) > 0;
     let data = script.bytes();
     SCRATCH_LOG.with(|stored| {
-        let ScratchLog { scratch, log } = stored.get_or_init(stored_log);
+        let ScratchLog { scratch, log } = stored.get_or_init(create_log);
         scratch.put("log/formation", &if is_intact { sealed(data) } else { data.to_vec() });
         let Ok(record) = log.formation() else { return };
         log.save_formation(&record).expect("memory can be written");
         assert_eq!(log.formation().expect("just written"), record, "a record is another one after a round");
-        form(record, &mut script);
+        check_steps(record, &mut script);
     });
 }
 
-fn stored_log() -> ScratchLog {
+fn create_log() -> ScratchLog {
     let scratch = Scratch::new();
     let blank = Record { node: NodeId(1), cluster_name: "home".into(), promised: None, started: None };
     let log = SegmentLog::create(&scratch.path().join("log"), &blank).expect("memory can be written");
     ScratchLog { scratch, log }
 }
 
-fn form(record: Record, script: &mut Script<'_>) {
+fn check_steps(record: Record, script: &mut Script<'_>) {
     let plan = match script.below(3) {
         0 => Plan::Wait,
         1 => Plan::Peers { addresses: script.below(7) as usize },
@@ -51,25 +51,26 @@ fn form(record: Record, script: &mut Script<'_>) {
     };
     let mut formation = Formation::new(record, plan);
     for _ in 0..STEPS_MAX {
-        let seen: Vec<Sighting> = (0..script.below(1 + SIGHTINGS_MAX as u64))
+        let sightings: Vec<Sighting> = (0..script.below(1 + SIGHTINGS_MAX as u64))
             .map(|_| sighting(formation.record(), script))
             .collect();
-        let step = match (script.flag(), seen.first().map(|other| (other.id, other.cluster_id))) {
+        let step = match (script.flag(), sightings.first().map(|other| (other.id, other.cluster_id))) {
             (true, Some((id, Some(cluster)))) => formation.heard_started(id, cluster, "home"),
-            _ => formation.step(&seen),
+            _ => formation.step(&sightings),
         };
-        let was = (formation.record().promised.is_some(), formation.record().started.is_some());
+        let had_promised = formation.record().promised.is_some();
+        let had_started = formation.record().started.is_some();
         match step {
             Step::Promise(ids) => {
-                assert_eq!(was, (false, false), "a second promise");
+                assert_eq!((had_promised, had_started), (false, false), "a second promise");
                 formation.written(formation.with_promise(ids));
             }
             Step::Start(started) => {
-                assert!(!was.1, "a second start");
+                assert!(!had_started, "a second start");
                 formation.written(formation.with_start(started));
             }
             Step::Wait(why) => assert!(!why.is_empty(), "waits and does not say for what"),
-            Step::Formed => assert!(was.1, "formed without a start"),
+            Step::Formed => assert!(had_started, "formed without a start"),
         }
     }
 }

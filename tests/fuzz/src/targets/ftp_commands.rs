@@ -21,7 +21,7 @@ pub fn ftp_commands(bytes: &[u8]) {
         byte => iter::repeat_n(byte, 1),
     };
     let input: Vec<u8> = script.rest().iter().flat_map(expanded).take(INPUT_MAX_BYTES).collect();
-    let requests = read([&input[..]]);
+    let requests = decode([&input[..]]);
 
     let mut rest = &input[..];
     let mut lengths = cuts.iter().map(|cut| usize::from(*cut) + 1).cycle();
@@ -30,14 +30,14 @@ pub fn ftp_commands(bytes: &[u8]) {
         rest = after;
         Some(chunk).filter(|chunk| !chunk.is_empty())
     });
-    assert_eq!(read(chunks), requests, "other cuts give other commands");
+    assert_eq!(decode(chunks), requests, "other cuts give other commands");
 
     let mut one_by_one = Vec::new();
     for line in input.split_inclusive(|byte| *byte == b'\n') {
         let is_request = line.ends_with(b"\n") && !line.iter().all(|byte| b"\r\n\0 \t".contains(byte));
-        let found = read([line]);
-        assert_eq!(found.len(), usize::from(is_request), "the replies would not match the lines");
-        one_by_one.extend(found);
+        let line_requests = decode([line]);
+        assert_eq!(line_requests.len(), usize::from(is_request), "the replies would not match the lines");
+        one_by_one.extend(line_requests);
     }
     assert_eq!(one_by_one, requests, "a line depends on those before it");
 
@@ -47,8 +47,9 @@ pub fn ftp_commands(bytes: &[u8]) {
     }
 }
 
-fn read<'a>(chunks: impl IntoIterator<Item = &'a [u8]>) -> Vec<Request> {
-    let (mut decoder, mut requests) = (Decoder::default(), Vec::new());
+fn decode<'a>(chunks: impl IntoIterator<Item = &'a [u8]>) -> Vec<Request> {
+    let mut decoder = Decoder::default();
+    let mut requests = Vec::new();
     for chunk in chunks {
         decoder.push(chunk);
         assert!(decoder.held_bytes() <= LINE_MAX_BYTES + 1, "{} bytes are held", decoder.held_bytes());

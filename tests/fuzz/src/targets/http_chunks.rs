@@ -14,8 +14,8 @@ pub fn http_chunks(bytes: &[u8]) {
     let is_signed = script.flag();
     let block = usize::from(script.byte()) + 1;
     let body = script.rest();
-    let whole = passed_on(is_signed, body, body.len().max(1));
-    let cut = passed_on(is_signed, body, block);
+    let whole = run_parser(is_signed, body, body.len().max(1));
+    let cut = run_parser(is_signed, body, block);
     let (Ok(whole), Ok(cut)) = (&whole, &cut) else {
         assert_eq!(whole.err(), cut.err(), "blocks of {block} bytes have another result");
         return;
@@ -25,18 +25,18 @@ pub fn http_chunks(bytes: &[u8]) {
         assert!(whole == body && cut == body, "signed bytes were changed");
         assert!(before.longest <= SIGNED_CHUNK_MAX_BYTES, "a chunk of {} bytes", before.longest);
     }
-    for (passed_on, block) in [(whole, body.len()), (cut, block)] {
-        let after = DecodedBody::of(passed_on).expect("what was passed on can be read");
+    for (output, block) in [(whole, body.len()), (cut, block)] {
+        let after = DecodedBody::of(output).expect("what was passed on can be read");
         assert_eq!((&after.bytes, after.rest), (&before.bytes, before.rest), "other bytes were passed on");
         assert!(is_signed || after.longest <= block as u64, "a chunk of {} bytes", after.longest);
     }
 }
 
-fn passed_on(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, ChunkError> {
-    let mut chunks = ChunkParser::new(is_signed);
+fn run_parser(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, ChunkError> {
+    let mut parser = ChunkParser::new(is_signed);
     let mut out = VecDeque::new();
     for block in body.chunks(block) {
-        chunks.take(Bytes::copy_from_slice(block), &mut out)?;
+        parser.take(Bytes::copy_from_slice(block), &mut out)?;
     }
     Ok(out.into_iter().flatten().collect())
 }

@@ -18,7 +18,7 @@ const FORM_MAX_BYTES: usize = 12 << 10;
 struct ParsedForm {
     parts: Vec<(PartHead, Vec<u8>)>,
     /// Whether the form is complete.
-    ended: Result<bool, MalformedForm>,
+    is_complete: Result<bool, MalformedForm>,
 }
 
 /// The result does not depend on where the form is cut, little of it stays in memory, and each part was in it.
@@ -37,16 +37,20 @@ pub fn http_form(bytes: &[u8]) {
         })
         .take(FORM_MAX_BYTES)
         .collect();
-    let whole = read(boundary, &form, form.len().max(1));
-    assert_eq!(read(boundary, &form, block), whole, "blocks of {block} bytes have another result");
+    let whole = parse_form(boundary, &form, form.len().max(1));
+    assert_eq!(parse_form(boundary, &form, block), whole, "blocks of {block} bytes have another result");
     // A search in text takes linear time.
     let text = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
     let sent = text(&form);
     for (part, file) in &whole.parts {
         assert!(sent.contains(&text(file)), "bytes that nobody sent");
-        let kept: Vec<_> =
+        let stored_headers: Vec<_> =
             part.content_type.iter().map(|given| ("content-type".into(), given.clone())).collect();
-        assert_eq!(headers::map(&kept).len(), kept.len(), "a type that cannot be sent: {kept:?}");
+        assert_eq!(
+            headers::map(&stored_headers).len(),
+            stored_headers.len(),
+            "a type that cannot be sent: {stored_headers:?}"
+        );
         let extension = media_type::extension(part.content_type.as_deref(), part.file_name.as_deref(), file);
         let is_plain = extension.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9'));
         assert!(
@@ -56,25 +60,25 @@ pub fn http_form(bytes: &[u8]) {
     }
 }
 
-fn read(boundary: &str, form: &[u8], block: usize) -> ParsedForm {
+fn parse_form(boundary: &str, form: &[u8], block: usize) -> ParsedForm {
     let mut parser = FormParser::new(boundary);
     let mut blocks = form.chunks(block);
-    let mut found = ParsedForm { parts: Vec::new(), ended: Ok(false) };
+    let mut parsed_form = ParsedForm { parts: Vec::new(), is_complete: Ok(false) };
     loop {
         match parser.step() {
             Ok(FormEvent::More) => {
                 assert!(parser.held_bytes() <= HEAD_MAX_BYTES, "{} bytes are held", parser.held_bytes());
                 let Some(block) = blocks.next() else {
-                    return ParsedForm { ended: Ok(parser.may_end()), ..found };
+                    return ParsedForm { is_complete: Ok(parser.may_end()), ..parsed_form };
                 };
                 parser.take(block);
             }
-            Ok(FormEvent::Part(part)) => found.parts.push((part, Vec::new())),
+            Ok(FormEvent::Part(part)) => parsed_form.parts.push((part, Vec::new())),
             Ok(FormEvent::Bytes(bytes)) => {
-                found.parts.last_mut().expect("bytes of a part").1.extend_from_slice(&bytes)
+                parsed_form.parts.last_mut().expect("bytes of a part").1.extend_from_slice(&bytes)
             }
-            Ok(FormEvent::End) => return ParsedForm { ended: Ok(true), ..found },
-            Err(malformed) => return ParsedForm { ended: Err(malformed), ..found },
+            Ok(FormEvent::End) => return ParsedForm { is_complete: Ok(true), ..parsed_form },
+            Err(malformed) => return ParsedForm { is_complete: Err(malformed), ..parsed_form },
         }
     }
 }

@@ -15,7 +15,7 @@ use http::{
 pub fn http_head(bytes: &[u8]) {
     let mut lines = bytes.split(|byte| *byte == b'\n');
     let first = lines.next().unwrap_or_default();
-    path(first);
+    check_path(first);
     let Ok(uri) = Uri::try_from(first) else { return };
     let mut map = HeaderMap::new();
     for line in lines {
@@ -26,14 +26,14 @@ pub fn http_head(bytes: &[u8]) {
             map.append(name, value);
         }
     }
-    caller(&uri, &map);
-    signature(&uri, map.clone());
-    page(&map);
-    file(&map);
+    check_password(&uri, &map);
+    check_signature(&uri, map.clone());
+    check_origin(&map);
+    check_stored_headers(&map);
 }
 
 /// Every text has an address that stands for it.
-fn path(bytes: &[u8]) {
+fn check_path(bytes: &[u8]) {
     let Some(text) = str::from_utf8(bytes).ok().and_then(percent::decoded) else { return };
     let encoded = format!("/{}", percent::encoded(&text));
     assert_eq!(percent::decoded(&encoded[1..]), Some(text), "it stands for another text");
@@ -42,7 +42,7 @@ fn path(bytes: &[u8]) {
 }
 
 /// A password is the one that was sent.
-fn caller(uri: &Uri, headers: &HeaderMap) {
+fn check_password(uri: &Uri, headers: &HeaderMap) {
     if let ClaimedAuth::Password { id, secret } = ClaimedAuth::of(uri, headers) {
         let sent = headers[AUTHORIZATION].to_str().expect("it was read");
         let encoded = BASE64.encode(format!("{id}:{secret}"));
@@ -51,7 +51,7 @@ fn caller(uri: &Uri, headers: &HeaderMap) {
 }
 
 /// A request whose signature covers all that matters is taken for signed, and nobody can add to it.
-fn signature(uri: &Uri, mut headers: HeaderMap) {
+fn check_signature(uri: &Uri, mut headers: HeaderMap) {
     if !is_fully_signed(uri, &headers) {
         return;
     }
@@ -66,20 +66,19 @@ fn signature(uri: &Uri, mut headers: HeaderMap) {
 }
 
 /// A page that may change something is one of the host that was asked.
-fn page(headers: &HeaderMap) {
+fn check_origin(headers: &HeaderMap) {
     let text = |name: HeaderName| headers.get(name).map(|text| text.as_bytes().to_ascii_lowercase());
-    if let (false, None, Some(page)) = (
-        is_from_foreign_page(headers),
-        headers.get("sec-fetch-site").filter(|site| site.to_str().is_ok()),
-        text(ORIGIN),
-    ) {
+    if !is_from_foreign_page(headers)
+        && headers.get("sec-fetch-site").is_none_or(|site| site.to_str().is_err())
+        && let Some(origin) = text(ORIGIN)
+    {
         let host = text(HOST).expect("a page of an unknown host");
-        assert!(page.ends_with(&[b"://", &host[..]].concat()), "a page of another host");
+        assert!(origin.ends_with(&[b"://", &host[..]].concat()), "a page of another host");
     }
 }
 
 /// The headers that are kept with a file can be sent with it, and are the same when it is stored again.
-fn file(headers: &HeaderMap) {
+fn check_stored_headers(headers: &HeaderMap) {
     for is_signed in [false, true] {
         let Ok(kept) = headers::kept(headers, is_signed) else { continue };
         let sent = headers::map(&kept);

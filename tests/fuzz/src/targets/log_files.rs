@@ -33,9 +33,9 @@ pub fn log_files(bytes: &[u8]) {
         clear(scratch);
         let mut script = Script::new(bytes);
         // Allocating space for a new frame is slow, even in memory.
-        let is_gone_on_with = script.below(4) == 0;
-        write(scratch, &mut script);
-        read(scratch, is_gone_on_with);
+        let should_append = script.below(4) == 0;
+        write_segments(scratch, &mut script);
+        check_log(scratch, should_append);
     });
 }
 
@@ -49,37 +49,41 @@ fn clear(scratch: &Scratch) {
 }
 
 /// Frames in the format of a node, but with arbitrary bodies. Some are damaged or misplaced.
-fn write(scratch: &Scratch, script: &mut Script<'_>) {
+fn write_segments(scratch: &Scratch, script: &mut Script<'_>) {
     let mut sequence = script.below(4);
-    let (mut name, mut file, mut salt, mut segments) = (sequence, Vec::new(), 0, 1);
+    let mut first_sequence = sequence;
+    let mut file = Vec::new();
+    let mut salt = 0;
+    let mut segments = 1;
     for _ in 0..FRAMES_MAX {
         if script.is_over() {
             break;
         }
-        let how = script.byte();
-        if how & 1 == 1 && segments < SEGMENTS_MAX {
-            put(scratch, name, &std::mem::take(&mut file));
-            (name, segments) = (sequence, segments + 1);
+        let flags = script.byte();
+        if flags & 1 == 1 && segments < SEGMENTS_MAX {
+            put_segment(scratch, first_sequence, &std::mem::take(&mut file));
+            first_sequence = sequence;
+            segments += 1;
         }
-        if how & 0x80 != 0 {
+        if flags & 0x80 != 0 {
             file.extend(script.bytes());
             continue;
         }
-        if how & 0x70 == 0x70 {
+        if flags & 0x70 == 0x70 {
             sequence += 1;
         }
         let body = with_checksums(script.long_bytes());
-        let of = if file.is_empty() { 0 } else { salt };
-        append_frame(&mut file, of, sequence, &body, how & 0x0e == 0x0e);
+        let frame_salt = if file.is_empty() { 0 } else { salt };
+        append_frame(&mut file, frame_salt, sequence, &body, flags & 0x0e == 0x0e);
         if let [_, HEAD, rest @ ..] = &body[..] {
             salt = postcard::take_from_bytes(rest).map_or(salt, |(salt, _)| salt);
         }
         sequence += 1;
     }
-    put(scratch, name, &file);
+    put_segment(scratch, first_sequence, &file);
 }
 
-fn put(scratch: &Scratch, sequence: u64, file: &[u8]) {
+fn put_segment(scratch: &Scratch, sequence: u64, file: &[u8]) {
     scratch.put(&format!("log.{sequence:020}"), file);
 }
 
@@ -88,8 +92,8 @@ fn append_frame(file: &mut Vec<u8>, salt: u64, sequence: u64, body: &[u8], is_to
     let mut header = (body.len() as u32).to_le_bytes().to_vec();
     header.extend((checksum(body) ^ u32::from(is_torn)).to_le_bytes());
     header.extend(sequence.to_le_bytes());
-    let own = checksum(&header);
-    header.extend(u64::from(own).to_le_bytes());
+    let header_checksum = checksum(&header);
+    header.extend(u64::from(header_checksum).to_le_bytes());
     file.extend(header);
     file.extend(body);
     file.resize(file.len().next_multiple_of(ALIGNMENT_BYTES), 0);
@@ -107,36 +111,36 @@ fn with_checksums(body: &[u8]) -> Vec<u8> {
     let [_, GROUP, rest @ ..] = body else { return body.to_vec() };
     type Group = (Option<(u64, Option<u64>)>, u64, u64);
     let Ok((_, mut entries)) = postcard::take_from_bytes::<Group>(rest) else { return body.to_vec() };
-    let mut made = body[..body.len() - entries.len()].to_vec();
+    let mut output = body[..body.len() - entries.len()].to_vec();
     while let Some((length, after)) = entries.split_first_chunk::<4>()
         && let Some((entry, after)) = after.split_at_checked(u32::from_le_bytes(*length) as usize)
     {
         let entry = with_checksum(entry).unwrap_or_else(|| entry.to_vec());
-        made.extend((entry.len() as u32).to_le_bytes());
-        made.extend(entry);
+        output.extend((entry.len() as u32).to_le_bytes());
+        output.extend(entry);
         entries = after;
     }
-    made.extend(entries);
-    made
+    output.extend(entries);
+    output
 }
 
 fn with_checksum(entry: &[u8]) -> Option<Vec<u8>> {
     let (version, form) = entry.split_first()?;
     let ((term, index, _), payload) = postcard::take_from_bytes::<(u64, u64, u32)>(form).ok()?;
     let (payload, _) = postcard::take_from_bytes::<PayloadForm>(payload).ok()?;
-    let kept = postcard::to_allocvec(&payload).ok()?;
+    let payload_bytes = postcard::to_allocvec(&payload).ok()?;
     let payload = match payload {
         PayloadForm::Noop => Payload::Noop,
         PayloadForm::Command(bytes) => Payload::Command(bytes.into()),
         PayloadForm::Membership(membership) => Payload::Membership(membership.into()),
     };
     let crc = entry_crc(&Entry { id: LogId::new(Term(term), index), payload });
-    let mut made = postcard::to_extend(&(term, index, crc), vec![*version]).ok()?;
-    made.extend(kept);
-    Some(made)
+    let mut output = postcard::to_extend(&(term, index, crc), vec![*version]).ok()?;
+    output.extend(payload_bytes);
+    Some(output)
 }
 
-fn read(scratch: &Scratch, is_gone_on_with: bool) {
+fn check_log(scratch: &Scratch, should_append: bool) {
     let Ok(log) = SegmentLog::open(scratch.path()) else { return };
     let Ok(before) = log.load(TAIL_BYTES) else { return };
     assert_eq!(
@@ -148,7 +152,10 @@ fn read(scratch: &Scratch, is_gone_on_with: bool) {
         let entries = log.entries(first, before.last.index, usize::MAX).expect("what was loaded can be read");
         assert_eq!(entries.last(), before.tail.last(), "the log ends otherwise");
     }
-    let Some(index) = before.last.index.checked_add(1).filter(|_| is_gone_on_with) else { return };
+    if !should_append {
+        return;
+    }
+    let Some(index) = before.last.index.checked_add(1) else { return };
     let entry = Entry { id: LogId { index, ..before.last }, payload: Payload::Noop };
     log.persist(&[Batch { entries: vec![entry.clone()], ..Batch::default() }])
         .expect("memory can be written");

@@ -13,24 +13,24 @@ thread_local! {
 /// The result is a login or none. A login that is stored again does not change.
 pub fn login_file(bytes: &[u8]) {
     FOLDERS.with(|folders| {
-        let [given, kept] = folders.get_or_init(|| [Scratch::new(), Scratch::new()]);
-        given.put(&format!("{}.toml", "07".repeat(16)), bytes);
-        for login in Logins::at(given.path().to_owned()).load() {
+        let [input_dir, output_dir] = folders.get_or_init(|| [Scratch::new(), Scratch::new()]);
+        input_dir.put(&format!("{}.toml", "07".repeat(16)), bytes);
+        for login in Logins::at(input_dir.path().to_owned()).load() {
             let _ = (login.grant(), login.tls(), login.trusts(&trust::hash_of(pki::AUTHORITY)));
-            let logins = Logins::at(kept.path().to_owned());
+            let logins = Logins::at(output_dir.path().to_owned());
             logins.store(&login).expect("memory can be written");
-            let again = logins.matching(None).expect("in order").pop().expect("just written");
+            let reloaded = logins.matching(None).expect("in order").pop().expect("just written");
             assert_eq!(
-                (again.cluster_id, &again.cluster_name),
+                (reloaded.cluster_id, &reloaded.cluster_name),
                 (login.cluster_id, &login.cluster_name),
                 "of another cluster"
             );
             assert_eq!(
-                (again.grant(), again.tls().is_ok()),
+                (reloaded.grant(), reloaded.tls().is_ok()),
                 (login.grant(), login.tls().is_ok()),
                 "it lets another one in"
             );
-            assert_eq!(again.peers, login.peers, "it leads elsewhere");
+            assert_eq!(reloaded.peers, login.peers, "it leads elsewhere");
         }
     });
 }

@@ -10,33 +10,33 @@ use storage::entry_crc;
 pub fn peer_message(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 8 {
-        0 => identity(bytes),
+        0 => check_identity(bytes),
         1 => {
             let Ok(question) = wire::HaveQuestion::decode(bytes) else { return };
             let _ = question.encode_to_vec();
         }
         kind => {
             let Ok(frame) = wire::PeerMessages::decode(bytes) else { return };
-            for mut said in frame.messages {
+            for mut wire_message in frame.messages {
                 if kind > 3 {
-                    make_checksums_right(&mut said);
+                    correct_checksums(&mut wire_message);
                 }
-                message(said);
+                check_message(wire_message);
             }
         }
     }
 }
 
-fn identity(bytes: &[u8]) {
+fn check_identity(bytes: &[u8]) {
     let Ok(identity) = wire::Identity::decode(bytes) else { return };
     let Ok(identity) = node::convert::identity_from_wire(identity) else { return };
     let again = node::convert::identity_from_wire(node::convert::identity_to_wire(&identity));
     assert_eq!(again, Ok(identity), "an identity is another one after a round");
 }
 
-fn message(said: wire::PeerMessage) {
+fn check_message(wire_message: wire::PeerMessage) {
     let (from, to) = (NodeId(2), NodeId(1));
-    let Ok(envelope) = node::convert::message_from_wire(from, to, said) else { return };
+    let Ok(envelope) = node::convert::message_from_wire(from, to, wire_message) else { return };
     assert!(node::convert::message_bytes(&envelope.message) > 0, "a message of no weight");
     if let Message::Append(append) = &envelope.message {
         let mut before = append.prev;
@@ -60,8 +60,8 @@ fn message(said: wire::PeerMessage) {
     );
 }
 
-fn make_checksums_right(said: &mut wire::PeerMessage) {
-    let Some(wire::peer_message::Kind::Append(append)) = &mut said.kind else { return };
+fn correct_checksums(wire_message: &mut wire::PeerMessage) {
+    let Some(wire::peer_message::Kind::Append(append)) = &mut wire_message.kind else { return };
     for entry in &mut append.entries {
         entry.crc = checksum(entry).unwrap_or(entry.crc);
     }

@@ -36,7 +36,7 @@ pub fn state_records(bytes: &[u8]) {
         let writes: Vec<_> =
             pairs.iter().map(|(key, value)| Write::Put(key.clone(), value.clone())).collect();
         state.write(&writes, applied).expect("memory can be written");
-        read(state, &pairs);
+        check_reads(state, &pairs);
     }
     if entries.is_empty() {
         return;
@@ -53,7 +53,7 @@ pub fn state_records(bytes: &[u8]) {
         (Err(_), Err(_)) => {}
         (at_once, one_by_one) => panic!("{at_once:?} at once, {one_by_one:?} one by one"),
     }
-    read(one, &pairs);
+    check_reads(one, &pairs);
 }
 
 /// A key that usually has one of the prefixes in use.
@@ -74,7 +74,7 @@ fn key(script: &mut Script<'_>) -> Vec<u8> {
     [prefix, rest].concat()
 }
 
-fn read(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
+fn check_reads(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
     // Errors are valid results here. It only matters that the calls return.
     let _ =
         (state::position(state), state::membership(state), state::collect(state), state::state_hash(state));
@@ -151,16 +151,16 @@ fn entries(applied: LogId, script: &mut Script<'_>) -> Vec<Entry> {
 }
 
 fn command(index: u64, script: &mut Script<'_>) -> Command {
-    let key = one_of_few(script.byte());
+    let key = user_key(script.byte());
     let condition = match script.below(4) {
         0 => Condition::Absent,
         1 => Condition::Revision(script.near(index)),
         _ => Condition::Always,
     };
     let operation = match script.byte() {
-        kind @ LEVEL_3.. => of_level_3(kind - LEVEL_3, key, condition, index, script),
-        kind @ LEVEL_1.. => of_level_1(kind - LEVEL_1, key, condition, index, script),
-        kind @ TRASH.. => of_a_trash(kind - TRASH, key, condition, index, script),
+        kind @ LEVEL_3.. => later_operation(kind - LEVEL_3, key, condition, index, script),
+        kind @ LEVEL_1.. => object_operation(kind - LEVEL_1, key, condition, index, script),
+        kind @ TRASH.. => trash_operation(kind - TRASH, key, condition, index, script),
         kind => match kind % 8 {
             0 => Operation::Collect,
             1..=2 => Operation::Delete { key, condition },
@@ -182,13 +182,20 @@ fn command(index: u64, script: &mut Script<'_>) -> Command {
 }
 
 /// `a`, `b` or `c`, or a key in the bucket of that name.
-fn one_of_few(choice: u8) -> Key {
+fn user_key(choice: u8) -> Key {
     let name = [b'a' + choice % 3, b'/'];
     Key::new(&name[..if choice < LEVEL_1 { 1 } else { 2 }]).expect("it is not empty")
 }
 
-fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut Script<'_>) -> Operation {
-    let (at, metadata) = (WallTime::default(), Metadata::default());
+fn object_operation(
+    kind: u8,
+    key: Key,
+    condition: Condition,
+    index: u64,
+    script: &mut Script<'_>,
+) -> Operation {
+    let at = WallTime::default();
+    let metadata = Metadata::default();
     match kind % 12 {
         0 => Operation::Level(script.below(u64::from(LEVEL) + 1) as u32),
         1 => Operation::Clock { at: script.near(9) },
@@ -200,7 +207,8 @@ fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
             Operation::Store { key, value, condition, metadata, in_bucket: script.flag() }
         }
         6 => {
-            let (from, revision) = (one_of_few(script.byte()), script.near(index));
+            let from = user_key(script.byte());
+            let revision = script.near(index);
             if kind >= 12 {
                 Operation::Move { from, revision, key, condition, metadata }
             } else {
@@ -213,7 +221,9 @@ fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
             let mut chosen = PartSet::default();
             (0..script.below(4)).for_each(|number| chosen.add(number as u16));
             let (upload, changed) = (script.near(index), script.near(index));
-            let (hash, size, etag) = ([9; 32], 7, Etag::OfValue);
+            let hash = [9; 32];
+            let size = 7;
+            let etag = Etag::OfValue;
             Operation::Upload(UploadChange::Complete {
                 upload,
                 changed,
@@ -226,7 +236,8 @@ fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
             })
         }
         _ => {
-            let (number, hash) = (script.below(4) as u16, [script.below(3) as u8; 32]);
+            let number = script.below(4) as u16;
+            let hash = [script.below(3) as u8; 32];
             Operation::Upload(UploadChange::Part {
                 upload: script.near(index),
                 number,
@@ -239,8 +250,14 @@ fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
     }
 }
 
-fn of_level_3(kind: u8, key: Key, condition: Condition, index: u64, script: &mut Script<'_>) -> Operation {
-    let (at, name) = (WallTime::default(), bucket);
+fn later_operation(
+    kind: u8,
+    key: Key,
+    condition: Condition,
+    index: u64,
+    script: &mut Script<'_>,
+) -> Operation {
+    let at = WallTime::default();
     match kind {
         0..=3 => transaction(key, index, script),
         4 => {
@@ -249,7 +266,7 @@ fn of_level_3(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
         }
         5 => Operation::Clock { at: script.near(0) },
         6 => Operation::Lock(LockChange::Take(Lock {
-            name: name(script),
+            name: bucket(script),
             holder: [script.below(2) as u8; 16],
             who: String::new(),
             silence_s: 1,
@@ -259,22 +276,29 @@ fn of_level_3(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
         7 if condition == Condition::Absent => {
             Operation::Lock(LockChange::RaiseFence { floor: script.near(index) })
         }
-        7 => Operation::Lock(LockChange::Free { name: name(script), fence: script.near(index) }),
+        7 => Operation::Lock(LockChange::Free { name: bucket(script), fence: script.near(index) }),
         8 => Operation::Backup(BackupNote { at, revision: script.near(index), keys: 1, bytes: 1 }),
         9 => {
             let when_full = if script.flag() { WhenFull::DeleteOldest } else { WhenFull::Refuse };
             let rules = BucketRules { keep_s: None, max_bytes: Some(script.near(3)), when_full };
-            Operation::Bucket(BucketChange::SetRules { name: name(script), rules, now: at })
+            Operation::Bucket(BucketChange::SetRules { name: bucket(script), rules, now: at })
         }
-        10 => Operation::Bucket(BucketChange::ListOlder { name: name(script) }),
+        10 => Operation::Bucket(BucketChange::ListOlder { name: bucket(script) }),
         _ => {
-            let (name, revisions) = (name(script), vec![script.near(0)]);
+            let name = bucket(script);
+            let revisions = vec![script.near(0)];
             Operation::Bucket(BucketChange::Retire { name, revisions })
         }
     }
 }
 
-fn of_a_trash(kind: u8, key: Key, condition: Condition, index: u64, script: &mut Script<'_>) -> Operation {
+fn trash_operation(
+    kind: u8,
+    key: Key,
+    condition: Condition,
+    index: u64,
+    script: &mut Script<'_>,
+) -> Operation {
     // That of the first value which a recent entry has deleted.
     let id = |script: &mut Script<'_>| script.near(index) << 16;
     match kind % 3 {
@@ -299,7 +323,7 @@ fn of_a_trash(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
 /// Up to three conditions, and up to three further writes.
 fn transaction(key: Key, index: u64, script: &mut Script<'_>) -> Operation {
     let conditions = (0..script.below(4)).map(|_| {
-        let key = one_of_few(script.byte());
+        let key = user_key(script.byte());
         let check = match script.below(4) {
             0 => Check::Absent,
             1 => Check::Present,
@@ -311,7 +335,7 @@ fn transaction(key: Key, index: u64, script: &mut Script<'_>) -> Operation {
     let conditions = conditions.collect();
     let mut writes = vec![(key, TransactionWrite::Delete)];
     for _ in 0..script.below(4) {
-        let key = one_of_few(script.byte());
+        let key = user_key(script.byte());
         let expires = script.flag().then(|| script.near(3));
         writes.push((key, TransactionWrite::Put { value: vec![script.byte()], expires }));
     }

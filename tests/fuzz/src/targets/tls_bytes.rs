@@ -29,20 +29,20 @@ pub fn tls_bytes(bytes: &[u8]) {
                 (trust::pinned_config(trust::hash_of(pki::AUTHORITY)), trust::joining_name()),
             ],
         });
-        let how = script.below(3);
+        let scenario = script.below(3);
         let is_joiner = script.flag();
         let (config, name) = ends.callers[usize::from(is_joiner)].clone();
         let server = ServerConnection::new(ends.server.clone()).expect("its configuration is in order");
         let caller = ClientConnection::new(config, name).expect("its configuration is in order");
-        match how {
-            0 => to_server(server, script),
-            1 => to_caller(caller, script),
-            _ => meddle(server, caller, is_joiner, script),
+        match scenario {
+            0 => feed_server(server, script),
+            1 => feed_caller(caller, script),
+            _ => tamper(server, caller, is_joiner, script),
         }
     });
 }
 
-fn to_server(mut server: ServerConnection, script: Script<'_>) {
+fn feed_server(mut server: ServerConnection, script: Script<'_>) {
     let wire = wire(script);
     let mut rest = &wire[..];
     while !rest.is_empty() && server.read_tls(&mut rest).is_ok() {
@@ -56,7 +56,7 @@ fn to_server(mut server: ServerConnection, script: Script<'_>) {
     assert!(trust::exporter(&server).is_err(), "a secret shared with nobody");
 }
 
-fn to_caller(mut caller: ClientConnection, script: Script<'_>) {
+fn feed_caller(mut caller: ClientConnection, script: Script<'_>) {
     let wire = wire(script);
     let mut rest = &wire[..];
     while !rest.is_empty() && caller.read_tls(&mut rest).is_ok() {
@@ -84,13 +84,13 @@ fn wire(mut script: Script<'_>) -> Vec<u8> {
     wire
 }
 
-fn meddle(server: ServerConnection, caller: ClientConnection, is_joiner: bool, mut script: Script<'_>) {
-    let meddled = script.below(4) as usize;
+fn tamper(server: ServerConnection, caller: ClientConnection, is_joiner: bool, mut script: Script<'_>) {
+    let tampered_turn = script.below(4) as usize;
     let connected = run_handshake(server, caller, |turn, wire| {
-        if turn == meddled { der::edited_bytes(&wire, &mut script) } else { wire }
+        if turn == tampered_turn { der::edited_bytes(&wire, &mut script) } else { wire }
     });
     let (Some(server), Some(caller)) = (connected.server, connected.caller) else { return };
     assert_eq!(trust::exporter(&server), trust::exporter(&caller), "somebody sits between them");
-    let shown = server.peer_certificates().map(|chain| chain[0].as_ref());
-    assert_eq!(shown, (!is_joiner).then_some(pki::CLIENT), "somebody else is let in");
+    let peer_leaf = server.peer_certificates().map(|chain| chain[0].as_ref());
+    assert_eq!(peer_leaf, (!is_joiner).then_some(pki::CLIENT), "somebody else is let in");
 }

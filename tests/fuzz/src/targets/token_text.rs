@@ -2,16 +2,16 @@
 
 use trust::{TOKEN_BYTES, Token};
 
-const MARK: &str = "rkv1.";
+const PREFIX: &str = "rkv1.";
 
 /// Every token has only one valid spelling, and neither an error message nor debug output contains it.
 pub fn token_text(bytes: &[u8]) {
     let Ok(text) = str::from_utf8(bytes) else { return };
-    read(text);
-    read(&format!("{MARK}{text}"));
+    check_parse(text);
+    check_parse(&format!("{PREFIX}{text}"));
 }
 
-fn read(text: &str) {
+fn check_parse(text: &str) {
     match text.parse::<Token>() {
         Ok(token) => {
             assert_eq!(token.to_string(), text, "a second spelling");
@@ -23,9 +23,9 @@ fn read(text: &str) {
         }
         // Short texts, and those that look like ordinary words, may occur in any message.
         Err(error) => {
-            let is_said =
+            let is_leaked =
                 text.len() >= TOKEN_BYTES / 2 && !text.contains(' ') && error.to_string().contains(text);
-            assert!(!is_said, "a refusal repeats what may be a secret");
+            assert!(!is_leaked, "a refusal repeats what may be a secret");
         }
     }
 }

@@ -36,15 +36,15 @@ pub fn trust_records(bytes: &[u8]) {
         state.write(&writes, applied).expect("memory can be written");
     }
     let [one, other] = &states;
-    read(one);
+    check_reads(one);
     if entries.is_empty() {
         return;
     }
     let at_once = state::apply(one, &entries);
     let one_by_one = entries.iter().try_for_each(|entry| {
-        let before = read(other);
-        let applied = state::apply(other, std::slice::from_ref(entry)).map(drop);
-        if let (Some(Some(before)), Some(Some(after))) = (before, read(other)) {
+        let before = check_reads(other);
+        let result = state::apply(other, std::slice::from_ref(entry)).map(drop);
+        if let (Some(Some(before)), Some(Some(after))) = (before, check_reads(other)) {
             assert!(after.time >= before.time, "time goes back");
             assert_eq!(after.shown().hash, after.shown, "the one shown is gone");
             assert!(
@@ -56,7 +56,7 @@ pub fn trust_records(bytes: &[u8]) {
                 "too many authorities"
             );
         }
-        applied
+        result
     });
     match (at_once, one_by_one) {
         (Ok(_), Ok(())) => {
@@ -65,10 +65,10 @@ pub fn trust_records(bytes: &[u8]) {
         (Err(_), Err(_)) => return,
         (at_once, one_by_one) => panic!("{at_once:?} at once, {one_by_one:?} one by one"),
     }
-    assert_eq!(read(one), read(other), "batches matter");
+    assert_eq!(check_reads(one), check_reads(other), "batches matter");
 }
 
-fn read(state: &dyn StateStore) -> Option<Option<state::Trust>> {
+fn check_reads(state: &dyn StateStore) -> Option<Option<state::Trust>> {
     if let Ok(tokens) = state::tokens(state) {
         assert!(
             tokens.len() <= TOKENS_MAX && tokens.is_sorted_by_key(|token| token.id),
@@ -106,7 +106,8 @@ fn record(script: &mut Script<'_>) -> (Vec<u8>, Vec<u8>) {
             postcard::to_stdvec(&trust).expect("it has a form")
         }
         _ => {
-            let (id, kind) = (script.below(4) as u8, script.byte());
+            let id = script.below(4) as u8;
+            let kind = script.byte();
             postcard::to_stdvec(&token(id, kind)).expect("it has a form")
         }
     };
