@@ -7,7 +7,8 @@ use std::time::Duration;
 use e2e::{Cluster, Discovery, Load, Plan, SlowSync, eventually};
 use linearizability::{STEPS_MAX, Verdict, check};
 
-/// One follower applies only entries that are on its own disk, so it lags by this time.
+/// How long each sync of the slow follower takes. It applies only entries that are on its own disk, so it
+/// lags by this time.
 const SYNC_MS: u64 = 500;
 const LOAD_TIME: Duration = Duration::from_secs(6);
 
@@ -39,10 +40,12 @@ async fn reads_beside_a_slow_follower(test: &str, planted: Option<&str>) -> Verd
     if let Some(fault) = planted {
         cluster.plant(fault);
     }
+
     cluster.start();
     let leader = cluster.settled().await;
     let follower = cluster.followers(leader)[0];
     slow[follower].begin();
+
     let plan = Plan {
         writers: 2,
         readers_per_node: 1,
@@ -52,6 +55,7 @@ async fn reads_beside_a_slow_follower(test: &str, planted: Option<&str>) -> Verd
     };
     let load = Load::start(&cluster, plan).await;
     tokio::time::sleep(LOAD_TIME).await;
+
     let enough = |(writes, reads): &(u64, u64)| *writes > 100 && *reads > 10;
     let so_far = async || (load.acknowledged(), load.reads_at(follower));
     let (_, at_follower) = eventually(60, "enough operations have completed", so_far, enough).await;
@@ -60,6 +64,7 @@ async fn reads_beside_a_slow_follower(test: &str, planted: Option<&str>) -> Verd
         load.acknowledged(),
         load.reads()
     );
+
     let history = load.finish(&cluster).await;
     cluster.assert_no_panics();
     check(&history, STEPS_MAX)

@@ -14,13 +14,14 @@ use tokio::task::JoinSet;
 const MIB: u64 = 1 << 20;
 /// Files of another bucket, which must all stay.
 const DOCUMENTS: u64 = 60;
-/// Every second one is small enough for the log.
+/// The sizes of the documents, in turn. The second is small enough for the Raft log.
 const DOCUMENT_BYTES: [u64; 2] = [MIB, 5_000];
-/// The newest pictures are read again, each at another node.
+/// How many of the newest pictures are read back, at each node in turn.
 const READ: u64 = 60;
 /// The minimum share of the disk that holds pictures. The rest goes to the free-space marks, the log and the
 /// database.
 const USED_MIN_PERCENT: u64 = 20;
+/// The most bytes that a node may write to its card for each byte of a large picture.
 const PAYLOAD_RATIO_MAX: f64 = 1.1;
 /// Deleting and compacting 10,000 small pictures takes a minute on a busy machine.
 const FREE_LIMIT_S: u64 = 180;
@@ -31,7 +32,7 @@ struct Plan {
     total_bytes: u64,
     /// The minimum and maximum size of a picture.
     picture_bytes: (u64, u64),
-    /// Each stores one picture after the other, at a node of its own.
+    /// The number of cameras. Each stores one picture after the other, always at the same node.
     cameras: u64,
     /// Whether the pictures are files on the cards, so that each byte is to be written only once.
     are_files: bool,
@@ -45,7 +46,7 @@ async fn large_pictures_evict_oldest() {
     fill("pictures-card", &plan).await;
 }
 
-/// Such pictures are values in the database, which frees space only by compaction.
+/// Small pictures are values in the database, which frees space only by compaction.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "end-to-end"]
 async fn small_pictures_evict_oldest() {
@@ -64,6 +65,7 @@ async fn fill(test: &str, plan: &Plan) {
         cluster.nodes[index].set_data_dir(&cards[index].path().join("data"));
     }
     let cluster = cluster.formed().await;
+
     let key = cluster.access_key("cameras", &[]).await;
     cluster.bucket("cams").await;
     cluster.bucket("docs").await;
@@ -77,6 +79,7 @@ async fn fill(test: &str, plan: &Plan) {
     let before = written_bytes_at_rest(&pids).await;
     let start = Instant::now();
     let pictures = plan.total_bytes / ((plan.picture_bytes.0 + plan.picture_bytes.1) / 2);
+
     let mut cameras = JoinSet::new();
     let numbers = Arc::new(Mutex::new(0..pictures));
     for camera in 0..plan.cameras {
@@ -88,6 +91,7 @@ async fn fill(test: &str, plan: &Plan) {
         let (bytes, longest) = camera.expect("no picture is refused");
         (stored, slowest) = (stored + bytes, slowest.max(longest));
     }
+
     let seconds = start.elapsed().as_secs_f64();
     println!(
         "{pictures} pictures, {} MB in {seconds:.0} s: {:.1} MB/s, the slowest took {slowest:.1?}",
@@ -108,6 +112,7 @@ async fn fill(test: &str, plan: &Plan) {
     let kept_bytes: u64 = left.iter().map(|number| size(*number, plan.picture_bytes)).sum();
     let percent = 100 * kept_bytes / plan.card_bytes;
     assert!(percent >= USED_MIN_PERCENT, "only {percent} % of the card has pictures");
+
     for number in pictures - READ..pictures {
         let response =
             endpoints[number as usize % endpoints.len()].get(&name(number)).await.unwrap().expect("200");
@@ -127,12 +132,13 @@ async fn fill(test: &str, plan: &Plan) {
         eventually(FREE_LIMIT_S, "the cards have free space again", free, |free| *free >= wanted).await;
     println!("{} MiB are free after {:.0} s", freed / MIB, start.elapsed().as_secs_f64());
     assert_eq!(self::left(&cluster).last(), Some(&(pictures - 1)), "the newest is gone");
+
     cluster.converged().await;
     cluster.assert_no_panics();
 }
 
-/// Stores the next of these pictures, until there are none. Each must be taken when it is first sent. Returns
-/// the bytes stored, and how long the slowest took.
+/// Runs one camera, which stores pictures until the shared `numbers` are used up. Each upload must succeed at
+/// its first attempt. Returns the bytes stored, and how long the slowest upload took.
 async fn record(
     endpoint: Endpoint,
     numbers: Arc<Mutex<Range<u64>>>,
@@ -143,6 +149,7 @@ async fn record(
         let Some(number) = numbers.lock().unwrap().next() else { return (stored, longest) };
         let picture = picture(number, picture_bytes);
         stored += picture.len() as u64;
+
         let request = endpoint.request("PUT", &name(number)).body(picture).with_password(&endpoint.key);
         let start = Instant::now();
         let response = request.send().await.unwrap_or_else(|error| panic!("picture {number}: {error}"));
@@ -167,7 +174,7 @@ fn document(number: u64) -> bytes::Bytes {
     Noise::new(number, DOCUMENT_BYTES[number as usize % DOCUMENT_BYTES.len()]).into_bytes()
 }
 
-/// The numbers of the pictures that are there.
+/// Returns the numbers of the pictures that are still stored.
 fn left(cluster: &Cluster) -> BTreeSet<u64> {
     let listed = cluster.command(&["list", "cams/"]);
     assert!(listed.status.success(), "{listed:?}");

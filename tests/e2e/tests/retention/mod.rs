@@ -1,5 +1,5 @@
-//! Buckets that keep their pictures for a limited time: what is old goes, and nothing else does, whatever
-//! happens to the boards meanwhile.
+//! Buckets that keep their pictures for a limited time: expired pictures are deleted, and nothing else is,
+//! whatever happens to the boards meanwhile.
 
 mod eviction;
 mod full_disks;
@@ -18,12 +18,12 @@ use crate::http::aws::BOTO3_CLIENT;
 
 /// The shortest retention, because it is counted in minutes.
 const KEEP: Duration = Duration::from_secs(60);
-/// By then, the first pictures must be gone. What passes while there is no leader does not count.
+/// The time limit for the first pictures to expire. Pictures do not age while there is no leader.
 const GONE_BY: Duration = Duration::from_secs(480);
 /// The number of pictures that must expire before the test ends.
 const OLD: usize = 10;
 const PAUSE: Duration = Duration::from_secs(3);
-/// Times after the start.
+/// When the leader is killed. Like `ALL_STOP`, it counts from the first upload.
 const LEADER_DIES: Duration = Duration::from_secs(40);
 const ALL_STOP: Duration = Duration::from_secs(70);
 const DAY_S: u64 = 86_400;
@@ -46,9 +46,10 @@ async fn only_expired_pictures_are_deleted() {
     let mut gone = Vec::new();
     while gone.len() < OLD {
         assert!(start.elapsed() < GONE_BY, "{} pictures are gone after {:?}: {gone:?}", gone.len(), GONE_BY);
-        // Every second one is small enough for the log.
+
+        // Every second picture is small enough for the Raft log.
         let (name, bytes) = (format!("{number:04}.jpg"), if number % 2 == 0 { 90_000 } else { 20_000 });
-        // The earliest time at which it can have been written.
+        // The earliest time at which the picture can have been written.
         stored.insert(name.clone(), Instant::now());
         let picture = Noise::new(number, bytes).into_bytes();
         endpoints[1].put(&format!("cams/{name}"), picture).await.unwrap().expect("200");
@@ -69,6 +70,7 @@ async fn only_expired_pictures_are_deleted() {
             cluster.start();
             cluster.settled().await;
         }
+
         let listed = endpoints[2].list("cams", "").await.unwrap();
         let missing: Vec<String> = stored.keys().filter(|name| !listed.contains(name)).cloned().collect();
         for name in missing {
@@ -78,9 +80,10 @@ async fn only_expired_pictures_are_deleted() {
         }
         tokio::time::sleep(PAUSE).await;
     }
+
     println!("after {:.0?}: {gone:.0?}", start.elapsed());
     assert!(leader_died && all_stopped, "nothing has happened to the boards");
-    // They went in the order in which they came.
+    // The pictures were deleted in the order of their uploads.
     assert!(gone.iter().map(|(name, _)| name).is_sorted(), "{gone:?}");
     let bucket = bucket(&cluster, "cams");
     assert!(bucket["deleted_objects"].as_u64() >= Some(OLD as u64), "{bucket}");
@@ -99,8 +102,10 @@ async fn s3_lifecycle_sets_retention() {
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("cams").await;
     cluster.cli(&["bucket", "set", "cams", "--keep", "30d", "--max", "20GiB"], 0);
+
     let url = format!("http://{}", cluster.nodes[0].http_address());
     python.with_key(&key).run_ok(&[BOTO3_CLIENT, "rules", &url, "cams"]);
+
     let bucket = bucket(&cluster, "cams");
     assert_eq!(bucket["keep_s"].as_u64(), Some(90 * DAY_S), "{bucket}");
     assert_eq!(bucket["max_bytes"].as_u64(), Some(20 << 30), "another rule was changed: {bucket}");

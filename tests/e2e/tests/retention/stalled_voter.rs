@@ -1,4 +1,4 @@
-//! Other files fill one card below its floor, so that this board takes no more log entries.
+//! Other files fill one card below its floor: the free space that a board needs to accept log entries.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ struct Site {
     cards: Vec<SmallDisk>,
 }
 
-/// The cluster removes its directory, which must not have mounts by then.
+/// Unmounts the cards before the cluster removes its directory.
 impl Drop for Site {
     fn drop(&mut self) {
         self.cluster.nodes.iter_mut().for_each(|node| node.end());
@@ -66,12 +66,14 @@ async fn it_ends_its_watches_and_the_owner_is_told_to_free_its_disk() {
     let cluster = &site.cluster;
     cluster.bucket("cams").await;
     let camera = cluster.endpoints(&cluster.access_key("camera", &[]).await).remove(0);
+
     for number in 0..PICTURES {
         let picture = Noise::new(number, if number % 2 == 0 { 500_000 } else { 30_000 }).into_bytes();
         camera.put(&format!("cams/{number}.jpg"), picture).await.unwrap().expect("200");
     }
     cluster.blobs_replicated(30).await;
     cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
+
     let full = cluster.followers(cluster.settled().await)[0];
     let mut changes = watch(&cluster.kv(full)).await.unwrap();
 

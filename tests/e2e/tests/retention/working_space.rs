@@ -1,5 +1,5 @@
 //! Cameras that keep the disks full go on when other buckets grow, and when a smaller card replaces a board.
-//! No picture goes for a card that is far too small, unless the owner asks for that.
+//! No picture is evicted for a card that is far too small, unless the owner asks for that.
 
 use std::fs;
 use std::time::Duration;
@@ -23,11 +23,12 @@ struct Site {
     cluster: Cluster,
     endpoints: Vec<Endpoint>,
     login: String,
+    /// How many pictures have been uploaded, including those that were evicted since.
     pictures: u64,
     cards: Vec<SmallDisk>,
 }
 
-/// The cluster removes its directory, which must not have mounts by then.
+/// Unmounts the cards before the cluster removes its directory.
 impl Drop for Site {
     fn drop(&mut self) {
         self.cluster.nodes.iter_mut().for_each(|node| node.end());
@@ -49,7 +50,7 @@ impl Site {
         Site::fill(Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks()).await
     }
 
-    /// The same with marks that are as small a part of the card as on a real one.
+    /// Like `full`, with free-space marks that are as small a part of the card as on a real one.
     async fn full_with_low_marks(test: &str) -> Site {
         Site::fill(with_low_marks(test)).await
     }
@@ -60,6 +61,7 @@ impl Site {
             cards.push(SmallDisk::mount(cluster.path(), &format!("card{index}"), CARD_BYTES));
             cluster.nodes[index].set_data_dir(&cards[index].path().join("data"));
         }
+
         let cluster = cluster.formed().await;
         let key = cluster.access_key("cameras", &[]).await;
         cluster.bucket("cams").await;
@@ -75,7 +77,7 @@ impl Site {
         site.start_evicting().await
     }
 
-    /// The cards have plenty of space left.
+    /// Three boards with this many small pictures, and plenty of free space.
     async fn with_small_pictures(cluster: Cluster, pictures: u64) -> Site {
         let mut site = Site::empty(cluster).await;
         for number in 0..pictures {
@@ -86,7 +88,7 @@ impl Site {
     }
 
     async fn start_evicting(mut self) -> Site {
-        // The nodes forget how fast the pictures came. Otherwise they would evict early, for more at that rate.
+        // A restart makes the nodes forget the upload rate, for which they would otherwise evict early.
         self.cluster.nodes.iter_mut().for_each(|node| node.kill());
         self.cluster.start();
         self.cluster.settled().await;
@@ -96,7 +98,7 @@ impl Site {
         self
     }
 
-    /// Each picture is stored sooner or later.
+    /// Uploads this many more pictures of 1 MiB, and retries each until it is stored.
     async fn record(&mut self, pictures: u64) {
         for number in self.pictures..self.pictures + pictures {
             let (name, at) = (format!("cams/{number:04}.jpg"), number as usize % self.endpoints.len());
@@ -106,7 +108,7 @@ impl Site {
         self.pictures += pictures;
     }
 
-    /// Returns the text of a refusal.
+    /// Uploads a file at the endpoint with the index `at`. The error is the text of the refusal.
     async fn put(&self, at: usize, name: &str, seed: u64, bytes: u64) -> Result<(), String> {
         match self.endpoints[at].put(name, Noise::new(seed, bytes).into_bytes()).await {
             Ok(response) if response.verdict() == "200" => Ok(()),
@@ -116,7 +118,8 @@ impl Site {
         }
     }
 
-    /// Stores files in the album until the cluster has refused them for some seconds.
+    /// Stores files in the album until the cluster has refused them for some seconds. Returns how many were
+    /// stored.
     async fn fill_album(&self) -> u64 {
         let (mut files, mut refusals) = (0, 0);
         while refusals < 8 {
@@ -140,19 +143,22 @@ impl Site {
         left
     }
 
+    /// Returns the peak size of the cameras' pictures in bytes, or `None` if the node has not saved one yet.
     fn peak(&self, index: usize) -> Option<u64> {
         let text = fs::read_to_string(self.cluster.nodes[index].data_dir().join("retention")).ok()?;
         text.lines().next()?.parse().ok()
     }
 
-    /// The board comes back with an empty card. Returns its old and its new id.
+    /// Restarts a board with an empty card. Returns its old and its new node id.
     async fn insert_blank_card(&mut self, index: usize, bytes: u64) -> [u64; 2] {
         let old = self.cluster.kv(index).status().await.unwrap().node_id;
         self.cluster.nodes[index].kill();
+
         let name = format!("card{}", self.cards.len());
         let card = SmallDisk::mount(self.cluster.path(), &name, bytes);
         self.cluster.nodes[index].set_data_dir(&card.path().join("data"));
         self.cards.push(card);
+
         self.cluster.nodes[index].start();
         [old, self.cluster.wait_pending(index).await]
     }
@@ -169,7 +175,7 @@ impl Site {
         self.cluster.cli(&args, 0);
     }
 
-    /// The board comes back with an empty, smaller card.
+    /// Gives a board an empty card of this size, and waits until its new node has replaced the old one.
     async fn replace(&mut self, index: usize, bytes: u64) {
         let [old, new] = self.insert_blank_card(index, bytes).await;
         self.cluster
@@ -191,11 +197,13 @@ impl Site {
 async fn album_is_refused_before_the_camera() {
     let mut site = Site::full("working-album").await;
     assert!(site.fill_album().await > 0, "pictures make space for other files");
+
     // Other files take a little, so that the allowance stays used up whatever the stores free meanwhile.
     site.cards.iter().for_each(|card| card.fill_but(card.free_bytes() - 8 * MIB));
     let refused = async || site.put(1, "album/small", 0, 60_000).await;
     let refusal = eventually(LIMIT_S, "a small file is refused", refused, Result::is_err).await.unwrap_err();
     assert!(refusal.contains(RESERVED), "{refusal}");
+
     let (cluster, path) = (&site.cluster, site.cluster.path().join("file"));
     let (file, newest) = (path.to_str().unwrap(), format!("cams/{:04}.jpg", site.pictures - 1));
     fs::write(&path, Noise::new(2_000, 200_000).into_bytes()).unwrap();
@@ -211,6 +219,7 @@ async fn album_is_refused_before_the_camera() {
         let sent = curl.arg(format!("ftp://127.0.0.1:{}/album/d", node.ftp.unwrap())).output().unwrap();
         assert!(!sent.status.success(), "{sent:?}");
     }
+
     cluster.cli(&["set", "setting", "on"], 0);
     cluster.cli(&["move", "album/0", "album/first"], 0);
 
@@ -219,6 +228,7 @@ async fn album_is_refused_before_the_camera() {
     site.cluster.nodes[leader].start();
     site.cluster.settled().await;
     site.put(leader, "album/late", 3_000, MIB).await.unwrap_err();
+
     site.record(PICTURES).await;
     let (left, peak) = (site.newest_pictures(), site.peak(leader).unwrap());
     assert!(left * MIB >= peak * 7 / 16, "{left} pictures of a peak of {peak} bytes");
@@ -233,15 +243,18 @@ async fn smaller_card_replaces_a_board_and_learns_the_peak() {
     let (board, peak) = (site.cluster.followers(leader)[0], site.peak(leader).unwrap());
     let before = site.newest_pictures();
     assert!(before * MIB >= peak * 7 / 8, "the new rule has evicted what nothing needed");
+
     site.replace(board, SMALLER_CARD_BYTES).await;
     // If all pictures fit below its low mark, the card can become a voter before the leader evicts any.
     let kept = async || site.newest_pictures() * MIB;
     eventually(LIMIT_S, "pictures have made space", kept, |bytes| *bytes < (before - 5) * MIB).await;
-    // This one never sees the pictures at their peak.
+
+    // The second new card never sees the pictures at their peak.
     site.replace(board, SMALLER_CARD_BYTES).await;
     let learned = async || site.peak(board);
     eventually(LIMIT_S, "the new board knows the peak", learned, |known| *known >= Some(peak * 15 / 16))
         .await;
+
     site.record(PICTURES / 2).await;
     assert!(site.newest_pictures() * MIB >= peak * 7 / 16);
     site.cluster.assert_no_panics();
@@ -253,6 +266,7 @@ async fn far_smaller_card_joins_only_after_the_advised_command() {
     let mut site = Site::full_with_low_marks("working-spare").await;
     let board = site.cluster.followers(site.cluster.settled().await)[0];
     let [old, new] = site.insert_blank_card(board, FAR_SMALLER_CARD_BYTES).await;
+
     let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
     let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
     site.wait_for_alerts("the card is named", |text| text.contains("disk-crowded")).await;
@@ -268,6 +282,7 @@ async fn far_smaller_card_joins_only_after_the_advised_command() {
 #[ignore = "end-to-end"]
 async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
     let mut site = Site::full_with_low_marks("working-voter").await;
+
     // Like a forgotten card: the same voter, without the pictures, and with space for a quarter of them.
     let followers = site.cluster.followers(site.cluster.settled().await);
     let node = &mut site.cluster.nodes[followers[0]];
@@ -285,6 +300,7 @@ async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
     let is_needed = |text: &str| text.contains("board-down") && text.contains("--max");
     let alerts = site.wait_for_alerts("the quorum needs the card", is_needed).await;
     assert!(site.newest_pictures() >= site.pictures - SLACK_PICTURES);
+
     let file = site.cluster.path().join("refused.jpg");
     for bytes in [SMALL_BYTES, 200_000] {
         fs::write(&file, Noise::new(2_000, bytes).into_bytes()).unwrap();
@@ -292,6 +308,7 @@ async fn voter_that_cannot_fit_costs_no_picture_until_the_owner_acts() {
         let upload = async || site.cluster.command(&args).status.code();
         eventually(LIMIT_S, "an upload is refused as not executed", upload, |code| *code == Some(3)).await;
     }
+
     site.follow_advice(&alerts);
     site.endpoints.remove(followers[1]);
     site.record(5).await;
@@ -308,11 +325,13 @@ async fn log_that_costs_a_tenth_of_the_pictures_is_reported() {
     let site = Site::full_with_low_marks("working-log").await;
     let log = site.cards[2].path().join("log");
     fs::create_dir(&log).unwrap();
+
     for part in 0..7 {
         let free_bytes = async || site.cards[2].free_bytes();
         eventually(LIMIT_S, "pictures make space", free_bytes, |bytes| *bytes > 16 * MIB).await;
         fs::write(log.join(part.to_string()), vec![1; 4 * MIB as usize]).unwrap();
     }
+
     site.wait_for_alerts("the log is reported", |text| text.contains("history-shortened")).await;
     fs::remove_dir_all(log).unwrap();
     site.wait_for_alerts("the alert ends", |text| !text.contains("history-shortened")).await;
@@ -324,11 +343,13 @@ async fn log_that_costs_a_tenth_of_the_pictures_is_reported() {
 async fn snapshot_of_small_pictures_is_fetched_again_after_the_advised_command() {
     let mut site = Site::with_small_pictures(with_low_marks("working-snapshot"), 700).await;
     let board = site.cluster.followers(site.cluster.settled().await)[0];
+
     let [old, new] = site.insert_blank_card(board, 52 * MIB).await;
     let [old_id, new_id] = [old, new].map(|id| format!("{id:016x}"));
     let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
     site.wait_for_alerts("the snapshot has failed", |text| text.contains("snapshot-no-space")).await;
     assert_eq!(site.newest_pictures(), site.pictures);
+
     site.follow_advice(&refusal);
     site.wait_for_voter(new).await;
     site.cluster.assert_no_panics();
@@ -341,6 +362,7 @@ async fn small_pictures_are_evicted_only_once_for_a_smaller_card() {
     // A disk with plenty of space tolerates four write buffers of garbage, which is then more than is evicted.
     cluster.set("RUSTY_KV_STORAGE_WRITE_BUFFER_MIB", "4");
     let mut site = Site::with_small_pictures(cluster, 700).await;
+
     let board = site.cluster.followers(site.cluster.settled().await)[0];
     site.replace(board, 74 * MIB).await;
     let evicted_bytes = (site.pictures - site.newest_pictures()) * SMALL_BYTES;

@@ -17,7 +17,7 @@ const CARD_BYTES: u64 = 256 << 20;
 /// Holds about a quarter less of the users' data.
 const SMALLER_CARD_BYTES: u64 = CARD_BYTES - (12 << 20);
 const DATA_DIR: &str = "data";
-/// Stands for the operating system, and is as large as it takes to make the first card full.
+/// A file that stands for the operating system. Its size is chosen so that the run begins with full cards.
 const SYSTEM_FILE: &str = "system";
 
 pub struct Board {
@@ -46,6 +46,7 @@ impl Board {
         fs::create_dir(&run_dir).unwrap();
         node.env.push(("RUNTIME_DIRECTORY".into(), run_dir.to_string_lossy().into_owned()));
         node.env.push(("RUSTY_KV_NODE_BOARD".into(), node.name.clone()));
+
         let card = Card::insert(home, &format!("{}-card0", node.name), CARD_BYTES);
         use_card(node, &card);
         card
@@ -57,6 +58,7 @@ impl Board {
         let (node, address) = (Unit::new(node, NODE_UNIT), Unit::new(service, ADDRESS_UNIT));
         let (state, home) = (State::Working, home.into());
         let mut board = Board { node, address, card, state, network, home, system_bytes: 0, cards_used: 1 };
+
         board.node.start();
         board.address.start();
         board
@@ -66,7 +68,7 @@ impl Board {
         &self.node.process.name
     }
 
-    /// As the test sees it.
+    /// Returns the data directory's path outside the card's mount namespace, where the test runs.
     pub fn data_dir(&self) -> PathBuf {
         self.card.seen_from_outside().join(DATA_DIR)
     }
@@ -74,12 +76,13 @@ impl Board {
     /// Does what systemd would do now.
     pub fn tick(&mut self, recorder: &Recorder) {
         match self.node.tick() {
-            // The service is `PartOf=` the node's.
+            // The address service is `PartOf=` the node's unit, so it restarts with the node.
             Some(Event::Started) => self.restart_address_service(),
             Some(Event::TimedOut) => recorder.note(format!("systemd kills {}", self.name())),
             Some(Event::Ended(status)) => recorder.note(format!("{} ends with {status}", self.name())),
             None => {}
         }
+
         if let Some(Event::Ended(status)) = self.address.tick() {
             recorder.note(format!("the address service of {} ends with {status}", self.name()));
             self.release_address();
@@ -111,7 +114,7 @@ impl Board {
         self.start();
     }
 
-    /// For a board that is off. The owner's settings are lost with the old card.
+    /// Boots a board that is off with a blank card. The owner's settings are lost with the old card.
     pub fn boot_blank_card(&mut self, smaller: bool) {
         let name = format!("{}-card{}", self.name(), self.cards_used);
         let bytes = if smaller { SMALLER_CARD_BYTES } else { CARD_BYTES };
@@ -119,6 +122,7 @@ impl Board {
         self.cards_used += 1;
         self.allocate(SYSTEM_FILE, self.system_bytes);
         use_card(&mut self.node.process, &self.card);
+
         for unit in [&mut self.node, &mut self.address] {
             unit.process.env.retain(|(name, _)| !CARD_SETTINGS.contains(&name.as_str()));
         }
@@ -169,13 +173,13 @@ impl Board {
     }
 
     fn release_address(&self) {
-        // It fails on a board that does not have the address.
+        // The command fails on a board that does not have the address.
         let _ = self.network.ip(&format!("addr del {SHARED}/32 dev eth0\n"));
     }
 }
 
 impl Drop for Board {
-    /// A node cannot end while its card hangs.
+    /// Thaws the card, because a node cannot exit while its card hangs.
     fn drop(&mut self) {
         self.card.thaw();
     }

@@ -20,7 +20,7 @@ const BITS_PER_FAULT: usize = 3;
 
 pub struct Damage {
     random: Random,
-    /// Each value is hit on one board at most.
+    /// The values that were damaged or deleted so far. Each is hit on one board at most.
     hit: BTreeSet<FileId>,
 }
 
@@ -32,7 +32,7 @@ impl Damage {
         Damage { random: Random::new(seed, "damage"), hit: BTreeSet::new() }
     }
 
-    /// `others`: the data directories of the other boards.
+    /// Flips a bit in each of a few values in `dir`. `others` are the data directories of the other boards.
     pub fn change_values(&mut self, dir: &Path, others: &[PathBuf]) -> String {
         let mut chosen = self.spare_values(dir, others, is_database, VALUES_PER_FAULT);
         chosen.extend(self.spare_values(dir, others, is_blob, VALUES_PER_FAULT));
@@ -64,6 +64,7 @@ impl Damage {
     fn change_any_bit(&mut self, dir: &Path, is_wanted: fn(&Path) -> bool) -> String {
         let mut files = files_in(dir, is_wanted);
         self.random.shuffle(&mut files);
+
         for file in files {
             let bytes = fs::read(dir.join(&file)).unwrap_or_default();
             // Most zeros are padding, which nothing reads.
@@ -76,7 +77,8 @@ impl Damage {
         "no file".into()
     }
 
-    /// Values that all other boards have too, and that were never hit.
+    /// Picks up to `count` values that all other boards have too and that were never hit, and marks them as
+    /// hit.
     fn spare_values(
         &mut self,
         dir: &Path,
@@ -88,13 +90,14 @@ impl Damage {
         let mut values: Vec<_> = values_in(dir, is_wanted).into_iter().collect();
         values
             .retain(|(id, _)| !self.hit.contains(id) && elsewhere.iter().all(|other| other.contains_key(id)));
+
         self.random.shuffle(&mut values);
         values.truncate(count);
         self.hit.extend(values.iter().map(|(id, _)| *id));
         values.into_iter().collect()
     }
 
-    /// Does nothing if the node has just deleted the file.
+    /// Flips a random bit of the byte at `offset`. Does nothing if the node has just deleted the file.
     fn flip(&mut self, path: &Path, offset: u64) {
         let (mut byte, bit) = ([0], 1 << self.random.below(8));
         let _ = File::options().read(true).write(true).open(path).and_then(|file| {
@@ -109,12 +112,12 @@ fn is_database(path: &Path) -> bool {
     path.to_string_lossy().starts_with("state.")
 }
 
-/// `blobs/ab/HASH`.
+/// Returns whether the path has the form `blobs/ab/HASH`.
 fn is_blob(path: &Path) -> bool {
     path.starts_with("blobs") && path.parent().and_then(Path::file_name).is_some_and(|name| name.len() == 2)
 }
 
-/// Relative to the directory.
+/// Returns the wanted files below `dir`, as sorted relative paths.
 fn files_in(dir: &Path, is_wanted: fn(&Path) -> bool) -> Vec<PathBuf> {
     let files = files_below(dir).into_iter().filter(|(_, meta)| meta.is_file());
     let mut files: Vec<PathBuf> = files.map(|(path, _)| path.strip_prefix(dir).unwrap().into()).collect();
@@ -135,12 +138,13 @@ fn values_in(dir: &Path, is_wanted: fn(&Path) -> bool) -> BTreeMap<FileId, Copie
     values
 }
 
-/// With grep, because this program is not optimized.
+/// Finds every `MARKER` in these files. It uses grep, because this program is not optimized.
 fn markers_in(dir: &Path, files: &[PathBuf]) -> Copies {
     let mut grep = Command::new("grep");
     grep.args(["-obaHF", MARKER, "/dev/null"]).args(files).current_dir(dir).env("LC_ALL", "C");
     // A blank card has no directory to enter.
     let found = grep.output().map(|found| found.stdout).unwrap_or_default();
+
     let place = |line: &str| {
         let mut fields = line.split(':');
         Some((fields.next()?.into(), fields.next()?.parse().ok()?))

@@ -22,7 +22,8 @@ pub struct Faults<'a> {
     recorder: &'a Recorder,
     lan: &'a Lan,
     damage: Damage,
-    /// Their times count from `start`. Those that could not begin by `end` are dropped.
+    /// The faults that have not begun. Their times count from `start`. Those that could not begin by `end`
+    /// are dropped.
     waiting: Vec<PlannedFault>,
     start: Time,
     end: Time,
@@ -38,7 +39,7 @@ struct Active {
     fault: Fault,
     board: usize,
     until: Time,
-    /// In the history's list.
+    /// The fault's position in `History::faults`.
     index: usize,
 }
 
@@ -77,6 +78,7 @@ impl<'a> Faults<'a> {
             self.finish(active, &mut boards[active.board]);
             self.wire(boards);
         }
+
         for planned in
             std::mem::take(&mut self.waiting).into_iter().filter(|_| now < self.end).collect::<Vec<_>>()
         {
@@ -89,6 +91,7 @@ impl<'a> Faults<'a> {
                 None => self.waiting.push(planned),
             }
         }
+
         self.fill(boards);
         self.watch_rejoining(boards);
     }
@@ -106,6 +109,7 @@ impl<'a> Faults<'a> {
         let may_lose_identity =
             |active: &Active| matches!(active.fault, Fault::DamageOtherFile | Fault::Replace { .. });
         let is_member = self.rejoining.is_none() && !self.active.iter().any(may_lose_identity);
+
         match fault {
             Fault::Partition(_) | Fault::Lease(_) => true,
             Fault::PowerCut | Fault::Kill | Fault::Restart => board.state != State::Off,
@@ -132,6 +136,7 @@ impl<'a> Faults<'a> {
             .faults
             .push(FaultSpan { board: number, span: Span { from: now, to: Time::MAX } });
         self.active.push(Active { fault, board: number, until: (now + length).min(self.end), index });
+
         let others: Vec<_> = others(number).map(|other| boards[other].data_dir()).into();
         let board = &mut boards[number];
         let role = if board.holds_address() { ", the holder" } else { "" };
@@ -155,6 +160,7 @@ impl<'a> Faults<'a> {
             Fault::DamageData => detail = self.damage.change_data(&board.data_dir()),
             Fault::DamageOtherFile => detail = self.damage.change_other_file(&board.data_dir()),
         }
+
         self.recorder.note(format!("FAULT {fault:?} on {}{role} {detail}", board.name()));
         self.wire(boards);
     }
@@ -170,7 +176,7 @@ impl<'a> Faults<'a> {
             Fault::DamageOtherFile => self.reboot(active.board, board),
             Fault::Replace { smaller } => board.boot_blank_card(smaller),
             Fault::Fill { .. } => {
-                // A new card does not have it.
+                // The file is missing if the board got a new card meanwhile.
                 let _ =
                     fs::remove_file(board.card.seen_from_outside().join(format!("{FILLER}{}", active.index)));
                 board.card.sync();
@@ -183,6 +189,7 @@ impl<'a> Faults<'a> {
                 return self.close(active);
             }
         }
+
         self.recorder.note(format!("END   {:?} on {}", active.fault, board.name()));
         match active.fault {
             Fault::DamageOtherFile | Fault::Replace { .. } => {
@@ -192,6 +199,7 @@ impl<'a> Faults<'a> {
         }
     }
 
+    /// Records the end of a fault in the history.
     fn close(&self, active: Active) {
         self.recorder.history().faults[active.index].span.to = self.recorder.now();
     }
@@ -202,6 +210,7 @@ impl<'a> Faults<'a> {
         if board.node.is_ready() || self.active.iter().any(|other| other.board == active.board) {
             self.failing_since = now;
         }
+
         let (asked, status) = self.recorder.history().status.clone();
         if asked > active.until && status.has_voter(board.name()) {
             self.recorder.note(format!("{} is a voter again", board.name()));
@@ -220,7 +229,8 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// The cable goes first, because a board without power does not close its connections.
+    /// Unplugs the network cable before the power, because a board without power does not close its
+    /// connections.
     fn cut_power(&self, number: usize, board: &mut Board) {
         self.lan.boards[number].conditions().unplugged = true;
         board.cut_power();
@@ -231,7 +241,7 @@ impl<'a> Faults<'a> {
         board.boot();
     }
 
-    /// Sets the network to what all active faults together make of it.
+    /// Unplugs boards and cuts links as all active faults together require.
     fn wire(&self, boards: &[Board]) {
         let mut unplugged: Vec<bool> = boards.iter().map(|board| board.state == State::Off).collect();
         let mut cuts = BTreeSet::new();
@@ -247,6 +257,7 @@ impl<'a> Faults<'a> {
                 _ => {}
             }
         }
+
         self.lan.heal();
         cuts.into_iter().for_each(|(from, to)| self.lan.cut(from, to));
         for (board, is_unplugged) in self.lan.boards.iter().zip(unplugged) {

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use super::status::Status;
 
-/// Since the run began.
+/// The time since the run began.
 pub type Time = Duration;
 /// The number in a file's name. It stays when the file is moved.
 pub type FileId = u64;
 
-/// Each list is in the order in which its events ended.
+/// The events of a run. Faults are listed in the order in which they began, and other events as they ended.
 #[derive(Debug, Default)]
 pub struct History {
-    /// While the cameras were on.
+    /// The time during which the cameras were on.
     pub observed: Span,
     pub faults: Vec<FaultSpan>,
     pub uploads: Vec<Upload>,
@@ -29,11 +29,11 @@ pub struct History {
     pub page_errors: Vec<String>,
     pub notifications: Vec<Notification>,
     pub heartbeats: Vec<Time>,
-    /// The latest answer while the cameras were on, and when it was asked for.
+    /// The latest status while the cameras were on, and when it was asked for.
     pub status: (Time, Status),
-    /// After the cameras were switched off.
+    /// The status after the cameras were switched off.
     pub final_status: Status,
-    /// For the timeline only.
+    /// Remarks for the timeline, which no check reads.
     pub notes: Vec<(Time, String)>,
 }
 
@@ -53,7 +53,7 @@ pub struct FaultSpan {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Source {
     Camera(&'static str),
-    /// Was in the cameras' bucket before the run.
+    /// A picture that was stored before the cameras were switched on.
     OldPicture,
     Album,
     SmallValue,
@@ -65,11 +65,11 @@ pub struct Upload {
     pub bytes: u64,
     pub source: Source,
     pub span: Span,
-    /// `None` if it was acknowledged.
+    /// `None` if the upload was acknowledged.
     pub error: Option<String>,
 }
 
-/// All files of all buckets. Its pages may be from different moments.
+/// A listing of all files of all buckets. Its pages may be from different moments.
 #[derive(Debug)]
 pub struct Listing {
     pub span: Span,
@@ -167,7 +167,7 @@ impl Recorder {
         Span { from, to: self.now() }
     }
 
-    /// Also after a panic, because the timeline is needed most then.
+    /// Locks the history. This works after a panic too, because the timeline is needed most then.
     pub fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -35,13 +35,14 @@ use history::Recorder;
 use plan::{BOARDS, Plan};
 use run::Run;
 
-/// Such as `7`, `1,4,9` or `1-10`.
+/// The seeds to run, such as `7`, `1,4,9` or `1-10`.
 const SEEDS_VARIABLE: &str = "RUSTY_KV_ROBUSTNESS_SEEDS";
 /// How long the faults of each seed go on.
 const SECONDS_VARIABLE: &str = "RUSTY_KV_ROBUSTNESS_SECONDS";
 /// How often each seed goes through the operations of `space`.
 const ROUNDS_VARIABLE: &str = "RUSTY_KV_ROBUSTNESS_ROUNDS";
-/// Its two minutes have damage on every board, a moved camera folder, and a first board that is cut off and fills up.
+/// In two minutes, this seed has damage on every board, a moved camera folder, and a first board that is cut
+/// off and fills up.
 const DEFAULT_SEEDS: &str = "21";
 const DEFAULT_SECONDS: &str = "120";
 const DEFAULT_ROUNDS: &str = "1";
@@ -69,14 +70,14 @@ fn setting(name: &str, default: &str) -> String {
     std::env::var(name).ok().filter(|value| !value.is_empty()).unwrap_or(default.into())
 }
 
-/// Goes on after a seed has failed.
+/// Runs every selected seed, and fails at the end if any of them has panicked.
 fn for_each_seed(run: impl Fn(u64) + RefUnwindSafe) {
     let mut failed = parse_seeds(&setting(SEEDS_VARIABLE, DEFAULT_SEEDS)).expect(SEEDS_VARIABLE);
     failed.retain(|seed| catch_unwind(|| run(*seed)).is_err());
     assert!(failed.is_empty(), "these seeds failed: {failed:?}");
 }
 
-/// Panics if a check is violated, so that the logs are kept.
+/// Runs the cameras amid the faults of one seed. Panics if a check is violated, so that the logs are kept.
 fn run_seed(seed: u64, seconds: u64) {
     println!("{SEEDS_VARIABLE}={seed} {SECONDS_VARIABLE}={seconds} cargo xtask test robustness");
     on_lan(BOARDS as u8, async |lan| {
@@ -84,8 +85,10 @@ fn run_seed(seed: u64, seconds: u64) {
         if !plan.has_ipv6 {
             lan.boards.iter().for_each(|board| board.disable_ipv6());
         }
+
         let mut cluster = Cluster::on_lan(&format!("robustness-{seed}"), &lan.boards);
         let (site, mut boards) = site::set_up(&mut cluster, &lan).await;
+
         let recorder = Recorder::start();
         let mut run = Run { site: &site, boards: &mut boards, recorder: &recorder };
         let carry_out = AssertUnwindSafe(|| run.carry_out(seed, &plan, &lan));
@@ -98,6 +101,7 @@ fn run_seed(seed: u64, seconds: u64) {
         };
         let panicked = boards.iter().filter(|board| board.node.process.count_logged("panicked") > 0);
         failures.extend(panicked.map(|board| format!("{} has panicked", board.name())));
+
         println!("seed {seed}: {}", timeline::summary(&history));
         println!("{}", timeline::timeline(&history, recorder.began));
         assert!(

@@ -21,10 +21,12 @@ pub fn run(site: &Site, recorder: &Recorder) {
         if !recorder.is_running() {
             return;
         }
+
         let (_, before) = std::mem::replace(&mut recorder.history().status, (asked, status.clone()));
         if before.summary() != status.summary() {
             recorder.note(format!("status: {} {:?}", status.summary(), status.why));
         }
+
         if !status.is_healthy() {
             follow_advice(site, &status, recorder);
         }
@@ -38,15 +40,18 @@ pub fn status(site: &Site) -> Status {
 fn follow_advice(site: &Site, status: &Status, recorder: &Recorder) {
     let note =
         |what: String, output: Output| recorder.note(format!("HELP  {what}: {}", output_text(&output)));
+
     let advice = output_text(&site.command(&["status", "--timeout", "3s"]));
     if let Some([old, new]) = named_replacement(&advice) {
         let output = site.command(&["member", "replace", old, new, "--no-wait", "--timeout", "10s"]);
         note(format!("member replace {old} {new}"), output);
     }
+
     for console in &site.consoles {
         if status.members.iter().any(|member| member.name == console.name && member.applied_index.is_some()) {
             continue;
         }
+
         let on_board = |command| output_text(&console.local_cli(&[command, "--timeout", "2s"]));
         let own = on_board("status");
         let is_pending = own.contains(&format!("pending: {}", console.name));
@@ -59,7 +64,7 @@ fn follow_advice(site: &Site, status: &Status, recorder: &Recorder) {
     }
 }
 
-/// Only a command that can be typed as it is: with two ids.
+/// Returns the old and the new node id of an advised `member replace`. Ignores a command with a placeholder.
 fn named_replacement(advice: &str) -> Option<[&str; 2]> {
     advice.split(REPLACE).skip(1).find_map(|rest| {
         let mut words = rest.split(|c: char| !c.is_ascii_alphanumeric());

@@ -13,7 +13,7 @@ use super::random::Random;
 pub const BOARDS: usize = 3;
 /// The last bytes of the router's addresses. The boards begin with the first ones.
 pub const LEASE_POOL: [u8; 4] = [1, 2, 3, 4];
-/// Between the restarts of the router that end every run.
+/// The time between the restarts of the router that end every run.
 const LEASE_PERIOD: Duration = Duration::from_secs(25);
 const ROUTER_RESTART: Duration = Duration::from_secs(5);
 
@@ -51,10 +51,10 @@ pub enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Partition {
     Unplugged,
-    /// Only the cameras still reach it.
+    /// The board is cut off from the other boards, but the cameras still reach it.
     FromBoards,
     FromNextBoard,
-    /// It hears no other board, but they hear it.
+    /// The board hears no other board, but they hear it.
     Deaf,
 }
 
@@ -76,7 +76,7 @@ pub struct PlannedFault {
 /// What the user does while the cameras upload.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Operation {
-    /// Ends early if the cluster keeps refusing the files.
+    /// Uploads files to the album, and ends early if the cluster keeps refusing them.
     GrowAlbum {
         files: usize,
     },
@@ -96,13 +96,14 @@ pub struct Plan {
     /// When the last fault ends.
     pub length: Duration,
     pub has_ipv6: bool,
-    /// In the order of their beginnings.
+    /// The faults, sorted by their start times.
     pub faults: Vec<PlannedFault>,
     /// Each begins at its time, or when the one before it has ended.
     pub operations: Vec<(Duration, Operation)>,
 }
 
-/// Drawn without replacement, so that a few minutes have most kinds.
+/// The faults for episodes on one board. They are drawn without replacement, so that a few minutes have most
+/// kinds.
 const DECK: [Fault; 16] = [
     Fault::PowerCut,
     Fault::Kill,
@@ -124,7 +125,7 @@ const DECK: [Fault; 16] = [
 const EPISODE_FAULTS: usize = 4;
 /// More than the cards can hold.
 const ALBUM_FILES_UNLIMITED: usize = 150;
-/// What still fits on a smaller card, with space for the cameras.
+/// The number of files that still fit on a smaller card, with space for the cameras.
 const ALBUM_FILES_MODEST: usize = 25;
 
 impl Plan {
@@ -133,6 +134,7 @@ impl Plan {
         let mut faults = faults(&mut Random::new(seed, "faults"), length, has_smaller_card);
         faults.extend(leases(&mut Random::new(seed, "leases"), length));
         faults.sort_by_key(|planned| planned.at);
+
         Plan {
             length: length + 2 * LEASE_PERIOD + ROUTER_RESTART,
             has_ipv6: seed.is_multiple_of(2),
@@ -171,23 +173,27 @@ fn faults(random: &mut Random, length: Duration, smaller: bool) -> Vec<PlannedFa
                 .into();
             random.shuffle(&mut deck);
         }
+
         let is_on_one_board = !random.one_in(3);
         let episode = if is_on_one_board {
             on_one_board(random, deck.split_off(deck.len() - EPISODE_FAULTS), at, worn)
         } else {
             on_several_boards(random, at)
         };
+
         let end = episode.iter().map(|planned| planned.at + planned.length).max().expect("it has faults");
         // After a minute, the boards count as free of faults again.
         at = end + if random.one_in(2) { random.seconds(5..=20) } else { random.seconds(60..=70) };
         all.extend(episode);
     }
+
     all.retain(|planned| planned.at < length);
     all.iter_mut().for_each(|planned| planned.length = planned.length.min(length - planned.at));
     all
 }
 
-/// New leases hit all boards, which excuses the cameras for a minute. So they are rare among the other faults.
+/// Plans the router's restarts. New leases hit all boards, which excuses the cameras for a minute, so they
+/// are rare among the other faults.
 fn leases(random: &mut Random, length: Duration) -> Vec<PlannedFault> {
     let mut all = Vec::new();
     let mut pool = LEASE_POOL;
@@ -197,6 +203,7 @@ fn leases(random: &mut Random, length: Duration) -> Vec<PlannedFault> {
         all.extend(router_restart(at, &pool, random.one_in(2)));
         at += random.seconds(20..=240);
     }
+
     // At the end, each board gets another's address twice: in a power cut, and while it runs.
     let step = random.within(1..=BOARDS - 1);
     for (periods, cuts_power) in [(1, true), (2, false)] {
@@ -212,12 +219,14 @@ fn router_restart(at: Duration, pool: &[u8], cuts_power: bool) -> Vec<PlannedFau
     power_cuts.chain((0..BOARDS).map(|board| on(board, Fault::Lease(pool[board])))).collect()
 }
 
-/// The faults overlap or follow each other closely. The holder may change meanwhile, and then two boards are hit.
+/// Plans an episode whose faults overlap or follow each other closely. If they target the holder of the
+/// shared address, that may change meanwhile, and then two boards are hit.
 fn on_one_board(random: &mut Random, faults: Vec<Fault>, mut at: Duration, worn: usize) -> Vec<PlannedFault> {
     let mut target = if random.one_in(3) { Target::Board(random.below(BOARDS)) } else { Target::Holder };
     if faults.iter().any(|fault| fault.needs_worn_board()) {
         target = Target::Board(worn);
     }
+
     let plan = |fault: Fault| {
         let planned = PlannedFault { at, length: fault.length(random), target, fault };
         at += random.seconds(2..=planned.length.as_secs() as usize * 2 / 3 + 10);
@@ -232,6 +241,7 @@ fn on_several_boards(random: &mut Random, at: Duration) -> Vec<PlannedFault> {
         .into_iter()
         .filter(|fault| !fault.needs_worn_board() && !fault.length(random).is_zero())
         .collect();
+
     let first = random.below(BOARDS);
     match random.below(4) {
         0 => (0..BOARDS).map(|board| on(board, Fault::PowerCut, random.seconds(3..=20))).collect(),
@@ -261,6 +271,7 @@ fn operations(random: &mut Random, length: Duration, is_modest: bool) -> Vec<(Du
             4 => Operation::DeleteByMistake,
             _ => Operation::MoveCameraFolder { camera: random.below(super::workload::CAMERAS.len()) },
         };
+
         match operation {
             Operation::GrowAlbum { files } => album += files,
             Operation::ShrinkAlbum { percent } => album -= album * percent / 100,

@@ -21,7 +21,7 @@ pub const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
 pub const LOW_MARK_BYTES: u64 = 16 << 20;
 /// For `notify add --after`.
 pub const NOTIFY_AFTER_S: u64 = 10;
-/// They stand for the owner's file on each card.
+/// The environment variables that stand for the owner's configuration file on each card.
 pub const CARD_SETTINGS: [&str; 2] = [ADDRESS_VARIABLE, FTP_VARIABLE];
 const ADDRESS_VARIABLE: &str = "RUSTY_KV_NETWORK_SHARED_ADDRESS";
 const FTP_VARIABLE: &str = "RUSTY_KV_NETWORK_FTP";
@@ -34,13 +34,13 @@ pub struct Site {
     pub user_key: AccessKey,
     /// In the order of [`CAMERAS`].
     pub camera_keys: Vec<AccessKey>,
-    /// Where the boards are now.
+    /// The boards' current addresses, as `--addr` takes them.
     addresses: Mutex<String>,
     webhook: Webhook,
     heartbeat: Webhook,
 }
 
-/// Takes the nodes out of the cluster.
+/// Forms and configures the cluster, and then moves its nodes into the returned boards.
 pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> (Site, Vec<Board>) {
     lan.use_large_frames();
     scale_storage_down(cluster);
@@ -58,11 +58,13 @@ pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> (Site, Vec<Board>) {
         let [id, secret] = ["id", "secret"].map(|field| key[field].as_str().unwrap().to_owned());
         camera_keys.push(AccessKey { id, secret });
     }
+
     share_an_address(cluster);
     cluster.bucket("album").await;
     cluster.cli(&["bucket", "set", "album", "--trash", "7d"], 0);
     cluster.bucket("values").await;
     std::fs::write(home.join("ca.pem"), cluster.command(&["ca", "export"]).stdout).unwrap();
+
     let [webhook, heartbeat] = [(); 2].map(|()| Webhook::start_at(lan.client.address, Some(200)));
     cluster.cli(&["notify", "add", &webhook.url, "--after", &format!("{NOTIFY_AFTER_S}s")], 0);
     cluster.cli(&["notify", "heartbeat", &heartbeat.url], 0);
@@ -72,6 +74,7 @@ pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> (Site, Vec<Board>) {
         .nodes
         .iter_mut()
         .for_each(|node| assert!(node.stop(rustix::process::Signal::TERM).status.success()));
+
     let consoles = cluster.nodes.iter().map(|node| console(node, &home)).collect();
     let board = |(node, card): (Node, _)| {
         let service = node.address_service();
@@ -86,7 +89,8 @@ pub fn leased_address(lease: u8) -> Ipv4Addr {
     Ipv4Addr::new(a, b, c, lease)
 }
 
-/// Follows the guide of the version under test. Version 0.4.0 has no `cluster set`.
+/// Sets up the shared address and FTP as the guide of the version under test does. Version 0.4.0 has no
+/// `cluster set`.
 fn share_an_address(cluster: &mut Cluster) {
     let address = SHARED.to_string();
     if cluster.command(&["cluster", "set", "--help"]).status.success() {
@@ -131,6 +135,7 @@ impl Site {
     pub fn record_notifications(&self, recorder: &Recorder) {
         let (at, mut history) = (recorder.now(), recorder.history());
         history.heartbeats.resize(self.heartbeat.attempts(), at);
+
         if self.webhook.attempts() == history.notifications.len() {
             return;
         }

@@ -2,13 +2,13 @@
 
 use serde_json::Value;
 
-/// The default stands for no answer.
+/// The cluster's status. The default value stands for no answer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Status {
     pub verdict: String,
     pub why: Vec<String>,
     pub members: Vec<Member>,
-    /// The name and the subject of each.
+    /// The name and the subject of each alert.
     pub alerts: Vec<(String, String)>,
 }
 
@@ -33,6 +33,7 @@ impl Status {
             state_hash: text(&member["state_hash"]),
             blobs_missing: member["blobs_missing"].as_u64().unwrap_or(0),
         };
+
         Status {
             verdict: text(&status["verdict"]),
             why: list("why").map(text).collect(),

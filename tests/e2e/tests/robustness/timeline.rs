@@ -10,7 +10,7 @@ use super::workload::CAMERAS;
 const GAP_SHOWN: Duration = Duration::from_secs(8);
 const LINE_CHARS_MAX: usize = 300;
 
-/// Each line has the seconds since `began`, and the time in UTC, as in the nodes' logs.
+/// Formats the events. Each line has the seconds since `began`, and the time in UTC, as in the nodes' logs.
 pub fn timeline(history: &History, began: SystemTime) -> String {
     let mut events = history.notes.clone();
     events.extend(history.heartbeats.iter().map(|at| (*at, "heartbeat".into())));
@@ -18,6 +18,7 @@ pub fn timeline(history: &History, began: SystemTime) -> String {
         let state = if sent.is_firing { "firing" } else { "resolved" };
         events.push((sent.at, format!("webhook: {} {} {state}", sent.alert, sent.subject)));
     }
+
     for camera in CAMERAS {
         let gaps = history.gaps(|source| source == camera.source());
         for gap in gaps.into_iter().filter(|gap| gap.length() > GAP_SHOWN) {
@@ -25,6 +26,7 @@ pub fn timeline(history: &History, began: SystemTime) -> String {
             events.push((gap.from, format!("GAP   {} {gap}: {error}", camera.protocol)));
         }
     }
+
     events.sort_by_key(|(at, _)| *at);
     let line = |(at, text): (Duration, String)| {
         let text: String = text.trim().replace('\n', " ").chars().take(LINE_CHARS_MAX).collect();
@@ -33,7 +35,7 @@ pub fn timeline(history: &History, began: SystemTime) -> String {
     events.into_iter().map(line).collect()
 }
 
-/// How much the checks had to judge.
+/// Returns one line that says how much the checks had to judge.
 pub fn summary(history: &History) -> String {
     let pictures = || history.uploads.iter().filter(|upload| matches!(upload.source, Source::Camera(_)));
     let left = history.listings.last().map_or(0, |listing| listing.files.len());

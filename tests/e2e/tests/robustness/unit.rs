@@ -27,7 +27,7 @@ enum State {
     Running {
         deadline: Instant,
     },
-    /// For `systemctl restart`.
+    /// The process got SIGTERM, as in `systemctl restart`.
     Stopping {
         deadline: Instant,
     },
@@ -47,7 +47,7 @@ impl Unit {
         Unit { process, file, manager, state: State::Off, polled: Instant::now() }
     }
 
-    /// Takes over a process that was started by hand.
+    /// Marks the process as running, and restarts its watchdog's timer.
     pub fn adopt(&mut self) {
         self.state = State::Running { deadline: Instant::now() + seconds(self.file, "WatchdogSec") };
     }
@@ -68,7 +68,7 @@ impl Unit {
         }
     }
 
-    /// Waits for the end of the process, so its disk must not hang.
+    /// Ends the process and waits for its exit, so its disk must not hang.
     pub fn switch_off(&mut self) {
         self.process.end();
         self.state = State::Off;
@@ -89,6 +89,7 @@ impl Unit {
             };
             return Some(Event::Ended(status));
         }
+
         for message in self.manager.messages(std::mem::replace(&mut self.polled, now)) {
             match (self.state, message.split_once('=').unwrap_or_default()) {
                 (State::Starting { .. }, ("READY", _)) | (State::Running { .. }, ("WATCHDOG", "1")) => {
@@ -101,6 +102,7 @@ impl Unit {
                 _ => {}
             }
         }
+
         match self.state {
             State::Waiting { until } if now >= until => {
                 self.start();

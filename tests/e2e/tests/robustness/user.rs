@@ -19,7 +19,7 @@ const MISTAKE_PERCENT: usize = 50;
 const ALBUM_FILE_BYTES: u64 = 400_000;
 /// Failures in a row after which the user gives an operation up, or stops reading at a board.
 const FAILURES_MAX: usize = 5;
-/// With and without a checksum of their own.
+/// The sizes of small values: one without a checksum of its own, and one with.
 const SMALL_VALUE_BYTES: [u64; 2] = [200, 5_000];
 const SMALL_VALUE_PERIOD: Duration = Duration::from_secs(4);
 const LISTING_PERIOD: Duration = Duration::from_secs(12);
@@ -51,11 +51,13 @@ impl User<'_> {
         });
     }
 
-    /// Between the operations, lists all files and reads one. Reading more would repair all damage.
+    /// Carries out the operations at their times. In between, lists all files and reads one. Reading more
+    /// would repair all damage.
     pub fn operate(&self, seed: u64, operations: &[(Duration, Operation)]) {
         let (start, mut random) = (self.recorder.now(), Random::new(seed, "reads"));
         let (mut operations, mut next_listing) = (operations.iter().enumerate().peekable(), Time::ZERO);
         let mut album = "album/0".to_owned();
+
         self.recorder.every(PAUSE, || {
             let now = self.recorder.now();
             if let Some((number, (_, operation))) = operations.next_if(|(_, (at, _))| start + *at <= now) {
@@ -77,12 +79,15 @@ impl User<'_> {
         for host in hosts {
             keys.iter().filter(|key| !self.read(host, key, READ_ATTEMPTS)).take(FAILURES_MAX).count();
         }
+
         let pages =
             hosts.iter().map(|host| (host, (0..READ_ATTEMPTS).find_map(|_| self.pictures_on_page(host))));
         let pages: Vec<_> = pages.collect();
+
         // A file is known to be gone after two listings.
         let left = self.list();
         self.list();
+
         for (host, shown) in pages {
             let count = |key: &String| shown.iter().flatten().filter(|other| *other == key).count();
             let wrong = keys.iter().filter(|key| left.contains(key) && count(key) != 1);
@@ -106,13 +111,14 @@ impl User<'_> {
                 from = next.into();
             }
         };
+
         let (since, until) = (("since", "1970-01-01T00:00:00+00:00"), ("until", "2100-01-01T00:00:00+00:00"));
         let files = |folder: &String| all("-/day", &[("in", folder), since, until], "entries", "key");
         let albums: Option<Vec<_>> = all("-/cameras", &[], "cameras", "folder")?.iter().map(files).collect();
         Some(albums?.concat())
     }
 
-    /// `album`: the album's current folder. Returns the result, for the timeline.
+    /// Runs one operation, and returns its result for the timeline. `album` is the album's current folder.
     fn carry_out(&self, operation: Operation, number: usize, album: &mut String) -> String {
         match operation {
             Operation::GrowAlbum { files } => {
@@ -149,13 +155,15 @@ impl User<'_> {
         self.repeat(keys.iter().take(keys.len() * percent / 100), delete, Duration::ZERO)
     }
 
-    /// What the command reports as restored must stay from now on. Full cards may have purged the rest.
+    /// Restores the album's files that were deleted after `since`. Those that the command reports as restored
+    /// must stay from now on. Full cards may have purged the rest.
     fn restore_album(&self, since: Time) -> String {
         let since = format!("{}s", (self.recorder.now() - since).as_secs() + 1);
         let output = self.site.command(&["trash", "restore", "album/", "--since", &since, "-o", "json"]);
         let lines = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<serde_json::Value>();
         let restored = lines.flatten().filter(|line| line["result"] == "restored");
         let files: Vec<FileId> = restored.filter_map(|line| file_of(line["key"].as_str()?)).collect();
+
         let mut history = self.recorder.history();
         // A file that an earlier listing lacked was deleted on purpose.
         let listed = history.listings.last().map(|listing| listing.files.clone()).unwrap_or_default();
@@ -187,23 +195,25 @@ impl User<'_> {
         })
     }
 
-    /// Returns no keys, and records nothing, if the listing fails.
+    /// Lists all keys, and records the listing. If that fails, returns no keys and records nothing.
     fn list(&self) -> Vec<String> {
         let (began, output) = (self.recorder.now(), self.site.command(&["list", "--timeout", "5s"]));
         if !output.status.success() {
             return Vec::new();
         }
+
         let keys: Vec<String> = String::from_utf8_lossy(&output.stdout).lines().map(String::from).collect();
         let files = keys.iter().filter_map(|key| file_of(key)).collect();
         self.recorder.history().listings.push(Listing { span: self.recorder.since(began), files });
         keys
     }
 
-    /// Returns false if the board cannot serve a file that exists.
+    /// Reads a file, and records the result. Returns false if the board cannot serve a file that exists.
     fn read(&self, host: &str, key: &str, attempts: usize) -> bool {
         let (file, at) = (file_of(key).expect("only the run writes"), self.recorder.now());
         // A picture may be listed before its camera has recorded the upload.
         let Some(bytes) = self.size_of(file) else { return true };
+
         let mut response = self.send(request(host, "GET", key));
         let is_gone = |response: &Result<_, String>| response.as_ref().is_err_and(|e| e.starts_with("404"));
         for _ in 1..attempts {
@@ -212,6 +222,7 @@ impl User<'_> {
                 response = self.send(request(host, "GET", key));
             }
         }
+
         let is_served = response.is_ok() || is_gone(&response);
         let result = match response {
             Ok(response) if response.body == content(file, bytes) => ReadResult::Intact,

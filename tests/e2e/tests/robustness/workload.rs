@@ -15,20 +15,20 @@ use super::damage::OWN_CHECKSUM_BYTES;
 use super::history::{FileId, Recorder, Source, Upload};
 use super::site::{SHARED, Site};
 
-/// With the file's number and a dash, it begins a file, so that its copies can be found on a card. No name
-/// or path may contain it.
+/// A file begins with this text, its number and a dash, so that its copies can be found on a card. No name or
+/// path may contain the text.
 pub const MARKER: &str = "start of file #";
 const TIMEOUT_S: &str = "5";
 
 #[derive(Clone, Copy)]
 pub struct Camera {
-    /// Also its name.
+    /// The URL scheme, which is also the camera's name.
     pub protocol: &'static str,
     pub picture_bytes: u64,
     period: Duration,
 }
 
-/// The first one's pictures are stored in the database, and the others' as blobs.
+/// The first camera's pictures are stored in the database, and the others' as blobs.
 pub const CAMERAS: [Camera; 3] = [
     Camera { protocol: "http", picture_bytes: 30_000, period: Duration::from_secs(1) },
     Camera { protocol: "https", picture_bytes: 300_000, period: Duration::from_secs(2) },
@@ -48,6 +48,7 @@ impl Camera {
             "ftp" => format!("ftp://{SHARED}:{FTP_PORT}"),
             protocol => format!("{protocol}://{SHARED}:{HTTP_PORT}/cams/{protocol}"),
         };
+
         recorder.every(self.period, || {
             upload(recorder, self.source(), self.picture_bytes, |name, content| {
                 fs::write(home.join("picture"), content).unwrap();
@@ -76,7 +77,7 @@ pub fn upload(
     is_stored
 }
 
-/// It has no JPEG marker at its start, so it cannot count as a truncated picture.
+/// Returns a file's bytes. They do not begin with a JPEG marker, so they cannot count as a truncated picture.
 pub fn content(file: FileId, bytes: u64) -> Vec<u8> {
     let start = if bytes >= OWN_CHECKSUM_BYTES { format!("{MARKER}{file}-") } else { "small".into() };
     [start.as_bytes(), &Noise::new(file, bytes).into_bytes()].concat()

@@ -42,6 +42,7 @@ async fn site_fails_if_nobody_takes_the_address() {
     let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1"]).await;
     controller.write_inventory();
+
     let setting = ["-e", r#"{"node_voters": 1, "node_shared_address": "10.79.0.50"}"#];
     controller
         .play("site", &setting)
@@ -62,12 +63,14 @@ fn form(controller: &Controller<'_>, versions: &Versions) {
     controller.play("site", &["--check"]).assert_success();
     controller.boards[0].exec(&["sh", "-c", "! command -v rusty-kvd"], 0);
     controller.play("site", &[]).assert_success();
+
     let laptop = controller.laptop.as_ref().unwrap();
     let photo = format!("{GIVEN}/photo.png");
     laptop.exec(&["runuser", "-u", "pi", "--", "rusty-kv", "upload", "photo", &photo], 0);
     println!("blank boards hold a photograph after {:.0?}", start.elapsed());
     laptop.exec(&["runuser", "-u", "pi", "--", "rusty-kv", "download", "photo", "/tmp/photo.png"], 0);
     laptop.exec(&["cmp", "/tmp/photo.png", &photo], 0);
+
     assert_eq!(controller.boards[0].property("rusty-kv-reconnect", "ActiveState"), "active");
     // No token remains that could still admit anybody.
     let tokens = controller.boards[0].exec(&["rusty-kv", "token", "show"], 0);
@@ -82,6 +85,7 @@ fn form(controller: &Controller<'_>, versions: &Versions) {
     controller.boards[1..].iter().for_each(|board| drop(board.exec(&["systemctl", "stop", "rusty-kv"], 0)));
     controller.play("site", &[]).assert_success();
     controller.play("doctor", &[]).assert_success();
+
     controller
         .play("site", &["-e", "node_cluster_name=garden"])
         .assert_failure(&["A cluster keeps its name"]);
@@ -99,6 +103,7 @@ async fn capture(controller: &mut Controller<'_>) {
     let command = format!(r#"file={GIVEN}/photo.png; cat "$file""#);
     let cameras = serde_json::json!({"capture_cameras": {"garden": {"every": "2s", "command": command}}});
     let setting = ["--limit", "laptop", "-e", &cameras.to_string()];
+
     controller.play("site", &[&setting[..], &["--check"]].concat()).assert_success();
     controller.play("site", &setting).assert_success();
     let list = async || controller.boards[0].exec(&["rusty-kv", "list", "cams/garden/"], 0);
@@ -106,6 +111,7 @@ async fn capture(controller: &mut Controller<'_>) {
     eventually(120, "a picture arrives", list, |keys| keys.contains("Z.png")).await;
     laptop.exec(&["env", "HOME=/var/lib/rusty-kv-capture-garden", "rusty-kv", "get", "photo"], 5);
     assert_eq!(controller.play("site", &setting).assert_success().steps_that_changed(), [""; 0]);
+
     controller.play("site", &setting[..2]).assert_success();
     assert_eq!(laptop.property("rusty-kv-capture@garden", "ActiveState"), "inactive");
     controller.laptop_captures = false;
@@ -118,19 +124,21 @@ async fn change_a_setting(controller: &Controller<'_>) {
     let recorder = Recorder::start(controller, "a changed setting").await;
     let processes = controller.processes();
     let setting = ["-e", r#"{"node_config": {"limits": {"max_uploads": 5}}}"#];
+
     controller.interrupt("site", &setting, "Start the node", 2);
     controller.play("site", &setting).assert_success();
     assert!(
         controller.processes().iter().zip(&processes).all(|(now, before)| now != before),
         "every node runs with it"
     );
+
     assert_eq!(controller.play("site", &setting).assert_success().steps_that_changed(), [""; 0]);
     recorder.verify().await;
 }
 
 /// One board holds the address while the variables are set, and none afterwards. `cluster set` then still works.
 async fn share_an_address(controller: &Controller<'_>) {
-    // The engine hands out the addresses of the test's network from the lowest.
+    // Docker assigns addresses from the start of its range, so this one is free.
     let [a, b, c, _] = controller.boards[0].address().parse::<Ipv4Addr>().unwrap().octets();
     let address = Ipv4Addr::new(a, b, c, 250).to_string();
     let holders = async || {
@@ -138,6 +146,7 @@ async fn share_an_address(controller: &Controller<'_>) {
             controller.boards.iter().map(|board| board.exec(&["ip", "address", "show", "to", &address], 0));
         listed.filter(|listed| !listed.is_empty()).count()
     };
+
     let before = ["-e", r#"{"node_config": {"limits": {"max_uploads": 5}}}"#];
     let shared = format!("node_shared_name=cams node_shared_address={address}");
     let setting = [&before[..], &["-e", &shared]].concat();
@@ -152,13 +161,14 @@ async fn share_an_address(controller: &Controller<'_>) {
         let state = ["ActiveState", "UnitFileState"].map(|name| board.property("rusty-kv-address", name));
         assert_eq!(state, ["active", "enabled"]);
     }
+
     controller.boards[0].exec(&["rusty-kv", "cluster", "set", "--shared-address", &address], 0);
     eventually(60, "one board holds the cluster's address", holders, |holders| *holders == 1).await;
     controller.boards[0].exec(&["rusty-kv", "cluster", "set", "--shared-address", "off"], 0);
 }
 
-/// One board has the disk. The directory is set, changed and removed, and check mode says so each time before
-/// it happens. No node is restarted.
+/// Only one board has a backup disk. The backup directory is set, changed and removed, and check mode
+/// predicts each change. No node is restarted.
 fn back_up_every_night(controller: &Controller<'_>) {
     let processes = controller.processes();
     let with_disk = &controller.boards[1];
@@ -171,6 +181,7 @@ fn back_up_every_night(controller: &Controller<'_>) {
             .map(String::from)
             .collect::<Vec<_>>()
     };
+
     let step = |name: &str| format!("rusty_kv.cluster.node : {name}: {}", with_disk.name);
     let (stop, start) = (step("Stop the others"), step("Back up every night"));
     let (first, second) = ("rusty-kv-backup@srv-first.timer", "rusty-kv-backup@srv-my\\x2dpis.timer");
@@ -179,15 +190,18 @@ fn back_up_every_night(controller: &Controller<'_>) {
         ("/srv/my-pis", &[&stop, &start], &[second]),
         ("", &[&stop], &[]),
     ];
+
     for (dir, steps, expected) in cases {
         let dir = format!("{{{{ '{dir}' if inventory_hostname == '{}' else '' }}}}", with_disk.name);
         let setting =
             serde_json::json!({ "node_backup_dir": dir, "node_config": { "limits": { "max_uploads": 5 } } });
         let setting = ["-e", &setting.to_string()];
+
         let before = timers();
         let dry_run = controller.play("site", &[&setting[..], &["--check"]].concat()).assert_success();
         assert_eq!(dry_run.steps_that_changed().iter().collect::<Vec<_>>(), steps);
         assert_eq!(timers(), before);
+
         let done = controller.play("site", &setting).assert_success();
         assert_eq!(done.steps_that_changed().iter().collect::<Vec<_>>(), steps);
         assert_eq!(timers(), expected);
@@ -212,11 +226,13 @@ async fn upgrade(controller: &Controller<'_>, versions: &Versions) {
         controller.play("upgrade", &[&setting[..], &["--check", "--diff"]].concat()).assert_success();
     assert!(dry_run.text.contains("+max_uploads = 6"), "{}", dry_run.text);
     assert_eq!(controller.processes(), processes);
+
     let start = Instant::now();
     let done = controller.play("upgrade", &setting).assert_success();
     println!("three boards were upgraded in {:.0?}", start.elapsed());
     assert_eq!(controller.versions(), ["9.0.1"; 3]);
     assert_eq!(done.steps_that_changed(), dry_run.steps_that_changed());
+
     let changed = done.steps_that_changed();
     let started: Vec<&str> = changed
         .iter()
@@ -247,6 +263,7 @@ async fn upgrade(controller: &Controller<'_>, versions: &Versions) {
     let mut mixed = controller.versions();
     mixed.sort();
     assert_eq!(mixed, ["9.0.1", "9.0.1", "9.0.2"]);
+
     controller.play("site", &[&setting[..], &["-e", "node_version=9.0.1"]].concat()).assert_success();
     assert_eq!(controller.versions(), ["9.0.1"; 3]);
     recorder.verify().await;

@@ -49,7 +49,7 @@ fn argument_specs_match_defaults() {
     assert!(looked_at >= 4, "each role has one");
 }
 
-/// Parsed by the Python of the Ansible installation.
+/// Parses a YAML file with the Python of the Ansible installation.
 fn yaml(path: &Path) -> Json {
     let mut python = Command::new(target_dir().join("ansible/venv/bin/python"));
     let output = python
@@ -87,9 +87,11 @@ async fn form(controller: &Controller<'_>) {
             .map(|board| scope.spawn(move || board.install("rusty-kv")))
             .map(|done| done.join().unwrap())
     });
+
     let token = token_in(&first.exec(&["rusty-kv", "cluster", "create"], 0));
     second.exec(&["rusty-kv", "cluster", "join", &token], 0);
     eventually(LIMIT_S, "both vote", async || voters(first), |voters| voters == &["pi1", "pi2"]).await;
+
     let laptop = controller.laptop.as_ref().unwrap();
     laptop.install("rusty-kv-cli");
     let token = token_in(&first.exec(&["rusty-kv", "token", "new", "--client"], 0));
@@ -103,6 +105,7 @@ async fn mirror(controller: &Controller<'_>, testbed: &Testbed) {
     let boards = &controller.boards;
     boards.iter().for_each(|board| drop(board.shell(&format!("sudo install {GIVEN}/rclone /usr/bin/"))));
     boards[0].shell("sudo rusty-kv bucket create cams && sudo rusty-kv set cams/1.txt one");
+
     let wanted = serde_json::json!({
         "node_mirrors": {"offsite": {"prefix": "cams/", "to": "away:it's here", "options": "--bwlimit 1M"}},
         "node_rclone_config": "[away]\ntype = alias\nremote = /srv\ntoken = first\n",
@@ -111,17 +114,20 @@ async fn mirror(controller: &Controller<'_>, testbed: &Testbed) {
         let steps = controller.play("site", more).assert_success().steps_that_changed();
         steps.iter().filter(|step| step.contains("mirror") || step.contains("remotes")).count()
     };
+
     assert!(changes(&["-e", &wanted.to_string()]) > 0);
     let has_arrived =
         async || boards.iter().any(|board| board.run(&["cat", "/srv/it's here/1.txt"]).stdout == b"one");
     eventually(LIMIT_S, "the file is at the remote", has_arrived, |has| *has).await;
-    // rclone renews a token. It stays until the owner gives another one.
+
+    // A token that rclone has renewed stays until the owner gives another one.
     let remotes = "/etc/rusty-kv/mirror/rclone.conf";
     boards[0].exec(&["sed", "-i", "s/first/renewed/", remotes], 0);
     assert_eq!(changes(&["-e", &wanted.to_string()]), 0);
     boards[0].exec(&["grep", "-x", "token = renewed", remotes], 0);
     assert!(changes(&["-e", &wanted.to_string().replace("first", "second")]) > 0);
     boards[0].exec(&["grep", "-x", "token = second", remotes], 0);
+
     assert_eq!(changes(&[]), boards.len(), "each board stops it");
     boards[0].shell("sudo rusty-kv mirror remove offsite && sudo rusty-kv delete cams/1.txt");
 }
@@ -164,6 +170,7 @@ async fn add(controller: &Controller<'_>) {
     new.exec(&["mkdir", "-p", JOURNAL_DIR], 0);
     new.write(&format!("{JOURNAL_DIR}/{}", JOURNAL_IN_MEMORY.0), JOURNAL_IN_MEMORY.1);
     new.exec(&["systemctl", "restart", "systemd-journald"], 0);
+
     // A container may not run these programs, and its kernel may lack the feature.
     for program in ["modprobe", "zramctl", "mkswap", "swapon"] {
         let path = format!("/usr/local/sbin/{program}");
@@ -176,6 +183,7 @@ async fn add(controller: &Controller<'_>) {
         );
         new.exec(&["chmod", "+x", &path], 0);
     }
+
     let before = settings(new);
     let add =
         |more: &[&str]| controller.play("add_node", &[more, &["-e", "node=pi3"]].concat()).assert_success();
@@ -187,6 +195,7 @@ async fn add(controller: &Controller<'_>) {
         dry_run.text
     );
     assert_eq!(settings(new), before);
+
     let start = Instant::now();
     let done = add(&["-e", TUNED]);
     println!("a board was tuned and has joined after {:.0?}", start.elapsed());
@@ -250,13 +259,14 @@ async fn pull_a_plug(controller: &Controller<'_>) {
     run.assert_success();
 }
 
-/// The card is lost together with the board. There are never more than three voters in the meantime.
+/// Replaces a board that is lost together with its card. There are never more than three voters meanwhile.
 async fn replace(controller: &mut Controller<'_>) {
     drop(controller.boards.remove(1));
     let new = controller.flash(&["pi2"]).await.remove(0);
     controller.boards.insert(1, new);
     controller.write_inventory();
     forget(controller);
+
     let tokens = good_tokens(&controller.boards[0]);
     let replace = || controller.play("replace_node", &["-e", "node=pi2"]);
     let start = Instant::now();
@@ -270,6 +280,7 @@ async fn replace(controller: &mut Controller<'_>) {
         (play.join().unwrap(), most)
     });
     println!("a board has replaced a dead one after {:.0?}", start.elapsed());
+
     run.assert_success();
     assert_eq!(most, 3);
     assert_eq!(voters(&controller.boards[1]), ["pi1", "pi2", "pi3"]);
@@ -288,6 +299,7 @@ fn remove(controller: &mut Controller<'_>) {
     controller.boards[2].cut_power();
     forget(controller);
     controller.play("doctor", &[]).assert_failure(&["is unreachable"]);
+
     controller
         .play("remove_node", &["-e", "node=pi2", "-e", "sure=true"])
         .assert_failure(&["only 1 of 2 voters would be working", "pi3"]);
@@ -296,6 +308,7 @@ fn remove(controller: &mut Controller<'_>) {
     assert_eq!(voters(&controller.boards[0]), ["pi1", "pi2"]);
     drop(controller.boards.pop());
     controller.write_inventory();
+
     let timer = "rusty-kv-backup@srv-home.timer";
     controller.boards[1].exec(&["systemctl", "enable", "--now", timer], 0);
     for _again in 0..2 {
@@ -305,9 +318,10 @@ fn remove(controller: &mut Controller<'_>) {
     for unit in ["rusty-kv", timer] {
         assert_eq!(controller.boards[1].property(unit, "ActiveState"), "inactive", "{unit}");
     }
+
     // A single node has no other member to ask.
     controller.play("site", &["--limit", "pi1", "-e", "node_allow_interruption=true"]).assert_success();
-    // If this were ignored, the cluster would rely on a vote that does not exist.
+    // A removed node is refused. Otherwise the cluster would rely on a vote that does not exist.
     controller
         .play("add_node", &["-e", "node=pi2"])
         .assert_failure(&["pi2 is not a member of the cluster", "reset --tags reset --limit pi2"]);
@@ -319,16 +333,19 @@ fn reset(controller: &Controller<'_>) {
     let reset = |more: &[&str]| controller.play("reset", &[more, &["--tags", "reset"]].concat());
     let before = data();
     assert!(before.contains("cluster_id"));
+
     controller.play("reset", &[]).assert_success();
     reset(&["--limit", "pi2"]).assert_failure(&["Nothing was deleted"]);
     reset(&["--limit", "pi1", "-e", "reset_sure=delete"])
         .assert_failure(&["pi1 is an active member", "remove_node -e node=pi1"]);
     assert_eq!(data(), before);
+
     reset(&["--limit", "pi2", "-e", "reset_sure=delete"]).assert_success();
     assert_eq!(
         (data().as_str(), controller.boards[1].property("rusty-kv", "ActiveState").as_str()),
         ("", "active")
     );
+
     // If all boards are reset at once, they need not be removed one by one.
     reset(&["-e", "reset_sure=delete"]).assert_success();
     controller.boards[0].exec(&["sh", "-c", "! rusty-kv list"], 0);

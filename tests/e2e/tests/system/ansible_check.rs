@@ -14,6 +14,7 @@ async fn check_reports_and_cleans_up() {
     let testbed = Testbed::set_up("ansible-check", Debian::Trixie);
     let controller = Controller::with_three_boards_and_laptop(&testbed).await;
     form(&controller.boards, controller.laptop.as_ref().unwrap());
+
     let first = &controller.boards[0];
     sh(first, "for key in private-key _benchmark/private powertest/private; do rusty-kv set $key 1; done");
     let (keys, processes) = (sh(first, KEYS), controller.processes());
@@ -67,6 +68,7 @@ fn assert_report(controller: &Controller<'_>, expected: &[&str]) {
     for text in expected {
         assert!(report.contains(text), "{text}");
     }
+
     let address = controller.boards[0].address();
     let subnet = address.trim_end_matches(|c: char| c.is_ascii_digit());
     for text in ["private", subnet, "keys are left"] {
@@ -78,11 +80,13 @@ fn form(boards: &[Board<'_>], laptop: &Board<'_>) {
     for board in boards {
         board.install("rusty-kv");
     }
+
     let token = token_in(&sh(&boards[0], "rusty-kv cluster create"));
     for board in &boards[1..] {
         board.exec(&["rusty-kv", "cluster", "join", &token], 0);
     }
     sh(&boards[0], "timeout 120 sh -c 'until rusty-kv can-stop; do sleep 1; done'");
+
     let token = token_in(&sh(&boards[0], "rusty-kv token new --client"));
     laptop.install("rusty-kv-cli");
     laptop.shell(&format!("rusty-kv login {token}"));

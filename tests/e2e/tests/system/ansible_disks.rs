@@ -24,6 +24,7 @@ async fn move_to_disks() {
     controller.boards = controller.flash(&BOARDS).await;
     controller.write_inventory();
     form(&controller.boards);
+
     let [first, second] = [&controller.boards[0], &controller.boards[1]];
     sh(second, "head -c 5M /dev/urandom >/srv/video && rusty-kv upload video /srv/video", 0);
     let recorder = Recorder::start(&controller, "a move to disks").await;
@@ -57,6 +58,7 @@ async fn by_hand(board: &Board<'_>, other: &Board<'_>) {
     sh(board, "mount /dev/sda1 /mnt && touch /mnt/holiday && umount /mnt", 0);
     assert!(sh(board, MOVE, 1).contains("is not empty"));
     sh(board, "mount /dev/sda1 /mnt && rm /mnt/holiday && umount /mnt", 0);
+
     sh(other, "systemctl stop rusty-kv", 0);
     assert!(sh(board, MOVE, 1).contains("cannot spare"));
     sh(other, &format!("systemctl start rusty-kv && {HEALTHY}"), 0);
@@ -75,7 +77,7 @@ async fn by_hand(board: &Board<'_>, other: &Board<'_>) {
     sh(board, &format!("{GIVEN}/without_udev && systemctl start rusty-kv && {HEALTHY}"), 0);
 }
 
-/// Unlike [`Board::booted`], this accepts units that have failed.
+/// Cuts the power and waits for the boot. Unlike [`Board::booted`], this accepts units that have failed.
 async fn reboot(board: &Board<'_>) {
     board.cut_power();
     board.restore_power();

@@ -43,7 +43,7 @@ done
 echo "$n"
 "#;
 
-/// With revisions and hashes.
+/// Lists the keys that `STORE` wrote, with their revisions and hashes.
 const LIST: &str = "./old -o json list | grep -e cams/front -e cams/note -e cams/medium -e motto";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -62,6 +62,7 @@ async fn upgrade(debian: Debian) {
     let Some(previous) = env::var_os(PREVIOUS_VARIABLE) else {
         panic!("set {PREVIOUS_VARIABLE} to a directory with the previous release's packages");
     };
+
     let testbed = Testbed::set_up("upgrade", debian);
     copy_dir(Path::new(&previous), &testbed.given().join("previous"));
     fs::copy(PHOTO, testbed.given().join("photo.png")).unwrap();
@@ -74,11 +75,13 @@ async fn upgrade(debian: Debian) {
         status["can_lose"] == 1 && status["feature_level"] == status["members"][0]["feature_level"]
     };
     let before = eventually(60, "three voters", async || status(&boards[0]), is_ready).await;
+
     let installed = controller.versions();
     // Until the next release gets its number, apt would see nothing to upgrade.
     if of_members(&before, "version") == [VERSION; 3] {
         testbed.publish_as("99.0.0");
     }
+
     boards[0].exec(&["rusty-kv", "bucket", "create", "cams", "--keep", "30d"], 0);
     let key = json(&boards[0], &["key", "new", "viewer", "--role", "read", "--allow-http"]);
     let credentials = format!("{}:{}", key["id"].as_str().unwrap(), key["secret"].as_str().unwrap());
@@ -94,6 +97,7 @@ async fn upgrade(debian: Debian) {
         laptop.shell("touch stop");
         (run.assert_success(), uploads.join().expect("no upload fails"))
     });
+
     let level = |status: &Value| status["feature_level"].as_u64().unwrap();
     let is_current = |status: &Value| level(status) >= level(&before) && is_ready(status);
     let after = eventually(30, "the feature level is set", async || status(&boards[0]), is_current).await;
@@ -109,6 +113,7 @@ async fn upgrade(debian: Debian) {
     assert_eq!(of_members(&after, "version"), [VERSION; 3]);
     assert_eq!(of_members(&after, "node_id"), of_members(&before, "node_id"));
     assert_eq!(laptop.shell("rusty-kv --version").trim(), format!("rusty-kv {VERSION}"));
+
     // The playbook would have replaced a login that no longer works.
     assert!(!run.steps_that_changed().iter().any(|step| step.contains("Make a token")), "{}", run.text);
     assert_eq!(laptop.shell(LIST), listed);
@@ -133,13 +138,16 @@ fn form(boards: &[Board<'_>], laptop: &Board<'_>) {
         board.shell(&[install("rusty-kv-cli"), install("rusty-kv")].join("\n"));
         board.write("/etc/rusty-kv/conf.d/50-ansible.toml", ANSIBLE_TOML.as_bytes());
     }
+
     // dpkg stops to ask about an edited file that the new package changes too, unless it is told what to do.
     boards[1].shell(&format!("echo '# edited' | sudo tee -a {CONFFILE}"));
     boards.iter().for_each(|board| drop(board.exec(&["systemctl", "restart", "rusty-kv"], 0)));
+
     let token = token_in(&boards[0].exec(&["rusty-kv", "cluster", "create"], 0));
     for board in &boards[1..] {
         board.exec(&["rusty-kv", "cluster", "join", &token], 0);
     }
+
     let token = token_in(&boards[0].exec(&["rusty-kv", "token", "new", "--client"], 0));
     laptop.shell(&install("rusty-kv-cli"));
     laptop.shell(&format!("cp /usr/bin/rusty-kv old; cp {GIVEN}/photo.png .; ./old login {token}"));

@@ -123,6 +123,7 @@ fn optional_instructions_are_gated() {
         for (extension, functions) in &users {
             println!("{program}: {extension} in {} functions", functions.len());
         }
+
         let is_called_anywhere = |extension: &str, function: &str| {
             !CALLED_WHERE_KNOWN.iter().any(|(known, part)| *known == extension && function.contains(part))
         };
@@ -132,6 +133,7 @@ fn optional_instructions_are_gated() {
             .filter(|(extension, function)| is_called_anywhere(extension, function))
             .collect();
         assert!(unasked.is_empty(), "{program}: {unasked:#?}");
+
         // Each program contains such functions. If none is found, the test examines the wrong data.
         assert!(users.contains_key("LSE") && users.contains_key("AES"), "{program}: {users:#?}");
         let has_fast_crc32c =
@@ -162,6 +164,7 @@ fn no_planted_faults_or_custom_allocator() {
         for fault in ["RUSTY_KV_PLANTED", "no-directory-sync", "local-reads", "is_planted"] {
             assert!(!holds(fault), "{program} contains a planted fault: {fault}");
         }
+
         let symbols = tool("nm", &[], program);
         assert!(symbols.contains(" main\n"), "{program}: it has no symbols");
         // jemalloc assumes the page size of the machine on which it was built, and crashes if pages are
@@ -173,7 +176,7 @@ fn no_planted_faults_or_custom_allocator() {
     }
 }
 
-/// Parsed, so that versions are compared numerically.
+/// Splits a version into its numbers, so that versions are compared numerically.
 fn numbers(version: &str) -> Vec<u32> {
     version.split('.').map_while(|part| part.parse().ok()).collect()
 }
@@ -266,6 +269,7 @@ fn copy_without_crypto(program: &str, dir: &Path) -> PathBuf {
             bytes.fill(0);
         }
     }
+
     fs::write(&copy, content).unwrap();
     copy
 }
@@ -293,6 +297,7 @@ async fn upload_and_fail_over(test: &str, discovery: Discovery, emulator: &Emula
         let output = client.current_dir(&home).env_clear().env("HOME", &home).output().unwrap();
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     };
+
     cli(&["upload", KEY, &picture.to_string_lossy()]);
     cluster.nodes[leader].kill();
     cli(&["download", KEY, "restored.png"]);

@@ -22,7 +22,7 @@ const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png
 const UNIT: &str = "rusty-kv";
 /// Enough for booting, discovery and an election, all on a slow machine.
 const LIMIT_S: u64 = 90;
-/// The WatchdogSec of the service is half a minute. systemd then aborts it, and waits before it restarts it.
+/// The service's `WatchdogSec` is half a minute. systemd then aborts the node, and waits before the restart.
 const WATCHDOG_LIMIT_S: u64 = 120;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -32,6 +32,7 @@ async fn cluster_survives_board_failures() {
     testbed.publish();
     fs::copy(PHOTO, testbed.given().join("photo.png")).unwrap();
     let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));
+
     let start = Instant::now();
     for board in &boards {
         board.booted().await;
@@ -52,6 +53,7 @@ async fn cluster_survives_board_failures() {
     lose_power(&boards).await;
     change_addresses(&boards).await;
     freeze(&boards).await;
+
     for board in &boards {
         assert!(
             board.run(&["rusty-kv", "get", "photo"]).stdout == fs::read(PHOTO).unwrap(),
@@ -70,12 +72,13 @@ fn install(board: &Board) {
     assert_eq!(board.property(UNIT, "ActiveState"), "active", "{}", board.name);
 }
 
-/// No addresses are configured: the boards find each other.
+/// Forms the cluster. No addresses are configured: the boards find each other.
 async fn form(boards: &[Board<'_>]) {
     let token = token_in(&boards[0].exec(&["rusty-kv", "cluster", "create"], 0));
     for board in &boards[1..] {
         board.exec(&["rusty-kv", "cluster", "join", &token], 0);
     }
+
     // While the third board becomes a voter, neither of the first two may fail.
     let members = async || boards[0].exec(&["rusty-kv", "member", "list"], 0);
     let settled = |list: &String| {
@@ -94,6 +97,7 @@ fn examine(boards: &[Board]) {
         let is = |name: &str, state: &str| {
             checks.iter().any(|check| check["name"] == name && check["state"] == state)
         };
+
         let mut of_the_board =
             checks.iter().filter(|check| check["name"] != "disk" && check["name"] != "clock");
         assert!(of_the_board.all(|check| check["state"] == "ok"), "{}: {report:#}", board.name);
@@ -112,12 +116,14 @@ async fn lose_power(boards: &[Board<'_>]) {
         |board: &&Board| listed.lines().any(|line| line.starts_with(&board.name) && line.contains("leads"));
     let leader = boards.iter().find(leads).unwrap_or_else(|| panic!("no leader: {listed}"));
     let other = boards.iter().find(|board| board.name != leader.name).unwrap();
+
     let start = Instant::now();
     leader.cut_power();
     write(other, "while one is off").await;
     println!("{} led and has lost its power: a write after {:.1?}", leader.name, start.elapsed());
     let found = other.exec(&["rusty-kv", "doctor", "--quiet"], 10);
     assert!(found.contains(&format!("{} does not answer", leader.name)), "{found}");
+
     leader.restore_power();
     leader.booted().await;
     check(boards, "while one is off");
@@ -142,9 +148,11 @@ async fn freeze(boards: &[Board<'_>]) {
     let board = &boards[1];
     let process = || board.property(UNIT, "MainPID");
     let frozen = process();
+
     let start = Instant::now();
     board.exec(&["kill", "-STOP", &frozen], 0);
     write(&boards[0], "while one is frozen").await;
+
     let replaced = async || (process(), board.property(UNIT, "ActiveState"));
     eventually(WATCHDOG_LIMIT_S, "systemd restarts it", replaced, |(pid, state)| {
         *pid != frozen && state == "active"
@@ -153,18 +161,20 @@ async fn freeze(boards: &[Board<'_>]) {
     println!("{} was frozen, and restarted after {:.1?}", board.name, start.elapsed());
     board.exec(&["journalctl", "--quiet", "--unit", UNIT, "--grep", "Watchdog timeout"], 0);
     check(boards, "while one is frozen");
+
     // The other nodes have sent their watchdog messages all the time.
     let restarts =
         boards.iter().filter(|other| other.name != board.name).map(|other| other.property(UNIT, "NRestarts"));
     assert_eq!(restarts.collect::<Vec<_>>(), ["0", "0"]);
 }
 
-/// There is no other node to which leadership could be transferred, so the node must not wait for that.
+/// Stops the last running node. It must not wait for a leadership transfer, because no other node is left.
 fn stop_the_last(boards: &[Board<'_>]) {
     let (last, others) = boards.split_first().expect("there are boards");
     for other in others {
         other.cut_power();
     }
+
     let start = Instant::now();
     last.exec(&["systemctl", "stop", UNIT], 0);
     println!("the last one is stopped within {:.1?}", start.elapsed());

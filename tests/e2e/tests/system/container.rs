@@ -29,6 +29,7 @@ HTTPServer(("", 8000), Receiver).serve_forever()'"#;
 async fn data_outlives_the_container() {
     let containers = ProductContainers::set_up("container");
     start_cluster_of_one(&containers).await;
+
     let process = run(&mut containers.exec("pi1", &["cat", "/proc/1/status"]));
     assert!(process.contains("rusty-kvd") && process.contains("Uid:\t50051\t50051"), "{process}");
     let roots = run(&mut containers.exec("pi1", &["cat", "/etc/ssl/certs/ca-certificates.crt"]));
@@ -53,6 +54,7 @@ async fn data_outlives_the_container() {
 async fn one_node_grows_to_three() {
     let containers = ProductContainers::set_up("container-grow");
     start_cluster_of_one(&containers).await;
+
     let token = token_in(&run(&mut containers.exec("pi1", &["rusty-kv", "token", "new"])));
     for node in ["pi2", "pi3"] {
         containers.start(node);
@@ -83,6 +85,7 @@ async fn notifications_reach_a_local_name() {
         .start_with("pi1", &[&avahi, "--dns=127.0.0.1", "--dns-option=timeout:1", "--dns-option=attempts:1"]);
     health_becomes(&containers, "pi1", "healthy").await;
     run(&mut containers.exec("pi1", &["rusty-kv", "cluster", "create"]));
+
     succeeds_soon(&containers, "pi1", &["rusty-kv", "notify", "add", "http://receiver.local:8000/hook"])
         .await;
     succeeds_soon(&containers, "pi1", &["rusty-kv", "notify", "test"]).await;
@@ -96,6 +99,7 @@ async fn compose_shows_a_picture_across_down_and_up() {
     let containers = ProductContainers::set_up("container-compose");
     let has_compose = containers.compose(&["version"]).output().is_ok_and(|output| output.status.success());
     assert!(has_compose, "Docker Compose is missing; run `cargo xtask test container`");
+
     let dir = release_dir().unwrap_or_else(|| PathBuf::from(TOP));
     let mut file = fs::read_to_string(dir.join("compose.yaml")).unwrap();
     let addresses = free_ports::<3>().map(|port| format!("127.0.0.1:{port}"));
@@ -112,13 +116,14 @@ async fn compose_shows_a_picture_across_down_and_up() {
     for address in &addresses {
         assert_serves_photo(address, &cookie).await;
     }
+
     let stat = compose(&["exec", "-T", "node2", "rusty-kv", "--json", "stat", KEY]);
     let stat: serde_json::Value = serde_json::from_str(&stat).unwrap();
     let thumbnail = Request::new(&addresses[0], "GET", "-/thumbnail").query("key", KEY);
     let thumbnail = thumbnail.query("revision", &stat["modify_revision"].to_string());
     assert_eq!(get(thumbnail, &cookie).await.header("content-type"), Some("image/jpeg"));
 
-    // In another order, so that the nodes get each other's addresses.
+    // Restart in another order, so that the nodes get each other's addresses.
     compose(&["down"]);
     for node in ["node3", "node1", "node2"] {
         compose(&["up", "--detach", node]);
@@ -135,13 +140,14 @@ async fn compose_shows_a_picture_across_down_and_up() {
 /// Starts `pi1`, and stores the photo there.
 async fn start_cluster_of_one(containers: &ProductContainers) {
     containers.start("pi1");
-    // It is healthy before it belongs to a cluster.
+    // A node is healthy before it belongs to a cluster.
     health_becomes(containers, "pi1", "healthy").await;
     run(&mut containers.exec("pi1", &["rusty-kv", "cluster", "create"]));
     run(containers.exec("pi1", &["rusty-kv", "upload", KEY, "-"]).stdin(File::open(PHOTO).unwrap()));
 }
 
-/// A node that ignores SIGTERM is killed after the stop timeout, and has another exit code.
+/// Stops a node, which must exit with 0. One that ignores SIGTERM is killed after the stop timeout, and has
+/// another exit code.
 #[track_caller]
 fn stop(containers: &ProductContainers, node: &str) {
     containers.docker(&["stop"], node);
@@ -170,6 +176,7 @@ async fn log_in(containers: &ProductContainers, address: &str) -> String {
     let link = String::from_utf8_lossy(&output.stdout);
     let pass = link.trim().strip_prefix(&format!("http://{address}/#pass="));
     let pass = pass.unwrap_or_else(|| panic!("no link: {}", output_text(&output)));
+
     let login = Request::new(address, "POST", "-/login").header("sec-fetch-site", "same-origin");
     let session =
         login.header("authorization", &format!("Bearer {pass}")).send().await.unwrap().expect("200");
@@ -181,14 +188,14 @@ async fn assert_serves_photo(address: &str, cookie: &str) {
     assert!(response.body == fs::read(PHOTO).unwrap(), "{address} returned something else");
 }
 
-/// Retries while the node is starting or busy.
+/// Sends a request with the session's cookie, and retries while the node is starting or busy.
 async fn get(request: Request, cookie: &str) -> Response {
     let request = request.header("sec-fetch-site", "same-origin").header("cookie", cookie);
     let answered = |response: &std::io::Result<Response>| response.as_ref().is_ok_and(|it| it.status != 503);
     eventually(LIMIT_S, "the node responds", || request.send(), answered).await.unwrap().expect("200")
 }
 
-/// Returns the standard output.
+/// Runs a command that must succeed, and returns its standard output.
 #[track_caller]
 fn run(command: &mut Command) -> String {
     let output = command.output().unwrap();

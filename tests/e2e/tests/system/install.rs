@@ -28,6 +28,7 @@ async fn archive_runs_the_example() {
     download(&archive);
     let page = format!("{name}/share/doc/rusty-kv-cli/docs/recovery.md");
     on_this_machine(&testbed.given(), &format!("tar --list --file {archive} {page}"));
+
     // Only a release is signed.
     if release_dir().is_some() {
         for file in ["rusty-kv.asc", "SHA256SUMS", "SHA256SUMS.asc"] {
@@ -36,6 +37,7 @@ async fn archive_runs_the_example() {
         let verified = on_this_machine(&testbed.given(), VERIFY);
         assert!(verified.contains(&format!("{archive}: OK")), "{verified}");
     }
+
     run_example(&testbed, &format!("tar xzf {GIVEN}/{archive}"), &name).await;
 }
 
@@ -61,6 +63,7 @@ async fn run_example(testbed: &Testbed, install: &str, folder: &str) {
         pc.shell("rusty-kv --version; rusty-kvd --version"),
         format!("rusty-kv {VERSION}\nrusty-kvd {VERSION}\n")
     );
+
     for board in boards {
         board.shell(&format!("setsid {START} >log 2>&1 &"));
         let log = async || board.shell("cat log || true");
@@ -88,6 +91,7 @@ async fn run_example(testbed: &Testbed, install: &str, folder: &str) {
     first.shell("rusty-kv camera add front");
     assert!(first.shell("rusty-kv camera list").contains("front"));
     assert!(first.shell("rusty-kv page").contains(":50080/#pass="));
+
     let key: Value = serde_json::from_str(&first.shell("rusty-kv --quiet -o json key new laptop")).unwrap();
     let (id, secret) = (key["id"].as_str().unwrap(), key["secret"].as_str().unwrap());
     fs::write(testbed.given().join("ca.pem"), pc.shell("rusty-kv --quiet ca export")).unwrap();

@@ -28,6 +28,7 @@ fn no_planted_faults() {
     let scratch = Scratch::new("shipped");
     let programs = unpack_programs(scratch.path());
     assert!(programs.len() >= 2, "{programs:?}");
+
     let found = |words: &[String]| {
         let mut grep = Command::new("grep");
         grep.args(["--text", "--fixed-strings", "--only-matching", "--regexp", &words.join("\n")])
@@ -57,6 +58,7 @@ fn names_of_faults() -> Vec<String> {
         let words = text.split('"').filter(|word| word.contains('-')).filter(is_name);
         variants.chain(words).map(String::from).collect()
     };
+
     let names = ["raft/src/planted.rs", "node/src/planted.rs"].map(names_in).concat();
     for known in ["VoteBeforeSync", "Canary", "LocalReads", "local-reads"] {
         assert!(names.iter().any(|name| name == known), "{known} is missed among {names:?}");
@@ -89,6 +91,7 @@ fn install(board: &Board<'_>) {
     assert!(recommended.contains("keepalived"), "{recommended}");
     let status = board.exec(&["systemctl", "status", "--no-pager", "--lines=0", UNIT], 0);
     assert!(status.contains("sudo rusty-kv cluster create"), "{status}");
+
     let listeners = board.exec(&["ss", "--listening", "--tcp", "--numeric", "--processes"], 0);
     let own: Vec<&str> = listeners.lines().filter(|line| line.contains("rusty-kvd")).collect();
     // The port for HTTP serves nobody before there is an access key.
@@ -108,9 +111,10 @@ async fn upgrade_remove_and_purge() {
         install(board);
     }
     let [pi1, pi2, pi3] = &boards;
+
     testbed.publish_as("99.0.1");
     let before = process(pi1);
-    // As a version left it that did not enable the unit.
+    // Imitate an earlier version, which did not enable the unit.
     pi1.shell(&format!("sudo systemctl disable --now {ADDRESS_UNIT}"));
     pi1.shell(&format!("sudo find /var/lib/systemd -name '{ADDRESS_UNIT}.*' -delete"));
     upgrade(pi1);
@@ -134,14 +138,16 @@ async fn form(boards: &[Board<'_>; BOARDS]) {
     wait_healthy(first).await;
 }
 
-/// Leadership is transferred, and the user's settings and the data are kept.
+/// Upgrades the leader's board. Leadership is transferred, and the user's settings and the data are kept.
 async fn leaders_upgrade(testbed: &Testbed, leader: &Board<'_>) {
     leader.exec(&["rusty-kv", "leader", "transfer", &leader.name], 0);
     leader.write("/etc/rusty-kv/conf.d/own.toml", OWN_SETTINGS);
     let (before, id) = (process(leader), node_id(leader));
+
     testbed.publish_as("99.0.2");
     leader.exec(&["systemctl", "disable", ADDRESS_UNIT], 0);
     upgrade(leader);
+
     assert_eq!(leader.property(ADDRESS_UNIT, "UnitFileState"), "disabled");
     assert_ne!(process(leader), before);
     let journal = leader.exec(&["journalctl", "--no-pager", "--unit", UNIT], 0);
@@ -152,11 +158,12 @@ async fn leaders_upgrade(testbed: &Testbed, leader: &Board<'_>) {
     assert_eq!(leader.run(&["cat", "/etc/rusty-kv/conf.d/own.toml"]).stdout, OWN_SETTINGS);
 }
 
-/// The other two nodes are both needed then. The old process continues, whether apt or needrestart asks for a
-/// restart, and the message says how to complete the upgrade.
+/// With one board down, the quorum needs both other nodes. The old process continues, whether apt or
+/// needrestart asks for a restart, and the message says how to complete the upgrade.
 async fn upgrade_with_a_board_down(testbed: &Testbed, needed: &Board<'_>, down: &Board<'_>) {
     down.cut_power();
     let before = process(needed);
+
     testbed.publish_as("99.0.3");
     let by_apt = upgrade(needed);
     let by_needrestart = needed.exec(&["needrestart", "-r", "a"], 0);

@@ -9,11 +9,12 @@ use std::time::Duration;
 use crate::robustness::history::{History, Source, Span};
 use crate::robustness::site::NOTIFY_AFTER_S;
 
-/// A minute to raise the alert, the delay after a boot (the longest), and the period of the leader's checks.
+/// The time until an alert must be sent: a minute to raise it, the delay after a boot (the longest), and the
+/// period of the leader's checks.
 const ALERT_LIMIT: Duration = Duration::from_secs(60 + NOTIFY_AFTER_S * 5 / 2 + 5);
-/// For the delivery of a message, and for cameras that resume just after the heartbeat.
+/// Extra time for the delivery of a message, and for cameras that resume just after the heartbeat.
 const SLACK: Duration = Duration::from_secs(20);
-/// After a longer silence a call is missing: the heartbeat had stopped.
+/// A longer pause between two calls means that the heartbeat had stopped.
 const HEARTBEAT_PAUSE_MAX: Duration = Duration::from_secs(90);
 
 pub fn check(history: &History) -> Vec<String> {
@@ -26,11 +27,13 @@ pub fn check(history: &History) -> Vec<String> {
                 && around.to <= outage.to
                 && !history.announced().any(|(sent, span)| sent.is_critical && span.overlap(around).is_some())
         };
+
         let call = history.heartbeats.windows(2).find(is_false)?[1].as_secs();
         Some(format!(
             "no camera stored anything {outage}, but at {call} s the heartbeat went on without a critical alert"
         ))
     };
+
     outages.iter().filter_map(violation).collect()
 }
 
@@ -40,7 +43,7 @@ mod tests {
     use super::*;
     use crate::robustness::history::Notification;
 
-    /// The cameras store nothing from 100 s to `until`.
+    /// Returns whether the check passes if the cameras store nothing from 100 s to `until`.
     fn passes(until: u64, last_heartbeat: u64, notifications: Vec<Notification>) -> bool {
         let heartbeats = (0..=last_heartbeat).step_by(60).map(Duration::from_secs).collect();
         check(&History { heartbeats, notifications, ..with_outage(100..until) }).is_empty()

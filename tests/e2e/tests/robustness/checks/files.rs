@@ -2,7 +2,7 @@
 //! oldest first. The web page lists each file once.
 //!
 //! A listing is not atomic, and a move may be under way. So a file is gone only if two listings in a row lack
-//! it, and an older file has outlived it only if the second one has that.
+//! it, and an older file has outlived it only if the second listing has that older file.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,7 @@ pub fn check(history: &History) -> Vec<String> {
     let stored: Vec<&Upload> = history.uploads.iter().filter(|upload| upload.error.is_none()).collect();
     let mut expected = stored.clone();
     expected.retain(|upload| !history.deleted.contains(&upload.file));
+
     let mut previous = Span::default();
     for pair in history.listings.windows(2) {
         let (first, second) = (&pair[0], &pair[1]);
@@ -29,6 +30,7 @@ pub fn check(history: &History) -> Vec<String> {
         let is_emptied = !history.uploads.iter().any(|upload| is_left(&upload));
         // A rule may delete a file just after a move has copied it. The copy is then the next to be deleted.
         let is_moving = history.moves.iter().any(|moved| moved.overlap(when).is_some());
+
         for upload in gone {
             let why = match oldest {
                 _ if !is_evictable(upload) => "no rule applies to it".into(),
@@ -44,16 +46,19 @@ pub fn check(history: &History) -> Vec<String> {
     violations
 }
 
-/// Wrong bytes are never allowed. An error is, but only while faults happen or if the file is gone.
+/// Returns the violations among the reads. Wrong bytes are never allowed. An error is allowed only while the
+/// cameras are on, or if the file is gone.
 fn unreadable(history: &History) -> Vec<String> {
     let last = match &history.listings[..] {
         [.., before, last] if before.span.from >= history.observed.to => &last.files,
         _ => &BTreeSet::new(),
     };
+
     let mut violations = Vec::new();
     if last.is_empty() {
         violations.push("no files can be listed at the end".into());
     }
+
     for read in &history.reads {
         let what = match &read.result {
             ReadResult::WrongBytes => "has wrong bytes".into(),

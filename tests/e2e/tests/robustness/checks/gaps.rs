@@ -30,9 +30,11 @@ pub fn check(history: &History) -> Vec<String> {
 pub fn calm_spans(history: &History) -> Vec<Span> {
     let recent = |span: Span| Span { from: span.from, to: span.to.saturating_add(FAULT_FREE) };
     let faults: Vec<_> = history.faults.iter().map(|fault| (fault.board, recent(fault.span))).collect();
+
     let Span { from, to } = history.observed;
     let edges = faults.iter().flat_map(|(_, span)| [span.from, span.to]).chain([from, to]);
     let edges: Vec<Time> = edges.map(|at| at.clamp(from, to)).collect::<BTreeSet<_>>().into_iter().collect();
+
     let mut calm: Vec<Span> = Vec::new();
     for pair in edges.windows(2) {
         let hit = faults.iter().filter(|(_, span)| (span.from..span.to).contains(&pair[0]));

@@ -9,7 +9,7 @@ pub use gaps::calm_spans;
 
 use super::history::History;
 
-/// Of one check, the report lists no more than this.
+/// The report lists at most this many violations of each check.
 const VIOLATIONS_LISTED: usize = 6;
 
 type Check = fn(&History) -> Vec<String>;

@@ -5,20 +5,21 @@ use crate::robustness::history::{History, Span};
 use crate::robustness::status::Status;
 use crate::robustness::workload::CAMERAS;
 
-/// By docs/alerts.md these outlast their fault: until the node restarts, for ten minutes, while other buckets
-/// fill the disks, and for a day.
+/// The alerts that outlast their fault, according to docs/alerts.md. In this order, they last until the node
+/// restarts, for ten minutes, while other buckets fill the disks, and for a day.
 const LASTING_ALERTS: [&str; 4] = ["disk-damaged", "disk-slow", "disk-nearly-full", "trash-purged"];
 
 pub fn check(history: &History) -> Vec<String> {
     outstanding(history).into_iter().chain(unequal_states(&history.final_status)).collect()
 }
 
-/// What is still wrong at the end of the observed time.
+/// Returns the problems that remain at the end of the observed time.
 pub fn outstanding(history: &History) -> Vec<String> {
     let (status, mut wrong) = (&history.status.1, Vec::new());
     if !status.is_healthy() {
         wrong.push(format!("status is not healthy: {} {:?}", status.summary(), status.why));
     }
+
     for camera in CAMERAS {
         let gap = *history.gaps(|source| source == camera.source()).last().expect("the end is in a gap");
         if gap.length() > GAP_MAX {
@@ -26,9 +27,11 @@ pub fn outstanding(history: &History) -> Vec<String> {
             wrong.push(format!("the camera {} has not resumed {gap}: {error}", camera.protocol));
         }
     }
+
     for (alert, subject) in status.alerts.iter().filter(|(alert, _)| !LASTING_ALERTS.contains(&&**alert)) {
         wrong.push(format!("the alert {alert} {subject} has not ended"));
     }
+
     let is_open = |span: &Span| (span.from..span.to).contains(&history.observed.to);
     for (sent, span) in history.announced().filter(|(_, span)| is_open(span)) {
         if !status.alerts.contains(&(sent.alert.clone(), sent.subject.clone())) {
@@ -39,7 +42,7 @@ pub fn outstanding(history: &History) -> Vec<String> {
     wrong
 }
 
-/// For a cluster that nobody writes to.
+/// Returns a violation if the members' states differ or lack blobs. Nobody may be writing to the cluster.
 pub fn unequal_states(status: &Status) -> Option<String> {
     let states: Vec<_> =
         status.members.iter().map(|m| (m.applied_index, &m.state_hash, m.blobs_missing)).collect();

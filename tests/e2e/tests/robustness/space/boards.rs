@@ -18,9 +18,9 @@ use super::checks::Listing;
 use super::plan::{ALBUM, CAMERA_BUCKETS};
 use crate::robustness::site::{LOW_MARK_BYTES, scale_storage_down};
 
-/// Without the other files, they are so empty that no burst evicts anything.
+/// The sizes of the cards. Without the other files, they are so empty that no burst evicts anything.
 const CARD_BYTES: [u64; 3] = [740 << 20, 680 << 20, 720 << 20];
-/// Only on the first card.
+/// The space that other programs take, on the first card only.
 const PROGRAMS_BYTES: u64 = 100 << 20;
 const THIRD: usize = 2;
 pub const MARGIN_BYTES: u64 = LOW_MARK_BYTES / 2;
@@ -28,14 +28,15 @@ pub const MARGIN_BYTES: u64 = LOW_MARK_BYTES / 2;
 pub const FULL_FREE_BYTES: u64 = LOW_MARK_BYTES + MARGIN_BYTES;
 /// Growing files leave this much free, so that the node refuses nothing.
 const GROWING_FREE_BYTES: u64 = LOW_MARK_BYTES + MARGIN_BYTES / 4;
-/// A node looks at a nearly full card once a second. If it is late, the next check sees what it has evicted.
+/// How long the card must keep its margin to count as settled. A node looks at a nearly full card once a
+/// second. If the node is late, the next check sees what it has evicted.
 const QUIET: Duration = Duration::from_millis(1_500);
 const POLL: Duration = Duration::from_millis(100);
 const LIMIT: Duration = Duration::from_secs(90);
 
 pub struct Boards {
     pub cluster: Cluster,
-    /// One on each card, all of the same size.
+    /// The files that stand for everything else on the cards: one on each, all of the same size.
     other_files: Vec<File>,
     cards: Vec<Card>,
     endpoint: Endpoint,
@@ -49,6 +50,7 @@ impl Boards {
             .serving_http()
             .serving_ftp();
         let curl = Program::find("curl", cluster.path());
+
         let mut cards = Vec::new();
         for (index, bytes) in CARD_BYTES.into_iter().enumerate() {
             cards.push(Card::insert(cluster.path(), &format!("card{index}"), bytes));
@@ -57,12 +59,14 @@ impl Boards {
         let create = |card: &Card, name| File::create(card.seen_from_outside().join(name)).unwrap();
         fallocate(create(&cards[0], "programs"), FallocateFlags::empty(), 0, PROGRAMS_BYTES).unwrap();
         let other_files = cards.iter().map(|card| create(card, "other")).collect();
+
         scale_storage_down(&mut cluster);
         cluster.set("RUSTY_KV_STORAGE_THUMBNAIL_CACHE_MIB", "0");
         let cluster = cluster.formed().await;
         let key = cluster.access_key("user", &[]).await;
         let endpoint = cluster.endpoints(&key).remove(0);
         let boards = Boards { cluster, other_files, cards, endpoint, curl };
+
         boards.cluster.bucket(ALBUM).await;
         for bucket in CAMERA_BUCKETS {
             boards.command(&["bucket", "create", bucket, "--when-full", "delete-oldest", "--yes"]);
@@ -84,7 +88,7 @@ impl Boards {
         self.cluster.settled().await;
     }
 
-    /// Cuts the log first, so that the board needs a snapshot.
+    /// Starts the third board again. Cuts the log first, so that the board needs a snapshot.
     pub async fn bring_third_back(&mut self) {
         self.command(&["compact"]);
         self.cluster.nodes[THIRD].start();
@@ -99,16 +103,19 @@ impl Boards {
         self.command(&["leader", "transfer", &self.cluster.nodes[0].name]);
         fs::remove_dir_all(self.cards[THIRD].seen_from_outside().join("data")).unwrap();
         self.cards[THIRD].sync();
+
         let port = self.cluster.nodes[0].port;
         tc("qdisc add dev lo root handle 1: htb");
         tc(&format!("class add dev lo parent 1: classid 1:2 htb rate {megabits_per_s}mbit quantum 65536"));
         tc(&format!("filter add dev lo parent 1: protocol ip u32 match ip sport {port} 0xffff flowid 1:2"));
+
         self.cluster.nodes[THIRD].start();
         let new = self.cluster.wait_pending(THIRD).await;
         self.command(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}"), "--no-wait"]);
     }
 
-    /// Asks only the third board, because the first one's response would queue behind the snapshot.
+    /// Returns whether the new node votes and the old one is gone. Asks only the third board, because the
+    /// first one's response would queue behind the snapshot.
     pub async fn is_replaced(&self) -> bool {
         let Ok(third) = self.cluster.nodes[THIRD].kv().status().await else { return false };
         let votes = third.members.iter().any(|member| member.node_id == third.node_id && member.voter);
@@ -127,13 +134,14 @@ impl Boards {
         self.other_files[0].metadata().expect("it is mounted").len()
     }
 
-    /// The other files grow only as fast as the nodes make space.
+    /// Resizes the other files. They grow only as fast as the nodes make space.
     pub async fn set_other_bytes(&self, bytes: u64) {
         let kept = bytes.min(self.other_bytes());
         for file in &self.other_files {
             file.set_len(kept).unwrap();
             file.sync_all().unwrap();
         }
+
         let grow = async || {
             let length = self.other_bytes();
             let free = self.other_files.iter().map(free_bytes).min().expect("there are cards");
@@ -210,6 +218,7 @@ impl Boards {
         let names: Vec<String> = (0..pieces.len()).map(|number| format!("piece{number}")).collect();
         let url = format!("ftp://127.0.0.1:{}/{key}", self.cluster.nodes[0].ftp.expect("it serves FTP"));
         let login = format!("{}:{}", self.endpoint.key.id, self.endpoint.key.secret);
+
         let mut args =
             vec!["--silent", "--show-error", "--fail-early", "--ftp-method", "nocwd", "--user", &login];
         args.extend(options);
@@ -217,6 +226,7 @@ impl Boards {
             fs::write(self.cluster.path().join(name), piece).unwrap();
             args.extend(["--upload-file", name, &url]);
         }
+
         self.curl.run_ok(&args);
     }
 }
@@ -226,7 +236,7 @@ fn free_bytes(file: &File) -> u64 {
     stat.f_bavail * stat.f_frsize
 }
 
-/// Acts on the network namespace of the calling thread.
+/// Runs `tc` (traffic control) in the network namespace of the calling thread.
 fn tc(words: &str) {
     let output = Command::new("tc").args(words.split(' ')).output().expect("iproute2 is installed");
     assert!(output.status.success(), "tc {words}: {}", output_text(&output));

@@ -10,18 +10,20 @@ use super::plan::ALBUM;
 const RECORD_BYTES: u64 = 1 << 10;
 /// Check A: the database's files grow in steps, and exist twice while they are compacted.
 const DATABASE_STEP_BYTES: u64 = 4 << 20;
-/// Check B: for the log, the records, what the database has not compacted yet, and what is evicted ahead of need.
+/// Check B: how far the boards may fall short of the model. It allows for the log, the records, what the
+/// database has not compacted yet, and what is evicted ahead of need.
 const SLACK_BYTES: u64 = 12 << 20;
 
 /// The size of each key.
 pub type Listing = BTreeMap<String, u64>;
 
-/// With this much space above its margin, a node must move or restore so many files without evicting any.
+/// Returns the space above its margin with which a node must move or restore `files` files without evicting
+/// any.
 pub fn room_for_records(files: usize) -> u64 {
     DATABASE_STEP_BYTES + files as u64 * RECORD_BYTES
 }
 
-/// Check A.
+/// Check A: every expected file is listed, with its size.
 pub fn nothing_is_evicted(expected: &Listing, found: &Listing) -> Result<(), String> {
     let lost: Vec<_> = expected.iter().filter(|(key, bytes)| found.get(*key) != Some(bytes)).collect();
     let Some((example, _)) = lost.first() else { return Ok(()) };
@@ -33,12 +35,14 @@ pub fn nothing_is_evicted(expected: &Listing, found: &Listing) -> Result<(), Str
     ))
 }
 
-/// Check B. A file is evicted whole, so the largest one that only the model has is added to the slack.
+/// Check B: the album lacks no file, and the cameras keep as many bytes as in the model, less the slack. A
+/// file is evicted whole, so the largest one that only the model has is added to the slack.
 pub fn history_is_kept(model: &Model, found: &Listing) -> Result<(), String> {
     let lost: Vec<_> = model.files().filter(|(key, _)| !found.contains_key(*key)).collect();
     if let Some((key, _)) = lost.iter().find(|(key, _)| key.starts_with(ALBUM)) {
         return Err(format!("check B: {key} is gone, although its bucket deletes nothing"));
     }
+
     let slack = SLACK_BYTES + lost.iter().map(|(_, bytes)| *bytes).max().unwrap_or(0);
     let real = history_bytes(found);
     let ideal = model.history_bytes();

@@ -20,7 +20,7 @@ pub use boards::{Boards, FULL_FREE_BYTES};
 use plan::Plan;
 use run::Run;
 
-/// Panics if a check is violated, so that the log is kept.
+/// Runs the operations of one seed. Panics if a check is violated, so that the log is kept.
 pub fn run_seed(seed: u64, rounds: usize) {
     on_boards(&format!("space-{seed}"), async |boards| {
         let plan = Plan::new(seed, rounds);
@@ -28,7 +28,8 @@ pub fn run_seed(seed: u64, rounds: usize) {
     });
 }
 
-/// In a network of their own, whose speed can be limited, and where no other test takes the ports during a restart.
+/// Runs `test` on new boards. They get a network of their own, whose speed can be limited, and where no other
+/// test takes the ports during a restart.
 pub fn on_boards(name: &str, test: impl AsyncFnOnce(Boards) + Send) {
     Namespace::create()
         .run(|| Runtime::new().unwrap().block_on(async { test(Boards::start(name).await).await }));

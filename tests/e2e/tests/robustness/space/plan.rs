@@ -11,15 +11,15 @@ pub const VIDEO_BYTES: u64 = 16_000_000;
 pub const DAY_BYTES: u64 = 24_000_000;
 /// What the ideal store holds when the card is full.
 pub const CAPACITY_BYTES: u64 = 4 * DAY_BYTES;
-/// One in so many seeds has only pictures that are stored in the database.
+/// A seed that is a multiple of this has only pictures that are stored in the database.
 const SEEDS_PER_SMALL_ONLY: u64 = 4;
 const DAYS_PER_IMPORT: usize = 4;
 
-/// These have `delete-oldest`. All buckets have a trash.
+/// The buckets with `delete-oldest`. All buckets have a trash.
 pub const CAMERA_BUCKETS: [&str; 2] = ["cams", "barn"];
 pub const ALBUM: &str = "album";
 
-/// Each has a folder with about half of the card.
+/// A camera, named by the size of its pictures. Each has a folder with about half of the stored bytes.
 #[derive(Clone, Copy, Debug)]
 pub enum Camera {
     Small,
@@ -68,7 +68,7 @@ pub enum Operation {
         tool: Tool,
         bucket: &'static str,
     },
-    /// They take half of what may be evicted, and are deleted again.
+    /// Other files take half of what may be evicted, and are deleted again.
     OtherFiles,
     /// A board gets a blank card, which fills over a slow link while a camera uploads.
     ReplaceBoard,
@@ -83,7 +83,7 @@ pub enum Operation {
 pub struct Plan {
     /// The size of the large camera's pictures.
     pub large_bytes: u64,
-    /// They fill the card.
+    /// The uploads that fill the card before the first operation.
     pub first_days: Vec<Upload>,
     pub operations: Vec<Operation>,
 }
@@ -120,6 +120,7 @@ fn round(random: &mut Random) -> Vec<Operation> {
             bucket: random.pick(&buckets),
         });
     }
+
     random.shuffle(&mut operations);
     for change in
         [Operation::ReplaceBoard, Operation::BoardAway(random.pick(&Camera::ALL)), Operation::Backup]

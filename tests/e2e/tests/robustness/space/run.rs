@@ -23,7 +23,7 @@ const FTP_PICTURES_PER_CLIP: usize = 10;
 const CLIP_PIECES: u64 = 5;
 const SLOW_LINK_MEGABITS_PER_S: u32 = 40;
 const CAMERA_PAUSE: Duration = Duration::from_secs(1);
-/// For a replacement, and for a backup.
+/// The most pictures that are uploaded while a replacement or a backup runs. This limits their time.
 const PICTURES_MEANWHILE_MAX: usize = 180;
 
 pub struct Run {
@@ -52,6 +52,7 @@ impl Run {
         for bucket in CAMERA_BUCKETS {
             model.create_bucket(bucket, Bucket { deletes_oldest: true, has_trash: true });
         }
+
         Run {
             boards,
             model,
@@ -68,6 +69,7 @@ impl Run {
         println!("the card fills: {:?}", plan.first_days);
         self.time_lapse(&plan.first_days).await;
         self.check_history();
+
         for operation in &plan.operations {
             println!("{:4} s {operation:?}", self.began.elapsed().as_secs());
             self.operate(*operation).await;
@@ -120,6 +122,7 @@ impl Run {
         let addresses = self.boards.cluster.addresses();
         let dir = home.join("backup").display().to_string();
         let backup = std::thread::spawn(move || e2e::client(&home, &["--addr", &addresses, "backup", &dir]));
+
         self.upload_until(async |_| backup.is_finished()).await;
         let output = backup.join().unwrap();
         assert!(output.status.success(), "{}", e2e::output_text(&output));
@@ -167,9 +170,11 @@ impl Run {
         self.boards.set_other_bytes(0).await;
         // Otherwise the node might judge the first uploads by its last look at the full card.
         self.boards.restart().await;
+
         for upload in uploads {
             self.upload(*upload).await;
         }
+
         self.boards.restart().await;
         self.set_other_bytes(self.system_bytes).await;
     }
@@ -229,6 +234,7 @@ impl Run {
             assert!(self.model.put(&temporary, SMALL_BYTES));
             assert!(self.model.rename(&temporary, &key));
         }
+
         let key = format!("{folder}{:06}.mp4", self.next_number());
         let piece_bytes = clip_bytes / CLIP_PIECES;
         let pieces: Vec<Bytes> = (0..CLIP_PIECES).map(|_| self.new_content(piece_bytes)).collect();
@@ -268,11 +274,12 @@ impl Run {
         self.check_nothing_is_evicted(&expected).await;
     }
 
-    /// Returns what the listing should be afterwards. What the board has evicted already stays in its place in the
-    /// model, where it is the next to go.
+    /// Moves or copies a folder, and returns what the listing should be afterwards. A file that the boards
+    /// have evicted already stays in its place in the model, where it is the next to be evicted.
     async fn transfer(&mut self, tool: Tool, from: &str, to: &str, mut listing: Listing) -> Listing {
         let keys = keys_in(&listing, from);
         println!("       {} files from {from} to {to}", keys.len());
+
         for key in &keys {
             let target = key.replacen(from, to, 1);
             listing.insert(target.clone(), listing[key]);
@@ -289,6 +296,7 @@ impl Run {
                 }
             }
         }
+
         if !keys.is_empty() && tool != Tool::S3CopyAndDelete {
             self.boards.command(&[if tool == Tool::Move { "mv" } else { "cp" }, from, to]);
         }
@@ -302,10 +310,12 @@ impl Run {
         if keys.is_empty() {
             return;
         }
+
         self.boards.command(&["rm", "-r", folder, "--yes"]);
         assert!(keys_in(&self.boards.list(), folder).is_empty(), "files are left in {folder}");
         self.boards.settle().await;
         self.boards.command(&["trash", "restore", folder]);
+
         for key in &keys {
             self.model.delete(key);
             self.model.restore(key);
@@ -313,7 +323,7 @@ impl Run {
         self.check_nothing_is_evicted(&before).await;
     }
 
-    /// Returns `None` if all of them were evicted.
+    /// Picks a random subfolder of the camera. Returns `None` if all of them were evicted.
     fn some_subfolder(&mut self, camera: Camera) -> Option<String> {
         let folder = self.folder(camera);
         let keys = keys_in(&self.boards.list(), &folder);
@@ -330,7 +340,8 @@ impl Run {
         format!("{parent}{:06}/", self.next_number())
     }
 
-    /// It has no JPEG marker at its start, so it cannot count as a truncated picture.
+    /// Returns unique bytes. They do not begin with a JPEG marker, so they cannot count as a truncated
+    /// picture.
     fn new_content(&mut self, bytes: u64) -> Bytes {
         [&[0], &Noise::new(self.next_number(), bytes - 1).into_bytes()[..]].concat().into()
     }

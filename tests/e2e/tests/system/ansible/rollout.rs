@@ -1,5 +1,5 @@
-//! The README's rollout, taken from the page and run in a clone with no collection installed. It is then repeated
-//! after what happens to a cluster over the years.
+//! The README's rollout, taken from the page and run in a clone with no collection installed. It is then
+//! repeated after the loss of a card, with more boards, and with a new version.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -38,6 +38,7 @@ async fn readme_forms_a_cluster_and_replaces_a_card() {
     let address = free_address(&controller.boards[0]);
     let command = readme_command(&address);
     let clone = Checkout::new();
+
     // The third board is in use: it has a firewall, and another program's apt source is dead.
     controller.boards[2].exec(&["sh", "-ec", OTHER_SOURCES], 0);
     controller.boards[2].shell("sudo ufw allow 22,50051/tcp && sudo ufw --force enable");
@@ -46,9 +47,11 @@ async fn readme_forms_a_cluster_and_replaces_a_card() {
     assert!(!first.text.contains("WARNING") && !first.text.contains("skipping: ["), "{}", first.text);
     controller.boards[2].exec(&["rm", "/etc/apt/sources.list.d/other.list"], 0);
     open_the_firewall(&controller, &first);
+
     assert!(run_printed(&first, "token new", &controller.boards[0]).contains("rusty-kv login "));
     assert_three_voters(&controller);
     assert!(json(&controller.boards[0], "cluster set")["ftp_port"].is_null());
+
     let camera = run_printed(&first, "camera add", &controller.boards[0]);
     let upload_url = camera.split_whitespace().find(|word| word.contains(&format!("@{address}:"))).unwrap();
     upload(&controller.boards[1], upload_url).await;
@@ -73,6 +76,7 @@ async fn readme_forms_a_cluster_and_replaces_a_card() {
     controller.boards.insert(0, new_card);
     fs::remove_file(controller.home().join("known_hosts")).unwrap();
     fs::remove_dir_all(controller.home().join(".ansible")).unwrap();
+
     let clone = Checkout::new();
     clone.rebuild(VERSION);
     let replaced = clone.run(&controller, manual_block("### Upgrading")).assert_success();
@@ -82,6 +86,7 @@ async fn readme_forms_a_cluster_and_replaces_a_card() {
     assert_eq!(controller.processes()[1..], processes[1..]);
     assert_apt_works(&controller);
     assert!(!replaced.text.contains("first camera"), "{}", replaced.text);
+
     for other in &controller.boards[1..] {
         other.exec(&["systemctl", "stop", "rusty-kv-address"], 0);
     }
@@ -112,10 +117,12 @@ fn undo_and_repeat(controller: &Controller<'_>, clone: &Checkout) {
     pi1.shell(&format!(
         "sudo rusty-kv upload photo /tmp/photo.png; sudo install -D /etc/hostname {password}"
     ));
+
     for board in &controller.boards {
         board.shell(manual_block("### Undoing"));
         board.shell("sudo apt-get update --error-on=any; ! pgrep 'rusty-kv|keepalived'");
     }
+
     clone.run(controller, manual_block("### Upgrading")).assert_success();
     assert_three_voters(controller);
     pi1.shell(&format!("sudo rusty-kv download photo - | cmp - /tmp/photo.png; sudo test -s {password}"));
@@ -131,6 +138,7 @@ async fn mistakes_are_refused_before_any_change() {
     let free = free_address(board);
     let good = readme_command(&free).replace("pi2.local,pi3.local", "");
     let clone = Checkout::new();
+
     for (command, words) in [
         (good.replace(',', ""), "needs a comma"),
         (format!("{good} --limit pi1.local"), "takes no --limit"),
@@ -143,6 +151,7 @@ async fn mistakes_are_refused_before_any_change() {
     ] {
         clone.run(&controller, &command).assert_refusal(&[words]);
     }
+
     // SSH prints the same for a wrong user as for a key whose passphrase it could not ask for.
     let wrong_user = good.replace("-u pi", "-u bob");
     clone.run(&controller, &wrong_user).assert_refusal(&["ssh-add", "ssh-copy-id bob@pi1.local"]);
@@ -155,6 +164,7 @@ async fn mistakes_are_refused_before_any_change() {
 
     let dry_run = clone.run(&controller, &format!("{good} --check")).assert_success();
     assert!(dry_run.last_task().contains("--check stops here"), "{}", dry_run.text);
+
     board.shell("test ! -e /var/lib/rusty-kv-repo; sudo rm /etc/sudoers.d/pi");
     clone.run(&controller, &good).assert_refusal(&["asks for a password", "-K"]);
 }
@@ -170,6 +180,7 @@ async fn one_board_grows_to_three_with_a_new_version() {
     let three = readme_command(&address);
     let one = three.replace("pi2.local,pi3.local", "");
     let clone = Checkout::new();
+
     // The good build of the same version must work afterwards.
     let damaged = Checkout::damaged(|package| package[500_000..600_000].fill(0));
     damaged.run(&controller, &one).assert_failure(&["is incomplete or damaged"]);
@@ -186,9 +197,11 @@ async fn one_board_grows_to_three_with_a_new_version() {
         grown.text
     );
     assert!(!grown.text.contains("first camera"), "{}", grown.text);
+
     assert_eq!(json(&boards[0], "cluster set")["shared_address"], address.replace(".250", ".251"));
     run_printed(&grown, "cluster set", &boards[0]);
     assert_eq!(json(&boards[0], "cluster set")["shared_address"], address);
+
     assert_eq!(controller.versions(), ["99.0.0"; 3]);
     assert_three_voters(&controller);
     assert_eq!(boards[2].shell("sudo rusty-kv get motto").trim(), "unchanged");
@@ -210,6 +223,7 @@ impl Checkout {
         let script = r#"cp -a "$0" "$0.cfg" . && find . -type l -delete"#;
         let copied = Command::new("sh").args(["-c", script, ANSIBLE]).current_dir(clone.0.path()).status();
         assert!(copied.unwrap().success());
+
         fs::create_dir_all(clone.dist()).unwrap();
         for package in packages() {
             fs::copy(&package, clone.dist().join(package.file_name().unwrap())).unwrap();
@@ -234,7 +248,7 @@ impl Checkout {
         self.0.path().join("target/dist")
     }
 
-    /// The new server package has the file `/usr/share/rebuilt`.
+    /// Repacks the packages as `version`. The new server package has the file `/usr/share/rebuilt`.
     fn rebuild(&self, version: &str) {
         fs::remove_dir_all(self.dist()).unwrap();
         repack(&self.dist(), version, |files| {
@@ -261,7 +275,7 @@ fn manual_block(heading: &str) -> &'static str {
     section.split("```").nth(1).unwrap().strip_prefix("sh\n").unwrap()
 }
 
-/// The engine assigns addresses from the start of its range.
+/// Returns an unused address in the board's subnet. Docker assigns addresses from the start of its range.
 fn free_address(board: &Board<'_>) -> String {
     let [a, b, c, _] = board.address().parse::<Ipv4Addr>().unwrap().octets();
     Ipv4Addr::new(a, b, c, 250).to_string()

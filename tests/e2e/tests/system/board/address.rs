@@ -10,6 +10,7 @@ use super::{LIMIT_S, UNIT, install};
 
 const ADDRESS_UNIT: &str = "rusty-kv-address";
 const SHARED: &str = "10.79.0.50";
+/// The address that the owner's own keepalived holds.
 const OWNERS: &str = "10.79.0.60";
 const KEEPALIVED: &str = "/usr/sbin/keepalived";
 const SET_ASIDE: &str = "/usr/sbin/keepalived.real";
@@ -24,6 +25,7 @@ async fn address_service_recovers() {
     board.booted().await;
     install(board);
     board.exec(&["rusty-kv", "cluster", "create"], 0);
+
     board.write(
         "/etc/rusty-kv/conf.d/shared.toml",
         format!("[network]\nshared_address = \"{SHARED}\"\n").as_bytes(),
@@ -42,6 +44,7 @@ async fn address_service_recovers() {
     };
     eventually(LIMIT_S, "the failure is shown", status, |status| status.contains("keepalived has ended"))
         .await;
+
     board.exec(&["mv", SET_ASIDE, KEEPALIVED], 0);
     wait_for_status(board, "holding").await;
 

@@ -41,10 +41,12 @@ async fn blank_card_joins_once() {
     let before = tokens();
     assert_eq!(new(&["--repo", "http://pi1/without-key"]).status.code(), Some(2));
     assert_eq!(tokens(), before, "a refused command makes no token");
+
     let command = format!("rusty-kv token new --cloud-init --repo file://{GIVEN}/apt >/dev/full");
     let error = first.exec(&["sh", "-c", &command], 7);
     first.exec(&["sh", "-c", error.split('`').nth(1).expect("it says how to revoke the token")], 0);
     assert_eq!(tokens(), before);
+
     first.exec(&["systemd-run", "python3", "-m", "http.server", "--directory", GIVEN, "8000"], 0);
     let (url, key) = (format!("http://{}:8000/apt", first.address()), format!("{GIVEN}/apt/rusty-kv.asc"));
     let made = new(&["--repo", &url, "--repo-key", &key, "--hostname", "pi2"]);
@@ -58,6 +60,7 @@ async fn blank_card_joins_once() {
     let away = repository.with_extension("away");
     fs::write(&clock, "no\n").unwrap();
     fs::rename(&repository, &away).unwrap();
+
     let card = [IMAGER, &user_data].concat();
     let second = flash(&testbed, "card2", &card);
     logged(&second, "waiting for the clock").await;
@@ -66,13 +69,14 @@ async fn blank_card_joins_once() {
     assert_ne!(steps.status.code(), Some(1), "{}", String::from_utf8_lossy(&steps.stdout));
     second.booted().await;
     second.exec(&["test", "-e", "/etc/imager-was-here"], 0);
-    // Checked before the power cut, because the engine resets the name at each start.
+    // Checked before the power cut, because Docker resets the name at each start.
     assert_eq!(second.exec(&["hostname"], 0), "pi2\n");
     assert!(!log(&second).contains(&url), "apt has not waited: {}", log(&second));
 
     fs::write(&clock, "yes\n").unwrap();
     logged(&second, "Failed with result").await;
     assert!(log(&second).contains(&url), "{}", log(&second));
+
     // What a power cut during the installation leaves behind.
     let package = "rusty-kv_*_$(dpkg --print-architecture).deb";
     let unpack = format!("dpkg --unpack {GIVEN}/apt.away/pool/main/r/rusty-kv/{package}");
@@ -81,6 +85,7 @@ async fn blank_card_joins_once() {
     second.cut_power();
     fs::rename(&away, &repository).unwrap();
     second.restore_power();
+
     logged(&second, "belongs to cluster \"attic\" now").await;
     ended(&second, "inactive", &token_in(&user_data)).await;
     assert_eq!(second.property("rusty-kv-reconnect", "UnitFileState"), "enabled");
@@ -112,10 +117,12 @@ async fn logged(board: &Board<'_>, text: &str) {
     eventually(LIMIT_S, text, async || log(board), |log| log.contains(text)).await;
 }
 
-/// The service has ended for good. Only cloud-init's private copies of the file still have the token.
+/// Waits until the first-boot service has ended for good, and checks that only cloud-init's private copies of
+/// the file still have the token.
 async fn ended(board: &Board<'_>, state: &str, token: &str) {
     let current = async || board.property(FIRST_BOOT, "ActiveState");
     eventually(LIMIT_S, "the service ends", current, |current| current == state).await;
+
     board.exec(&["test", "-e", &format!("/var/lib/cloud/scripts/per-boot/{FIRST_BOOT}")], 1);
     let files = board.exec(&["grep", "-rlF", "--devices=skip", "-e", token, "/etc", "/var", "/run"], 0);
     for file in files.lines() {

@@ -36,7 +36,8 @@ async fn fail_over(debian: Debian) {
     }
     form(&boards).await;
     testbed.publish_as("99.0.0");
-    // The engine assigns addresses from the start of its range.
+
+    // Docker assigns addresses from the start of its range, so this one is free.
     let [a, b, c, _] = boards[0].address().parse::<Ipv4Addr>().unwrap().octets();
     let site = Site { boards: &boards, shared: Ipv4Addr::new(a, b, c, 250) };
     for board in &boards {
@@ -48,6 +49,7 @@ async fn fail_over(debian: Debian) {
         board.exec(&["systemctl", "restart", UNIT], 0);
     }
     site.holder().await;
+
     let scratch = Scratch::new("board-cameras");
     let admin = |args: &[&str]| boards[0].run(&[&["rusty-kv"], args].concat()).stdout;
     let mut cameras = Cameras::start(scratch.path(), site.shared, admin).await;
@@ -104,17 +106,20 @@ impl Site<'_> {
     pub async fn arrange(&self, holder: usize, leader: usize, cameras: &Cameras) {
         let first = &self.boards[0];
         first.exec(&["rusty-kv", "--timeout", &format!("{LIMIT_S}s"), "wait", "--healthy"], 0);
+
         if self.holder().await != holder {
             let others = || self.boards.iter().filter(|board| board.name != self.boards[holder].name);
             others().for_each(|board| drop(board.exec(&["systemctl", "stop", ADDRESS_UNIT], 0)));
             assert_eq!(self.holder().await, holder);
             others().for_each(|board| drop(board.exec(&["systemctl", "start", ADDRESS_UNIT], 0)));
         }
+
         for board in self.boards {
             let run = format!("_SYSTEMD_INVOCATION_ID={}", board.property(ADDRESS_UNIT, "InvocationID"));
             let log = async || board.exec(&["journalctl", "--no-pager", &run], 0);
             eventually(LIMIT_S, "keepalived runs", log, |log| log.contains("Entering BACKUP STATE")).await;
         }
+
         let transfer = async || first.run(&["rusty-kv", "leader", "transfer", &self.boards[leader].name]);
         eventually(LIMIT_S, "leadership is transferred", transfer, |output| output.status.success()).await;
         cameras.steady(Instant::now()).await;
@@ -134,7 +139,7 @@ impl Site<'_> {
         since
     }
 
-    /// Asks through avahi, as programs on a board do.
+    /// Waits until the shared name resolves at this board. Asks through avahi, as programs on a board do.
     async fn resolves_at(&self, board: &Board<'_>) {
         let ask =
             async || String::from_utf8(board.run(&["getent", "ahostsv4", "cams.local"]).stdout).unwrap();

@@ -18,7 +18,7 @@ use super::LIMIT_S;
 
 const PAGE: &str = include_str!("../../../../../docs/guide.md");
 const PICTURE: &[u8] = include_bytes!("../../../../../docs/images/page.jpg");
-/// How the commands begin that are not run.
+/// The beginnings of the commands that are not run.
 const SKIPPED: &[&str] = &[
     // The stage has built the packages, and the test copies them.
     "cargo xtask dist ",
@@ -61,13 +61,15 @@ async fn guide_leads_to_a_picture_on_the_phone() {
     testbed.add_disk("pi1", DISK_BYTES);
     give_packages(&testbed.given());
     fs::copy(rclone, testbed.given().join("rclone")).unwrap();
+
     let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));
     let pc = testbed.board("pc");
     for board in &boards {
         prepare_board(board).await;
     }
     prepare_pc(&pc).await;
-    // The engine assigns addresses from the start of its range.
+
+    // Docker assigns addresses from the start of its range, so this one is free.
     let [a, b, c, _] = boards[0].address().parse::<Ipv4Addr>().unwrap().octets();
     let shared = Ipv4Addr::new(a, b, c, 250).to_string();
     let mut reader = Reader { boards: &boards, pc: &pc, blocks: blocks(), values: Vec::new(), off: None };
@@ -110,6 +112,7 @@ async fn guide_leads_to_a_picture_on_the_phone() {
     doctor_lists(&boards[0], &[]).await;
     let report = reader.follow_to("doctor");
     assert!(!report.contains(STEPS_HEADING), "{report}");
+
     let unplugged = holder(&boards, &shared).await;
     // A killed container would close its connections, which a board without power does not.
     boards[unplugged].exec(&["ip", "link", "set", "eth0", "down"], 0);
@@ -118,6 +121,7 @@ async fn guide_leads_to_a_picture_on_the_phone() {
     phone.sees_the_picture().await;
     upload_by_ftp(&pc, &upload_url).await;
     is_notified(&pc, &format!("board-down {}", boards[unplugged].name)).await;
+
     boards[unplugged].restore_power();
     reader.follow_to("wait --healthy");
     assert!(reader.blocks.is_empty(), "the guide goes on: {:?}", reader.blocks);
@@ -127,7 +131,8 @@ async fn guide_leads_to_a_picture_on_the_phone() {
     eventually(LIMIT_S, "the phone is logged out", refused, |text| text.contains("error: 401")).await;
 }
 
-/// Under the names that the guide installs, whatever their version and architecture.
+/// Copies the built packages under the names that the guide installs, whatever their version and
+/// architecture.
 fn give_packages(given: &Path) {
     for name in PAGE.split_whitespace().filter_map(|word| word.strip_prefix("./")) {
         let prefix = format!("{}_", name.split('_').next().unwrap());
@@ -157,7 +162,8 @@ async fn prepare_pc(pc: &Board<'_>) {
     eventually(LIMIT_S, "the ntfy server listens", inbox, |output| output.status.success()).await;
 }
 
-/// The guide links to the mirror's page, whose recipes `keys::manual` runs. Here a folder stands in for the remote.
+/// Starts a mirror to a local folder. The guide only links to the mirror's page, whose recipes
+/// `manual::mirror` runs.
 fn start_mirror(board: &Board<'_>) {
     board.shell(&format!("sudo install {GIVEN}/rclone /usr/bin/"));
     board.exec(&["mkdir", "-p", "/etc/rusty-kv/mirror", "/srv/away"], 0);
@@ -165,7 +171,7 @@ fn start_mirror(board: &Board<'_>) {
     board.exec(&["systemctl", "enable", "--now", "rusty-kv-mirror@offsite"], 0);
 }
 
-/// This takes less time than a person needs to change terminals.
+/// The guide needs no such step, because this takes less time than a person needs to change terminals.
 async fn wait_for_three_voters(board: &Board<'_>) {
     let members = async || board.exec(&["rusty-kv", "member", "list"], 0);
     let settled =
@@ -182,7 +188,7 @@ async fn holder(boards: &[Board<'_>], shared: &str) -> usize {
     eventually(LIMIT_S, "one board has the address", holders, |all| all.len() == 1).await[0]
 }
 
-/// As a camera does, with the user, the password and the server that `camera add` has printed.
+/// Uploads as a camera does, with the user, the password and the server that `camera add` has printed.
 async fn upload_by_ftp(pc: &Board<'_>, upload_url: &str) {
     let url = upload_url.replace("http://", "ftp://").replace(":50080/cams/front/", ":50021/");
     let command = ["curl", "-sS", "--max-time", "10", "-T", "/home/pi/docs/images/page.jpg", url.as_str()];
@@ -272,7 +278,7 @@ impl<'a> Phone<'a> {
 struct Reader<'a> {
     boards: &'a [Board<'a>],
     pc: &'a Board<'a>,
-    /// Those that are still to be run.
+    /// The blocks that are still to be run.
     blocks: VecDeque<Block>,
     /// What the page says, and what is typed instead.
     values: Vec<(&'static str, String)>,
@@ -323,6 +329,7 @@ impl<'a> Reader<'a> {
             // It may find fault with the clock and the disk, which are this machine's.
             typed += " || test $? = 10 -o $? = 11";
         }
+
         let printed = machine.shell(&typed);
         println!("{}$ {typed}\n{printed}", machine.name);
         printed
@@ -335,7 +342,7 @@ struct Block {
     commands: Vec<String>,
 }
 
-/// Panics if the page has a command outside these blocks that the test does not know.
+/// Returns the guide's blocks of commands. Panics if the prose has a command that the test does not know.
 fn blocks() -> VecDeque<Block> {
     let programs = ["sudo", "rusty-kv", "cargo", "curl", "ssh", "scp", "systemctl", "journalctl", "lsblk"];
     for prose in PAGE.split("```").step_by(2) {
@@ -344,9 +351,11 @@ fn blocks() -> VecDeque<Block> {
             assert!(!is_command || code == REVOKE || is_skipped(code), "neither run nor skipped: {code}");
         }
     }
+
     for command in SKIPPED.iter().chain(&[REVOKE]) {
         assert!(PAGE.contains(*command), "the guide no longer has {command}");
     }
+
     PAGE.split("```").skip(1).step_by(2).filter(|text| !text.starts_with("text\n")).map(parse_block).collect()
 }
 

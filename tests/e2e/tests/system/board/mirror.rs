@@ -27,6 +27,7 @@ async fn another_board_takes_over() {
     form(&boards).await;
     let create = async || boards[0].run(&["rusty-kv", "bucket", "create", "cams"]);
     eventually(LIMIT_S, "the bucket is created", create, |output| output.status.success()).await;
+
     let printed = boards[0].exec(&["rusty-kv", "mirror", "cams/", "--to", "secret:"], 7);
     assert!(printed.contains("apt install rclone"), "{printed}");
     boards[0].run(&["systemctl", "enable", "--now", UNIT]);
@@ -35,6 +36,7 @@ async fn another_board_takes_over() {
         text.contains("offsite.service cannot start")
     })
     .await;
+
     for board in &boards {
         board.shell(&format!(
             "sudo install {GIVEN}/rclone /usr/bin/ && sudo install -d -m 700 /etc/rusty-kv/mirror && \
@@ -46,15 +48,17 @@ async fn another_board_takes_over() {
 
     let first = arrives(&boards.each_ref(), "1.jpg").await;
     let others: Vec<_> = boards.iter().filter(|board| board.name != first.name).collect();
-    // The others work only if they see the same copy.
+    // The other boards take over only if they see the same copy.
     let copy = first.run(&["tar", "-cC", "/srv", "remote"]).stdout;
     std::fs::write(testbed.given().join("copy.tar"), copy).unwrap();
     for board in &others {
         board.shell(&format!("sudo tar -xC /srv -f {GIVEN}/copy.tar"));
     }
+
     first.cut_power();
     let second = arrives(&others, "2.jpg").await;
     assert!(second.exec(&["rusty-kv", "mirror", "list"], 0).contains(&second.name[..]));
+
     assert!(second.exec(&["rusty-kv", "mirror", "remove", "offsite"], 5).contains("stop it on every board"));
     for board in &others {
         board.exec(&["systemctl", "disable", "--now", UNIT], 0);
@@ -70,6 +74,7 @@ async fn arrives<'a>(boards: &[&'a Board<'a>], name: &str) -> &'a Board<'a> {
         "head -c 300000 /dev/urandom >/tmp/picture && sudo rusty-kv --timeout 60s upload cams/{name} /tmp/picture"
     ));
     let picture = boards[0].run(&["cat", "/tmp/picture"]).stdout;
+
     let has_it =
         |board: &&Board| board.run(&["sh", "-c", &format!("{RCLONE} cat secret:{name}")]).stdout == picture;
     let found =

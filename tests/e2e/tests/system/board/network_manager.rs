@@ -8,7 +8,7 @@ use super::{LIMIT_S, UNIT, form, install};
 
 const ADDRESS_UNIT: &str = "rusty-kv-address";
 const SHARED: &str = "10.79.0.50";
-/// Leases are renewed every five seconds.
+/// Starts a DHCP server whose leases are renewed every five seconds.
 const DNSMASQ: &str = "systemd-run --unit=dhcp dnsmasq --keep-in-foreground --port=0 --interface=eth0 --no-ping \
                        --dhcp-authoritative --dhcp-option=option:T1,5 --dhcp-leasefile=/run/leases";
 
@@ -22,6 +22,7 @@ async fn address_survives_renewals_and_reconnects() {
     router.booted().await;
     router.move_to([10, 79, 0, 1].into());
     serve_dhcp(router, "10.79.0.100,10.79.0.149");
+
     for board in boards {
         board.booted().await;
         sh(board, "ip address flush dev eth0; systemctl start NetworkManager");
@@ -72,6 +73,7 @@ async fn address_survives_renewals_and_reconnects() {
     for board in boards {
         eventually(LIMIT_S, "a new lease", async || has(board, "10.79.0.192/28"), |has| *has).await;
     }
+
     // After all this, each board can still take over from the other.
     for _ in boards {
         let holder = settled(boards, router).await;
@@ -87,6 +89,7 @@ fn serve_dhcp(router: &Board<'_>, range: &str) {
 /// Returns the holder, once the other board stands by and the router reaches a ready cluster at the address.
 async fn settled<'a>(boards: &'a [Board<'a>; 2], router: &Board<'_>) -> &'a Board<'a> {
     boards[0].exec(&["rusty-kv", "--timeout", &format!("{LIMIT_S}s"), "wait", "--healthy"], 0);
+
     let url = format!("http://{SHARED}:50080/");
     let look = async || {
         let is_reached = router.run(&["curl", "--silent", "--max-time", "2", &url]).status.success();
@@ -100,6 +103,7 @@ async fn settled<'a>(boards: &'a [Board<'a>; 2], router: &Board<'_>) -> &'a Boar
             |holds: bool, text| states.iter().any(|state| state.0 == holds && state.1.starts_with(text));
         *is_reached && any(true, "holding") && any(false, "standing by")
     };
+
     let (_, states) = eventually(LIMIT_S, "one holds, one stands by", look, is_settled).await;
     &boards[usize::from(states[1].0)]
 }

@@ -12,7 +12,7 @@ use super::failover::Site;
 use super::{LIMIT_S, form, install};
 
 const NAMES: [&str; 3] = ["pi1", "pi2", "pi3"];
-/// Instead of ten minutes.
+/// How long the cluster waits before it replaces a dead node, instead of ten minutes.
 const REPLACE_AFTER_S: u64 = 15;
 /// A new card fetches all pictures while the cameras add more.
 const CATCH_UP_LIMIT_S: u64 = 300;
@@ -27,11 +27,13 @@ async fn cameras_outlive_all_cards() {
         boards.push(new_card(&testbed, name).await);
     }
     form(&boards).await;
-    // The engine assigns addresses from the start of its range.
+
+    // Docker assigns addresses from the start of its range, so this one is free.
     let [a, b, c, _] = boards[0].address().parse::<Ipv4Addr>().unwrap().octets();
     let shared = Ipv4Addr::new(a, b, c, 250);
     boards[0].shell(&format!("sudo rusty-kv cluster set --shared-address {shared} --ftp {FTP_PORT}"));
     boards[0].shell("sudo rusty-kv set gate open && sudo rusty-kv backup /srv/backup");
+
     let scratch = Scratch::new("board-new-cards-cameras");
     let admin = |args: &[&str]| boards[0].run(&[&["rusty-kv"], args].concat()).stdout;
     let mut cameras = Cameras::start(scratch.path(), shared, admin).await;
@@ -40,10 +42,12 @@ async fn cameras_outlive_all_cards() {
         let since = Instant::now();
         pull_plug(&boards.remove(0));
         let board = new_card(&testbed, name).await;
+
         let token = token_in(&boards[0].shell("sudo rusty-kv token new"));
         let printed = board.shell(&format!("sudo rusty-kv cluster join {token}"));
         assert!(printed.contains("no nightly backup"), "{printed}");
         assert!(!printed.contains("keepalived") && !printed.contains("two voters"), "{printed}");
+
         wait_for_replacement(&boards[0]).await;
         boards.push(board);
         cameras.recover(&format!("{name} gets a new card"), since).await;
@@ -69,6 +73,7 @@ async fn create_warns_of_a_twin_and_join_says_what_is_missing() {
     let first = new_card(&testbed, "pi1").await;
     let second = new_card(&testbed, "pi2").await;
     let third = new_card(&testbed, "pi3").await;
+
     let created = first.shell("sudo rusty-kv cluster create");
     assert!(!created.contains("warning"), "{created}");
     first.shell("sudo rusty-kv cluster set --shared-address 10.79.0.50 --force");
@@ -79,6 +84,7 @@ async fn create_warns_of_a_twin_and_join_says_what_is_missing() {
         declined.contains("already runs on pi1") && declined.contains("nothing was changed"),
         "{declined}"
     );
+
     second.shell("sudo dpkg --remove keepalived");
     let joined = second.shell(&format!("sudo rusty-kv cluster join {}", token_in(&created)));
     assert!(joined.contains("apt install keepalived") && joined.contains("two voters"), "{joined}");
@@ -104,7 +110,7 @@ fn pull_plug(board: &Board<'_>) {
     board.cut_power();
 }
 
-/// The cluster is not healthy while the old card's node is a voter.
+/// Waits until the old card's node is no longer a voter. Until then, the cluster is not healthy.
 async fn wait_for_replacement(witness: &Board<'_>) {
     witness.shell(&format!("sudo rusty-kv wait --healthy --timeout {CATCH_UP_LIMIT_S}s"));
     let members = async || witness.shell("sudo rusty-kv member list");

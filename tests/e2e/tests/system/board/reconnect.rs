@@ -1,5 +1,6 @@
-//! rusty-kv-reconnect.service with the real NetworkManager, in both states in which that stops trying. A container
-//! has no radio, so a cable provokes them: without a DHCP server, and with a login that lacks its password.
+//! rusty-kv-reconnect.service with the real NetworkManager, in both states in which NetworkManager gives up.
+//! A container has no radio, so a cable provokes them: without a DHCP server, and with a login that lacks its
+//! password.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use e2e::eventually;
 use super::{LIMIT_S, install};
 
 const DEFAULT_ATTEMPTS: usize = 4;
-/// Several times as long as an attempt takes.
+/// With no new attempt for this long, NetworkManager has given up. An attempt takes a fraction of this time.
 const QUIET: Duration = Duration::from_secs(6);
 const NO_DHCP: &str = "ipv4.dhcp-timeout 1";
 const NO_PASSWORD: &str = "802-1x.eap md5 802-1x.identity pi 802-1x.password-flags agent-owned";
@@ -22,6 +23,7 @@ async fn network_manager_keeps_trying() {
     let board = &testbed.board("pi1");
     board.booted().await;
     install(board);
+
     board.shell("sudo ip address flush dev eth0; sudo systemctl start NetworkManager");
     let sync_log = async || board.exec(&["journalctl", "--unit", "rusty-kv-sync-network"], 0);
     let log =

@@ -43,6 +43,7 @@ async fn manual_works_when_sudo_asks_for_a_password() {
     board.booted().await;
     install(board);
     board.exec(&["rusty-kv", "cluster", "create"], 0);
+
     board.exec(&["sh", "-c", &format!("echo pi:{PASSWORD} | chpasswd")], 0);
     // The board is also the owner's computer: every host name leads to it.
     board.shell(
@@ -68,7 +69,7 @@ async fn manual_works_when_sudo_asks_for_a_password() {
     board.exec(&["grep", "-rlF", "-e", &token_in(&card), "/home/pi"], 1);
 }
 
-/// Each from `ssh` to the end of its line or code span.
+/// Returns the commands that run `sudo` through SSH, each from `ssh` to the end of its line or code span.
 fn commands_in_the_manual() -> Vec<String> {
     let top = Path::new(TOP);
     let docs = fs::read_dir(top.join("docs")).unwrap().map(|entry| entry.unwrap().path());
@@ -79,12 +80,12 @@ fn commands_in_the_manual() -> Vec<String> {
     commands.filter(|command| command.contains("sudo ")).map(String::from).collect()
 }
 
-/// With a repository that the board knows in place of the example's.
+/// Reads a page, and replaces its example repository with one that the board knows.
 fn read(page: &Path) -> String {
     fs::read_to_string(page).unwrap().replace("http://192.168.1.10:8000", &format!("file://{GIVEN}/apt"))
 }
 
-/// The script must succeed, and `sudo` must have asked.
+/// Runs a script in a terminal. It must succeed, and `sudo` must have asked for the password.
 fn type_in(board: &Board<'_>, script: &str) {
     // One of the commands turns the password off.
     board.exec(&["sh", "-c", "rm -rf /etc/sudoers.d/* /run/sudo/ts"], 0);

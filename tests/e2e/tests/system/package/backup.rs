@@ -16,7 +16,7 @@ const MOUNTED: &str = "/mnt/usb";
 const DIR: &str = "/mnt/usb/home";
 const SERVICE: &str = "rusty-kv-backup@mnt-usb-home.service";
 const TIMER: &str = "rusty-kv-backup@mnt-usb-home.timer";
-/// Each begins with an empty line, which removes the packaged value.
+/// Two systemd drop-ins. Each begins with an empty assignment, which removes the packaged value.
 const EVERY_TEN_SECONDS: &[u8] =
     b"[Timer]\nOnCalendar=\nOnCalendar=*:*:0/10\nRandomizedDelaySec=0\nAccuracySec=1s\n";
 const SHORT_TIMEOUT: &[u8] = b"[Service]\nExecStart=\nExecStart=/usr/bin/rusty-kv --timeout 5s backup %f\n";
@@ -32,6 +32,7 @@ async fn nightly_backup() {
         install(board);
     }
     form(&boards).await;
+
     let [board, others @ ..] = &boards;
     let disk = format!(
         "mkdir /srv/port {MOUNTED} && mount -t tmpfs -o size=8m port /srv/port && mkdir {DISK} && echo '{DISK} \
@@ -61,7 +62,7 @@ fn store(board: &Board<'_>, key: &str) {
 /// Starts the service, and returns what the journal has gained since the last call.
 #[track_caller]
 fn back_up(board: &Board<'_>, code: i32) -> String {
-    // More starts in a few seconds than systemd allows.
+    // The test starts the service more often than systemd's rate limit allows.
     board.exec(&["systemctl", "reset-failed", SERVICE], 0);
     board.exec(&["systemctl", "start", SERVICE], code);
     assert_eq!(board.property(SERVICE, "ActiveState"), if code == 0 { "inactive" } else { "failed" });
@@ -92,8 +93,9 @@ async fn come_by_timer(board: &Board<'_>) {
     eventually(LIMIT_S, "a backup", ended, |found| found.status.success()).await;
     let printed = journal(board);
     assert!(printed.contains("backup 1 of \"rusty-kv\"") && printed.contains("new: 2 files"), "{printed}");
+
     set_time(b"");
-    // One more may have begun meanwhile.
+    // Another backup may have begun meanwhile.
     back_up(board, 0);
 }
 
@@ -123,12 +125,13 @@ fn fail_on_a_full_disk(board: &Board<'_>) {
     back_up(board, 0);
 }
 
-/// A short absence of the leader is waited for.
+/// A backup fails if no leader appears before its timeout, but waits out a shorter absence.
 async fn fail_without_leader(board: &Board<'_>, others: &[Board<'_>]) {
     let drop_in = "/run/systemd/system/rusty-kv-backup@.service.d";
     board.exec(&["mkdir", "-p", drop_in], 0);
     board.write(&format!("{drop_in}/timeout.conf"), SHORT_TIMEOUT);
     board.exec(&["systemctl", "daemon-reload"], 0);
+
     others.iter().for_each(Board::cut_power);
     let printed = back_up(board, 1);
     // The boards are named in the order of their random ids.
@@ -146,12 +149,14 @@ async fn fail_without_leader(board: &Board<'_>, others: &[Board<'_>]) {
     assert!(printed.contains("Finished "), "{printed}");
 }
 
-/// An image has other bytes than it had, but the same size. Only programs that ask for `date` see a Sunday.
+/// Damages a saved image without changing its size, which only Sunday's verification detects. The day is
+/// faked by replacing the program `date`.
 fn verify_on_sundays(board: &Board<'_>) {
     let damage = format!(
         "image=$(find {DIR}/images -type f | head -n 1) && printf damage | dd conv=notrunc of=\"$image\""
     );
     board.exec(&["sh", "-c", &damage], 0);
+
     for (day, code) in [(6, 0), (7, 1)] {
         board.write("/usr/local/bin/date", format!("#!/bin/sh\necho {day}\n").as_bytes());
         board.exec(&["chmod", "+x", "/usr/local/bin/date"], 0);
@@ -159,7 +164,8 @@ fn verify_on_sundays(board: &Board<'_>) {
         assert_eq!(printed.contains("1 file damaged or missing"), code != 0, "{printed}");
     }
     board.exec(&["rm", "/usr/local/bin/date"], 0);
-    // The next backup repairs it.
+
+    // The next backup repairs the image.
     back_up(board, 0);
     verify(board);
 }
@@ -168,13 +174,16 @@ fn verify_on_sundays(board: &Board<'_>) {
 fn end_with_the_package(testbed: &Testbed, board: &Board<'_>) {
     let timer = || (board.property(TIMER, "ActiveState"), board.property(TIMER, "UnitFileState"));
     let is_on = ("active".to_owned(), "enabled".to_owned());
+
     testbed.publish_as("99.0.1");
     upgrade(board);
     assert_eq!(timer(), is_on);
+
     board.exec(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
     assert_eq!(timer().0, "inactive");
     board.exec(INSTALL, 0);
     assert_eq!(timer(), is_on);
+
     board.exec(&["apt-get", "purge", "--yes", "rusty-kv"], 0);
     assert_eq!(timer().0, "inactive");
     board.exec(INSTALL, 0);

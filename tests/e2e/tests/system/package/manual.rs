@@ -38,7 +38,8 @@ fn packages_contain_the_manual() {
     }
 }
 
-/// Returns one name on each line. Messages write `docs/NAME.md` or `NAME.md in the manual`.
+/// Returns the pages that the packaged files name, one on each line. Messages write `docs/NAME.md` or
+/// `NAME.md in the manual`.
 fn named_pages(unpacked: &Path) -> String {
     let mut grep = Command::new("grep");
     grep.args(["--recursive", "--text", "--only-matching", "--no-filename", "--perl-regexp"]);
