@@ -19,7 +19,7 @@ const DEFAULT_SECONDS: u64 = 10;
 const PICTURE_SECONDS: u64 = 4;
 const IDLE_SECONDS: u64 = 120;
 
-/// The group of options of which a run takes at most one.
+/// The id of the clap group of comparison options, of which a run takes at most one.
 pub const COMPARISON: &str = "comparison";
 
 /// Benchmark a cluster on this machine
@@ -136,10 +136,12 @@ impl Options {
         self.mode.is_some()
     }
 
+    /// Returns whether `--only`, or its default, names this part.
     pub fn does(&self, part: Part) -> bool {
         self.only.contains(&part)
     }
 
+    /// Returns `--seconds`, or its default for the chosen benchmark.
     pub fn seconds(&self) -> u64 {
         match self.seconds {
             Some(seconds) => seconds,
@@ -149,6 +151,7 @@ impl Options {
         }
     }
 
+    /// Returns `--clients`, or its default for the chosen benchmark.
     pub fn clients(&self) -> &[usize] {
         match self.clients.as_slice() {
             [] if self.does(Part::Pictures) => &PICTURE_CLIENTS,
@@ -158,7 +161,7 @@ impl Options {
     }
 }
 
-/// Nodes run in directories of their own.
+/// Parses a path and makes it absolute, because nodes run in directories of their own.
 fn absolute(text: &str) -> io::Result<PathBuf> {
     path::absolute(text)
 }

@@ -1,5 +1,5 @@
-//! The peak memory of a node under large transactions, and of the bulk commands with a million tiny files. The
-//! kernel enforces a cap on each. Times mean little here, because nothing syncs.
+//! Measures the peak memory of a node under large transactions, and of the bulk commands with a million tiny
+//! files. The kernel enforces a cap on each. Times mean little here, because nothing syncs.
 
 use std::{
     fs::{self, File},
@@ -20,7 +20,7 @@ const FILES: u64 = 1_000_000;
 const FILES_A_DAY: u64 = 1_440;
 const CONTENTS: &str = "a tiny picture";
 
-/// Each with its exit code. They run in this order.
+/// The arguments of the measured commands, each with its expected exit code. They run in this order.
 const COMMANDS: [(&str, i32); 14] = [
     ("sync flat cams/gate/ --dry-run", 0),
     ("sync days cams/gate/", 0),
@@ -39,9 +39,10 @@ const COMMANDS: [(&str, i32); 14] = [
     ("du cams/", 0),
 ];
 
-/// Prints each peak when it is known.
+/// Runs the benchmark, and prints each peak as soon as it is known.
 pub async fn capped(scale: Scale) {
     let node_cap = MemoryCap::new("node", NODE_CAP_BYTES).expect("a memory cgroup needs root");
+
     let count = scale.of(TRANSACTIONS) as usize;
     println!(
         "a node under a cap of {} MB, with {count} transactions of 1 MB at once",
@@ -69,6 +70,7 @@ pub async fn capped(scale: Scale) {
         &["bucket", "create", "cams", "--max", &max, "--when-full", "delete-oldest", "--trash", "7d"],
         0,
     );
+
     println!("commands on a terminal under a cap of {} MB, with {files} files", megabytes(COMMAND_CAP_BYTES));
     for (words, code) in COMMANDS {
         measure(&cluster, words, code);
@@ -78,6 +80,7 @@ pub async fn capped(scale: Scale) {
     println!("  the node meanwhile: {}", peak_text(&cluster));
 }
 
+/// Starts a cluster of one node, which runs under `cap` and skips its syncs.
 async fn start_node(cap: &MemoryCap) -> Cluster {
     let mut cluster = Cluster::new("bench-capped", 1, Discovery::Alone).with_slow_timing();
     let preload = no_sync(cluster.path());
@@ -86,15 +89,18 @@ async fn start_node(cap: &MemoryCap) -> Cluster {
     cluster.formed().await
 }
 
+/// Formats the node's peak memory, or returns "KILLED" if the node no longer runs.
 fn peak_text(cluster: &Cluster) -> String {
     Memory::if_running(cluster.nodes[0].pid())
         .map_or("KILLED".into(), |memory| format!("{} MB", megabytes(memory.peak)))
 }
 
-/// `days` gets a folder for each day, and `flat` the same files in one. They are hard links, which take no space.
+/// Creates the source files in `home`: `days` gets a folder for each day, and `flat` the same files in one
+/// folder. The files are hard links, which take no space.
 fn write_files(home: &Path, files: u64) {
     let flat = home.join("flat");
     fs::create_dir(&flat).expect("the scratch directory is writable");
+
     for first in (0..files).step_by(FILES_A_DAY as usize) {
         let original = home.join(format!("original-{first}"));
         let day = home.join(format!("days/day-{:06}", first / FILES_A_DAY));
@@ -108,11 +114,13 @@ fn write_files(home: &Path, files: u64) {
     }
 }
 
-/// Runs the command on a terminal, where it also counts its files for a progress bar.
+/// Runs a client command under the cap, and prints its peak memory and duration. The command gets a terminal,
+/// because there it also counts its files for a progress bar.
 fn measure(cluster: &Cluster, words: &str, expected_code: i32) {
     let home = cluster.path();
     let cap = MemoryCap::new("command", COMMAND_CAP_BYTES).expect("a memory cgroup needs root");
     let line = format!("/usr/bin/time -q -f %M -o peak sh -c '{}' sh \"$CLIENT\" {words}", cap.script());
+
     let started_at = Instant::now();
     let status = Command::new("script")
         .args(["-qec", &line, "/dev/null"])
@@ -127,9 +135,11 @@ fn measure(cluster: &Cluster, words: &str, expected_code: i32) {
         .stdout(File::create(home.join("shown")).expect("the scratch directory is writable"))
         .status()
         .expect("script is installed");
+
     let peak = fs::read_to_string(home.join("peak")).expect("GNU time is installed");
     let peak_kib: u64 = peak.trim().parse().expect("it prints a number");
     println!("  {words:<32} {:>4} MB {:>5} s", megabytes(peak_kib << 10), started_at.elapsed().as_secs());
+
     if status.code() != Some(expected_code) {
         let output = fs::read_to_string(home.join("shown")).unwrap_or_default();
         let last_lines: Vec<&str> =

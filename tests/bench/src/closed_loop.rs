@@ -1,4 +1,4 @@
-//! N clients, each with one request in flight, until a time or a count is reached.
+//! The load generator: each client keeps one request in flight, until a time or a count is reached.
 
 use std::{
     sync::{
@@ -22,10 +22,11 @@ pub enum Kind {
     Reads,
 }
 
+/// When a run ends.
 #[derive(Clone, Copy, Debug)]
 pub enum Until {
     Time(Duration),
-    /// Requests answered.
+    /// After this many successful requests of all clients together.
     Count(u64),
 }
 
@@ -35,8 +36,10 @@ pub struct Stats {
     pub per_second: f64,
     pub p50: Duration,
     pub p99: Duration,
+    /// The number of successful requests. The rate and the latencies cover only these.
     pub done: u64,
     pub failed: u64,
+    /// The CPU time that the servers and the clients have used.
     pub usage: Usage,
 }
 
@@ -48,6 +51,7 @@ impl Stats {
             latencies.sort_unstable();
             latencies[latencies.len() / 2]
         };
+
         Stats {
             per_second: turns.iter().map(|turn| turn.per_second).sum::<f64>() / turns.len() as f64,
             p50: median(|turn| turn.p50),
@@ -62,7 +66,7 @@ impl Stats {
     }
 }
 
-/// Runs `clients` loops on the node that leads.
+/// Runs `clients` concurrent request loops against the store, and returns their combined statistics.
 pub async fn closed_loop(
     store: &impl Store,
     corpus: &Arc<Corpus>,
@@ -80,6 +84,7 @@ pub async fn closed_loop(
             .await
             .unwrap_or_else(|reason| panic!("{} does not write: {reason}", store.name()));
     }
+
     let pids = store.pids();
     let before = Usage::now(&pids);
     let started_at = Instant::now();
@@ -92,6 +97,7 @@ pub async fn closed_loop(
     for (number, caller) in callers.into_iter().enumerate() {
         loops.spawn(run_client(caller, corpus.clone(), kind, number as u64, goal.clone()));
     }
+
     let mut latencies_us: Vec<u32> = Vec::new();
     let mut failed = 0;
     while let Some(result) = loops.join_next().await {
@@ -101,6 +107,7 @@ pub async fn closed_loop(
     }
     let elapsed = started_at.elapsed().as_secs_f64();
     let usage = Usage::now(&pids).since(before);
+
     latencies_us.sort_unstable();
     let quantile = |q: f64| {
         latencies_us.get(((latencies_us.len() as f64 - 1.0) * q) as usize).copied().unwrap_or_default()
@@ -110,9 +117,11 @@ pub async fn closed_loop(
     Stats { per_second: done as f64 / elapsed, p50, p99, done, failed, usage }
 }
 
-/// When the loops end.
+/// The end condition that all loops of a run share.
 struct Goal {
+    /// The deadline; `None` if the run ends by count.
     end: Option<Instant>,
+    /// The successful requests that are still needed. Ignored if there is a deadline.
     left: AtomicU64,
 }
 
@@ -131,6 +140,8 @@ impl Goal {
     }
 }
 
+/// Sends one request after another until the goal is reached. Returns the latencies of the successful
+/// requests in microseconds, and the number of failures.
 async fn run_client(
     caller: Caller,
     corpus: Arc<Corpus>,
@@ -140,7 +151,9 @@ async fn run_client(
 ) -> (Vec<u32>, u64) {
     let mut latencies_us = Vec::with_capacity(1 << 12);
     let (mut failed, mut failed_in_a_row) = (0, 0);
+    // Each client reads its own sequence of keys.
     let mut draw = number << 32;
+
     let mut start = Instant::now();
     while !goal.is_reached(start) {
         let answer = match kind {
@@ -153,6 +166,7 @@ async fn run_client(
                 caller.get(corpus.old(draw)).await
             }
         };
+
         let now = Instant::now();
         match answer {
             Ok(()) => {
@@ -171,5 +185,6 @@ async fn run_client(
         }
         start = now;
     }
+
     (latencies_us, failed)
 }

@@ -1,4 +1,4 @@
-//! The keys and values that are written and read.
+//! The pseudo-random keys and values that the benchmarks of small values write and read.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,10 +12,11 @@ pub const PAYLOAD_BYTES: u64 = (KEY_BYTES + VALUE_BYTES) as u64;
 /// The number of distinct keys.
 pub const KEYS: u64 = 1_000_000;
 
-/// Values are slices of a random pool that is so large that no two overlap within one database block.
+/// The size of the random pool from which values are sliced. It is so large that values within one database
+/// block hardly ever overlap, which would let them compress.
 const POOL_BYTES: usize = 16 << 20;
 
-/// The data for one store. Counts the keys written.
+/// Generates the keys and values for one store, and counts the writes.
 pub struct Corpus {
     pool: Bytes,
     written: AtomicU64,
@@ -28,26 +29,26 @@ impl Default for Corpus {
 }
 
 impl Corpus {
-    /// The next key and its value. Keys repeat only after all [`KEYS`] were written.
+    /// Returns the next key to write, and its value. Keys repeat only after all [`KEYS`] were written.
     pub fn next(&self) -> (Bytes, Bytes) {
         let number = self.written.fetch_add(1, Ordering::Relaxed) % KEYS;
         let offset = mix(number) as usize % (POOL_BYTES - VALUE_BYTES);
         (key(number), self.pool.slice(offset..offset + VALUE_BYTES))
     }
 
-    /// One of the keys written; `draw` is any number.
+    /// Returns a key that was written before. `draw` selects it, and may be any number.
     pub fn old(&self, draw: u64) -> Bytes {
         let written = self.written().clamp(1, KEYS);
         key(mix(draw) % written)
     }
 
-    /// Writes begun so far.
+    /// Returns the number of writes begun so far.
     pub fn written(&self) -> u64 {
         self.written.load(Ordering::Relaxed)
     }
 }
 
-/// Random bytes, the same for the same number.
+/// Derives a key of pseudo-random bytes from its number.
 fn key(number: u64) -> Bytes {
     let mut key = Vec::with_capacity(KEY_BYTES);
     for word in 0..KEY_BYTES as u64 / 8 {

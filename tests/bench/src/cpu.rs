@@ -1,4 +1,4 @@
-//! The CPU time of a process, in nanoseconds instead of ticks.
+//! Reads the CPU time of a process in nanoseconds instead of clock ticks.
 //!
 //! The kernel reports that precision only for threads that are alive. So each thread's last reading is kept, which
 //! covers pool threads: they are idle for seconds before they exit. For threads that live only between two readings,
@@ -14,40 +14,45 @@ use std::{
 use e2e::process::coarse_time;
 use tokio::time::sleep;
 
-/// The coarse total is the sum of two times that are each rounded down to a tick.
+/// The largest error of the coarse total, which is the sum of two times that are each rounded down to a tick.
 const COARSE_ERROR: Duration = Duration::from_millis(20);
-/// A process is idle when it uses under this share of a core, for some seconds in a row.
+/// A process is idle when it uses under this share of a core for `IDLE_S` seconds in a row.
 const IDLE_SHARE: f64 = 0.02;
 const IDLE_S: u32 = 2;
 const IDLE_LIMIT_S: u32 = 1_200;
-/// The period of the leader's check for alerts.
+/// How long the idle load is sampled: one period of the leader's check for alerts.
 const BASELINE: Duration = Duration::from_secs(5);
 
 pub struct CpuClock {
     pid: u32,
+    /// The last CPU time seen for each thread id, including threads that have exited since.
     threads_ns: HashMap<OsString, u64>,
 }
 
+/// The CPU time that a process had used at one instant.
 #[derive(Clone, Copy)]
 pub struct Reading {
     at: Instant,
+    /// The sum over the threads that the clock has seen, exact to the nanosecond.
     fine: Duration,
+    /// The kernel's total for the process, exact to the tick.
     coarse: Duration,
 }
 
 impl Reading {
-    /// That of a process which starts now.
+    /// Returns the reading of a process that starts now.
     pub fn zero() -> Reading {
         Reading { at: Instant::now(), fine: Duration::ZERO, coarse: Duration::ZERO }
     }
 
-    /// The time used since an earlier reading, beyond the share `baseline` of a core.
+    /// Returns the CPU time used since an earlier reading, minus an idle load of `baseline` cores.
     pub fn since(self, earlier: Reading, baseline: f64) -> Duration {
         let at_least = self.coarse.saturating_sub(earlier.coarse + COARSE_ERROR);
         let used = self.fine.saturating_sub(earlier.fine).max(at_least);
         used.saturating_sub((self.at - earlier.at).mul_f64(baseline))
     }
 
+    /// Returns the average share of a core used since an earlier reading.
     fn share_since(self, earlier: Reading) -> f64 {
         self.since(earlier, 0.0).div_duration_f64(self.at - earlier.at)
     }
@@ -66,11 +71,12 @@ impl CpuClock {
             }
         }
         assert!(!self.threads_ns.is_empty(), "this kernel has no /proc/PID/task/TID/schedstat");
+
         let fine = Duration::from_nanos(self.threads_ns.values().sum());
         Reading { at: Instant::now(), fine, coarse: coarse_time(self.pid) }
     }
 
-    /// Waits until the process is idle.
+    /// Waits until the process is idle, and returns the reading at that time.
     pub async fn read_when_idle(&mut self) -> Reading {
         let mut last = self.read();
         let mut idle_s = 0;
@@ -83,10 +89,11 @@ impl CpuClock {
             }
             last = now;
         }
+
         panic!("the node is not idle after {IDLE_LIMIT_S} s");
     }
 
-    /// The share of a core that the process uses while it is idle.
+    /// Measures the share of a core that the process uses while it is idle.
     pub async fn baseline(&mut self) -> f64 {
         let before = self.read_when_idle().await;
         sleep(BASELINE).await;

@@ -20,13 +20,14 @@ const COPIES: u64 = 3;
 /// The source folder, in the user's home.
 const PHOTOS: &str = "photos";
 
-/// Prints what it measures. Needs 36 GB.
+/// Runs the benchmark and prints its table. Needs 36 GB of disk space.
 pub async fn files() {
     let cluster =
         Cluster::new("bench-files", COPIES as usize, Discovery::Peers).with_usual_marks().formed().await;
     let home = cluster.path().join("user");
     let bytes = write_pictures(&home.join(PHOTOS));
     println!("{PICTURES} pictures, {} MB", bytes / 1_000_000);
+
     let all_copies_time =
         timed(&home, || (0..COPIES).for_each(|copy| copy_photos(&home, &format!("copy {copy}"))));
     // The copies stay: for minutes after thousands of files were deleted, ext4 takes longer to make new ones.
@@ -38,10 +39,12 @@ pub async fn files() {
     let upload_time = time_client(&upload);
     cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
     let second_upload_time = time_client(&upload);
+
     let one_copy_time = timed(&home, || copy_photos(&home, "copy"));
     let download = ["download", "photos/", "back"];
     let download_time = time_client(&download);
     let second_download_time = time_client(&download);
+
     let diff_status =
         Command::new("diff").args(["--recursive", "--brief", PHOTOS, "back"]).current_dir(&home).status();
     assert!(diff_status.is_ok_and(|status| status.success()), "other files came back");
@@ -55,7 +58,7 @@ pub async fn files() {
     table.print();
 }
 
-/// Returns how many bytes they have together.
+/// Writes and syncs the source pictures below `folder`, and returns their total size in bytes.
 fn write_pictures(folder: &Path) -> u64 {
     let mut bytes = 0;
     for number in 0..PICTURES {
@@ -68,6 +71,7 @@ fn write_pictures(folder: &Path) -> u64 {
             .expect("the scratch directory is writable");
         bytes += size;
     }
+
     sync(folder);
     bytes
 }
@@ -78,7 +82,7 @@ fn copy_photos(home: &Path, to: &str) {
     assert!(cp_status.is_ok_and(|status| status.success()), "cp failed");
 }
 
-/// How long something takes until its files are on the disk.
+/// Returns how long it takes to run `work` and then to sync the file system of `folder`.
 fn timed(folder: &Path, work: impl FnOnce()) -> Duration {
     let start = Instant::now();
     work();

@@ -13,15 +13,18 @@ use e2e::{
 
 const START_LIMIT_S: u64 = 20;
 
+/// A running Garage cluster. Dropping it kills the nodes.
 pub struct Garage {
     program: PathBuf,
     nodes: Vec<Child>,
+    /// The S3 endpoint of each node.
     pub endpoints: Vec<Endpoint>,
     scratch: Scratch,
 }
 
 impl Garage {
-    /// Returns once each node serves `bucket`. Without `fsync`, Garage has its default settings.
+    /// Starts the cluster, and returns once each node serves `bucket`. Without `fsync`, Garage has its
+    /// default settings.
     pub async fn start(program: &Path, fsync: bool, bucket: &str) -> Garage {
         let key = AccessKey { id: format!("GK{}", random_hex::<12>()), secret: random_hex::<32>() };
         let rpc_ports = free_ports::<3>();
@@ -34,6 +37,7 @@ impl Garage {
             endpoints: s3_ports.map(endpoint).into(),
             scratch: Scratch::new("garage"),
         };
+
         for (node, rpc_port) in rpc_ports.into_iter().enumerate() {
             let dir = garage.dir(node);
             let rpc = format!("127.0.0.1:{rpc_port}");
@@ -57,14 +61,17 @@ impl Garage {
             };
             fs::create_dir(&dir).expect("the scratch directory is writable");
             fs::write(dir.join("garage.toml"), config.to_string()).expect("the directory is writable");
+
             let log = File::create(dir.join("log")).expect("the directory is writable");
             let server = garage.command(node).arg("server").stdout(Stdio::null()).stderr(log).spawn();
             garage.nodes.push(server.unwrap_or_else(|error| panic!("{}: {error}", program.display())));
         }
+
         garage.form().await;
         garage.run(0, &["bucket", "create", bucket]).await;
         garage.run(0, &["key", "import", "--yes", &key.id, &key.secret]).await;
         garage.run(0, &["bucket", "allow", "--read", "--write", bucket, "--key", &key.id]).await;
+
         for endpoint in &garage.endpoints {
             let path = format!("{bucket}/ready");
             let put = async || endpoint.put(&path, "ready").await.ok().map(|response| response.status);
@@ -86,6 +93,7 @@ impl Garage {
                 self.run(node, &["node", "connect", earlier]).await;
             }
         }
+
         for (node, address) in addresses.iter().enumerate() {
             let (id, _) = address.split_once('@').expect("Garage prints ID@ADDRESS");
             let zone = format!("zone{node}");
@@ -102,9 +110,10 @@ impl Garage {
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
     }
 
+    /// Prepares a call of the Garage program with this node's configuration.
     fn command(&self, node: usize) -> Command {
         let mut command = Command::new(&self.program);
-        // Variables could name another cluster. By default, Garage logs each request.
+        // Inherited environment variables could name another cluster. By default, Garage logs each request.
         command.env_clear().env("RUST_LOG", "warn").stdin(Stdio::null());
         command.current_dir(self.dir(node)).args(["--config", "garage.toml"]);
         command

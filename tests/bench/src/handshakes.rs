@@ -1,4 +1,4 @@
-//! TLS handshakes per second.
+//! Measures how many TLS handshakes a node completes per second.
 
 use std::time::{Duration, Instant};
 
@@ -6,11 +6,11 @@ use e2e::TlsClient;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-/// Below a node's limit on concurrent handshakes.
+/// The number of concurrent handshakes, which is below a node's limit.
 const AT_A_TIME: usize = 16;
 
-/// Mutual TLS handshakes with one node. Client and node share the machine, so each costs about twice the
-/// node's share.
+/// The results of mutual TLS handshakes with one node. Client and node share the machine, so a handshake
+/// costs about twice as much as the node's part of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Handshakes {
     pub per_second: f64,
@@ -18,6 +18,7 @@ pub struct Handshakes {
     pub failed: u64,
 }
 
+/// Opens and closes TLS connections to `address` for the duration `time`.
 pub async fn handshakes(address: &str, tls: &TlsClient, time: Duration) -> Handshakes {
     let mut callers = JoinSet::new();
     let start = Instant::now();
@@ -36,8 +37,10 @@ pub async fn handshakes(address: &str, tls: &TlsClient, time: Duration) -> Hands
             (latencies, failed)
         });
     }
+
     let results = callers.join_all().await;
     let seconds = start.elapsed().as_secs_f64();
+
     let failed = results.iter().map(|(_, failed)| failed).sum();
     let mut latencies: Vec<Duration> = results.into_iter().flat_map(|(latencies, _)| latencies).collect();
     latencies.sort_unstable();

@@ -1,4 +1,4 @@
-//! The cost of an idle cluster, and of the commands that run beside it for months.
+//! Measures the cost of an idle cluster, and of the commands that run beside it for months.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -11,16 +11,18 @@ use e2e::{
 
 use super::{Table, cpu::CpuClock, failovers};
 
-/// Written first, so that the cluster is not empty.
+/// The number of keys that are written first, so that the cluster is not empty.
 const WRITES: u32 = 1_000;
-/// Threads that the writes have started exit after 10 s without work, and their wakeups would vanish with them.
+/// The wait after the writes. Threads that the writes have started exit after 10 s without work, and their
+/// wakeups would vanish from the count with them.
 const SETTLE: Duration = Duration::from_secs(12);
 
 /// Named figures of one build.
 type Figures = Vec<(&'static str, f64)>;
 
-/// Prints what a cluster does in `seconds` without a request, and how long it takes to fail over. Then it does the
-/// same for the other build, or else measures the long-running commands.
+/// Prints the resources that a cluster uses in `seconds` without a request, and how long it takes to fail
+/// over. Compares with the other build if there is one, and otherwise also measures the long-running
+/// commands.
 pub async fn idle(seconds: u64, kills: u64, other_build: Option<&Path>) {
     println!(
         "idle for {seconds} s after {WRITES} writes; a closed cluster with a camera and the packaged timing"
@@ -30,11 +32,13 @@ pub async fn idle(seconds: u64, kills: u64, other_build: Option<&Path>) {
         Some(program) => Some(measure(Some(program), seconds, kills).await),
         None => None,
     };
+
     let mut table = Table::new("this build", "other");
     for (index, (what, figure)) in ours.into_iter().enumerate() {
         table.add(what, figure, theirs.as_ref().map(|theirs| theirs[index].1));
     }
     table.print();
+
     if other_build.is_none() {
         idle_commands(&Cluster::of_three("bench-idle").await, seconds).await;
     }
@@ -51,12 +55,14 @@ async fn measure(program: Option<&Path>, seconds: u64, kills: u64) -> Figures {
     figures
 }
 
+/// Starts a closed cluster with some data, and lets it settle. If `program` is `None`, it runs this build.
 async fn start(program: Option<&Path>) -> Cluster {
     let mut cluster = Cluster::new("bench-idle", 3, Discovery::Mdns).with_slow_timing().serving_http();
     if let Some(program) = program {
         cluster.nodes.iter_mut().for_each(|node| node.program = program.into());
     }
     let cluster = cluster.closed().await;
+
     // With a camera's bucket, the nodes also exchange reports of their free space.
     cluster.cli(&["camera", "add", "door"], 0);
     let client = cluster.client(Duration::from_secs(20)).await;
@@ -66,12 +72,14 @@ async fn start(program: Option<&Path>) -> Cluster {
             .await
             .expect("the cluster serves");
     }
+
     drop(client);
     tokio::time::sleep(SETTLE).await;
     cluster
 }
 
-/// Prints what each node writes and logs.
+/// Watches the nodes for `seconds`, and prints how much each writes and logs. Returns the rates of wakeups,
+/// CPU time and packets.
 async fn idle_nodes(cluster: &Cluster, seconds: u64) -> Figures {
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
     let written_before: Vec<u64> = {
@@ -95,6 +103,7 @@ async fn idle_nodes(cluster: &Cluster, seconds: u64) -> Figures {
     let packets = loopback_packets() - packets_before;
     let cpu: Duration =
         clocks.iter_mut().zip(readings).map(|(clock, before)| clock.read().since(before, 0.0)).sum();
+
     for (index, node) in cluster.nodes.iter().enumerate() {
         let pid = pids[index];
         let bytes = e2e::disk::written_bytes(&[pid]) - written_before[index];
@@ -107,6 +116,7 @@ async fn idle_nodes(cluster: &Cluster, seconds: u64) -> Figures {
             Memory::of(pid).resident as f64 / 1e6,
         );
     }
+
     let minutes = seconds as f64 / 60.0;
     let node_minutes = minutes * pids.len() as f64;
     vec![
@@ -116,7 +126,7 @@ async fn idle_nodes(cluster: &Cluster, seconds: u64) -> Figures {
     ]
 }
 
-/// Counts the packets of all programs in this network namespace.
+/// Returns the packet count of the loopback interface, which covers all programs in this network namespace.
 fn loopback_packets() -> u64 {
     let interfaces = fs::read_to_string("/proc/net/dev").expect("/proc is mounted");
     let counters = interfaces.lines().find_map(|line| line.trim_start().strip_prefix("lo:"));
@@ -132,7 +142,9 @@ async fn idle_commands(cluster: &Cluster, seconds: u64) {
         let mut clock = CpuClock::of(command.process.pid());
         measured.push((clock.read(), command.wakeups(), clock, command));
     }
+
     tokio::time::sleep(Duration::from_secs(seconds)).await;
+
     println!("commands without work for {seconds} s; capture stores a picture every 10 s");
     for (cpu_before, wakeups_before, clock, command) in &mut measured {
         let cpu = clock.read().since(*cpu_before, 0.0);

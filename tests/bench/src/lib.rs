@@ -2,13 +2,13 @@
 //!
 //! - Clients are closed loops: each sends its next request when the last was answered. They share a fixed
 //!   number of connections, or have one each; the same for every store measured.
-//! - Servers and clients share the machine, so what a client costs counts against its store. The part of the
-//!   loops that is the same for every store is kept small: bytes are drawn before, a request costs a key and
-//!   a slice.
+//! - Servers and clients share the machine, so a client's CPU time counts against its store. The part of the
+//!   loops that all stores share is kept small: the random bytes are generated in advance, so a request only
+//!   derives a key and slices a value.
 //! - Clients do not preempt servers (see [`use_batch_scheduling`]), because in production they share no
 //!   processor.
-//! - Keys and values are random bytes. Every write brings a new key until [`KEYS`] are there, and every read
-//!   asks for one that was written, so neither compression, overwriting nor absence makes anybody fast.
+//! - Keys and values are random bytes. Every write adds a new key until there are [`KEYS`], and every read
+//!   asks for an existing one, so no store profits from compression, overwrites or missing keys.
 //! - Bytes written come from the disk's own counter, read once the store is idle, because a database keeps
 //!   writing after its clients have gone. Data that is still in memory then, a few MiB of 200, is not
 //!   counted.

@@ -20,14 +20,18 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
+/// The parts that `--only size` stands for.
 const SIZE_PARTS: [Part; 5] = [Part::Growth, Part::Million, Part::Memory, Part::CatchUp, Part::Bulk];
+/// The smaller of the two amounts that `--only bulk` compares.
 const USUAL: Amount = Amount { keys: 100_000, images: 20_000 };
 const LARGE: Amount = Amount { keys: 10 * USUAL.keys, images: 10 * USUAL.images };
+/// The number of concurrent uploads in the second run of `--only uploads`, which stores `IMAGES` images.
 const IMAGES_TOGETHER: u64 = 4;
 const IMAGES: u64 = 24;
+/// The number of images in the first run, which uploads one at a time.
 const IMAGES_ALONE: u64 = 12;
 
-/// Another store, and where its program is.
+/// The store to compare with, and the path of its program.
 enum Beside {
     Etcd(PathBuf),
     Nats(PathBuf),
@@ -74,10 +78,12 @@ impl Beside {
 
 fn main() -> ExitCode {
     Noop::serve_if_asked();
+
     let options = Options::parse();
     if let Err(conflict) = options.check() {
         Options::command().error(ErrorKind::ArgumentConflict, conflict).exit();
     }
+
     let runtime = Builder::new_multi_thread()
         .worker_threads(2)
         .on_thread_start(use_batch_scheduling)
@@ -92,6 +98,7 @@ fn main() -> ExitCode {
     })
 }
 
+/// Waits for SIGTERM or SIGINT.
 async fn interrupted() {
     let mut terminate = signal(SignalKind::terminate()).expect("signals can be waited for");
     let mut interrupt = signal(SignalKind::interrupt()).expect("signals can be waited for");
@@ -101,7 +108,9 @@ async fn interrupted() {
     }
 }
 
+/// Runs the benchmarks that the options select.
 async fn run(options: &Options) -> ExitCode {
+    // Each of these benchmarks starts its own clusters, and excludes all later ones.
     if options.is_idle() {
         idle(options.seconds(), options.failovers, options.beside_build.as_deref()).await;
         return ExitCode::SUCCESS;
@@ -134,11 +143,13 @@ async fn run(options: &Options) -> ExitCode {
         files().await;
         return ExitCode::SUCCESS;
     }
+
     println!("timing profile: the default one (heartbeat 50 ms, election 150-300 ms)");
     println!(
         "{KEY_BYTES} B keys and {VALUE_BYTES} B values of random bytes; {KEYS} keys, each written once \
          before any is written again"
     );
+
     let beside = Beside::of(options);
     let other_store = match &beside {
         None => None,
@@ -150,6 +161,7 @@ async fn run(options: &Options) -> ExitCode {
             }
         },
     };
+
     if let Some(program) = &options.beside_build {
         beside_build(options, program).await;
         return ExitCode::SUCCESS;
@@ -158,11 +170,14 @@ async fn run(options: &Options) -> ExitCode {
         beside_tls(options).await;
         return ExitCode::SUCCESS;
     }
+
+    // The default run: small values first, then the other parts.
     let cluster = Cluster::new("bench", 3, e2e::Discovery::Peers).with_usual_marks().serving_http();
     let mut cluster = cluster.formed().await;
     let (ours, theirs) =
         interleave(&RustyKv::new(&cluster, api(options)).await, other_store.as_ref(), &load(options)).await;
     drop(other_store);
+
     let mut table = Table::new("rusty-kv", beside.as_ref().map_or("-", Beside::name));
     compare(&mut table, &ours, theirs.as_ref());
     if options.does(Part::Writes) {
@@ -184,6 +199,7 @@ async fn run(options: &Options) -> ExitCode {
         );
         table.add("failover worst, ms", ms(gaps[gaps.len() - 1]), None);
     }
+
     table.print();
     ExitCode::SUCCESS
 }
@@ -191,6 +207,7 @@ async fn run(options: &Options) -> ExitCode {
 async fn run_size_parts(options: &Options) {
     let scale = Scale { percent: options.percent };
     let does = |part| options.does(Part::Size) || options.does(part);
+
     if does(Part::Growth) {
         growth(scale, options.beside_build.as_deref()).await;
     }
@@ -205,14 +222,17 @@ async fn run_size_parts(options: &Options) {
     }
 }
 
+/// Compares a cluster that has the usual amount of data with one that has ten times as much.
 async fn bulk(scale: Scale) {
     let [few, many] =
         [USUAL, LARGE].map(|full| Amount { keys: scale.of(full.keys), images: scale.of(full.images) });
     let (usual, large) = (size(few).await, size(many).await);
+
     let mut table = Table::new("large", "usual");
     let mut line = |what: &str, large: f64, usual: f64| table.add(what, large, Some(usual));
     let seconds = |time: Duration| time.as_secs_f64();
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
+
     line("keys of 1 KiB", many.keys as f64, few.keys as f64);
     line("images of 50 KiB", many.images as f64, few.images as f64);
     line("start after a kill, s", seconds(large.start), seconds(usual.start));
@@ -232,9 +252,11 @@ async fn beside_build(options: &Options, program: &Path) {
         node.program = program.into();
     }
     let other = other.formed().await;
+
     let theirs = RustyKv::new(&other, api(options)).await.named("other");
     let (ours, theirs) =
         interleave(&RustyKv::new(&this, api(options)).await, Some(&theirs), &load(options)).await;
+
     let mut table = Table::new("this build", "other");
     compare(&mut table, &ours, theirs.as_ref());
     if options.does(Part::Writes) {
@@ -243,10 +265,11 @@ async fn beside_build(options: &Options, program: &Path) {
     table.print();
 }
 
-/// Measures the cost of TLS.
+/// Measures the cost of TLS: compares a closed cluster with an open one, and counts handshakes.
 async fn beside_tls(options: &Options) {
     let open = Cluster::new("bench", 3, e2e::Discovery::Peers).with_usual_marks().formed().await;
     let closed = Cluster::new("bench-tls", 3, e2e::Discovery::Mdns).with_usual_marks().closed().await;
+
     let without = RustyKv::new(&open, Api::Library).await;
     let (with, without) = interleave(
         &RustyKv::new(&closed, Api::Library).await.named("with TLS"),
@@ -255,11 +278,13 @@ async fn beside_tls(options: &Options) {
     )
     .await;
     drop(open);
+
     let mut table = Table::new("with TLS", "without");
     compare(&mut table, &with, without.as_ref());
     if options.does(Part::Uploads) {
         measure_uploads(&mut table, &closed).await;
     }
+
     let tls = closed.tls().expect("the cluster is closed");
     let handshake_stats =
         handshakes(&closed.nodes[0].address(), &tls, Duration::from_secs(options.seconds())).await;
@@ -294,6 +319,7 @@ fn api(options: &Options) -> Api {
     }
 }
 
+/// Adds the results of both stores to the table. Both must have run the same load.
 fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>) {
     for (index, (kind, clients, connections, stats)) in ours.runs.iter().enumerate() {
         let beside = theirs.map(|theirs| theirs.runs[index].3);
@@ -305,6 +331,7 @@ fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>) {
         line("p50 ms", |stats| stats.p50.as_secs_f64() * 1e3);
         line("p99 ms", |stats| stats.p99.as_secs_f64() * 1e3);
     }
+
     if let Some(written) = ours.written_per_byte {
         let beside = theirs.and_then(|theirs| theirs.written_per_byte);
         table.add("written per payload byte and node, small", written, beside);

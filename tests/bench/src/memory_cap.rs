@@ -16,15 +16,17 @@ const V1: Hierarchy =
     Hierarchy { root: "/sys/fs/cgroup/memory", limit: "memory.limit_in_bytes", swap: "memory.swappiness" };
 const V2: Hierarchy = Hierarchy { root: "/sys/fs/cgroup", limit: "memory.max", swap: "memory.swap.max" };
 
-/// It must outlive the programs in it.
+/// A memory cgroup, which is removed on drop. It must outlive the programs in it.
 pub struct MemoryCap(PathBuf);
 
 impl MemoryCap {
+    /// Creates a cgroup with a limit of `bytes`, and without swap.
     pub fn new(name: &str, bytes: u64) -> io::Result<MemoryCap> {
         let hierarchy = if Path::new(V1.root).is_dir() { V1 } else { V2 };
         let cap =
             MemoryCap(Path::new(hierarchy.root).join(format!("rusty-kv-{name}-{}", std::process::id())));
         fs::create_dir(&cap.0)?;
+
         fs::write(cap.0.join(hierarchy.limit), bytes.to_string())?;
         let swap = cap.0.join(hierarchy.swap);
         if swap.exists() {
@@ -33,7 +35,7 @@ impl MemoryCap {
         Ok(cap)
     }
 
-    /// A shell script that runs its arguments under the cap.
+    /// Returns a shell script that runs its arguments under the cap.
     pub fn script(&self) -> String {
         format!("echo $$ > {}/cgroup.procs && exec \"$@\"", self.0.display())
     }

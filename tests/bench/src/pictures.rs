@@ -1,10 +1,11 @@
-//! S3 uploads and downloads of pictures, in turns with Garage or another build.
+//! Measures S3 uploads and downloads of pictures, in turns with Garage or another build. A *measurement* has
+//! one picture size and one number of clients. A *turn* is a short period of load on one store.
 //!
 //! - All stores get the same requests from the same code. A request that fails, or a download with other bytes,
 //!   ends the run.
 //! - A turn begins when the store before it is idle and the page cache is flushed. That work counts towards the
 //!   CPU time and the bytes of the store that caused it, and towards nobody's rate.
-//! - On cards, only uploads are measured: downloads come from the page cache.
+//! - On models of SD cards, only uploads are measured: downloads come from the page cache.
 //! - Each measurement has new clusters, which bounds the disk space.
 
 use std::{
@@ -32,27 +33,30 @@ use super::{
 const BUCKET: &str = "pictures";
 const SIZES: [(&str, usize); 3] = [("30 KB", 30_000), ("300 KB", 300_000), ("4 MB", 4_000_000)];
 const UPLOAD_TURN: Duration = Duration::from_secs(1);
-/// Long enough that the copy which no client waits for falls behind by only a small share.
+/// The length of a turn on SD cards. It is long enough that the third copy, which no client waits for, falls
+/// behind by only a small share.
 const CARD_UPLOAD_TURN: Duration = Duration::from_secs(4);
 const DOWNLOAD_TURN: Duration = Duration::from_millis(500);
-/// A turn of uploads ends early after this much.
+/// A turn of uploads ends early after this many bytes.
 const TURN_MAX_BYTES: usize = 96_000_000;
-/// Pictures are slices of one random sequence, each a byte after the last. So they cost the clients nothing, and no
-/// two are equal. Nor are any two of Garage's blocks, which have this size.
+/// The number of distinct pictures. Picture n is the slice at offset n of one random sequence, so pictures
+/// cost the clients nothing, and no two are equal. Nor are any two of Garage's blocks, whose size is this
+/// number.
 const PICTURES_MAX: usize = 1 << 20;
 /// A store is idle when its nodes have used no more than `IDLE_CPU` in this time.
 const IDLE: Duration = Duration::from_millis(250);
 const IDLE_CPU: Duration = Duration::from_millis(10);
 const IDLE_TRIES: usize = 40;
 
-/// What to measure.
+/// The settings of the benchmark.
 pub struct Pictures<'a> {
+    /// The Garage program to compare with, if any.
     pub garage: Option<&'a Path>,
     pub other_build: Option<&'a Path>,
     pub clients: &'a [usize],
-    /// Per store and measurement.
+    /// The number of turns per store, measurement and direction.
     pub turns: u64,
-    /// Each node has a model of an SD card.
+    /// Whether each rusty-kv node keeps its data on a model of an SD card.
     pub on_cards: bool,
 }
 
@@ -71,23 +75,24 @@ enum Direction {
 struct Subject {
     name: &'static str,
     nodes: Nodes,
-    /// Dropped after the nodes.
+    /// One card per node, or none. Declared after `nodes`, so that the nodes stop before the cards are
+    /// unmounted.
     cards: Vec<SdCard>,
     workload: Arc<Workload>,
-    /// The pictures with lower numbers are stored.
+    /// The number of pictures uploaded so far, which is also the number of the next one.
     stored: usize,
     up: Totals,
     down: Totals,
 }
 
-/// What the clients of one store share.
+/// The endpoints and picture data that the clients of one store share.
 struct Workload {
     endpoints: Vec<Endpoint>,
     noise: Bytes,
     picture_bytes: usize,
 }
 
-/// Sums over turns.
+/// Sums over a store's turns in one direction.
 #[derive(Clone, Copy, Default)]
 struct Totals {
     requests: usize,
@@ -97,7 +102,7 @@ struct Totals {
     flushes: u64,
 }
 
-/// A name, and the figure that it stands for.
+/// The label of a figure, and the function that computes it.
 type Metric = (&'static str, fn(&Subject) -> f64);
 
 const METRICS: [Metric; 5] = [
@@ -134,6 +139,8 @@ impl Pictures<'_> {
                     );
                     println!("{:<10} {what}: {}", subject.name, figures.join(", "));
                 }
+
+                // Each other store has its own table. Without any, ours still gets one.
                 let (ours, others) = subjects.split_first().expect("this build is always measured");
                 for index in 0..others.len().max(1) {
                     let other = others.get(index);
@@ -146,9 +153,11 @@ impl Pictures<'_> {
                 }
             }
         }
+
         tables.iter().for_each(Table::print);
     }
 
+    /// Starts all stores, runs one measurement, and returns the stores with their totals, this build first.
     async fn measure(&self, picture_bytes: usize, clients: usize) -> Vec<Subject> {
         let mut subjects = vec![Subject::rusty_kv("rusty-kv", None, picture_bytes, self.on_cards).await];
         if self.other_build.is_some() {
@@ -161,11 +170,13 @@ impl Pictures<'_> {
                 subjects.push(Subject::new(name, Nodes::Garage(garage), endpoints, picture_bytes));
             }
         }
+
         // The first turn does not count: it opens connections between the nodes and creates directories.
         for subject in &mut subjects {
             subject.turn(Direction::Up, clients).await;
             subject.up = Totals::default();
         }
+
         for direction in [Direction::Up].into_iter().chain((!self.on_cards).then_some(Direction::Down)) {
             for _ in 0..self.turns {
                 for subject in &mut subjects {
@@ -192,6 +203,7 @@ impl Subject {
         }
     }
 
+    /// Starts three nodes of `program`, or of this build if it is `None`, and creates the bucket.
     async fn rusty_kv(
         name: &'static str,
         program: Option<&Path>,
@@ -212,7 +224,9 @@ impl Subject {
             }
         }
         let cluster = cluster.formed().await;
-        // As after the first thousand pictures. On a card, the first turn is too short to create all folders.
+
+        // Create all blob folders, as the first thousand pictures would. On a card, the first turn is too
+        // short for that.
         if on_cards {
             for node in &cluster.nodes {
                 for file in (0..=u8::MAX).map(|folder| node.blob_file(&[folder; 32])) {
@@ -221,16 +235,19 @@ impl Subject {
                 }
             }
         }
+
         let endpoints = cluster.endpoints(&cluster.access_key("bench", &[]).await);
         cluster.bucket(BUCKET).await;
         Subject { cards, ..Subject::new(name, Nodes::RustyKv(Box::new(cluster)), endpoints, picture_bytes) }
     }
 
+    /// Runs one turn, waits until the store is idle, and adds the costs to the direction's totals.
     async fn turn(&mut self, direction: Direction, clients: usize) {
         let pids = self.nodes.pids();
         let written_before = self.flushed_bytes();
         let flushes_before = self.flushes();
         let usage_before = Usage::now(&pids);
+
         let (numbers, duration) = match direction {
             Direction::Up => {
                 let duration = if self.cards.is_empty() { UPLOAD_TURN } else { CARD_UPLOAD_TURN };
@@ -241,10 +258,12 @@ impl Subject {
         let start = Instant::now();
         let requests = self.closed_loops(direction, clients, numbers, start + duration).await;
         let time = start.elapsed();
+
         self.nodes.wait_until_idle().await;
         let flushes = self.flushes() - flushes_before;
         let server_cpu = Usage::now(&pids).since(usage_before).servers;
         let written = self.flushed_bytes() - written_before;
+
         let totals = match direction {
             Direction::Up => {
                 self.stored += requests;
@@ -259,7 +278,8 @@ impl Subject {
         totals.flushes += flushes;
     }
 
-    /// Of all nodes, as are the flushes.
+    /// Flushes the page cache, and returns the bytes written so far to all cards, or without cards, to the
+    /// machine's disk.
     fn flushed_bytes(&self) -> u64 {
         let machine_bytes = flushed_bytes(&self.nodes.pids());
         self.cards
@@ -269,6 +289,7 @@ impl Subject {
             .unwrap_or(machine_bytes)
     }
 
+    /// Returns the number of flushes of all cards so far; 0 without cards.
     fn flushes(&self) -> u64 {
         self.cards.iter().map(|card| card.counts().flushes).sum()
     }
@@ -284,6 +305,7 @@ impl Subject {
         let next = Arc::new(AtomicUsize::new(numbers.start));
         let limit = numbers.end;
         let stored = self.stored;
+
         let mut loops = JoinSet::new();
         for _ in 0..clients {
             let (workload, next) = (self.workload.clone(), next.clone());
@@ -300,11 +322,12 @@ impl Subject {
                 }
             });
         }
+
         loops.join_all().await;
         next.load(Ordering::Relaxed).min(limit) - numbers.start
     }
 
-    /// For one node.
+    /// Returns the bytes written to disk per uploaded byte and node.
     fn written_per_byte(&self) -> f64 {
         let copies = self.up.requests * self.workload.endpoints.len();
         self.up.written_bytes as f64 / (copies * self.workload.picture_bytes) as f64
@@ -319,7 +342,7 @@ impl Workload {
         response.unwrap_or_else(|error| panic!("upload {number}: {error}")).expect("200");
     }
 
-    /// From another node than the one that received the picture.
+    /// Downloads and verifies a picture, from another node than the one that received it.
     async fn download(&self, number: usize) {
         let response = self.endpoints[(number + 1) % self.endpoints.len()].get(&path(number)).await;
         let response = response.unwrap_or_else(|error| panic!("download {number}: {error}")).expect("200");
@@ -344,11 +367,13 @@ impl Nodes {
         }
     }
 
-    /// Both stores respond once two nodes have a picture, and write the third copy afterwards.
+    /// Waits for the store's background work, because both stores respond once two nodes have a picture, and
+    /// write the third copy afterwards. Prints a warning if the store stays busy.
     async fn wait_until_idle(&self) {
         if let Nodes::RustyKv(cluster) = self {
             cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
         }
+
         let pids = self.pids();
         for _ in 0..IDLE_TRIES {
             let before = Usage::now(&pids);
@@ -357,6 +382,7 @@ impl Nodes {
                 return;
             }
         }
+
         println!("a store is still busy after its turn, which slows down the next one");
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Connections, Kind, Stats};
 
-/// One line a measurement.
+/// Prints the result of one measurement as a line.
 pub fn row(store: &str, kind: Kind, clients: usize, connections: Connections, stats: &Stats) {
     let per_request = |time: Duration| time.as_secs_f64() * 1e6 / stats.done.max(1) as f64;
     println!(
@@ -39,14 +39,14 @@ impl Connections {
     }
 }
 
-/// All results, next to those of the other store.
+/// A summary table: our results, those that they are compared with, and the ratios.
 pub struct Table {
     ours: &'static str,
     beside: &'static str,
     lines: Vec<Line>,
 }
 
-/// `ours` and `theirs` in the same unit.
+/// One row of a table. `ours` and `theirs` have the same unit; `theirs` is `None` if there is no comparison.
 pub struct Line {
     pub what: String,
     pub ours: f64,
@@ -54,7 +54,7 @@ pub struct Line {
 }
 
 impl Table {
-    /// The arguments are the column headings.
+    /// Creates an empty table with these column headings.
     pub fn new(ours: &'static str, beside: &'static str) -> Table {
         Table { ours, beside, lines: Vec::new() }
     }
@@ -67,6 +67,7 @@ impl Table {
         if self.lines.is_empty() {
             return;
         }
+
         println!("\n{:<44} {:>10} {:>10} {:>8}", "", self.ours, self.beside, "ratio");
         for line in &self.lines {
             let (theirs, ratio) = match line.theirs {

@@ -1,4 +1,4 @@
-//! How the costs of a cluster scale with its data. None may grow faster than linearly.
+//! Measures how the costs of a cluster scale with its data. None may grow faster than linearly.
 
 use std::{
     fs,
@@ -25,14 +25,14 @@ const WRITERS: usize = 256;
 const UPLOADERS: u64 = 32;
 const PAGE_KEYS: u64 = 100;
 const PAGES: u64 = 200;
-/// By then a node has noticed that the deletions have ended.
+/// The time within which a node notices that the deletions have ended.
 const COMPACTION_DELAY: Duration = Duration::from_secs(6);
 const READY_LIMIT_S: u64 = 1_200;
 
-/// How much is stored.
+/// The amount of data with which a cluster is filled.
 #[derive(Clone, Copy, Debug)]
 pub struct Amount {
-    /// With values of 1 KiB.
+    /// The number of keys with values of 1 KiB.
     pub keys: u64,
     pub images: u64,
 }
@@ -44,6 +44,7 @@ pub struct Scale {
 }
 
 impl Scale {
+    /// Scales a full amount. The result is at least 1.
     pub fn of(self, full: u64) -> u64 {
         (full * self.percent / 100).max(1)
     }
@@ -52,15 +53,15 @@ impl Scale {
 /// The results for one amount of data.
 #[derive(Clone, Copy, Debug)]
 pub struct Grown {
-    /// From the start of a killed node until it has caught up.
+    /// The time from the start of a killed node until it has caught up.
     pub start: Duration,
     /// The largest resident memory of any idle node, in bytes.
     pub rss: u64,
-    /// To list a page, in the middle of 200.
+    /// The median time to list a page of keys.
     pub page: Duration,
-    /// Until a replacement node has all data.
+    /// The time until a replacement node has all data.
     pub new_board: Duration,
-    /// To delete all images by their prefix.
+    /// The time to delete all images by their prefix.
     pub deletion: Duration,
     /// The bytes that a node writes for the deletion, on average, including the compactions that follow.
     pub deletion_bytes: u64,
@@ -76,6 +77,7 @@ pub async fn size(amount: Amount) -> Grown {
     put_images(&cluster, amount.images).await;
 
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
+    // The result is not needed: this waits until the nodes are idle.
     written_bytes_at_rest(&pids).await;
     let rss = pids.iter().map(|pid| Memory::of(*pid).resident).max().expect("there are nodes");
     let page = page(&cluster, &corpus).await;
@@ -88,6 +90,7 @@ pub async fn size(amount: Amount) -> Grown {
     wait_caught_up(&cluster, follower).await;
     let start = started_at.elapsed();
 
+    // A wiped follower comes back as a new node, like a new board.
     let old = cluster.kv(follower).status().await.expect("it runs").node_id;
     cluster.nodes[follower].stop(Signal::TERM);
     fs::remove_dir_all(cluster.nodes[follower].data_dir()).expect("it has stopped");
@@ -106,6 +109,7 @@ pub async fn size(amount: Amount) -> Grown {
     let deletion = started_at.elapsed();
     tokio::time::sleep(COMPACTION_DELAY).await;
     let deletion_bytes = (written_bytes_at_rest(&pids).await - written_before) / pids.len() as u64;
+
     Grown { start, rss, page, new_board, deletion, deletion_bytes }
 }
 
@@ -120,6 +124,7 @@ async fn put_images(cluster: &Cluster, images: u64) {
                 if number >= images {
                     return;
                 }
+
                 let image: Bytes =
                     Noise::new(number, IMAGE_BYTES).chunk(usize::MAX).expect("it is shorter than a chunk");
                 let written = client.set(format!("{IMAGE_PREFIX}{number:012}").as_bytes(), image, None).await;
@@ -127,12 +132,13 @@ async fn put_images(cluster: &Cluster, images: u64) {
             }
         });
     }
+
     while let Some(result) = uploaders.join_next().await {
         result.expect("an upload does not panic");
     }
 }
 
-/// The median time to list a page, starting at random keys.
+/// Returns the median time to list a page that starts at a random key.
 async fn page(cluster: &Cluster, corpus: &Corpus) -> Duration {
     let client = cluster.client(CALL_TIMEOUT).await;
     let mut times = Vec::new();
@@ -145,7 +151,8 @@ async fn page(cluster: &Cluster, corpus: &Corpus) -> Duration {
     times[times.len() / 2]
 }
 
-/// Whether a node has applied this entry, and has checked that it lacks no blob up to it.
+/// Returns whether a node has applied the entry at `index`, and has checked that it lacks no blob up to
+/// there.
 pub(super) fn is_complete_through(status: &StatusResponse, index: u64) -> bool {
     let own = status.members.iter().find(|member| member.node_id == status.node_id);
     status.applied_index >= index && own.is_some_and(|own| own.whole_index >= Some(index))

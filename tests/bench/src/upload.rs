@@ -1,4 +1,4 @@
-//! Large values: upload throughput and write amplification.
+//! Measures the upload throughput and the write amplification of large values.
 
 use std::time::{Duration, Instant};
 
@@ -15,18 +15,20 @@ pub(super) const REPLICATION_LIMIT_S: u64 = 120;
 /// The result of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Uploads {
-    /// Acknowledged payload.
+    /// The rate at which payload was acknowledged.
     pub bytes_per_second: f64,
-    /// Per payload byte and node, once every node has its copy.
+    /// The bytes written to disk per payload byte and node, once every node has its copy.
     pub written_per_byte: f64,
 }
 
-/// Uploads `images` different images, `together` at a time.
+/// Uploads `images` different images, `together` at a time. Runs on one cluster need seeds that are far
+/// apart, because nodes do not write a blob that they already have.
 pub async fn uploads(cluster: &Cluster, images: u64, together: u64, seed: u64) -> Uploads {
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
     let contents: Vec<Bytes> =
         (0..images).map(|number| Noise::new(seed + number, IMAGE_BYTES).into_bytes()).collect();
     let before = written_bytes_at_rest(&pids).await;
+
     let started_at = Instant::now();
     let mut lanes = JoinSet::new();
     for lane in 0..together {
@@ -43,6 +45,7 @@ pub async fn uploads(cluster: &Cluster, images: u64, together: u64, seed: u64) -
         lane.expect("an upload does not panic");
     }
     let seconds = started_at.elapsed().as_secs_f64();
+
     cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
     let written = written_bytes_at_rest(&pids).await - before;
     let payload = (images * IMAGE_BYTES) as f64;

@@ -19,6 +19,7 @@ fn main() {
         let subject = Subject { cluster_id: CLUSTER, who };
         by.sign(&key.csr().unwrap(), &subject, NOW, LIFE_S).unwrap()
     };
+
     put("authority", authority.cert_der());
     put("authority_key", authority.key_der());
     put("node", &sign(&authority, &node, Principal::Node(1)));
@@ -35,6 +36,7 @@ fn authority() -> Authority {
     Authority::make(CLUSTER, "home", NOW).unwrap()
 }
 
+/// Writes `pki/NAME.der`.
 fn put(name: &str, der: &[u8]) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("pki");
     fs::create_dir_all(&folder).unwrap();

@@ -1,5 +1,5 @@
-//! DER as a tree. After an edit, the lengths of the enclosing elements are corrected, so that parsers reach
-//! the edited field.
+//! Edits DER, the encoding of certificates, as a tree. After an edit of an element, the lengths of the
+//! enclosing elements are corrected, so that parsers reach the edited field.
 
 use crate::script::Script;
 
@@ -7,7 +7,7 @@ use crate::script::Script;
 const DEPTH_MAX: usize = 12;
 const EDITS_MAX: u64 = 6;
 
-/// One element.
+/// A DER element without its length, which is computed when the element is encoded.
 #[derive(Clone)]
 struct Element {
     tag: u8,
@@ -25,6 +25,7 @@ pub fn edited(der: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     if script.flag() {
         return edited_bytes(der, script);
     }
+
     let Some(mut elements) = parse(der, DEPTH_MAX) else { return der.to_vec() };
     for _ in 0..script.below(EDITS_MAX) {
         let mut index = usize::from(script.byte());
@@ -33,7 +34,8 @@ pub fn edited(der: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     encode(&elements)
 }
 
-/// The tag and content of the first element, and the bytes after it.
+/// Returns the tag and content of the first element, and the bytes after it. Returns `None` if the element is
+/// incomplete, or its length is indefinite or takes more than two bytes.
 pub fn first(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let [tag, length, ..] = *der else { return None };
     let (header, length) = match length {
@@ -45,6 +47,7 @@ pub fn first(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     Some((tag, der.get(header..header + length)?, &der[header + length..]))
 }
 
+/// Encodes one element. The length is correct only for content below 64 KiB.
 pub fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     let [.., high, low] = content.len().to_be_bytes();
     let header = match content.len() {
@@ -77,8 +80,8 @@ pub fn edited_bytes(original: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     bytes
 }
 
-/// Edits the element at `index`, counting all elements from the front, including nested ones. If it is not
-/// found, `index` is reduced by the number of elements seen.
+/// Edits the element at `index` in depth-first order, and returns true. If there are too few elements,
+/// reduces `index` by their number and returns false.
 fn edit(elements: &mut Vec<Element>, index: &mut usize, script: &mut Script<'_>) -> bool {
     for at in 0..elements.len() {
         if *index == 0 {
@@ -98,6 +101,7 @@ fn edit(elements: &mut Vec<Element>, index: &mut usize, script: &mut Script<'_>)
             }
             return true;
         }
+
         *index -= 1;
         if let Content::Elements(inner) = &mut elements[at].content
             && edit(inner, index, script)
@@ -108,11 +112,13 @@ fn edit(elements: &mut Vec<Element>, index: &mut usize, script: &mut Script<'_>)
     false
 }
 
-/// Returns `None` unless the bytes consist only of complete elements.
+/// Parses up to `depth` levels of nested elements. Returns `None` unless the bytes consist only of complete
+/// elements.
 fn parse(mut der: &[u8], depth: usize) -> Option<Vec<Element>> {
     let mut elements = Vec::new();
     while !der.is_empty() {
         let (tag, content, rest) = first(der)?;
+
         // An extension contains DER within an OCTET STRING.
         let may_hold_more =
             (tag & CONSTRUCTED != 0 || tag == OCTET_STRING) && !content.is_empty() && depth > 0;

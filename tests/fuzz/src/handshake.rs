@@ -7,7 +7,7 @@ use rustls::{ClientConnection, ConnectionCommon, ServerConnection, SideData};
 /// A normal handshake needs three turns.
 const TURNS_MAX: usize = 6;
 
-/// The ends that have completed the handshake without an error.
+/// The two ends after a handshake. An end is `None` unless it has completed the handshake without an error.
 pub struct ConnectedEnds {
     pub server: Option<ServerConnection>,
     pub caller: Option<ClientConnection>,
@@ -22,6 +22,7 @@ pub fn run_handshake(
 ) -> ConnectedEnds {
     let mut server = Some(server);
     let mut caller = Some(caller);
+
     for turn in 0..TURNS_MAX {
         let mut wire = Vec::new();
         if turn % 2 == 0 {
@@ -40,13 +41,14 @@ pub fn run_handshake(
             receive(&mut caller, &carry(turn, wire));
         }
     }
+
     ConnectedEnds {
         server: server.filter(|server| !server.is_handshaking()),
         caller: caller.filter(|caller| !caller.is_handshaking()),
     }
 }
 
-/// Processes received bytes. An end that reports an error is removed.
+/// Passes received bytes to one end, and sets the end to `None` if it reports an error.
 fn receive<End, Data>(end: &mut Option<End>, mut wire: &[u8])
 where
     End: DerefMut<Target = ConnectionCommon<Data>>,

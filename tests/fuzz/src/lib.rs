@@ -34,10 +34,10 @@ pub use targets::{
     token_text, trust_records,
 };
 
-/// A function that accepts any bytes and returns.
+/// A fuzz target: it accepts any bytes, and panics to report a finding.
 pub type Target = fn(&[u8]);
 
-/// The name of each target, as used for programs and folders.
+/// All targets, each with the name of its program and of its corpus folder.
 pub const TARGETS: [(&str, Target); 24] = [
     ("admission", admission),
     ("anchor_slots", anchor_slots),

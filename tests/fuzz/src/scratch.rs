@@ -28,6 +28,7 @@ impl Scratch {
         self.0.path()
     }
 
+    /// Creates or overwrites a file in the folder, and returns its path.
     pub fn put(&self, name: &str, bytes: &[u8]) -> PathBuf {
         let path = self.path().join(name);
         // Files with keys are accepted only if nobody else can read them.

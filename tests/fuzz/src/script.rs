@@ -1,6 +1,8 @@
 //! Arbitrary bytes, read as a sequence of choices. After the last byte every choice is 0, so any bytes are a
 //! valid script.
 
+/// A cursor over the fuzzer's input. Each choice consumes bytes, so the corpus depends on the order of the
+/// calls.
 pub struct Script<'a> {
     rest: &'a [u8],
 }
@@ -28,11 +30,13 @@ impl<'a> Script<'a> {
         self.byte() & 1 == 1
     }
 
+    /// Chooses a number below `end`. It comes from one byte, so it is at most 255.
     pub fn below(&mut self, end: u64) -> u64 {
         u64::from(self.byte()) % end
     }
 
-    /// A number near a given one, or an extreme value at which arithmetic may overflow.
+    /// Chooses a number within 15 of `number`, or less often an extreme or arbitrary one, at which arithmetic
+    /// may overflow.
     pub fn near(&mut self, number: u64) -> u64 {
         match self.byte() {
             step @ 0..=127 => number.wrapping_add(u64::from(step % 16)),
@@ -44,7 +48,7 @@ impl<'a> Script<'a> {
         }
     }
 
-    /// As many bytes as the next byte says, or all remaining ones.
+    /// Reads a length byte and then that many bytes, or all remaining ones if there are fewer.
     pub fn bytes(&mut self) -> &'a [u8] {
         let length = usize::from(self.byte());
         let (data, rest) = self.rest.split_at(length.min(self.rest.len()));

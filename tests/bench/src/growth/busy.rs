@@ -1,4 +1,5 @@
-//! A node's peak memory while cameras write, retention deletes, the page is open and a backup runs.
+//! Measures a node's peak memory while cameras write, retention deletes, the web page is open and a backup
+//! runs.
 
 use std::time::{Duration, Instant};
 
@@ -18,25 +19,29 @@ use super::{
 };
 use crate::Table;
 
-/// Between two pictures, of either camera.
+/// The pause between two uploads, whichever camera they are from.
 const CAMERA_PAUSE: Duration = Duration::from_millis(20);
-/// One picture in so many is a photograph, for which retention deletes hundreds of tiny ones. It is odd, so that
-/// the cameras take turns.
+/// Every nth picture is a large photograph, for which retention deletes hundreds of tiny ones. The number is
+/// odd, so that the cameras take turns.
 const PHOTOGRAPH_EVERY: u64 = 101;
 const PAGE_PAUSE: Duration = Duration::from_secs(1);
 const BACKUP_POLL: Duration = Duration::from_millis(200);
 
-/// Starts the node, prints what it measures, and stops it. The last backup is cut off after `time`.
+/// Starts the node, keeps it busy for `time`, stops it, and prints the results. The last backup is cut off.
 pub async fn measure(node: &mut CameraNode, time: Duration) {
     // Collections happen during the run, but not so often that their flushes keep the write buffer empty.
     node.start(&[("RUSTY_KV_LIMITS_COLLECT_MINUTES", "1")]);
     node.add_picture().await;
+
+    // Limit the bucket to its present size, so that retention has to make room for each upload.
     let before = node.bucket().await;
     node.cluster.cli(&["bucket", "set", BUCKET, "--max", &format!("{}B", before.bytes), "--yes"], 0);
+
     let end = Instant::now() + time;
     let (mut uploads, thumbnails, backups) =
         tokio::join!(upload_pictures(node, end), browse(&node.endpoint, end), back_up(node, end));
     node.next += uploads.len() as u64;
+
     let memory = node.process().memory();
     let deleted = node.bucket().await.deleted_objects - before.deleted_objects;
     node.stop();
@@ -65,7 +70,7 @@ pub async fn measure(node: &mut CameraNode, time: Duration) {
     table.print();
 }
 
-/// Returns the latency of each upload.
+/// Uploads pictures until `end`, and returns the latency of each upload.
 async fn upload_pictures(node: &CameraNode, end: Instant) -> Vec<Duration> {
     let mut connection = Connection::default();
     let mut latencies = Vec::new();
@@ -74,6 +79,7 @@ async fn upload_pictures(node: &CameraNode, end: Instant) -> Vec<Duration> {
             0 => cameras::photograph(number),
             _ => cameras::picture(number, node.picture_bytes),
         };
+
         let started_at = Instant::now();
         cameras::upload(&node.endpoint, &mut connection, number, picture).await;
         latencies.push(started_at.elapsed());
@@ -82,7 +88,8 @@ async fn upload_pictures(node: &CameraNode, end: Instant) -> Vec<Duration> {
     latencies
 }
 
-/// Goes from the start page to the newest day, again and again. Returns the number of thumbnails.
+/// Browses from the start page to the newest day, repeatedly until `end`. Returns the number of thumbnails
+/// fetched.
 async fn browse(endpoint: &Endpoint, end: Instant) -> usize {
     let mut page = Page::log_in(endpoint).await;
     let mut thumbnails = 0;
@@ -100,14 +107,18 @@ async fn browse(endpoint: &Endpoint, end: Instant) -> usize {
 #[derive(Default)]
 struct Backups {
     completed: u64,
+    /// The number of files in the backup directory at the end.
     files: usize,
+    /// The highest peak memory seen of any backup command.
     peak_bytes: u64,
 }
 
+/// Runs one backup after another into the same directory, and kills the one that is running at `end`.
 async fn back_up(node: &CameraNode, end: Instant) -> Backups {
     let home = node.cluster.path();
     let address = node.cluster.addresses();
     let start = || Background::start(client_command(home, &["--addr", &address, "-q", "backup", "backup"]));
+
     let mut backup = start();
     let mut backups = Backups::default();
     while Instant::now() < end {
@@ -121,7 +132,8 @@ async fn back_up(node: &CameraNode, end: Instant) -> Backups {
         }
     }
     drop(backup);
-    // On another thread, because it would delay the last upload.
+
+    // Count the files on another thread, because blocking this one would delay the last upload.
     let dir = home.join("backup");
     let files = tokio::task::spawn_blocking(move || files_below(&dir).len());
     Backups { files: files.await.expect("counting does not panic"), ..backups }

@@ -21,9 +21,10 @@ use tokio::time::sleep;
 use super::cameras::{self, BUCKET, WRITERS};
 use crate::{cpu::CpuClock, size::is_complete_through};
 
-/// The default on a card of 32 GB. That of a large disk could make the bucket delete pictures during the run.
+/// The default low mark of a 32 GB card. The default of a large disk could make the bucket delete pictures
+/// during the run.
 const LOW_MARK_MIB: &str = "1600";
-/// Pictures between two lines of progress.
+/// The number of pictures uploaded between two lines of progress.
 const BATCH: u64 = 50_000;
 const START_LIMIT_S: u64 = 200;
 const COMPLETE_LIMIT: Duration = Duration::from_secs(3_600);
@@ -37,23 +38,28 @@ pub struct CameraNode {
     /// The number of the next picture.
     pub next: u64,
     cluster_name: String,
-    /// What a later run needs to reuse the data directory.
+    /// A JSON file that lets a later run reuse the data directory: it has the cluster's name, the access key
+    /// and `next`.
     notes: PathBuf,
 }
 
 impl CameraNode {
-    /// Creates the cluster, unless an earlier run has left one in `kept`.
+    /// Creates the cluster, or reuses the one that an earlier run has left in `persistent_dir`. Without that
+    /// directory, the data is temporary. The node is not running when this returns.
     pub async fn open(program: &Path, picture_bytes: usize, persistent_dir: Option<&Path>) -> CameraNode {
         let mut cluster = Cluster::new("bench-growth", 1, Discovery::Alone).with_slow_timing().serving_http();
         cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", LOW_MARK_MIB);
+        // Store even tiny pictures as blobs.
         if picture_bytes <= INLINE_VALUE_BYTES {
             cluster.set("RUSTY_KV_TEST_BLOB_THRESHOLD", &(picture_bytes / 2).to_string());
         }
+
         let dir = persistent_dir.unwrap_or(cluster.path()).to_owned();
         let data = dir.join("node");
         let notes = dir.join("bench.json");
         cluster.nodes[0].program = program.into();
         cluster.nodes[0].set_data_dir(&data);
+
         let (cluster_name, key, next) = if notes.exists() {
             let saved: Value =
                 serde_json::from_slice(&fs::read(&notes).expect("it exists")).expect("it is JSON");
@@ -61,7 +67,7 @@ impl CameraNode {
             let key = AccessKey { id: text("id"), secret: text("secret") };
             (text("cluster"), key, saved["next"].as_u64().expect("an earlier run wrote it"))
         } else {
-            // The benchmark deletes pictures.
+            // Refuse unknown data, because the benchmark deletes pictures.
             assert!(!data.exists(), "{} is not from this benchmark", data.display());
             fs::create_dir_all(&dir).expect("the directory can be created");
             cluster = cluster.formed().await;
@@ -69,6 +75,7 @@ impl CameraNode {
             cluster.nodes[0].stop(Signal::TERM);
             (cluster.name().to_owned(), key, 0)
         };
+
         cluster.nodes[0].args = ["--cluster", &cluster_name, "--interface", "lo"].map(String::from).into();
         let endpoint = cluster.endpoints(&key).remove(0);
         let node = CameraNode { cluster, endpoint, picture_bytes, next, cluster_name, notes };
@@ -86,11 +93,13 @@ impl CameraNode {
         &mut self.cluster.nodes[0]
     }
 
+    /// Selects the server program for the following starts.
     pub fn use_program(&mut self, program: &Path) {
         self.process().program = program.into();
     }
 
-    /// Starts the node with additional environment variables, and does not wait.
+    /// Starts the node with additional environment variables for this start only, and returns its CPU clock.
+    /// Does not wait until the node serves.
     pub fn start(&mut self, env: &[(&str, &str)]) -> CpuClock {
         let node = self.process();
         let usual_len = node.env.len();
@@ -100,6 +109,7 @@ impl CameraNode {
         CpuClock::of(node.pid())
     }
 
+    /// Stops the node with SIGTERM, and returns how long it took to exit.
     pub fn stop(&mut self) -> Duration {
         self.save_notes();
         let stop = self.process().stop(Signal::TERM);
@@ -114,15 +124,19 @@ impl CameraNode {
         self.next += 1;
     }
 
-    /// Adds pictures until there are this many. The node skips its syncs meanwhile; one sync follows.
+    /// Starts the node, uploads until the bucket holds at least `pictures`, and stops the node. For speed,
+    /// the node skips its syncs; one sync of all file systems follows.
     pub async fn fill(&mut self, pictures: u64) {
         let (preload, library) = no_sync(self.cluster.path());
         let mut clock =
             self.start(&[(&preload, &library), ("RUSTY_KV_LIMITS_MAX_UPLOADS", &WRITERS.to_string())]);
         self.add_picture().await;
-        // A deletion has to free its blob. Builds before 0.4.0 have no trash.
+
+        // Turn the trash off, so that a deletion frees its blob. This may fail: builds before 0.4.0 have no
+        // trash.
         self.cluster.command(&["bucket", "set", BUCKET, "--trash", "off", "--yes"]);
         self.cluster.cli(&["bucket", "set", BUCKET, "--max", "none", "--yes"], 0);
+
         let mut stored = self.bucket().await.objects;
         while stored < pictures {
             let count = (pictures - stored).min(BATCH);
@@ -136,24 +150,28 @@ impl CameraNode {
                 count as f64 / started_at.elapsed().as_secs_f64()
             );
         }
+
         self.wait_complete(&mut clock).await;
         clock.read_when_idle().await;
         self.stop();
         rustix::fs::sync();
     }
 
+    /// Returns the node's status, retrying until the node responds.
     pub async fn status(&self) -> StatusResponse {
         let ask = async || self.cluster.kv(0).status().await;
         eventually(START_LIMIT_S, "the node responds", ask, Result::is_ok).await.expect("just seen")
     }
 
+    /// Returns the status of the cameras' bucket, once the node has counted its contents.
     pub async fn bucket(&self) -> BucketStatus {
         let ask = async || self.status().await.buckets.into_iter().find(|bucket| bucket.name == BUCKET);
         let is_counted = |bucket: &Option<BucketStatus>| bucket.as_ref().is_some_and(|it| !it.counting);
         eventually(START_LIMIT_S, "the bucket is counted", ask, is_counted).await.expect("just seen")
     }
 
-    /// Waits until the node reports that it has the blobs of all entries so far.
+    /// Waits until the node reports that it has the blobs of all entries so far. Reads `clock` meanwhile, so
+    /// that the clock sees threads before they exit.
     pub async fn wait_complete(&self, clock: &mut CpuClock) {
         let started_at = Instant::now();
         let index = self.status().await.last_index;
@@ -162,7 +180,7 @@ impl CameraNode {
                 started_at.elapsed() < COMPLETE_LIMIT,
                 "the blobs are not complete after {COMPLETE_LIMIT:?}"
             );
-            // Each poll costs the node CPU time.
+            // Back off, because each poll costs the node CPU time.
             sleep((started_at.elapsed() / 10).clamp(POLL_MIN, POLL_MAX)).await;
             clock.read();
         }

@@ -13,9 +13,9 @@ use tokio::{task::JoinSet, time::sleep};
 
 pub const BUCKET: &str = "cams";
 pub const CAMERAS: [&str; 2] = ["front", "garden"];
-/// As many requests as a node serves at a time for one address.
+/// The number of concurrent uploads: as many requests as a node serves at a time for one address.
 pub const WRITERS: usize = 32;
-/// 2023-01-01. The index ignores times in the future.
+/// 2023-01-01. The pictures must be from the past, because the picture index ignores times in the future.
 const FIRST_PICTURE_UNIX_S: u64 = 1_672_531_200;
 const SMALL_JPEG: &[u8] =
     include_bytes!("../../../../crates/thumbnails/tests/thumbnails/samples/restarts.jpg");
@@ -35,16 +35,17 @@ pub async fn add(cluster: &Cluster) -> AccessKey {
     key
 }
 
-/// A valid JPEG of about this size.
+/// Returns a valid JPEG of about this size, which differs for each number.
 pub fn picture(number: u64, bytes: usize) -> Vec<u8> {
     with_noise(SMALL_JPEG, number, bytes - SMALL_JPEG.len())
 }
 
-/// A JPEG whose thumbnail takes real work.
+/// Returns a JPEG with enough pixels that its thumbnail takes real work.
 pub fn photograph(number: u64) -> Vec<u8> {
     with_noise(LARGE_JPEG, number, 32)
 }
 
+/// Returns `jpeg` with `bytes` random bytes inserted as comment segments, after its start marker.
 fn with_noise(jpeg: &[u8], seed: u64, bytes: usize) -> Vec<u8> {
     let (start, rest) = jpeg.split_at(2);
     let mut file = start.to_vec();
@@ -57,6 +58,7 @@ fn with_noise(jpeg: &[u8], seed: u64, bytes: usize) -> Vec<u8> {
     file
 }
 
+/// Returns the picture's key, which names its camera and time. The cameras alternate.
 fn key(number: u64) -> String {
     let cameras = CAMERAS.len() as u64;
     let time = utc(UNIX_EPOCH + Duration::from_secs(FIRST_PICTURE_UNIX_S + number / cameras * 60));
@@ -64,9 +66,10 @@ fn key(number: u64) -> String {
     format!("{BUCKET}/{camera}/{}.jpg", time.replace(['-', ':'], "").replace('T', "_"))
 }
 
-/// Retries while the node is starting or busy.
+/// Uploads a picture under the key for `number`. Retries while the node is starting or busy.
 pub async fn upload(endpoint: &Endpoint, connection: &mut Connection, number: u64, picture: Vec<u8>) {
     let request = endpoint.request("PUT", &key(number)).with_password(&endpoint.key).body(picture);
+
     let started_at = Instant::now();
     loop {
         match connection.send(&request).await {
@@ -80,7 +83,7 @@ pub async fn upload(endpoint: &Endpoint, connection: &mut Connection, number: u6
     }
 }
 
-/// Uploads as fast as the node allows.
+/// Uploads the pictures with these numbers, each of about `bytes`, as fast as the node allows.
 pub async fn upload_all(endpoint: &Endpoint, numbers: Range<u64>, bytes: usize) {
     let mut writers = JoinSet::new();
     for writer in 0..WRITERS {

@@ -1,4 +1,5 @@
-//! How fast a new node gets all pictures, compared with a file copy, and what that does to the latency of writes.
+//! Measures how fast a new node gets all pictures, compared with a file copy, and how much that slows down
+//! writes.
 
 use std::{
     fs::File,
@@ -28,11 +29,13 @@ use crate::{Scale, Table, size::is_complete_through};
 const PICTURES: u64 = 10_000;
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const LIMIT_S: u64 = 600;
-/// The writer pauses, so that it does not compete with the catch-up for the processors.
+/// The pause after each small write, so that the writer does not compete with the catch-up for the
+/// processors.
 const WRITE_PAUSE: Duration = Duration::from_millis(10);
+/// How long the latency of writes is sampled without a catch-up.
 const BASELINE_TIME: Duration = Duration::from_secs(5);
 
-/// Prints what it measures, for each build on a cluster of its own.
+/// Runs the benchmark for each build on a cluster of its own, and prints the results.
 pub async fn catch_up(scale: Scale, other_build: Option<&Path>, on_cards: bool) {
     for program in other_build.into_iter().chain([binary("server").as_path()]) {
         if on_cards {
@@ -43,6 +46,8 @@ pub async fn catch_up(scale: Scale, other_build: Option<&Path>, on_cards: bool) 
     }
 }
 
+/// Replaces a follower twice, first in a quiet cluster and then while a client writes, and prints the
+/// results.
 async fn measure(program: &Path, pictures: u64) {
     let (mut cluster, _) = filled_cluster(program, pictures, PICTURE_BYTES).await;
     let leader = cluster.settled().await;
@@ -65,6 +70,7 @@ async fn measure(program: &Path, pictures: u64) {
     table.add("catches up, MB/s", speed(took), Some(speed(copy_time)));
     table.add("  while a client writes, s", beside_writes.as_secs_f64(), Some(copy_time.as_secs_f64()));
     table.print();
+
     let mut table = Table::new("meanwhile", "before");
     for percent in [50, 99] {
         let [during, before] = [&mut during, &mut before].map(|times| ms(percentile(times, percent)));
@@ -73,7 +79,7 @@ async fn measure(program: &Path, pictures: u64) {
     table.print();
 }
 
-/// How long `cp -r` and a sync take.
+/// Copies a directory with `cp -r`, syncs the copy, and returns how long both took.
 pub(super) fn timed_copy(from: &Path, to: &Path) -> Duration {
     sync();
     let started_at = Instant::now();
@@ -85,8 +91,10 @@ pub(super) fn timed_copy(from: &Path, to: &Path) -> Duration {
     started_at.elapsed()
 }
 
-/// Restarts a node with an empty directory. The result replaces the old node by it, and returns how long it takes
-/// to get all pictures.
+/// Restarts a node with the data directory `empty`, which makes it a new, pending node.
+///
+/// Awaiting the returned future replaces the old member by the new node, and yields the time until that node
+/// has all pictures. The two stages let callers leave the restart out of their measurements.
 pub(super) async fn replace(
     cluster: &mut Cluster,
     node: usize,
@@ -95,12 +103,14 @@ pub(super) async fn replace(
 ) -> impl Future<Output = Duration> {
     let is_unchanging = |status: &StatusResponse| !is_changing(status);
     eventually(LIMIT_S, "the last change has ended", || cluster.leader_status(), is_unchanging).await;
+
     let old = cluster.kv(node).status().await.expect("it runs").node_id;
     cluster.nodes[node].stop(Signal::TERM);
     cluster.nodes[node].set_data_dir(empty);
     cluster.nodes[node].start();
     let new = cluster.wait_pending(node).await;
     let index = cluster.leader_status().await.last_index;
+
     async move {
         let (old, new) = (format!("{old:016x}"), format!("{new:016x}"));
         let replace =
@@ -114,7 +124,8 @@ pub(super) async fn replace(
     }
 }
 
-/// Three nodes that each have all pictures. They skip their syncs until then, and are restarted.
+/// Starts three nodes that each have all pictures. For speed, they skip their syncs while they are filled,
+/// and are then restarted.
 pub(super) async fn filled_cluster(
     program: &Path,
     pictures: u64,
@@ -127,20 +138,24 @@ pub(super) async fn filled_cluster(
         node.env.push(preload.clone());
     }
     let mut cluster = cluster.formed().await;
+
     let key = cameras::add(&cluster).await;
     let leader = cluster.settled().await;
     cameras::upload_all(&cluster.endpoints(&key)[leader], 0..pictures, picture_bytes).await;
     wait_all_complete(&cluster).await;
+
     for node in &mut cluster.nodes {
         node.stop(Signal::TERM);
         node.env.retain(|variable| *variable != preload);
     }
     sync();
+
     let cluster = cluster.formed().await;
     wait_all_complete(&cluster).await;
     (cluster, key)
 }
 
+/// Waits until every node has applied the leader's present log, and has its blobs.
 pub(super) async fn wait_all_complete(cluster: &Cluster) {
     let index = cluster.leader_status().await.last_index;
     for node in 0..cluster.nodes.len() {
@@ -155,7 +170,7 @@ async fn wait_complete(cluster: &Cluster, node: usize, index: u64) {
     eventually(LIMIT_S, "the node has all blobs", async || kv.status().await.ok(), is_complete).await;
 }
 
-/// The latencies of small writes while `work` runs, and its result.
+/// Makes small writes while `work` runs. Returns their latencies, at least one, and the result of `work`.
 async fn write_latencies<T>(client: &Client, work: impl Future<Output = T>) -> (Vec<Duration>, T) {
     let is_done = Arc::new(AtomicBool::new(false));
     let (client, stop) = (client.clone(), is_done.clone());
@@ -169,6 +184,7 @@ async fn write_latencies<T>(client: &Client, work: impl Future<Output = T>) -> (
         }
         latencies
     });
+
     let result = work.await;
     is_done.store(true, Ordering::Relaxed);
     (writer.await.expect("the writes succeed"), result)

@@ -1,4 +1,4 @@
-//! The CPU time of a node's routine work, without what it uses while idle. Repeated figures are medians.
+//! Measures the CPU time of a node's routine work, minus its idle load. Repeated figures are medians.
 
 use std::{
     cell::Cell,
@@ -17,30 +17,33 @@ use super::{
 };
 use crate::cpu::{CpuClock, Reading};
 
-/// A collection every second instead of every ten minutes.
+/// Makes the node collect unreferenced blobs every second instead of every ten minutes.
 const COLLECT_SOON: &[(&str, &str)] = &[("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0")];
 const RESTARTS: usize = 3;
 const DELETIONS: usize = 5;
 const SNAPSHOTS: usize = 9;
 const FREE_LIMIT_S: u64 = 400;
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// For what a node still does after it has responded.
+/// The wait after each request, to include the work that a node does after it has responded.
 const AFTERMATH: Duration = Duration::from_millis(5);
+/// The time that a node gets to remove a released snapshot.
 const SNAPSHOT_REMOVAL: Duration = Duration::from_millis(200);
 const SMALL_KEY: &[u8] = b"counter";
 
 /// How often a request is repeated, and the pause before each time.
 type Repeat = (usize, Duration);
 const OFTEN: Repeat = (51, Duration::ZERO);
-/// A node caches its report about the cluster for two seconds.
+/// Pauses for longer than the two seconds for which a node caches its report about the cluster.
 const UNCACHED: Repeat = (5, Duration::from_millis(2_100));
 
+/// One result. Its label, `what`, includes the unit.
 #[derive(Clone)]
 pub struct Figure {
     pub what: &'static str,
     pub value: f64,
 }
 
+/// Measures the node's CPU time across restarts.
 struct Meter {
     clock: CpuClock,
     /// The share of a core that the idle node uses.
@@ -48,14 +51,17 @@ struct Meter {
 }
 
 struct StartTimes {
+    /// The time until the first upload has succeeded.
     first_write: Duration,
+    /// The time until the node reports that it has all blobs.
     complete: Duration,
-    /// Until the blobs are complete and the node is idle.
+    /// The CPU time until the node has all blobs and is idle.
     cpu: Duration,
 }
 
-/// Starts the node, measures, and stops it.
+/// Starts the node, measures all figures, and stops the node. The figures are always in the same order.
 pub async fn measure(node: &mut CameraNode) -> Vec<Figure> {
+    // This clock is a placeholder: each start replaces it.
     let mut meter = Meter { clock: CpuClock::of(0), baseline: 0.0 };
     // This start may have to convert the data of another build.
     let first = meter.start(node).await;
@@ -68,9 +74,11 @@ pub async fn measure(node: &mut CameraNode) -> Vec<Figure> {
         stops.push(node.stop());
         restarts.push(meter.start(node).await.cpu);
     }
+
     node.add_picture().await;
     node.process().kill();
     let after_kill = meter.start(node).await;
+
     let freeing = meter.freeing(node).await;
     let (snapshot, pause) = meter.snapshot(node).await;
     let status = meter.cost(UNCACHED, async || drop(node.cluster.cli(&["status"], 0))).await;
@@ -80,7 +88,8 @@ pub async fn measure(node: &mut CameraNode) -> Vec<Figure> {
     let first_view = meter.cost(UNCACHED, async || drop(page.first_view().await)).await;
     let mut day = page.days().await;
     let days = meter.cost(OFTEN, async || day = page.days().await).await;
-    // The newest day may have only just begun.
+
+    // Prefer a full day, because the newest one may have only just begun.
     if pictures > CAMERAS.len() as u64 * 2 * 24 * 60 {
         day = day.previous_day().expect("it is not the first day");
     }
@@ -111,12 +120,15 @@ pub async fn measure(node: &mut CameraNode) -> Vec<Figure> {
 }
 
 impl Meter {
+    /// Starts the node, and measures it until it is idle.
     async fn start(&mut self, node: &mut CameraNode) -> StartTimes {
         let zero = Reading::zero();
         let started_at = Instant::now();
         self.clock = node.start(COLLECT_SOON);
+
         node.add_picture().await;
         let first_write = started_at.elapsed();
+
         node.wait_complete(&mut self.clock).await;
         let complete = started_at.elapsed();
         StartTimes {
@@ -126,6 +138,7 @@ impl Meter {
         }
     }
 
+    /// Runs `work` repeatedly, and returns the median of the CPU time that it costs the node.
     async fn cost(&mut self, (times, pause): Repeat, mut work: impl AsyncFnMut()) -> Duration {
         let mut costs = Vec::new();
         for _ in 0..times {
@@ -138,7 +151,8 @@ impl Meter {
         percentile(&mut costs, 50)
     }
 
-    /// From the deletion of the oldest picture until its file is gone and the node is idle.
+    /// Deletes a few of the oldest pictures. Returns the median CPU time from a deletion until the blob's
+    /// file is gone and the node is idle.
     async fn freeing(&mut self, node: &CameraNode) -> Duration {
         let oldest = node.endpoint.list(BUCKET, "").await.expect("the node responds");
         let mut blobs = Vec::new();
@@ -149,6 +163,7 @@ impl Meter {
             assert!(file.exists(), "{key} is not a blob");
             blobs.push((key, file));
         }
+
         let kv = node.cluster.kv(0);
         let mut costs = Vec::new();
         let mut before = self.clock.read_when_idle().await;
@@ -162,7 +177,8 @@ impl Meter {
         percentile(&mut costs, 50)
     }
 
-    /// The cost of a checkpoint of the state, as for a backup or a peer, and the slowest write during one.
+    /// Takes checkpoints of the state, as for a backup or a peer. Returns the medians of a checkpoint's CPU
+    /// time and of the slowest write during one.
     async fn snapshot(&mut self, node: &CameraNode) -> (Duration, Duration) {
         let client = node.cluster.client(CALL_TIMEOUT).await;
         let kv = node.cluster.kv(0);
@@ -172,6 +188,7 @@ impl Meter {
             started_at.elapsed()
         };
         let freeze = async || drop(client.freeze().await.expect("the node takes a snapshot"));
+
         let after_write = async || {
             // Otherwise the checkpoint has nothing to flush.
             write().await;
@@ -179,6 +196,8 @@ impl Meter {
             sleep(SNAPSHOT_REMOVAL).await;
         };
         let cpu = self.cost((SNAPSHOTS, Duration::ZERO), after_write).await;
+
+        // Measure the pause in separate rounds, whose many writes do not count as CPU time.
         let mut pauses = Vec::new();
         for _ in 0..SNAPSHOTS {
             write().await;
@@ -197,6 +216,7 @@ impl Meter {
             pauses.push(tokio::join!(snapshot, writes).1);
             sleep(SNAPSHOT_REMOVAL).await;
         }
+
         self.clock.read_when_idle().await;
         (cpu, percentile(&mut pauses, 50))
     }

@@ -1,8 +1,10 @@
-//! What a node's routine work costs as the pictures of two cameras accumulate. None of it may grow with them.
+//! Measures the cost of a node's routine work as the pictures of two cameras accumulate. No cost may grow
+//! with the number of pictures.
 //!
-//! - `camera_node`: the node under measurement; `cameras`, `page`: its clients;
-//! - `costs`: the figures; `busy`: the peak memory while everything happens at once;
-//! - `catch_up`: a new node in a cluster of three; `refill`: the same on models of SD cards.
+//! - `camera_node` is the node under measurement, and `cameras` and `page` are its clients.
+//! - `costs` measures the CPU time of each task.
+//! - `busy` measures the peak memory while everything happens at once.
+//! - `catch_up` measures a new node in a cluster of three, and `refill` does so on models of SD cards.
 
 mod busy;
 mod camera_node;
@@ -24,8 +26,9 @@ pub use self::catch_up::catch_up;
 use self::{camera_node::CameraNode, costs::Figure};
 use super::{Scale, Table};
 
-/// Just enough to be a blob.
+/// A size just large enough for a picture to be stored as a blob.
 const PICTURE_BYTES: usize = 66_000;
+/// The two numbers of pictures that are compared.
 const PICTURES: [u64; 2] = [10_000, 100_000];
 const TINY_BYTES: usize = 400;
 const TINY_PICTURES: u64 = 1_000_000;
@@ -37,6 +40,8 @@ pub async fn growth(scale: Scale, other_build: Option<&Path>) {
     let this_build = binary("server");
     let builds: Vec<&Path> = other_build.into_iter().chain([this_build.as_path()]).collect();
     let mut node = CameraNode::open(builds[0], PICTURE_BYTES, None).await;
+
+    // Indexed by build, and then by size.
     let mut figures: Vec<Vec<Vec<Figure>>> = vec![Vec::new(); builds.len()];
     for pictures in PICTURES {
         node.use_program(builds[0]);
@@ -46,6 +51,7 @@ pub async fn growth(scale: Scale, other_build: Option<&Path>) {
             figures.push(costs::measure(&mut node).await);
         }
     }
+
     for (program, figures) in builds.iter().zip(figures) {
         println!("\none node, pictures of {} KB: {}", PICTURE_BYTES / 1_000, program.display());
         let mut table = Table::new("large", "usual");
@@ -56,10 +62,12 @@ pub async fn growth(scale: Scale, other_build: Option<&Path>) {
     }
 }
 
-/// Prints the same costs with a million tiny blobs, and the peak memory. The data in `kept` stays for the next run.
+/// Prints the peak memory of a node with a million tiny blobs and, if `with_costs`, the same costs as
+/// `growth`. The data in `persistent_dir` stays for the next run.
 pub async fn million(scale: Scale, persistent_dir: Option<&Path>, with_costs: bool) {
     let mut node = CameraNode::open(&binary("server"), TINY_BYTES, persistent_dir).await;
     node.fill(scale.of(TINY_PICTURES)).await;
+
     if with_costs {
         let figures = costs::measure(&mut node).await;
         println!("\none node, blobs of {TINY_BYTES} bytes");
@@ -69,6 +77,7 @@ pub async fn million(scale: Scale, persistent_dir: Option<&Path>, with_costs: bo
         }
         table.print();
     }
+
     busy::measure(&mut node, Duration::from_secs(scale.of(BUSY_S).max(BUSY_S / 10))).await;
 }
 
@@ -76,6 +85,7 @@ fn ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
+/// Sorts `times`, which must not be empty, and returns the given percentile.
 fn percentile(times: &mut [Duration], percent: usize) -> Duration {
     times.sort_unstable();
     times[(times.len() - 1) * percent / 100]
@@ -89,7 +99,7 @@ impl Background {
         Background(command.stdout(Stdio::null()).spawn().expect("the binary starts"))
     }
 
-    /// Panics if it has failed.
+    /// Returns whether the command has exited. Panics if it has failed.
     fn is_done(&mut self) -> bool {
         let status = self.0.try_wait().expect("it can be waited for");
         status.inspect(|status| assert!(status.success(), "a command has failed: {status}")).is_some()

@@ -1,4 +1,4 @@
-//! The requests that the scripts of the web page make, from a browser in UTC that has logged in.
+//! Imitates the requests that the web page's scripts make in a logged-in browser whose time zone is UTC.
 
 use e2e::web::{Connection, Endpoint, Request, Response};
 use serde_json::Value;
@@ -21,7 +21,7 @@ impl Page {
         Page { address: endpoint.address.clone(), cookie, connection: Connection::default() }
     }
 
-    /// The start page. Returns the newest picture of each camera.
+    /// Loads the start page, and returns the newest picture of each camera.
     pub async fn first_view(&mut self) -> Vec<Value> {
         self.call("-/state", &[]).await;
         let response = self.call("-/cameras", &[("ahead", "0")]).await;
@@ -30,16 +30,16 @@ impl Page {
         newest
     }
 
-    /// The list of the first camera's days. Returns the newest one.
+    /// Loads the list of the first camera's days, and returns the newest day.
     pub async fn days(&mut self) -> Date {
         let response = self.call("-/days", &[("in", &folder()), ("ahead", "0")]).await;
-        // A folder with few pictures has no days.
+        // For a folder with few pictures, the response lists files instead of days.
         let time = response["days"][0]["last"]["time"].as_str().or(response["files"][0]["time"].as_str());
         let day = time.and_then(|time| time.get(..10)).unwrap_or_else(|| panic!("no day in {response}"));
         Date::parse(day, format_description!("[year]-[month]-[day]")).expect("a time begins with its date")
     }
 
-    /// The first screens of one day of the first camera. Returns their pictures.
+    /// Loads the first screens of one day of the first camera, and returns their pictures.
     pub async fn day_view(&mut self, day: Date) -> Vec<Value> {
         let [since, until] =
             [day, day.next_day().expect("time goes on")].map(|day| format!("{day}T00:00:00+00:00"));
@@ -48,6 +48,7 @@ impl Page {
         list(&response["entries"]).to_vec()
     }
 
+    /// Fetches the thumbnail of each file that `first_view` or `day_view` has returned.
     pub async fn thumbnails(&mut self, files: &[Value]) {
         for file in files {
             let key = file["key"].as_str().expect("a file has a key");
@@ -55,6 +56,7 @@ impl Page {
         }
     }
 
+    /// Fetches the first camera's `latest` picture.
     pub async fn latest(&mut self) {
         self.get(&format!("{}latest", folder()), &[]).await;
     }
@@ -70,6 +72,7 @@ impl Page {
     }
 }
 
+/// Returns the key prefix of the first camera.
 fn folder() -> String {
     format!("{BUCKET}/{}/", CAMERAS[0])
 }

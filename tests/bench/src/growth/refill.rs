@@ -1,4 +1,5 @@
-//! How fast a new SD card fills, compared with a file copy to such a card, and what that does to a camera's uploads.
+//! Measures how fast a new node fills its SD card, compared with a file copy to such a card, and how much
+//! that slows down a camera's uploads.
 //!
 //! Every node has a model of a card. The peers read the pictures from theirs, and the copy reads from memory.
 
@@ -30,23 +31,28 @@ use crate::{
 
 const PICTURES: u64 = 3_000;
 const PICTURE_BYTES: usize = 100_000;
-/// Long enough that a picture does not profit from a pause of the refill for the one before.
+/// The pause between two uploads. It is long enough that an upload does not profit from the refill having
+/// paused for the previous one.
 const CAMERA_PAUSE: Duration = Duration::from_millis(700);
+/// How long the latency of uploads is sampled without a refill.
 const BASELINE_TIME: Duration = Duration::from_secs(10);
 
-/// One way to fill a card.
+/// The cost of filling a card, by a refill or by a file copy.
 struct Fill {
     took: Duration,
     counts: Counts,
 }
 
+/// Refills a follower three times, each on a new card: in a quiet cluster, during uploads to the leader, and
+/// during uploads to the new node itself. Prints the results.
 pub async fn measure(program: &Path, scale: Scale) {
-    // Declared first, so that they outlive the nodes.
+    // The cards are declared first, so that they outlive the nodes.
     let cards =
         [(); 7].map(|()| SdCard::insert().unwrap_or_else(|reason| panic!("no model of a card: {reason}")));
     let [first_cards @ .., for_copy, quiet, beside_peer, beside_own] = &cards;
     let mut pictures = scale.of(PICTURES);
     let (mut cluster, key) = filled_cluster(program, pictures, PICTURE_BYTES).await;
+
     let before = for_copy.counts();
     let took = timed_copy(&cluster.nodes[0].data_dir().join("blobs"), &for_copy.path().join("copy"));
     let copied = Fill { took, counts: for_copy.counts().since(before) };
@@ -69,10 +75,12 @@ pub async fn measure(program: &Path, scale: Scale) {
     let mut table = Table::new("together", "alone");
     for (name, node, card) in [("the leader", leader, beside_peer), ("the new node", follower, beside_own)] {
         let (mut before, ()) = upload_latencies(&endpoints[node], &mut pictures, sleep(BASELINE_TIME)).await;
+
         drop_cached_blobs(&cluster);
         let dir = card.path().join("data");
         let refill = replace(&mut cluster, follower, &dir, pictures).await;
         let (mut during, took) = upload_latencies(&endpoints[node], &mut pictures, refill).await;
+
         for percent in [50, 90] {
             let [during, before] = [&mut during, &mut before].map(|times| ms(percentile(times, percent)));
             table.add(format!("uploads to {name}, p{percent} ms"), during, Some(before));
@@ -93,6 +101,7 @@ fn print_fills(refilled: &Fill, copied: &Fill, pictures: u64) {
             ("written per byte", fill.counts.written_bytes as f64 / bytes),
         ]
     };
+
     let mut table = Table::new("new node", "cp -r, sync");
     for ((what, ours), (_, theirs)) in figures(refilled).into_iter().zip(figures(copied)) {
         table.add(what, ours, Some(theirs));
@@ -100,11 +109,13 @@ fn print_fills(refilled: &Fill, copied: &Fill, pictures: u64) {
     table.print();
 }
 
-/// Stops the nodes. Copying their data is several times as fast as uploading it to the cards.
+/// Stops the nodes, and moves each to a copy of its data on a card. Copying is several times as fast as
+/// uploading to the cards.
 fn move_to_cards(cluster: &mut Cluster, cards: &[SdCard]) {
     for node in &mut cluster.nodes {
         node.stop(Signal::TERM);
     }
+
     std::thread::scope(|scope| {
         for (node, card) in cluster.nodes.iter_mut().zip(cards) {
             let from = node.data_dir().to_path_buf();
@@ -115,7 +126,8 @@ fn move_to_cards(cluster: &mut Cluster, cards: &[SdCard]) {
     });
 }
 
-/// A board's memory holds next to none of its pictures.
+/// Drops the blob files from the page cache, because a real board's memory holds next to none of its
+/// pictures.
 fn drop_cached_blobs(cluster: &Cluster) {
     let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
     let folders = cluster.nodes.iter().flat_map(|node| entries(&node.data_dir().join("blobs")));
@@ -124,7 +136,8 @@ fn drop_cached_blobs(cluster: &Cluster) {
     }
 }
 
-/// The latencies of a camera's uploads while `work` runs, and its result. Counts them in `pictures`.
+/// Uploads like a camera while `work` runs. Returns the latencies, at least one, and the result of `work`.
+/// Adds the number of uploads to `pictures`.
 async fn upload_latencies<T>(
     endpoint: &Endpoint,
     pictures: &mut u64,
@@ -146,6 +159,7 @@ async fn upload_latencies<T>(
         }
         latencies
     });
+
     let result = work.await;
     let _ = stop.send(());
     let latencies = camera.await.expect("the uploads succeed");

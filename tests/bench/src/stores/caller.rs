@@ -20,7 +20,7 @@ pub enum Caller {
     Nats(NatsClient),
 }
 
-/// A store's unary methods.
+/// The paths of a store's unary gRPC methods, and the encoders of their requests.
 #[derive(Clone, Copy)]
 pub struct Methods {
     pub put: &'static str,
@@ -46,7 +46,7 @@ impl Caller {
         }
     }
 
-    /// Reads a key that is there.
+    /// Reads a key that was written before. Fails if the size of the response shows that it lacks the value.
     pub async fn get(&self, key: Bytes) -> Result<(), String> {
         match self {
             Caller::Library(client) => match client.get(&key).await {

@@ -12,9 +12,11 @@ use tonic::transport::Channel;
 
 use super::{Caller, Connections, Store, caller::Methods, store::plain_callers};
 
+/// A running etcd cluster. Dropping it kills the nodes.
 #[derive(Debug)]
 pub struct Etcd {
     nodes: Vec<Child>,
+    /// The client address of the node that led at the start.
     address: String,
     _scratch: Scratch,
 }
@@ -36,7 +38,7 @@ struct Range {
 }
 
 impl Etcd {
-    /// The version that the program reports.
+    /// Returns the version that the program reports.
     pub fn version(program: &Path) -> String {
         let output = Command::new(program).arg("--version").env("ETCD_UNSUPPORTED_ARCH", "").output();
         let text =
@@ -51,9 +53,11 @@ impl Etcd {
     /// Starts three nodes of the program at `program` and waits until they serve.
     pub async fn start(program: &Path) -> Result<Etcd, String> {
         let scratch = Scratch::new("etcd");
+        // Three client ports, then three peer ports.
         let ports = free_ports::<6>();
         let peers: Vec<String> =
             (0..3).map(|node| format!("n{node}=http://127.0.0.1:{}", ports[node + 3])).collect();
+
         let mut nodes = Vec::new();
         for node in 0..3 {
             let url = |port: u16| format!("http://127.0.0.1:{port}");
@@ -72,17 +76,19 @@ impl Etcd {
                 "--log-level",
                 "error",
             ]);
+
             let child =
                 command.env("ETCD_UNSUPPORTED_ARCH", "").stdout(Stdio::null()).stderr(Stdio::null()).spawn();
             nodes.push(child.map_err(|error| format!("{}: {error}", program.display()))?);
         }
+
         let mut etcd = Etcd { nodes, address: format!("127.0.0.1:{}", ports[0]), _scratch: scratch };
         etcd.find_leader(&ports[..3]).await;
         Ok(etcd)
     }
 
-    /// Waits until all nodes serve, and selects the leader: followers forward proposals, which would be
-    /// unfair.
+    /// Waits until all nodes serve, and sets `address` to the leader's. Measuring at a follower would be
+    /// unfair, because it forwards proposals.
     async fn find_leader(&mut self, ports: &[u16]) {
         for port in ports {
             let address = format!("127.0.0.1:{port}");
@@ -93,6 +99,7 @@ impl Etcd {
             eventually(30, "etcd serves", || caller.put("warm".into(), "x".into()), Result::is_ok)
                 .await
                 .expect("just checked");
+
             if is_leader(channel).await {
                 self.address = address;
             }

@@ -30,21 +30,24 @@ use super::{Caller, Connections, Store};
 use crate::VALUE_BYTES;
 
 const STREAM: &str = "kv";
-/// Names have printable characters, so this many random bytes make one as long as the other stores' keys.
+/// How many bytes of a key go into its NATS subject. Subjects must be printable, and in base64 these bytes
+/// are as long as the other stores' keys.
 const SUBJECT_KEY_BYTES: usize = 192;
 const START_LIMIT_S: u64 = 30;
-/// A node that has no leader yet says nothing.
+/// The timeout of a request. A node that has no leader yet does not answer at all.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
+/// A running NATS cluster. Dropping it kills the nodes.
 #[derive(Debug)]
 pub struct Nats {
     nodes: Vec<Child>,
+    /// The client address of the node that led the stream at the start.
     address: String,
     _scratch: Scratch,
 }
 
 impl Nats {
-    /// The version that the program reports.
+    /// Returns the version that the program reports.
     pub fn version(program: &Path) -> String {
         let output = Command::new(program).arg("--version").output();
         let text =
@@ -55,9 +58,11 @@ impl Nats {
     /// Starts three nodes of the program at `program` and makes the stream.
     pub async fn start(program: &Path) -> Result<Nats, String> {
         let scratch = Scratch::new("nats");
+        // Three client ports, then three peer ports.
         let ports = free_ports::<6>();
         let routes: Vec<String> =
             ports[3..].iter().map(|port| format!("nats-route://127.0.0.1:{port}")).collect();
+
         let mut nodes = Vec::new();
         for node in 0..3 {
             let store = scratch.path().join(format!("n{node}"));
@@ -70,14 +75,17 @@ impl Nats {
             );
             let path = scratch.path().join(format!("n{node}.conf"));
             fs::write(&path, config).map_err(|error| error.to_string())?;
+
             let mut command = Command::new(program);
             let child = command.arg("--config").arg(path).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
             nodes.push(child.map_err(|error| format!("{}: {error}", program.display()))?);
         }
+
         let mut nats = Nats { nodes, address: format!("127.0.0.1:{}", ports[0]), _scratch: scratch };
         let stream_info =
             eventually(START_LIMIT_S, "NATS makes a stream", || make_stream(&nats.address), Result::is_ok)
                 .await?;
+
         let leader = stream_info["cluster"]["leader"]
             .as_str()
             .and_then(|name| name.strip_prefix('n'))
@@ -127,12 +135,13 @@ async fn make_stream(address: &str) -> Result<Value, String> {
     parse_answer(&answer)
 }
 
+/// Parses an answer of the JetStream API. Fails if the answer reports an error.
 fn parse_answer(answer: &[u8]) -> Result<Value, String> {
     let answer: Value = serde_json::from_slice(answer).map_err(|error| error.to_string())?;
     if answer["error"].is_null() { Ok(answer) } else { Err(answer["error"].to_string()) }
 }
 
-/// One connection, for any number of requests at a time.
+/// A minimal NATS client: one connection, for any number of requests at a time.
 #[derive(Clone)]
 pub struct NatsClient {
     requests: mpsc::UnboundedSender<Request>,
@@ -144,6 +153,7 @@ struct Request {
     answer: oneshot::Sender<Bytes>,
 }
 
+/// The requests that wait for an answer, by the number at the end of their reply subject.
 type PendingAnswers = Arc<Mutex<HashMap<u64, oneshot::Sender<Bytes>>>>;
 
 impl NatsClient {
@@ -151,6 +161,7 @@ impl NatsClient {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         let (reader, writer) = socket.into_split();
+
         let (requests, request_receiver) = mpsc::unbounded_channel();
         let pending = PendingAnswers::default();
         let (pings, ping_receiver) = mpsc::unbounded_channel();
@@ -186,7 +197,8 @@ fn subject(key: &[u8]) -> String {
     format!("{STREAM}.{}", BASE64_URL_SAFE_NO_PAD.encode(&key[..SUBJECT_KEY_BYTES.min(key.len())]))
 }
 
-/// Batches all queued requests into one write, as NATS's own clients do.
+/// Sends the connection's requests and answers its pings, until all clients are dropped. Batches all queued
+/// requests into one write, as NATS's own clients do.
 async fn write_requests(
     mut writer: OwnedWriteHalf,
     mut request_receiver: mpsc::UnboundedReceiver<Request>,
@@ -197,10 +209,12 @@ async fn write_requests(
     let own_port = writer.local_addr()?.port();
     let mut text = format!("CONNECT {{\"verbose\":false,\"headers\":false}}\r\nSUB inbox{own_port}.* 1\r\n")
         .into_bytes();
+
     let mut number = 0_u64;
     loop {
         writer.write_all(&text).await?;
         text.clear();
+
         let mut next = tokio::select! {
             request = request_receiver.recv() => match request {
                 Some(request) => Some(request),
@@ -211,6 +225,7 @@ async fn write_requests(
                 None
             }
         };
+
         while let Some(Request { subject, body, answer }) = next {
             number += 1;
             pending.lock().unwrap().insert(number, answer);
@@ -224,7 +239,8 @@ async fn write_requests(
     }
 }
 
-/// `MSG <subject> <subscription> [reply-to] <bytes>`, then these bytes.
+/// Passes each answer to its request, and each ping to the writer, until the connection ends. An answer is
+/// the line `MSG <subject> <subscription> [reply-to] <bytes>`, followed by that many bytes.
 async fn read_answers(
     mut reader: BufReader<OwnedReadHalf>,
     pending: PendingAnswers,
@@ -248,6 +264,7 @@ async fn read_answers(
         }
         line.clear();
     }
+
     // Dropping the senders fails all pending requests.
     pending.lock().unwrap().clear();
     Ok(())

@@ -18,17 +18,20 @@ use super::{
 };
 use crate::VALUE_BYTES;
 
-/// Makes this program the service, at that address.
+/// The environment variable that makes this program run the service, at the address that it contains.
 const ADDRESS_VARIABLE: &str = "RUSTY_KV_BENCH_NOOP";
+/// The size of a response without a value.
 const META_BYTES: usize = 16;
 static RESPONSE: [u8; META_BYTES + VALUE_BYTES] = [0; _];
 
+/// The running service. Dropping it kills the process.
 pub struct Noop {
     process: Child,
     address: String,
 }
 
 impl Noop {
+    /// Starts this program again as the service, and waits until it listens.
     pub async fn start() -> Result<Noop, String> {
         let address = format!("127.0.0.1:{}", free_ports::<1>()[0]);
         let process =
@@ -39,7 +42,7 @@ impl Noop {
         Ok(noop)
     }
 
-    /// Returns at once, unless [`Noop::start`] has started this process.
+    /// Serves forever if [`Noop::start`] has started this process, and otherwise returns at once.
     pub fn serve_if_asked() {
         let Ok(address) = env::var(ADDRESS_VARIABLE) else { return };
         let server = Server::builder().serve(address.parse().expect("an address"), service_fn(respond));

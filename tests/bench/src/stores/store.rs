@@ -1,4 +1,4 @@
-//! A store under measurement: three processes and ways to reach them.
+//! The interface of a store under measurement, and its implementation for rusty-kv.
 
 use std::time::Duration;
 
@@ -13,22 +13,28 @@ use super::{Caller, Etcd, Nats, Noop, caller::Methods};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Three running nodes.
+/// A running store that the benchmarks can send requests to.
 pub trait Store {
     fn name(&self) -> &'static str;
+
+    /// Returns the ids of the server processes.
     fn pids(&self) -> Vec<u32>;
-    /// One caller for each of `clients` closed loops, connected to the node that leads.
+
+    /// Returns one caller for each of `clients` closed loops. They connect to the leader, except with
+    /// `Api::UnaryAtFollower`.
     fn callers(&self, clients: usize, connections: Connections) -> impl Future<Output = Vec<Caller>>;
 }
 
 /// How many connections the clients have together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Connections {
+    /// The clients share at most this many connections.
     Shared(usize),
     OneEach,
 }
 
 impl Connections {
+    /// Returns the number of connections to open for this many clients.
     pub fn of(self, clients: usize) -> usize {
         match self {
             Connections::Shared(count) => count.min(clients),
@@ -40,15 +46,19 @@ impl Connections {
 /// How our cluster is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Api {
+    /// Through our client library.
     Library,
+    /// By one gRPC call per request, to the leader.
     Unary,
+    /// By one gRPC call per request, to a follower.
     UnaryAtFollower,
 }
 
-/// Our cluster, and where its leader was found.
+/// Our cluster as a store under measurement.
 pub struct RustyKv<'a> {
     name: &'static str,
     cluster: &'a Cluster,
+    /// The index of the node that led when this was created.
     leader: usize,
     api: Api,
 }
@@ -58,7 +68,7 @@ impl RustyKv<'_> {
         RustyKv { name: "rusty-kv", cluster, leader: cluster.settled().await, api }
     }
 
-    /// For one of two clusters that are compared.
+    /// Sets the name in the output, to tell two compared clusters apart.
     pub fn named(self, name: &'static str) -> Self {
         RustyKv { name, ..self }
     }
@@ -87,6 +97,7 @@ impl Store for RustyKv<'_> {
                 // programs.
                 let (handle_count, connections_per_handle) =
                     if connections < clients { (1, connections) } else { (clients, 1) };
+
                 let mut handles = Vec::new();
                 for _ in 0..handle_count {
                     let options = Options {
@@ -100,6 +111,7 @@ impl Store for RustyKv<'_> {
                         Client::connect(Targets::Given(peers), options).await.expect("nothing is sent yet"),
                     );
                 }
+
                 (0..clients).map(|number| Caller::Library(handles[number % handle_count].clone())).collect()
             }
         }
@@ -148,7 +160,7 @@ pub(super) const METHODS: Methods = Methods {
     encode_get: |key: Bytes| v1::GetRequest { key }.encode_to_vec(),
 };
 
-/// Callers that speak unary gRPC.
+/// Connects to `address`, and returns `clients` callers for unary gRPC, spread evenly over the connections.
 pub(super) async fn plain_callers(
     address: &str,
     clients: usize,
@@ -162,6 +174,7 @@ pub(super) async fn plain_callers(
             .tcp_nodelay(true);
         channels.push(endpoint.connect().await.expect("the leader listens"));
     }
+
     (0..clients)
         .map(|number| Caller::Plain { channel: channels[number % channels.len()].clone(), methods })
         .collect()

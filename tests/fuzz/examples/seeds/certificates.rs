@@ -1,4 +1,4 @@
-//! Tokens, certificates, and what a closed cluster does with them.
+//! Seeds for the targets of a closed cluster: tokens, certificates, handshakes, admission and credentials.
 
 use std::{fs, path::Path, sync::Arc};
 
@@ -13,7 +13,7 @@ use trust::{Clock, Credentials, UnixSecs};
 
 use super::{prefixed, put};
 
-/// One of the fixed certificates and keys.
+/// Reads one of the fixed certificates and keys in `pki/`.
 fn pki_file(name: &str) -> Vec<u8> {
     fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("pki").join(name).with_extension("der")).unwrap()
 }
@@ -41,6 +41,7 @@ pub fn tokens() {
 }
 
 pub fn certificates() {
+    // The first three bytes choose the verifying end, the kind of leaf, and the rest of the chain.
     let with = |choices: [u8; 3], rest: &[u8]| [&choices, rest].concat();
     put("certificate", "node_serves", &[1, 0, 4]);
     put("certificate", "node_serves_a_joiner", &[2, 0, 4]);
@@ -56,6 +57,7 @@ pub fn certificates() {
     put("certificate", "element_twice_and_signed", &[0, 3, 4, 0, 1, 40, 1]);
     put("certificate", "cut", &with([0, 6, 4], &pki_file("client")[..300]));
     put("certificate", "longer_than_it_says", &with([0, 6, 4], &[0x30, 0x82, 0xff, 0xff, 0x30, 0x80]));
+
     let cluster = "07".repeat(16);
     put(
         "certificate",
@@ -65,6 +67,8 @@ pub fn certificates() {
     let client = format!("rusty-kv://{cluster}/client/0000000000000002?role=write&prefix=67617264656e2f");
     put("certificate", "name_of_a_client", &with([0, 5, 4], client.as_bytes()));
     put("certificate", "name_in_capitals", &with([0, 5, 4], client.replace("2f", "2F").as_bytes()));
+
+    // These begin with the kind of request, the subject, the time and the lifetime.
     put("certificate_request", "of_a_node", &[0; 6]);
     put("certificate_request", "of_a_client", &[&[0, 0, 0, 3, 2][..], &prefixed(b"garden/")].concat());
     put(
@@ -90,6 +94,7 @@ fn credentials(leaf: &str, key: &str) -> Credentials {
 }
 
 pub fn handshakes() {
+    // Record the first two turns of a real handshake.
     let clock: Clock = Arc::new(|| UnixSecs(1_800_000_000));
     let server = trust::server_config(&credentials("node", "node_key"), clock.clone()).unwrap();
     let caller = trust::client_config(&credentials("client", "client_key"), clock).unwrap();
@@ -102,6 +107,9 @@ pub fn handshakes() {
     while server.wants_write() {
         server.write_tls(&mut answer).unwrap();
     }
+
+    // The first byte chooses to feed the server (0), to feed the caller (1), or to tamper with a handshake
+    // (2). The second says whether the caller has only a token.
     put("tls_bytes", "hello", &[&[0, 0, 1], &hello[..]].concat());
     put("tls_bytes", "hello_twice", &[&[0, 0, 1], &hello[..], &hello].concat());
     put("tls_bytes", "hello_cut", &[&[0, 0, 1], &hello[..100]].concat());
@@ -111,6 +119,7 @@ pub fn handshakes() {
     put("tls_bytes", "alert", &[0, 0, 0, 21, 2, 0, 2, 40]);
     put("tls_bytes", "bytes_of_an_application", &[0, 0, 0, 23, 4, 0, 1, 2, 3, 4]);
     put("tls_bytes", "empty_records", &[0, 0, 0, 22, 0, 0, 22, 0, 0, 22, 0, 0, 20, 1, 0, 1]);
+
     put("tls_bytes", "left_alone", &[2, 0]);
     put("tls_bytes", "joiner_left_alone", &[2, 1]);
     put("tls_bytes", "hello_meddled_with", &[2, 0, 0, 1, 0, 60, 0, 1, 0xff]);
@@ -137,6 +146,7 @@ pub fn admissions() {
         proof: proof.into(),
         who: Some(by_node),
     };
+
     let message = |kind: u8, bytes: Vec<u8>| [vec![kind], bytes].concat();
     put("admission", "node_asks", &message(0, admit_request.encode_to_vec()));
     put(
@@ -152,6 +162,7 @@ pub fn admissions() {
             wire::AdmitRequest { proof: admit_request.proof.slice(..16), ..admit_request }.encode_to_vec(),
         ),
     );
+
     let certificate = |leaf, time_s| wire::Certificate {
         leaf: pki_file(leaf).into(),
         authorities: vec![pki_file("authority").into()],
@@ -175,13 +186,15 @@ pub fn admissions() {
     put("admission", "client_given_the_last_number", &message(1, answer("client", u64::MAX).encode_to_vec()));
     put("admission", "renewed", &message(2, certificate("node", 1_800_000_000).encode_to_vec()));
     put("admission", "renewed_with_nothing", &message(2, Vec::new()));
+
     let token_request =
         |role| wire::NewTokenRequest { role, prefix: b"garden/".to_vec().into(), ttl_s: 60, uses: 1 };
     put("admission", "token_wanted", &message(3, token_request(2).encode_to_vec()));
     put("admission", "token_wanted_for_a_role_of_the_future", &message(3, token_request(9).encode_to_vec()));
     let join = wire::JoinClusterRequest { token: sample_token(), addresses: vec!["pi1.local".into()] };
     put("admission", "to_join", &message(4, join.encode_to_vec()));
-    // A leaf certificate, a choice of edits, and authorities.
+
+    // Scripted responses: a leaf certificate, a choice of edits, and authorities.
     put("admission", "made_for_a_node", &[5, 0, 0, 0, 1, 2]);
     put("admission", "made_for_a_client", &[5, 1, 0, 0, 1, 2]);
     put("admission", "made_of_too_many_authorities", &[5, 0, 0, 0, 5, 2, 2, 2, 2, 2]);
@@ -197,6 +210,7 @@ pub fn credential_files() {
             text("authority")
         )
     };
+
     let node =
         format!("format = 1\nformed_id = \"{}\"\n{}", BASE64.encode(CLUSTER), tls_fields("node", "node_key"));
     put("credentials_file", "joined", node.as_bytes());
@@ -212,10 +226,13 @@ pub fn credential_files() {
     put("credentials_file", "cut", &node.as_bytes()[..400]);
     put("credentials_file", "no_toml", b"[format\n\xff");
     put("credentials_file", "time_before_1970", node.replace("1800000000", "-1").as_bytes());
+
+    // After a zero byte, the input is a script instead of a file.
     put("credentials_file", "made", &[0, 0]);
     put("credentials_file", "made_for_a_client", &[0, 1]);
     put("credentials_file", "made_by_a_rogue", &[0, 2]);
     put("credentials_file", "made_with_an_edited_key", &[0, 0, 2, 1, 1, 0, 30, 0, 1, 0xff]);
+
     let client = format!(
         "format = 1\ncluster_name = \"home\"\naddresses = [\"pi1.local:50051\", \"?\"]\n{}",
         tls_fields("client", "client_key")
@@ -233,6 +250,7 @@ pub fn trusts() {
     let (add_for_one_use, spend, revoke, later) = ([1, 6, 96], [1, 9, 0], [1, 8], [0, 11, 15]);
     let scenario =
         |changes: &[&[u8]], is_full: u8| [&[0, is_full, changes.len() as u8], &changes.concat()[..]].concat();
+
     put(
         "trust_records",
         "used_up",

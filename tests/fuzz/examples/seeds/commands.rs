@@ -1,4 +1,4 @@
-//! Commands as they are in the log.
+//! Seeds for the `command` target, and sample commands and log entries for the other seeds.
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
@@ -13,6 +13,7 @@ use storage::MemState;
 
 use super::put;
 
+/// Returns named commands that need no feature level.
 fn some_commands() -> Vec<(&'static str, Command)> {
     let key = || Key::new("garden/door").unwrap();
     let stamp = Stamp { session: 77, opened: 3, serial: 1 };
@@ -21,6 +22,7 @@ fn some_commands() -> Vec<(&'static str, Command)> {
         operation: Operation::Put { key: key(), value, condition, expires: None },
         origin: None,
     };
+
     vec![
         ("set", put(Value::Inline(b"open".to_vec()), Condition::Always, Some(stamp))),
         ("set_if_absent", put(Value::Inline(Vec::new()), Condition::Absent, None)),
@@ -44,12 +46,14 @@ fn some_commands() -> Vec<(&'static str, Command)> {
     ]
 }
 
-/// One after the other, they make the bucket `a`, a value of parts in it, and an upload that stays open.
+/// Returns commands that, applied in order, make the bucket `a`, a multipart value in it, and an upload that
+/// stays open.
 pub fn object_commands() -> Vec<(&'static str, Command)> {
     let key = |name: &str| Key::new(name).unwrap();
     let at = WallTime { ms: 1_800_000_000_000, is_certain: true };
     let headers = vec![("content-type".into(), "image/jpeg".into())];
     let metadata = Metadata { written: at, etag: Etag::Md5([5; 16]), headers };
+
     let part =
         |number, hash| UploadChange::Part { upload: 4, number, hash: [hash; 32], size: 7, md5: [1; 16], at };
     let mut chosen = PartSet::default();
@@ -64,6 +68,7 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
         at,
         condition: Condition::Always,
     };
+
     let access_key = AccessKey {
         id: "RKA".into(),
         secret: "secret".into(),
@@ -80,6 +85,7 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
         metadata: metadata.clone(),
         in_bucket: false,
     };
+
     let operations = [
         ("level", Operation::Level(1)),
         ("make_bucket", Operation::Bucket(BucketChange::Make { name: "a".into(), at })),
@@ -100,8 +106,8 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
     operations.map(|(name, operation)| (name, Command { session: None, operation, origin: None })).into()
 }
 
-/// One after the other, they make a bucket with rules, values in it that have one revision, some of which
-/// expire, and a lock.
+/// Returns commands that, applied in order, make a bucket with rules, values that share one revision, some of
+/// which expire, and a lock.
 pub fn key_commands() -> Vec<(&'static str, Command)> {
     let key = |name: &str| Key::new(name).unwrap();
     let at = WallTime { ms: 300, is_certain: true };
@@ -112,6 +118,7 @@ pub fn key_commands() -> Vec<(&'static str, Command)> {
         condition: Condition::Always,
         expires: Some(3),
     };
+
     let conditions = vec![
         (key("b"), Check::Value(b"1".to_vec())),
         (key("b"), Check::Revision(4)),
@@ -120,8 +127,10 @@ pub fn key_commands() -> Vec<(&'static str, Command)> {
     let set = |expires| TransactionWrite::Put { value: b"2".to_vec(), expires };
     let writes = vec![(key("a/"), set(Some(2))), (key("b"), TransactionWrite::Delete), (key("c"), set(None))];
     let transaction = Transaction::new(conditions, writes, Metadata::written(at)).unwrap();
+
     let lock =
         Lock { name: "a".into(), holder: [7; 16], who: "pi".into(), silence_s: 30, since: at, fence: 0 };
+
     let operations = [
         ("newest_level", Operation::Level(3)),
         ("make_ruled_bucket", Operation::Bucket(BucketChange::Make { name: "a".into(), at })),
@@ -135,6 +144,7 @@ pub fn key_commands() -> Vec<(&'static str, Command)> {
     operations.map(|(name, operation)| (name, Command { session: None, operation, origin: None })).into()
 }
 
+/// Returns a log from index 1 with every kind of payload: a no-op, a joint configuration, and commands.
 pub fn some_entries() -> Vec<Entry> {
     let members = Membership {
         voters: [1, 2, 3].map(NodeId).into(),
@@ -144,6 +154,7 @@ pub fn some_entries() -> Vec<Entry> {
     let mut payloads = vec![Payload::Noop, Payload::Membership(members)];
     payloads
         .extend(some_commands().into_iter().map(|(_, command)| Payload::Command(command.encode().into())));
+
     payloads
         .into_iter()
         .zip(1..)
@@ -151,6 +162,7 @@ pub fn some_entries() -> Vec<Entry> {
         .collect()
 }
 
+/// Writes a seed for each kind of operation, and one for a command with an origin.
 pub fn commands() {
     for kind in Kind::ALL {
         let operation = kind.sample(&MemState::new(), &mut Draw::new(1));
@@ -162,6 +174,7 @@ pub fn commands() {
     put("command", "origin", &command.encode());
 }
 
+/// Turns commands into consecutive log entries from index 1.
 pub fn entries(commands: Vec<(&str, Command)>) -> Vec<Entry> {
     let entry = |((_, command), index): ((&str, Command), u64)| Entry {
         id: LogId::new(Term(3), index),

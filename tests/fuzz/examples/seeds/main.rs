@@ -3,6 +3,9 @@
 //!
 //! `cargo run --release --package fuzz --example seeds`. Existing files are kept, except for those with the
 //! same name.
+//!
+//! Most seeds are scripts (see `src/script.rs`): each number is a choice, in the order in which the target
+//! reads them.
 
 use std::{fs, path::Path};
 
@@ -35,13 +38,14 @@ fn main() {
     texts::ftp();
 }
 
+/// Writes one seed to `corpus/TARGET/NAME`.
 fn put(target: &str, name: &str, bytes: &[u8]) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join(name), bytes).unwrap();
 }
 
-/// Encodes a byte string as the scripts of [`fuzz`] read it.
+/// Prefixes a byte string with its length, as the scripts of [`fuzz`] read it.
 fn prefixed(bytes: &[u8]) -> Vec<u8> {
     [&[u8::try_from(bytes.len()).unwrap()], bytes].concat()
 }

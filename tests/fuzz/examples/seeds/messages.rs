@@ -1,4 +1,4 @@
-//! What nodes and clients send, and what nodes announce by mDNS.
+//! Seeds for the messages of nodes and clients, and for the records that nodes announce by mDNS.
 
 use prost::Message as _;
 use proto::v1 as wire;
@@ -9,6 +9,7 @@ use super::{commands::some_entries, prefixed, put};
 
 pub fn messages() {
     use wire::peer_message::{self as kind, Kind};
+
     let id = |term, index| Some(wire::LogId { term, index });
     let report = Some(wire::Report {
         boot: 5,
@@ -28,6 +29,7 @@ pub fn messages() {
         offer: id(2, 7),
         agreed: Some(wire::StateHash { index: 8, digest: 1 }),
     };
+
     let kinds = [
         ("pre_vote", Kind::PreVote(kind::PreVote { last: id(2, 9) })),
         ("pre_vote_reply", Kind::PreVoteReply(kind::PreVoteReply { granted: true, asked_term: 2 })),
@@ -49,6 +51,7 @@ pub fn messages() {
         let frame = wire::PeerMessages { messages: vec![wire::PeerMessage { term: 3, kind: Some(kind) }] };
         put("peer_message", name, &[&[4], &frame.encode_to_vec()[..]].concat());
     }
+
     let identity = wire::Identity {
         protocol_version: 1,
         node_id: 1,
@@ -65,6 +68,7 @@ pub fn messages() {
     put("peer_message", "identity", &[&[0], &identity.encode_to_vec()[..]].concat());
 }
 
+/// Converts an entry to the wire format. A configuration always gets the same single learner.
 fn entry(entry: &Entry) -> wire::LogEntry {
     use wire::log_entry::Payload as Wire;
     let payload = match &entry.payload {
@@ -76,6 +80,7 @@ fn entry(entry: &Entry) -> wire::LogEntry {
             learners: vec![wire::membership::Learner { id: 4, promote: false, replaces: 2 }],
         }),
     };
+
     wire::LogEntry {
         term: entry.id.term.0,
         index: entry.id.index,
@@ -108,12 +113,14 @@ pub fn requests() {
         mtime_ns: None,
     };
     let upload = wire::UploadRequest { part: Some(wire::upload_request::Part::Header(header)) };
+
     put("client_request", "set", &[&[0], &set.encode_to_vec()[..]].concat());
     put("client_request", "delete", &[&[1], &delete.encode_to_vec()[..]].concat());
     put("client_request", "call", &[&[2], &call.encode_to_vec()[..]].concat());
     put("client_request", "upload", &[&[3], &upload.encode_to_vec()[..]].concat());
     put("client_request", "hash", &[4; 33]);
     put("client_request", "cluster_id", &[4; 17]);
+
     let bucket = wire::CreateBucketRequest { name: "cams".into(), with_trash: false };
     let access_key = wire::NewAccessKeyRequest {
         name: "camera".into(),
@@ -142,6 +149,7 @@ pub fn records() {
             .flat_map(|(key, value)| [key.as_bytes(), &prefixed(value.as_bytes())].concat())
             .collect()
     };
+
     put("discovery_record", "formed", &strings(&record));
     put(
         "discovery_record",
@@ -156,21 +164,25 @@ pub fn records() {
     put("discovery_record", "addresses", b"http://pi1.local:50051,[fe80::1]:7,10.0.0.1");
 }
 
+/// Writes the scripts for `any_message`, which drive a Raft core.
 pub fn scenarios() {
     put("any_message", "silence", &[0; 64]);
     put("any_message", "every_input", &(0..=255).collect::<Vec<u8>>());
+
     // Two voters and an empty log. Time passes, the other voter grants the pre-vote, our own vote becomes
     // durable, and the other voter grants its vote.
     let elected =
         [&[1, 0, 0, 0][..], &[10, 63, 1], &[0, 0, 0, 1, 1, 0, 1], &[15, 0, 0], &[0, 0, 0, 3, 1]].concat();
     let then = |rest: &[u8]| [&elected[..], rest].concat();
     put("any_message", "elected", &elected);
+
     // A rejection of the entry with the highest possible index.
     put(
         "any_message",
         "refusal_of_the_last_number",
         &then(&[0, 0, 0, 12, 232, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]),
     );
+
     // A proposal becomes durable on both nodes; then the log is compacted and the node restarts.
     put(
         "any_message",
@@ -180,6 +192,7 @@ pub fn scenarios() {
             1, 24, 10, 30, 1,
         ]),
     );
+
     // Appends as a follower receives them, with configurations among the entries.
     put(
         "any_message",

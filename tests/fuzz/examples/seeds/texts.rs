@@ -1,4 +1,4 @@
-//! Configuration files, and what HTTP and FTP clients send.
+//! Seeds for configuration files, and for the requests of HTTP and FTP clients.
 
 use super::{prefixed, put};
 

@@ -1,5 +1,5 @@
-//! The messages with which a node or client is admitted to a cluster, both from the applicant, which has only
-//! a token, and from the node that answers.
+//! Fuzzes the messages with which a node or client is admitted to a cluster, both from the applicant, which
+//! has only a token, and from the node that answers.
 
 use client::{Login, Logins};
 use node::security::credentials::NodeCredentials;
@@ -10,10 +10,13 @@ use trust::{KeyPair, Principal, Subject, Token};
 
 use crate::{der, pki, scratch::Scratch, script::Script};
 
+/// Stands in for the hash of the token's secret.
 const SECRET_HASH: [u8; 32] = [5; 32];
+/// Stands in for the secret exported from the TLS connection, to which a proof is bound.
 const EXPORTER: [u8; 32] = [6; 32];
 
-/// Only the correct proof is accepted, and no answer produces credentials that cannot be stored.
+/// Checks that only the correct proof of a token is accepted, and that no response produces credentials that
+/// cannot be stored.
 pub fn admission(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     match script.below(8) {
@@ -28,6 +31,8 @@ pub fn admission(bytes: &[u8]) {
     }
 }
 
+/// Checks that only the correct proof passes, and that a certificate signed for the request names the
+/// intended node.
 fn check_request(request: wire::AdmitRequest) {
     let correct_proof = trust::prove(&SECRET_HASH, &EXPORTER, &request.csr);
     let is_accepted = trust::verify_proof(&SECRET_HASH, &EXPORTER, &request.csr, &request.proof);
@@ -36,6 +41,7 @@ fn check_request(request: wire::AdmitRequest) {
         trust::verify_proof(&SECRET_HASH, &EXPORTER, &request.csr, &correct_proof),
         "the right proof is refused"
     );
+
     let id = match request.who {
         Some(wire::admit_request::Who::Node(node)) => match node.me.map(node::convert::identity_from_wire) {
             Some(Ok(me)) => me.id.0,
@@ -49,6 +55,7 @@ fn check_request(request: wire::AdmitRequest) {
     }
 }
 
+/// Builds a response from edits of the fixed certificates, which random bytes would hardly ever resemble.
 fn scripted_response(mut script: Script<'_>) -> wire::AdmitResponse {
     let leaf = [pki::NODE, pki::CLIENT, pki::ROGUE_NODE, pki::AUTHORITY][script.below(4) as usize];
     let leaf = der::edited(leaf, &mut script);
@@ -59,6 +66,7 @@ fn scripted_response(mut script: Script<'_>) -> wire::AdmitResponse {
     });
     let authorities = authorities.map(Into::into).collect();
     let certificate = wire::Certificate { leaf: leaf.into(), authorities, time_s: script.near(pki::NOW.0) };
+
     let mut id = || if script.byte() == 255 { script.bytes().to_vec() } else { pki::CLUSTER.to_vec() };
     let (cluster_id, formed_id) = (id().into(), id().into());
     let addresses =
@@ -67,6 +75,7 @@ fn scripted_response(mut script: Script<'_>) -> wire::AdmitResponse {
     wire::AdmitResponse { certificate: Some(certificate), cluster_id, cluster_name, addresses, formed_id }
 }
 
+/// Handles the response both as a joining node and as a client that logs in.
 fn check_response(response: wire::AdmitResponse) {
     let pinned = trust::hash_of(pki::AUTHORITY);
     let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
@@ -80,10 +89,12 @@ fn check_response(response: wire::AdmitResponse) {
         );
         install(&credentials);
     }
+
     let key = KeyPair::from_pkcs8(pki::CLIENT_KEY).expect("made by us");
     if let Ok(login) = Login::of(response, &key) {
         assert_ne!(login.grant(), "nothing", "a login that is none");
         let has_tls = login.tls().is_ok();
+
         let scratch = Scratch::new();
         let logins = Logins::at(scratch.path().to_owned());
         logins.store(&login).expect("memory can be written");
@@ -103,7 +114,8 @@ fn check_renewal(certificate: wire::Certificate) {
     }
 }
 
-/// Checks credentials as a node does before it uses them: valid ones are stored.
+/// Validates credentials as a node does before it uses them. Valid ones must be read back from a file
+/// unchanged.
 fn install(node_credentials: &NodeCredentials) {
     let credentials = &node_credentials.tls;
     let _ = (credentials.expires(), credentials.renew_at());
@@ -112,6 +124,7 @@ fn install(node_credentials: &NodeCredentials) {
     {
         return;
     }
+
     let scratch = Scratch::new();
     let path = scratch.path().join("papers.toml");
     node_credentials.write(&path).expect("memory can be written");
@@ -123,6 +136,7 @@ fn install(node_credentials: &NodeCredentials) {
     );
 }
 
+/// Checks that only a request without a role yields a token that admits boards.
 fn check_token_request(request: wire::NewTokenRequest) {
     if let Ok(role) = node::convert::token_role(request.role) {
         assert_eq!(role.is_none(), request.role == 0, "a client's token lets in boards");

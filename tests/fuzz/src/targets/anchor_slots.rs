@@ -1,4 +1,4 @@
-//! The anchor file.
+//! Fuzzes the anchor file, which records in two slots how far the log once reached.
 
 use std::cell::OnceCell;
 
@@ -14,7 +14,7 @@ thread_local! {
     static SCRATCH: OnceCell<Scratch> = const { OnceCell::new() };
 }
 
-/// A file that can be opened can also be written, and then contains what was written.
+/// Checks that an anchor that can be opened can also be written, and then returns the new record.
 pub fn anchor_slots(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let mut file = Vec::new();
@@ -23,11 +23,13 @@ pub fn anchor_slots(bytes: &[u8]) {
     }
     file.extend(script.rest());
     let path = SCRATCH.with(|scratch| scratch.get_or_init(Scratch::new).put("anchor", &file));
+
     let Ok(mut anchor) = Anchor::open(&path) else { return };
     let before = anchor.read().clone();
     let Some(index) = before.reached.index.checked_add(1) else { return };
     let next = AnchorRecord { reached: LogId { index, ..before.reached }, ..before };
     anchor.write(&next).expect("memory can be written");
+
     assert_eq!(
         Anchor::open(&path).expect("just written").read(),
         &next,
@@ -35,7 +37,8 @@ pub fn anchor_slots(bytes: &[u8]) {
     );
 }
 
-/// A slot in the format of a node, or with arbitrary bytes.
+/// Builds one slot from arbitrary bytes: with a correct length and checksum, with only the length, or with
+/// neither.
 fn slot(script: &mut Script<'_>) -> Vec<u8> {
     let format = script.below(4);
     let data = script.bytes();

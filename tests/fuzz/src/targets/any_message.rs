@@ -1,5 +1,5 @@
-//! Arbitrary messages in arbitrary states: the core receives everything that the conversion from the wire
-//! format lets through, at any time.
+//! Fuzzes the Raft core with arbitrary messages in arbitrary states: it receives everything that the
+//! conversion from the wire format lets through, at any time.
 //!
 //! The script controls one driver (ticks, completions of persists in any order, clients, compactions,
 //! snapshots) and four peers, which may all be dishonest. A peer can only send what the conversion accepts: a
@@ -9,8 +9,8 @@
 //! - entries that contradict committed ones on this node: continuing would lose them;
 //! - messages of a leader that contradict its own earlier ones in the same term.
 //!
-//! The log is kept in a store with its own assertions: there are no gaps, and no entry after the mark is
-//! lost.
+//! The log is kept in a store with its own assertions: there are no gaps, and no entry is lost after the
+//! mark, the position up to which the log is compacted.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,11 +26,13 @@ use crate::script::Script;
 const ME: NodeId = NodeId(1);
 const STEPS_MAX: usize = 400;
 const ENTRIES_MAX: u64 = 5;
-/// The same limit as in the conversion from the wire format.
+/// The highest term that the conversion from the wire format accepts.
 const TERM_MAX: u64 = 1 << 62;
+/// The highest index of a snapshot offer that the conversion accepts.
 const INDEX_MAX: u64 = 1 << 62;
 
-/// The process continues, and everything that it wants to persist fits the log on its disk.
+/// Checks that the core does not panic, and that every batch that it wants to persist fits the log on its
+/// disk.
 pub fn any_message(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let mut driver = Driver::start(&mut script);
@@ -42,6 +44,7 @@ pub fn any_message(bytes: &[u8]) {
     }
 }
 
+/// One Raft core, with the disk and the unfinished work that a real node would manage for it.
 struct Driver {
     node: Node,
     disk: MemLog,
@@ -49,22 +52,27 @@ struct Driver {
     applied: Index,
     /// All configurations on the disk, in the log or in the state.
     memberships: Vec<(Index, Membership)>,
+    /// The number of the core's current start, from 1.
     boot: u64,
     /// Batches that were handed out and are not reported as done yet.
     persisting: VecDeque<Seq>,
+    /// The core's unanswered requests to read entries from the disk.
     entry_requests: VecDeque<NeedEntries>,
     /// The mark of a snapshot that the core wants.
     fetch: Option<LogId>,
+    /// The number of snapshots installed so far.
     generation: u64,
     /// The index up to which each leader's log matches this one, according to its messages in its term.
     matched: BTreeMap<(Term, NodeId), Index>,
 }
 
 impl Driver {
+    /// Starts a core in a cluster of one to four voters, with up to five entries in its log.
     fn start(script: &mut Script<'_>) -> Driver {
         let voters = Membership::of_voters((1..=script.below(4) + 1).map(NodeId));
         let formation = Formation { node: ME, cluster_name: "home".into(), promised: None, started: None };
         let disk = MemLog::create(&formation);
+
         let mut last = LogId::ZERO;
         let mut tail = Vec::new();
         for _ in 0..script.below(6) {
@@ -74,6 +82,7 @@ impl Driver {
         let hard = HardState { term: Term(last.term.0 + script.below(2)), vote: None };
         let batch = raft::Batch { hard: Some(hard), entries: tail.clone(), ..raft::Batch::default() };
         disk.persist(&[batch]).expect("memory can be written");
+
         let applied = script.below(last.index + 1);
         let memberships = vec![(0, voters)];
         let terms = Terms::of(LogId::ZERO, tail.iter().map(|entry| entry.id));
@@ -94,9 +103,12 @@ impl Driver {
         }
     }
 
+    /// Performs one action that the script chooses. Except in a restart, the term and the commit index must
+    /// not decrease.
     fn step(&mut self, script: &mut Script<'_>) {
         let term_before = self.node.term();
         let commit_before = self.node.commit();
+
         match script.below(25) {
             0..=9 => self.receive_message(script),
             10..=11 => (0..script.below(64)).for_each(|_| self.node.tick()),
@@ -113,6 +125,7 @@ impl Driver {
             23 => self.give_entries(script),
             _ => return self.restart(),
         }
+
         if script.flag() {
             self.take_output();
         }
@@ -122,9 +135,12 @@ impl Driver {
         );
     }
 
+    /// Takes and checks the core's output. A batch is written at once, but only `complete_persist` tells the
+    /// core so. Outgoing messages are dropped.
     fn take_output(&mut self) {
         let output = self.node.output();
         assert!(output.apply_through <= self.node.commit(), "applied before it is committed");
+
         if let Some((seq, batch)) = output.persist {
             self.memberships.retain(|(index, _)| batch.truncate.is_none_or(|from| *index < from));
             self.memberships.extend(batch.entries.iter().filter_map(|entry| match &entry.payload {
@@ -134,6 +150,7 @@ impl Driver {
             self.disk.persist(&[batch]).expect("memory can be written");
             self.persisting.push_back(seq);
         }
+
         self.applied = output.apply_through;
         self.entry_requests.extend(output.need_entries);
         self.fetch = output.fetch.map(|fetch| fetch.mark).or(self.fetch);
@@ -148,6 +165,8 @@ impl Driver {
         self.disk.crash();
         let image = self.disk.load(usize::MAX).expect("memory can be read");
         let applied = self.applied.max(image.mark.index);
+
+        // The core needs the configuration at the applied index, and all later ones.
         let applied_count = self.memberships.partition_point(|(index, _)| *index <= applied);
         let active = self.memberships[applied_count.saturating_sub(1)].clone();
         let terms = image.terms();
@@ -160,6 +179,7 @@ impl Driver {
             applied,
             memberships: [vec![active], later].concat(),
         };
+
         self.boot += 1;
         self.node = Node::new(config(self.boot), recovered);
         self.persisting.clear();
@@ -167,6 +187,7 @@ impl Driver {
         self.fetch = None;
     }
 
+    /// Reports one of the outstanding batches as durable, not necessarily the oldest.
     fn complete_persist(&mut self, script: &mut Script<'_>) {
         if self.persisting.is_empty() {
             return;
@@ -177,6 +198,7 @@ impl Driver {
         }
     }
 
+    /// Asks for a membership change or a transfer of leadership. The core may refuse.
     fn change(&mut self, script: &mut Script<'_>) {
         let (one, other) = (peer(script), peer(script));
         let change = match script.below(6) {
@@ -193,6 +215,8 @@ impl Driver {
         let _ = self.node.change(change);
     }
 
+    /// Tells the core one fact from its node, such as the disk space, a state hash, a reconnection or a
+    /// snapshot.
     fn set_own_report(&mut self, script: &mut Script<'_>) {
         match script.below(7) {
             0 => self.node.set_disk_space(disk_space(script)),
@@ -208,7 +232,8 @@ impl Driver {
         }
     }
 
-    /// Only applied entries are compacted, and only committed and durable entries are applied.
+    /// Compacts the log, at most up to the last entry that is committed and durable: a node compacts only
+    /// applied entries, and applies no others.
     fn compact_log(&mut self, script: &mut Script<'_>) {
         self.take_output();
         let index = script.below(1 + self.node.settled().index.min(255));
@@ -230,6 +255,7 @@ impl Driver {
         }
     }
 
+    /// Answers the core's oldest request for entries, sometimes with none.
     fn give_entries(&mut self, script: &mut Script<'_>) {
         let Some(request) = self.entry_requests.pop_front() else { return };
         let NeedEntries { peer, term, first, last, max_bytes } = request;
@@ -240,6 +266,7 @@ impl Driver {
         self.node.entries_read(EntriesRead { peer, term, entries: read.unwrap_or_default() });
     }
 
+    /// Delivers one scripted message from a peer, usually in the core's current term.
     fn receive_message(&mut self, script: &mut Script<'_>) {
         let from = peer(script);
         let current_term = self.node.term().0;
@@ -250,6 +277,7 @@ impl Driver {
             _ => script.near(current_term),
         };
         let term = Term(term.min(TERM_MAX));
+
         let status = self.node.status();
         let last = status.last;
         let message = match script.below(16) {
@@ -288,6 +316,7 @@ impl Driver {
                 }
             }
         };
+
         let sent_ids = match &message {
             Message::Append(append) => {
                 append.entries.iter().map(|entry| entry.id).chain([append.prev]).collect()
@@ -295,6 +324,8 @@ impl Driver {
             _ => Vec::new(),
         };
         self.node.receive(Envelope { from, to: ME, term, message });
+
+        // Remember how far the leader has confirmed this log, so that `append` does not contradict it later.
         if (self.node.leader(), self.node.term()) == (Some(from), term) {
             let matching_indexes = sent_ids
                 .into_iter()
@@ -305,7 +336,9 @@ impl Driver {
         }
     }
 
-    /// Returns `None` if the message would be one of the excluded ones.
+    /// Builds an append, which usually starts near the end of the core's log. Returns `None` if it is one of
+    /// the messages that the module excludes, if the chosen previous entry is compacted, or if a term
+    /// overflows.
     fn append(&mut self, from: NodeId, term: Term, script: &mut Script<'_>) -> Option<Append> {
         let last = self.node.status().last;
         let prev = match script.below(4) {
@@ -315,6 +348,7 @@ impl Driver {
             }
             _ => log_id(last, script),
         };
+
         let mut entries = Vec::new();
         let mut before = prev;
         for _ in 0..script.below(ENTRIES_MAX) {
@@ -331,6 +365,7 @@ impl Driver {
             };
             entries.push(Entry { id: before, payload });
         }
+
         let offer = (script.below(6) == 0)
             .then(|| log_id(last, script))
             .filter(|offer| offer.term <= term && offer.index <= INDEX_MAX);
@@ -343,6 +378,8 @@ impl Driver {
             offer,
             agreed: script.flag().then(|| hash(last.index, script)),
         };
+
+        // No entry may contradict one that is committed, or that this leader has confirmed in this term.
         let settled = self.node.commit().max(self.matched.get(&(term, from)).copied().unwrap_or(0));
         let differs = |id: LogId| {
             id.index <= settled && self.node.term_at(id.index).is_some_and(|term| term != id.term)
@@ -352,7 +389,8 @@ impl Driver {
     }
 }
 
-/// Small limits, so that a few entries already leave memory and fill the windows.
+/// Returns a configuration with small limits, so that a few entries already overflow the cache and fill the
+/// windows.
 fn config(boot: u64) -> Config {
     Config {
         cache_max_bytes: 150,
@@ -363,7 +401,7 @@ fn config(boot: u64) -> Config {
     }
 }
 
-/// Usually one of the peers that the core knows.
+/// Chooses one of the four peers, which need not be a member.
 fn peer(script: &mut Script<'_>) -> NodeId {
     NodeId(2 + script.below(4))
 }
@@ -395,11 +433,13 @@ fn report(index: Index, script: &mut Script<'_>) -> Report {
     }
 }
 
+/// Chooses a configuration of the nodes 1 to 6. Its sets may be empty or overlap.
 fn membership(script: &mut Script<'_>) -> Membership {
     let subset = |script: &mut Script<'_>| {
         let mask = script.byte();
         (1..=6).filter(move |id| mask >> id & 1 == 1).map(NodeId)
     };
+
     let voters = subset(script).collect();
     let outgoing = if script.below(3) == 0 { subset(script).collect() } else { Default::default() };
     let intent = [Intent::Stay, Intent::Promote, Intent::Replace(NodeId(1 + script.below(6)))]

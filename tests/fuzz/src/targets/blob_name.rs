@@ -1,8 +1,8 @@
-//! The file name of a blob.
+//! Fuzzes the parser of a blob's file name.
 
 use storage::BlobHash;
 
-/// Every hash has only one valid spelling.
+/// Checks that every hash has only one valid spelling.
 pub fn blob_name(bytes: &[u8]) {
     let Ok(name) = str::from_utf8(bytes) else { return };
     if let Ok(hash) = name.parse::<BlobHash>() {

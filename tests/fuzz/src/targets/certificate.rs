@@ -1,4 +1,4 @@
-//! A certificate and its chain, as they are presented to a node or a client.
+//! Fuzzes the verification of a certificate and its chain, as they are presented to a node or a client.
 
 use std::{cell::OnceCell, sync::Arc};
 
@@ -7,6 +7,7 @@ use trust::{Credentials, Principal, Subject};
 
 use crate::{der, handshake::run_handshake, pki, script::Script};
 
+/// The TLS configuration of each `VerifyingEnd`, built once per thread.
 struct EndConfigs {
     server: Arc<ServerConfig>,
     caller: Arc<ClientConfig>,
@@ -28,7 +29,8 @@ enum VerifyingEnd {
     Joiner,
 }
 
-/// A certificate is accepted only if the authority has signed it, and only for the identity that it names.
+/// Checks that a certificate is accepted only if the authority has signed it, and only for the identity that
+/// it names. An intact chain must be accepted.
 pub fn certificate(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let verifier =
@@ -41,6 +43,7 @@ pub fn certificate(bytes: &[u8]) {
         3 => vec![der::edited(pki::AUTHORITY, &mut script)],
         _ => vec![pki::AUTHORITY.to_vec()],
     };
+
     let part = |cert: &[u8], script: &mut Script<'_>| der::edited(pki::signed_part(cert), script);
     let (leaf, key, is_signed_by_authority) = match leaf_kind {
         0 => (der::edited(pki::NODE, &mut script), pki::NODE_KEY, false),
@@ -54,9 +57,11 @@ pub fn certificate(bytes: &[u8]) {
         _ => (script.rest().to_vec(), pki::NODE_KEY, false),
     };
     let is_signed_by_authority = is_signed_by_authority || leaf == pki::NODE || leaf == pki::CLIENT;
+
     let credentials =
         Credentials { leaf: leaf.clone(), key: key.to_vec(), authorities: vec![pki::AUTHORITY.to_vec()] };
     read_as_owner(&credentials, is_signed_by_authority);
+
     let chain = [vec![leaf.clone()], intermediates.clone()].concat();
     let is_accepted = accepts_chain(&chain, key, verifier);
     if is_accepted {
@@ -76,6 +81,7 @@ pub fn certificate(bytes: &[u8]) {
             "the token's authority is not there"
         );
     }
+
     let is_intact = leaf == pki::NODE || verifier == VerifyingEnd::Server && leaf == pki::CLIENT;
     assert!(is_accepted || !is_intact || intermediates != [pki::AUTHORITY], "an honest chain is refused");
 }
@@ -89,6 +95,7 @@ fn read_as_owner(credentials: &Credentials, is_signed_by_authority: bool) {
         assert!(at <= end, "renewed after its end");
     }
     assert!(!format!("{credentials:?}").is_empty());
+
     let config = trust::server_config(credentials, pki::clock());
     assert!(
         is_signed_by_authority || config.is_err(),
@@ -96,6 +103,7 @@ fn read_as_owner(credentials: &Credentials, is_signed_by_authority: bool) {
     );
 }
 
+/// Checks that a subject has only one valid spelling as a URI.
 fn check_uri(bytes: &[u8]) {
     let Ok(text) = str::from_utf8(bytes) else { return };
     if let Ok(subject) = text.parse::<Subject>() {
@@ -103,6 +111,7 @@ fn check_uri(bytes: &[u8]) {
     }
 }
 
+/// Runs a handshake in which the other end presents `chain`, and returns whether `verifier` accepts it.
 fn accepts_chain(chain: &[Vec<u8>], key: &[u8], verifier: VerifyingEnd) -> bool {
     ENDS.with(|ends| {
         let ends = ends.get_or_init(|| EndConfigs {
@@ -110,6 +119,7 @@ fn accepts_chain(chain: &[Vec<u8>], key: &[u8], verifier: VerifyingEnd) -> bool 
             caller: pki::caller(),
             joiner: trust::pinned_config(trust::hash_of(pki::AUTHORITY)),
         });
+
         let mut server = ends.server.clone();
         let mut caller = ends.caller.clone();
         let mut name = trust::server_name(&pki::CLUSTER);
@@ -123,6 +133,7 @@ fn accepts_chain(chain: &[Vec<u8>], key: &[u8], verifier: VerifyingEnd) -> bool 
                 name = trust::joining_name();
             }
         }
+
         let server = ServerConnection::new(server).expect("its configuration is in order");
         let caller = ClientConnection::new(caller, name).expect("its configuration is in order");
         let connected = run_handshake(server, caller, |_, wire| wire);

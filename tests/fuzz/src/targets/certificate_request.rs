@@ -1,4 +1,4 @@
-//! A certificate request from anybody who has a token.
+//! Fuzzes the signing of a certificate request, which anybody who has a token can send.
 
 use trust::{
     CERTIFICATE_MAX_BYTES, Credentials, Grant, PREFIX_MAX_BYTES, Principal, Role, Subject, UnixSecs,
@@ -9,17 +9,18 @@ use crate::{der, pki, script::Script};
 /// 9999-12-31 23:59:59, the latest expiry time that a certificate can contain.
 const LAST_END: UnixSecs = UnixSecs(253_402_300_799);
 
-/// A request that names the node's key, signed with the client's.
+/// The choice for a request that names the node's key, but is signed with the client's.
 const SIGNED_BY_ANOTHER: u64 = 1;
 
-/// A signed certificate contains what the signer intended, is for the key in the request, and is accepted,
-/// whatever else the request contains.
+/// Checks that a signed certificate has the subject and expiry that the signer intended, is for the key in
+/// the request, and is accepted, whatever else the request contains.
 pub fn certificate_request(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let request_kind = script.below(4);
     let subject = subject(&mut script);
     let now = UnixSecs(script.near(pki::NOW.0));
     let life_s = script.near(pki::LIFE_S);
+
     let mut part = || der::edited(pki::signed_part(pki::REQUEST), &mut script);
     let request = match request_kind {
         0 => pki::signed(&part(), pki::NODE_KEY),
@@ -27,6 +28,7 @@ pub fn certificate_request(bytes: &[u8]) {
         2 => der::edited(pki::REQUEST, &mut script),
         _ => script.rest().to_vec(),
     };
+
     let signed = pki::authority().sign(&request, &subject, now, life_s);
     let too_long =
         matches!(&subject.who, Principal::Client { grant, .. } if grant.prefix.len() > PREFIX_MAX_BYTES);
@@ -37,10 +39,12 @@ pub fn certificate_request(bytes: &[u8]) {
         );
         return;
     };
+
     assert!(!too_long && subject.cluster_id == pki::CLUSTER, "signed for whom it must not");
     assert!(request_kind != SIGNED_BY_ANOTHER, "signed for a key whose holder did not ask");
     assert!(leaf.len() <= CERTIFICATE_MAX_BYTES, "signed, and too long to be read");
     assert_eq!(trust::subject_of(&leaf).as_ref(), Ok(&subject), "signed for somebody else");
+
     let end = UnixSecs(now.0.saturating_add(life_s)).min(LAST_END);
     // The node's key is the only one here that can sign a valid request.
     let credentials =
@@ -52,6 +56,7 @@ pub fn certificate_request(bytes: &[u8]) {
     assert_eq!(serves, matches!(subject.who, Principal::Node(_)), "a client serves, or a node does not");
 }
 
+/// Chooses a node or a client, sometimes of another cluster or with a prefix that is too long.
 fn subject(script: &mut Script<'_>) -> Subject {
     let cluster_id = if script.byte() == 255 { [8; 16] } else { pki::CLUSTER };
     let id = script.near(pki::NODE_ID);

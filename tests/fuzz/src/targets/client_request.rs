@@ -1,4 +1,4 @@
-//! The requests of clients.
+//! Fuzzes the conversion of clients' gRPC requests into commands.
 
 use prost::Message as _;
 use proto::v1 as wire;
@@ -7,9 +7,11 @@ use replica::{
     state::{AccessChange, AccessKey, AccessRole, BucketChange},
 };
 
-/// An accepted request becomes a command that the log can store.
+/// Checks that an accepted request becomes a command that the log can store. The first byte chooses the kind
+/// of request.
 pub fn client_request(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
+
     match kind % 7 {
         0 => wire::SetRequest::decode(bytes).ok().into_iter().for_each(set),
         1 => wire::DeleteRequest::decode(bytes).ok().into_iter().for_each(delete),
@@ -99,6 +101,7 @@ fn add_access_key(request: wire::NewAccessKeyRequest) {
     });
 }
 
+/// Checks that the command is the same after it is encoded and decoded.
 fn check_round_trip(command: Command) {
     let bytes = command.encode();
     let decoded = Command::decode(&bytes).map(|command| command.owned());

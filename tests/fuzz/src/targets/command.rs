@@ -1,8 +1,8 @@
-//! A command as the log stores it.
+//! Fuzzes the decoder of the commands in the log.
 
 use replica::Command;
 
-/// A command that can be decoded has the same meaning after it is encoded and decoded again.
+/// Checks that a command that can be decoded is the same after it is encoded and decoded again.
 pub fn command(bytes: &[u8]) {
     let Ok(command) = Command::decode(bytes) else { return };
     let again = command.encode();

@@ -1,4 +1,4 @@
-//! A configuration file, written by an operator or a tool.
+//! Fuzzes the loading of a node's configuration file.
 
 use std::{cell::OnceCell, ffi::OsString};
 
@@ -10,7 +10,7 @@ thread_local! {
     static SCRATCH: OnceCell<Scratch> = const { OnceCell::new() };
 }
 
-/// The result is a configuration, or an error with a message.
+/// Checks that any file yields a configuration, or an error with a message.
 pub fn config_file(bytes: &[u8]) {
     let path = SCRATCH.with(|scratch| scratch.get_or_init(Scratch::new).put("node.toml", bytes));
     let host_env = HostEnv {

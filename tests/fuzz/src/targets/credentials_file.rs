@@ -1,4 +1,4 @@
-//! A node's credentials on its disk.
+//! Fuzzes the file with a node's credentials.
 
 use std::cell::OnceCell;
 
@@ -11,8 +11,10 @@ thread_local! {
     static SCRATCH: OnceCell<Scratch> = const { OnceCell::new() };
 }
 
-/// The result is credentials or an error with a message. Credentials that the authority has not signed are
-/// never valid.
+/// Checks that any file yields credentials or an error with a message, and that credentials that the
+/// authority has not signed are never valid.
+///
+/// Input that starts with a zero byte is a script for building credentials, instead of the file's contents.
 pub fn credentials_file(bytes: &[u8]) {
     SCRATCH.with(|scratch| {
         let scratch = scratch.get_or_init(Scratch::new);
@@ -29,12 +31,14 @@ pub fn credentials_file(bytes: &[u8]) {
     });
 }
 
+/// Builds credentials from the fixed ones. The leaf, the key and the authority may each be edited.
 fn scripted_credentials(mut script: Script<'_>) -> NodeCredentials {
     let (leaf, key) = match script.below(3) {
         0 => (pki::NODE, pki::NODE_KEY),
         1 => (pki::CLIENT, pki::CLIENT_KEY),
         _ => (pki::ROGUE_NODE, pki::NODE_KEY),
     };
+
     let edits = script.byte();
     let mut maybe_edit = |bit: u8, der: &[u8]| {
         if edits >> bit & 1 == 1 { der::edited(der, &mut script) } else { der.to_vec() }
@@ -44,10 +48,11 @@ fn scripted_credentials(mut script: Script<'_>) -> NodeCredentials {
         key: maybe_edit(1, key),
         authorities: vec![maybe_edit(2, pki::AUTHORITY)],
     };
+
     let founding = script
         .flag()
         .then(|| FounderKeys { authority_key: pki::AUTHORITY_KEY.to_vec(), voters: script.byte() });
-    // The file format cannot store larger times, and no node is given any.
+    // The time is halved to fit 63 bits: the file format cannot store larger times, and no node is given any.
     NodeCredentials {
         tls: credentials,
         formed_id: [script.byte(); 16],
@@ -56,6 +61,8 @@ fn scripted_credentials(mut script: Script<'_>) -> NodeCredentials {
     }
 }
 
+/// Checks that the cluster's authority validates only the genuine leaves, and that any credentials are read
+/// back from a file unchanged.
 fn check_credentials(node_credentials: &NodeCredentials, scratch: &Scratch) {
     let credentials = &node_credentials.tls;
     let _ = (credentials.subject(), credentials.expires(), credentials.renew_at());
@@ -69,6 +76,7 @@ fn check_credentials(node_credentials: &NodeCredentials, scratch: &Scratch) {
         let subject = credentials.subject().expect("in order, and names nobody");
         assert!(!serves || matches!(subject.who, Principal::Node(_)), "a client serves");
     }
+
     let path = scratch.path().join("again.toml");
     node_credentials.write(&path).expect("memory can be written");
     let reloaded = NodeCredentials::read(&path).expect("just written").expect("just written");

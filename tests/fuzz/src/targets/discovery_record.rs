@@ -1,4 +1,4 @@
-//! Announcements that anybody on the LAN may make, and lists of addresses.
+//! Fuzzes the parsers of mDNS announcements, which anybody on the LAN may make, and of lists of addresses.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use discovery::{Record, TXT_LIMIT_BYTES, parse_peers};
 
 use crate::script::Script;
 
-/// An accepted record is short, printable, and the same after it is encoded and decoded again.
+/// Checks that an accepted record is short, printable, and the same after it is encoded and decoded again.
 pub fn discovery_record(bytes: &[u8]) {
     if let Ok(text) = str::from_utf8(bytes) {
         match parse_peers(text) {
@@ -14,12 +14,15 @@ pub fn discovery_record(bytes: &[u8]) {
             Err(error) => assert!(!error.to_string().is_empty(), "a refusal without a word"),
         }
     }
+
+    // Read the same input as the strings of a TXT record, with keys of one character.
     let mut script = Script::new(bytes);
     let mut strings = BTreeMap::new();
     while !script.is_over() {
         let key = char::from(script.byte()).to_string();
         strings.insert(key, script.bytes());
     }
+
     match Record::parse(|key| strings.get(key).copied()) {
         Ok(record) => {
             let txt = record.to_txt();
@@ -29,6 +32,7 @@ pub fn discovery_record(bytes: &[u8]) {
                 txt.iter().all(|(_, value)| value.chars().all(|c| c.is_ascii_graphic())),
                 "it cannot be printed"
             );
+
             let again = Record::parse(|key| {
                 txt.iter().find(|(name, _)| *name == key).map(|(_, value)| value.as_bytes())
             });

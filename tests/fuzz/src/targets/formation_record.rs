@@ -1,4 +1,5 @@
-//! The formation record on the disk, and how a node uses it when others report theirs.
+//! Fuzzes the formation record, in which a node stores with whom it has promised to form a cluster, and
+//! whether that cluster has started. A *sighting* is another node's report of its own record.
 
 use std::cell::OnceCell;
 
@@ -21,15 +22,17 @@ thread_local! {
     static SCRATCH_LOG: OnceCell<ScratchLog> = const { OnceCell::new() };
 }
 
-/// An accepted record is read back unchanged, and leads to valid steps.
+/// Checks that an accepted record is read back unchanged, and leads to valid steps.
 pub fn formation_record(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let is_intact = script.below(4) > 0;
     let data = script.bytes();
+
     SCRATCH_LOG.with(|stored| {
         let ScratchLog { scratch, log } = stored.get_or_init(create_log);
         scratch.put("log/formation", &if is_intact { sealed(data) } else { data.to_vec() });
         let Ok(record) = log.formation() else { return };
+
         log.save_formation(&record).expect("memory can be written");
         assert_eq!(log.formation().expect("just written"), record, "a record is another one after a round");
         check_steps(record, &mut script);
@@ -43,6 +46,7 @@ fn create_log() -> ScratchLog {
     ScratchLog { scratch, log }
 }
 
+/// Runs a few steps of formation with scripted sightings. The node may promise and start only once each.
 fn check_steps(record: Record, script: &mut Script<'_>) {
     let plan = match script.below(3) {
         0 => Plan::Wait,
@@ -50,6 +54,7 @@ fn check_steps(record: Record, script: &mut Script<'_>) {
         _ => Plan::Expect { nodes: script.below(8) as usize },
     };
     let mut formation = Formation::new(record, plan);
+
     for _ in 0..STEPS_MAX {
         let sightings: Vec<Sighting> = (0..script.below(1 + SIGHTINGS_MAX as u64))
             .map(|_| sighting(formation.record(), script))
@@ -58,6 +63,7 @@ fn check_steps(record: Record, script: &mut Script<'_>) {
             (true, Some((id, Some(cluster)))) => formation.heard_started(id, cluster, "home"),
             _ => formation.step(&sightings),
         };
+
         let had_promised = formation.record().promised.is_some();
         let had_started = formation.record().started.is_some();
         match step {
@@ -75,12 +81,14 @@ fn check_steps(record: Record, script: &mut Script<'_>) {
     }
 }
 
+/// Chooses a sighting that often agrees with the node's `own` record.
 fn sighting(own: &Record, script: &mut Script<'_>) -> Sighting {
     let promised = match script.below(4) {
         0 => own.promised.clone(),
         1 => Some((0..script.below(6)).map(|_| NodeId(script.near(own.node.0))).collect()),
         _ => None,
     };
+
     Sighting {
         id: NodeId(script.near(own.node.0)),
         cluster_name: if script.below(4) > 0 {

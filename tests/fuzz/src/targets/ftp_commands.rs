@@ -1,4 +1,4 @@
-//! The control connection of an FTP client.
+//! Fuzzes the decoder of an FTP client's control connection.
 
 use std::iter;
 
@@ -6,13 +6,14 @@ use api_ftp::command::{Command, Decoder, LINE_MAX_BYTES, Request};
 
 use crate::script::Script;
 
-/// Stands for so many letters, because lines are too long to be found byte by byte.
+/// An input byte that expands to `FILLER_BYTES` letters, because the fuzzer would not reach the limit of a
+/// line byte by byte.
 const FILLER: u8 = 1;
 const FILLER_BYTES: usize = 1_000;
 const INPUT_MAX_BYTES: usize = 16 << 10;
 
-/// The commands do not depend on where the input is cut, and no line changes the meaning of another. Little
-/// stays in memory, and a password does not reach the log.
+/// Checks that the commands do not depend on where the input is cut, and that no line changes the meaning of
+/// another. The decoder's buffer must stay bounded, and a password must not reach the log.
 pub fn ftp_commands(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let cuts = script.bytes();
@@ -47,6 +48,7 @@ pub fn ftp_commands(bytes: &[u8]) {
     }
 }
 
+/// Feeds the chunks to a new decoder, checks the size of its buffer after each, and returns all requests.
 fn decode<'a>(chunks: impl IntoIterator<Item = &'a [u8]>) -> Vec<Request> {
     let mut decoder = Decoder::default();
     let mut requests = Vec::new();

@@ -1,4 +1,4 @@
-//! A posted form with fields and files.
+//! Fuzzes the parser of `multipart/form-data`: a posted form with fields and files.
 
 use api_http::parse::{
     form::{BOUNDARY_MAX_BYTES, FormEvent, FormParser, HEAD_MAX_BYTES, MalformedForm, PartHead, boundary},
@@ -7,26 +7,30 @@ use api_http::parse::{
 
 use crate::script::Script;
 
+/// The boundary to use if the scripted content type has no valid one.
 const BOUNDARY: &str = "xyz";
-/// Stands for so many letters, because heads are too long to be found byte by byte.
+/// An input byte that expands to `FILLER_BYTES` letters, because the fuzzer would not reach the limit of a
+/// part's head byte by byte.
 const FILLER: u8 = 0;
 const FILLER_BYTES: usize = 1_500;
 const FORM_MAX_BYTES: usize = 12 << 10;
 
-/// What a form contains, as far as it came.
+/// The parts of a form, up to its end, the end of the input, or the first error.
 #[derive(Debug, PartialEq, Eq)]
 struct ParsedForm {
     parts: Vec<(PartHead, Vec<u8>)>,
-    /// Whether the form is complete.
+    /// `Ok(false)` if the input broke off before the form's end.
     is_complete: Result<bool, MalformedForm>,
 }
 
-/// The result does not depend on where the form is cut, little of it stays in memory, and each part was in it.
+/// Checks that the result does not depend on where the form is cut, that the parser's buffer stays bounded,
+/// and that the bytes of each part occur in the input.
 pub fn http_form(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let content_type = String::from_utf8_lossy(script.bytes()).into_owned();
     let boundary = boundary(&content_type).unwrap_or(BOUNDARY);
     assert!((1..=BOUNDARY_MAX_BYTES).contains(&boundary.len()));
+
     let block = usize::from(script.byte()) + 1;
     let form: Vec<u8> = script
         .rest()
@@ -37,13 +41,16 @@ pub fn http_form(bytes: &[u8]) {
         })
         .take(FORM_MAX_BYTES)
         .collect();
+
     let whole = parse_form(boundary, &form, form.len().max(1));
     assert_eq!(parse_form(boundary, &form, block), whole, "blocks of {block} bytes have another result");
-    // A search in text takes linear time.
+
+    // Convert the bytes to text, because a search in a `str` takes linear time.
     let text = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
     let sent = text(&form);
     for (part, file) in &whole.parts {
         assert!(sent.contains(&text(file)), "bytes that nobody sent");
+
         let stored_headers: Vec<_> =
             part.content_type.iter().map(|given| ("content-type".into(), given.clone())).collect();
         assert_eq!(
@@ -51,6 +58,7 @@ pub fn http_form(bytes: &[u8]) {
             stored_headers.len(),
             "a type that cannot be sent: {stored_headers:?}"
         );
+
         let extension = media_type::extension(part.content_type.as_deref(), part.file_name.as_deref(), file);
         let is_plain = extension.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9'));
         assert!(
@@ -60,10 +68,12 @@ pub fn http_form(bytes: &[u8]) {
     }
 }
 
+/// Feeds the form to a new parser in blocks of `block` bytes.
 fn parse_form(boundary: &str, form: &[u8], block: usize) -> ParsedForm {
     let mut parser = FormParser::new(boundary);
     let mut blocks = form.chunks(block);
     let mut parsed_form = ParsedForm { parts: Vec::new(), is_complete: Ok(false) };
+
     loop {
         match parser.step() {
             Ok(FormEvent::More) => {

@@ -1,4 +1,4 @@
-//! The head of a request: its address and headers.
+//! Fuzzes the code that interprets the head of an HTTP request: its URL and headers.
 
 use api_http::parse::{
     auth_header::{ClaimedAuth, is_from_foreign_page},
@@ -11,11 +11,13 @@ use http::{
     header::{AUTHORIZATION, HOST, ORIGIN},
 };
 
-/// The first line is a URL, and each further one a header.
+/// Runs all checks of this module on one request. The input's first line is the URL, and each further one a
+/// header.
 pub fn http_head(bytes: &[u8]) {
     let mut lines = bytes.split(|byte| *byte == b'\n');
     let first = lines.next().unwrap_or_default();
     check_path(first);
+
     let Ok(uri) = Uri::try_from(first) else { return };
     let mut map = HeaderMap::new();
     for line in lines {
@@ -26,13 +28,14 @@ pub fn http_head(bytes: &[u8]) {
             map.append(name, value);
         }
     }
+
     check_password(&uri, &map);
     check_signature(&uri, map.clone());
     check_origin(&map);
     check_stored_headers(&map);
 }
 
-/// Every text has an address that stands for it.
+/// Checks that any decoded text can be percent-encoded as a plain path, which decodes to the same text.
 fn check_path(bytes: &[u8]) {
     let Some(text) = str::from_utf8(bytes).ok().and_then(percent::decoded) else { return };
     let encoded = format!("/{}", percent::encoded(&text));
@@ -41,7 +44,7 @@ fn check_path(bytes: &[u8]) {
     assert_eq!((uri.path(), uri.query(), uri.host()), (encoded.as_str(), None, None));
 }
 
-/// A password is the one that was sent.
+/// Checks that a parsed id and password are exactly those in the `Authorization` header.
 fn check_password(uri: &Uri, headers: &HeaderMap) {
     if let ClaimedAuth::Password { id, secret } = ClaimedAuth::of(uri, headers) {
         let sent = headers[AUTHORIZATION].to_str().expect("it was read");
@@ -50,12 +53,14 @@ fn check_password(uri: &Uri, headers: &HeaderMap) {
     }
 }
 
-/// A request whose signature covers all that matters is taken for signed, and nobody can add to it.
+/// Checks that a fully signed request is classified as signed, and no longer counts as fully signed once an
+/// `x-amz-` header is added that the signature does not cover.
 fn check_signature(uri: &Uri, mut headers: HeaderMap) {
     if !is_fully_signed(uri, &headers) {
         return;
     }
     assert!(ClaimedAuth::of(uri, &headers) == ClaimedAuth::Signed, "a signed request of somebody else");
+
     const ADDED: &str = "x-amz-copy-source";
     // Signatures of version 2 cover such headers without a list.
     let Some(signed) = signed_headers(uri, &headers).filter(|signed| !is_among(signed, ADDED)) else {
@@ -65,7 +70,8 @@ fn check_signature(uri: &Uri, mut headers: HeaderMap) {
     assert!(!is_fully_signed(uri, &headers), "a header was added to what {signed} covers");
 }
 
-/// A page that may change something is one of the host that was asked.
+/// Checks the protection against cross-site requests: without `Sec-Fetch-Site`, an `Origin` is accepted only
+/// if it matches `Host`.
 fn check_origin(headers: &HeaderMap) {
     let text = |name: HeaderName| headers.get(name).map(|text| text.as_bytes().to_ascii_lowercase());
     if !is_from_foreign_page(headers)
@@ -77,7 +83,8 @@ fn check_origin(headers: &HeaderMap) {
     }
 }
 
-/// The headers that are kept with a file can be sent with it, and are the same when it is stored again.
+/// Checks that the headers stored with a file can be sent with it, and that ASCII ones are the same when the
+/// file is stored again.
 fn check_stored_headers(headers: &HeaderMap) {
     for is_signed in [false, true] {
         let Ok(kept) = headers::kept(headers, is_signed) else { continue };

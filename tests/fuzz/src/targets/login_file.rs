@@ -1,4 +1,4 @@
-//! The files with a user's logins.
+//! Fuzzes the file with a user's login: a client certificate and its private key.
 
 use std::cell::OnceCell;
 
@@ -10,13 +10,15 @@ thread_local! {
     static FOLDERS: OnceCell<[Scratch; 2]> = const { OnceCell::new() };
 }
 
-/// The result is a login or none. A login that is stored again does not change.
+/// Checks that any file yields a login or none, and that a login does not change when it is stored again.
 pub fn login_file(bytes: &[u8]) {
     FOLDERS.with(|folders| {
         let [input_dir, output_dir] = folders.get_or_init(|| [Scratch::new(), Scratch::new()]);
         input_dir.put(&format!("{}.toml", "07".repeat(16)), bytes);
+
         for login in Logins::at(input_dir.path().to_owned()).load() {
             let _ = (login.grant(), login.tls(), login.trusts(&trust::hash_of(pki::AUTHORITY)));
+
             let logins = Logins::at(output_dir.path().to_owned());
             logins.store(&login).expect("memory can be written");
             let reloaded = logins.matching(None).expect("in order").pop().expect("just written");

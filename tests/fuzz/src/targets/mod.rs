@@ -50,7 +50,7 @@ pub use tls_bytes::tls_bytes;
 pub use token_text::token_text;
 pub use trust_records::trust_records;
 
-/// The bytes followed by their CRC-32, as a sealed record ends.
+/// Returns the bytes followed by their CRC-32, which is how the storage seals a record.
 fn sealed(bytes: &[u8]) -> Vec<u8> {
     [bytes, &crc32fast::hash(bytes).to_le_bytes()].concat()
 }

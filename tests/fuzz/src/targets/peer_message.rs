@@ -1,14 +1,15 @@
-//! A peer's message before it reaches the core.
+//! Fuzzes the conversion of a peer's messages from the wire format, before they reach the Raft core.
 
 use prost::Message as _;
 use proto::v1 as wire;
 use raft::{Entry, Intent, LogId, Membership, Message, NodeId, Payload, Term};
 use storage::entry_crc;
 
-/// An accepted message is the same after it is encoded and decoded again, and has the properties on which the
-/// core relies.
+/// Checks that an accepted message is the same after it is encoded and decoded again, and has the properties
+/// on which the core relies. The first byte chooses the type, and whether checksums are corrected.
 pub fn peer_message(bytes: &[u8]) {
     let Some((kind, bytes)) = bytes.split_first() else { return };
+
     match kind % 8 {
         0 => check_identity(bytes),
         1 => {
@@ -38,6 +39,7 @@ fn check_message(wire_message: wire::PeerMessage) {
     let (from, to) = (NodeId(2), NodeId(1));
     let Ok(envelope) = node::convert::message_from_wire(from, to, wire_message) else { return };
     assert!(node::convert::message_bytes(&envelope.message) > 0, "a message of no weight");
+
     if let Message::Append(append) = &envelope.message {
         let mut before = append.prev;
         for entry in &append.entries {
@@ -51,6 +53,7 @@ fn check_message(wire_message: wire::PeerMessage) {
         }
         assert!(append.offer.is_none_or(|offer| offer.term <= envelope.term), "an offer of the future");
     }
+
     let wire = node::convert::message_to_wire(envelope.clone());
     let wire = wire::PeerMessage::decode(&wire.encode_to_vec()[..]).expect("just encoded");
     assert_eq!(
@@ -60,6 +63,7 @@ fn check_message(wire_message: wire::PeerMessage) {
     );
 }
 
+/// Corrects the checksums of an append's entries, so that the input gets past that check.
 fn correct_checksums(wire_message: &mut wire::PeerMessage) {
     let Some(wire::peer_message::Kind::Append(append)) = &mut wire_message.kind else { return };
     for entry in &mut append.entries {
@@ -67,8 +71,10 @@ fn correct_checksums(wire_message: &mut wire::PeerMessage) {
     }
 }
 
+/// Computes the correct checksum of an entry; `None` if the entry has no payload.
 fn checksum(entry: &wire::LogEntry) -> Option<u32> {
     use wire::log_entry::Payload as Wire;
+
     let ids = |list: &[u64]| list.iter().copied().map(NodeId).collect();
     let payload = match entry.payload.as_ref()? {
         Wire::Noop(_) => Payload::Noop,
@@ -88,5 +94,6 @@ fn checksum(entry: &wire::LogEntry) -> Option<u32> {
             })
         }
     };
+
     Some(entry_crc(&Entry { id: LogId::new(Term(entry.term), entry.index), payload }))
 }

@@ -1,4 +1,4 @@
-//! A page of a snapshot that a peer sends.
+//! Fuzzes a page of a snapshot: a batch of the state's records, as a peer sends it.
 
 use prost::Message as _;
 use proto::v1 as wire;
@@ -7,14 +7,18 @@ use storage::{MemState, Pair, StateStore, Write};
 
 use node::convert::page::{Digest, crc_of};
 
-/// The digest does not depend on how a snapshot is divided into pages, and its contents can be read.
+/// Checks that the digest does not depend on how a snapshot is divided into pages, and that reading a state
+/// with these records does not panic.
 pub fn snapshot_page(bytes: &[u8]) {
     let Ok(page) = wire::PullSnapshotResponse::decode(bytes) else { return };
     let pairs: Vec<Pair> =
         page.pairs.into_iter().map(|pair| (pair.key.to_vec(), pair.value.to_vec())).collect();
+
     let whole = digest_of(&[&pairs]);
     let (first, second) = pairs.split_at(pairs.len() / 2);
     assert_eq!(digest_of(&[first, second]), whole, "pages matter");
+
+    // The digest must detect a missing pair, and the CRC a byte that has moved from a key to its value.
     if !pairs.is_empty() {
         assert_ne!(digest_of(&[&pairs[1..]]), whole, "a pair too few goes unseen");
         let mut moved = pairs.clone();
@@ -24,6 +28,7 @@ pub fn snapshot_page(bytes: &[u8]) {
             assert_ne!(crc_of(&moved), crc_of(&pairs), "where a key ends goes unseen");
         }
     }
+
     let staged = MemState::new();
     staged
         .write(

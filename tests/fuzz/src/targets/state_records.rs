@@ -1,4 +1,5 @@
-//! The records of the state, as they come from a disk or a snapshot, and entries that are applied to them.
+//! Fuzzes the state machine with arbitrary records, as from a disk or a snapshot, and with entries that are
+//! applied to them.
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
@@ -14,23 +15,25 @@ use crate::script::Script;
 
 const ENTRIES_MAX: u64 = 12;
 const PAGE_ITEMS: usize = 4;
-/// From this number on, a choice means an operation on a trash.
+/// The lowest script byte that chooses an operation on a trash. Lower bytes choose a put, delete or collect.
 const TRASH: u8 = 184;
-/// From this number on, it means an operation of feature level 1, or a key in a bucket.
+/// The lowest script byte that chooses an operation of feature level 1 or a move. As the choice of a key,
+/// bytes from here on mean a key in a bucket.
 const LEVEL_1: u8 = 208;
-/// From this number on, it means an operation of level 2 or later.
+/// The lowest script byte that chooses from `later_operation`, which mostly needs feature level 2 or later.
 const LEVEL_3: u8 = 244;
 /// Small limits, so that a few entries have the effects that otherwise need thousands.
 const RULES: Rules = Rules { hash_period: 4, sessions_max: 3, separate_min_bytes: 1 };
 
-/// Reading either returns the contents or reports that they are malformed. Applying the same entries to two
-/// equal states has the same result.
+/// Checks that reads return the contents or an error, and that entries have the same result in one batch as
+/// one by one.
 pub fn state_records(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let applied = LogId::new(Term(script.near(3)), script.near(8));
     let pairs: Vec<(Vec<u8>, Vec<u8>)> =
         (0..script.below(16)).map(|_| (key(&mut script), script.bytes().to_vec())).collect();
     let entries = entries(applied, &mut script);
+
     let states = [MemState::new(), MemState::new()];
     for state in &states {
         let writes: Vec<_> =
@@ -38,9 +41,11 @@ pub fn state_records(bytes: &[u8]) {
         state.write(&writes, applied).expect("memory can be written");
         check_reads(state, &pairs);
     }
+
     if entries.is_empty() {
         return;
     }
+
     let [one, other] = &states;
     let at_once = state::apply_by(&RULES, one, &entries);
     let one_by_one = entries
@@ -56,7 +61,8 @@ pub fn state_records(bytes: &[u8]) {
     check_reads(one, &pairs);
 }
 
-/// A key that usually has one of the prefixes in use.
+/// Chooses the database key of a record, usually with a prefix from the state's layout: that of a user's key
+/// (`k`), a blob reference (`r`), a session (`s`) or a removed node (`x`).
 fn key(script: &mut Script<'_>) -> Vec<u8> {
     let prefix: &[u8] = match script.below(10) {
         0..=1 => b"k",
@@ -67,6 +73,7 @@ fn key(script: &mut Script<'_>) -> Vec<u8> {
         7..=8 => return b"mtally".to_vec(),
         _ => b"",
     };
+
     let rest = match script.below(4) {
         0 => &[0, 0, 0, 0, 0, 0, 0, 1],
         _ => script.bytes(),
@@ -74,11 +81,14 @@ fn key(script: &mut Script<'_>) -> Vec<u8> {
     [prefix, rest].concat()
 }
 
+/// Calls the state's readers, also with the keys of `pairs`, and checks that listings are ordered and
+/// consistent.
 fn check_reads(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
     // Errors are valid results here. It only matters that the calls return.
     let _ =
         (state::position(state), state::membership(state), state::collect(state), state::state_hash(state));
     let _ = (state::list(state, b"", b"", PAGE_ITEMS, usize::MAX), state::is_removed(state, NodeId(1)));
+
     if let Ok(blobs) = state::blobs(state, None, PAGE_ITEMS) {
         assert!(blobs.is_sorted() && blobs.len() <= PAGE_ITEMS, "blobs in disorder");
         for blob in blobs {
@@ -92,6 +102,7 @@ fn check_reads(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
             );
         }
     }
+
     let _ = (state::level(state), state::cluster_time(state), state::buckets(state));
     let _ = (state::access_keys(state), state::http_authority(state), state::upload_secret(state));
     for upload in state::uploads(state).unwrap_or_default() {
@@ -100,6 +111,7 @@ fn check_reads(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
             assert!(parts.is_sorted_by(|one, next| one.number < next.number), "parts in disorder");
         }
     }
+
     let _ = (
         state::next_expiry(state),
         state::locks(state),
@@ -109,6 +121,7 @@ fn check_reads(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
     for bucket in state::buckets(state).unwrap_or_default() {
         let _ = state::age_entries(state, &bucket.name, 0, PAGE_ITEMS);
     }
+
     for trash in state::trashes(state).unwrap_or_default() {
         for list in [TrashList::All, TrashList::ByAge, TrashList::Later] {
             for id in state::oldest_trash_ids(state, &trash.name, list, PAGE_ITEMS).unwrap_or_default() {
@@ -121,6 +134,7 @@ fn check_reads(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
     for entry in &trashed {
         let _ = (state::trashed_record(state, entry), state::live_copy(state, entry));
     }
+
     for (key, _) in pairs {
         let Some((_, name)) = key.split_first() else { continue };
         let _ = state::records(state, &name[..name.len() / 2], name, PAGE_ITEMS, usize::MAX);
@@ -131,6 +145,7 @@ fn check_reads(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
     }
 }
 
+/// Chooses consecutive entries that follow `applied`.
 fn entries(applied: LogId, script: &mut Script<'_>) -> Vec<Entry> {
     let mut entries = Vec::new();
     for _ in 0..script.below(ENTRIES_MAX) {
@@ -150,6 +165,8 @@ fn entries(applied: LogId, script: &mut Script<'_>) -> Vec<Entry> {
     entries
 }
 
+/// Chooses the command of the entry at `index`. Revisions and ids are near `index`, so that they often refer
+/// to recent entries.
 fn command(index: u64, script: &mut Script<'_>) -> Command {
     let key = user_key(script.byte());
     let condition = match script.below(4) {
@@ -157,6 +174,7 @@ fn command(index: u64, script: &mut Script<'_>) -> Command {
         1 => Condition::Revision(script.near(index)),
         _ => Condition::Always,
     };
+
     let operation = match script.byte() {
         kind @ LEVEL_3.. => later_operation(kind - LEVEL_3, key, condition, index, script),
         kind @ LEVEL_1.. => object_operation(kind - LEVEL_1, key, condition, index, script),
@@ -171,6 +189,7 @@ fn command(index: u64, script: &mut Script<'_>) -> Command {
             _ => Operation::Put { key, value: Value::Inline(vec![script.byte()]), condition, expires: None },
         },
     };
+
     let flags = script.byte();
     let origin = (flags & 2 != 0).then(|| Origin { is_admin: flags & 4 != 0, ..Origin::default() });
     let session = (flags & 1 != 0).then(|| Stamp {
@@ -181,12 +200,14 @@ fn command(index: u64, script: &mut Script<'_>) -> Command {
     Command { session, operation, origin }
 }
 
-/// `a`, `b` or `c`, or a key in the bucket of that name.
+/// Returns the key `a`, `b` or `c`, or a key in the bucket of that name. With so few keys, commands often
+/// meet.
 fn user_key(choice: u8) -> Key {
     let name = [b'a' + choice % 3, b'/'];
     Key::new(&name[..if choice < LEVEL_1 { 1 } else { 2 }]).expect("it is not empty")
 }
 
+/// Chooses an operation on the feature level, the expiry clock, buckets, access keys, objects or uploads.
 fn object_operation(
     kind: u8,
     key: Key,
@@ -250,6 +271,7 @@ fn object_operation(
     }
 }
 
+/// Chooses a transaction, or an operation on expiry, locks, backups or a bucket's rules.
 fn later_operation(
     kind: u8,
     key: Key,
@@ -292,6 +314,7 @@ fn later_operation(
     }
 }
 
+/// Chooses an operation that configures a trash, restores from it, or purges it.
 fn trash_operation(
     kind: u8,
     key: Key,
@@ -299,7 +322,7 @@ fn trash_operation(
     index: u64,
     script: &mut Script<'_>,
 ) -> Operation {
-    // That of the first value which a recent entry has deleted.
+    // The trash id of the first value that a recent entry has deleted.
     let id = |script: &mut Script<'_>| script.near(index) << 16;
     match kind % 3 {
         0 => Operation::Bucket(BucketChange::SetTrash {
@@ -320,7 +343,8 @@ fn trash_operation(
     }
 }
 
-/// Up to three conditions, and up to three further writes.
+/// Chooses a transaction that deletes `key`, with up to three conditions and up to three puts. Returns
+/// `Collect` instead if that transaction is invalid.
 fn transaction(key: Key, index: u64, script: &mut Script<'_>) -> Operation {
     let conditions = (0..script.below(4)).map(|_| {
         let key = user_key(script.byte());
@@ -333,12 +357,14 @@ fn transaction(key: Key, index: u64, script: &mut Script<'_>) -> Operation {
         (key, check)
     });
     let conditions = conditions.collect();
+
     let mut writes = vec![(key, TransactionWrite::Delete)];
     for _ in 0..script.below(4) {
         let key = user_key(script.byte());
         let expires = script.flag().then(|| script.near(3));
         writes.push((key, TransactionWrite::Put { value: vec![script.byte()], expires }));
     }
+
     match Transaction::new(conditions, writes, Metadata::default()) {
         Ok(transaction) => Operation::Transact(transaction),
         Err(_) => Operation::Collect,

@@ -1,10 +1,11 @@
-//! A token as a user has pasted it.
+//! Fuzzes the parser of a token, as a user has pasted it.
 
 use trust::{TOKEN_BYTES, Token};
 
 const PREFIX: &str = "rkv1.";
 
-/// Every token has only one valid spelling, and neither an error message nor debug output contains it.
+/// Checks that every token has only one valid spelling, and that neither an error message nor debug output
+/// contains it.
 pub fn token_text(bytes: &[u8]) {
     let Ok(text) = str::from_utf8(bytes) else { return };
     check_parse(text);

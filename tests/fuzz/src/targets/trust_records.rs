@@ -1,4 +1,5 @@
-//! The authorities and tokens in the state, as they come from a disk or a snapshot, and changes to them.
+//! Fuzzes the authorities and tokens in the state, as they come from a disk or a snapshot, and changes to
+//! them.
 
 use raft::{Entry, LogId, Payload, Term};
 use replica::{
@@ -12,23 +13,25 @@ use crate::script::Script;
 const RECORDS_MAX: u64 = 6;
 const CHANGES_MAX: u64 = 24;
 
-/// Reading either returns the contents or reports that they are malformed. Changes have the same result in
-/// one batch as one by one. The tables stay within their limits, and time never decreases.
+/// Checks that reads return the contents or an error, and that changes have the same result in one batch as
+/// one by one. The tables must stay within their limits, and the cluster time must never decrease.
 pub fn trust_records(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let applied = LogId::new(Term(1), 5);
     let pairs: Vec<(Vec<u8>, Vec<u8>)> =
         (0..script.below(RECORDS_MAX)).map(|_| record(&mut script)).collect();
+
     let is_full = script.byte() > 200;
     let mut changes: Vec<TrustChange> = (0..script.below(CHANGES_MAX)).map(|_| change(&mut script)).collect();
     if is_full {
-        // Filling the table takes more entries than a short script can contain. The cluster must be founded
-        // before.
+        // Filling the token table takes more entries than a short script can contain. They follow the first
+        // change, which can found the cluster.
         let filler = (0..TOKENS_MAX).map(|number| TrustChange::AddToken(token(100 + number as u8, 0)));
         changes.splice(changes.len().min(1)..changes.len().min(1), filler);
     }
     let entries: Vec<Entry> =
         changes.into_iter().zip(applied.index + 1..).map(|(change, index)| entry(change, index)).collect();
+
     let states = [MemState::new(), MemState::new()];
     for state in &states {
         let writes: Vec<_> =
@@ -37,9 +40,11 @@ pub fn trust_records(bytes: &[u8]) {
     }
     let [one, other] = &states;
     check_reads(one);
+
     if entries.is_empty() {
         return;
     }
+
     let at_once = state::apply(one, &entries);
     let one_by_one = entries.iter().try_for_each(|entry| {
         let before = check_reads(other);
@@ -58,6 +63,7 @@ pub fn trust_records(bytes: &[u8]) {
         }
         result
     });
+
     match (at_once, one_by_one) {
         (Ok(_), Ok(())) => {
             assert_eq!(state::position(one).ok(), state::position(other).ok(), "batches matter")
@@ -68,6 +74,8 @@ pub fn trust_records(bytes: &[u8]) {
     assert_eq!(check_reads(one), check_reads(other), "batches matter");
 }
 
+/// Checks the token table, and returns the trust record: `None` if it is malformed, and `Some(None)` if the
+/// cluster is not founded.
 fn check_reads(state: &dyn StateStore) -> Option<Option<state::Trust>> {
     if let Ok(tokens) = state::tokens(state) {
         assert!(
@@ -82,18 +90,21 @@ fn check_reads(state: &dyn StateStore) -> Option<Option<state::Trust>> {
             );
         }
     }
+
     let trust = state::trust(state).ok();
+    // 170 is 0xaa, the byte of which `authority` makes its keys.
     assert!(!format!("{trust:?}").contains("170, 170, 170"), "debug output shows a private key");
     trust
 }
 
-/// A record under one of the two names in use, usually in the correct format.
+/// Chooses the key and value of the trust record or of a token's record, usually in the correct format.
 fn record(script: &mut Script<'_>) -> (Vec<u8>, Vec<u8>) {
     let key = match script.below(4) {
         0 => b"tcluster".to_vec(),
         1 => [b"ttoken", script.bytes()].concat(),
         _ => [b"ttoken", &[script.below(4) as u8; 8][..]].concat(),
     };
+
     let format = if script.byte() < 240 { 1 } else { script.byte() };
     let body = match script.below(3) {
         0 => script.bytes().to_vec(),
@@ -111,6 +122,7 @@ fn record(script: &mut Script<'_>) -> (Vec<u8>, Vec<u8>) {
             postcard::to_stdvec(&token(id, kind)).expect("it has a form")
         }
     };
+
     (key, [&[format], &body[..]].concat())
 }
 
@@ -138,11 +150,13 @@ fn change(script: &mut Script<'_>) -> TrustChange {
     }
 }
 
+/// Chooses one of three authorities, rarely with a certificate of 9 KiB.
 fn authority(script: &mut Script<'_>) -> AuthorityRecord {
     let length = if script.byte() == 255 { 9 << 10 } else { 3 };
     AuthorityRecord { hash: [script.below(3) as u8; 32], cert: vec![1; length], key: vec![0xaa; 3] }
 }
 
+/// Builds a token whose grant, expiry and remaining uses all derive from the bits of `kind`.
 fn token(id: u8, kind: u8) -> TokenRecord {
     let grants = match kind % 4 {
         0 => TokenGrant::Node,
