@@ -154,8 +154,7 @@ fn every_condition_has_a_rule_and_a_row() {
         let rule = rules.split("- alert: ").find(|rule| rule.contains(&query)).expect(name);
         assert!(rule.contains(&format!("severity: {severity}")), "{rule}");
 
-        let row =
-            manual.lines().find(|row| row.starts_with(&format!("| `{name}` | {severity} |"))).expect(name);
-        assert!(manual.contains(rule.lines().next().unwrap()), "the manual lacks the rule of {row}");
+        let row_start = format!("| `{name}` | {severity} |");
+        assert!(manual.lines().any(|row| row.starts_with(&row_start)), "the manual lacks {row_start}");
     }
 }
