@@ -43,6 +43,9 @@
 //!
 //! One segment is open for writing; readers open the segments they read. Memory holds the position of only
 //! one frame per 64 KiB of the log; the entries in between are found by reading on from there.
+//!
+//! A start verifies the whole log, so its time grows until the log has reached `log_keep_mib` or
+//! `log_keep_entries`.
 
 mod frame;
 mod positions;

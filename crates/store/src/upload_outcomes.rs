@@ -1,5 +1,6 @@
 //! Records how the uploads at this node end, for the alerts and the shared address. An upload is observed in
-//! *steps*: the periods in which the client waits for this node.
+//! *steps*: the periods in which the client waits for this node. Outcomes are recorded because no list of the
+//! causes of failure is complete.
 //!
 //! Only authenticated uploads count, and none that fail by the client's mistake or by a bucket's rules.
 //!

@@ -2,6 +2,7 @@
 //!
 //! The state records who holds a lock, and only log entries change that. Renewals cost no entry: the leader
 //! remembers each holder's last renewal, and writes an entry to release the lock once its lease has expired.
+//! The clocks of holder and leader need not agree, but must run at about the same rate.
 //!
 //! Invariants, for a holder that counts its lease from the start of its last successful renewal:
 //! - nobody else gets the lock before that lease ends. The leader counts from a later time, the arrival of

@@ -2,6 +2,8 @@
 //!
 //! The apply thread adds a revocation before it reports the entry as applied. So a connection is marked for closing
 //! before any read or watch on it can see a later write.
+//!
+//! The listener looks up the login of each new connection here, so no service has to check it again.
 
 use std::{
     collections::BTreeSet,

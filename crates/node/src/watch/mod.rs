@@ -8,6 +8,10 @@
 //! so under load each receives its changes in batches.
 //!
 //! For locks, only the index of the last entry that changed one is kept.
+//!
+//! Every node derives the same changes from the log, so a watch can resume at any node. A follower with no
+//! waiting request applies entries once per tick, so its watchers may see a change one tick late. When writes
+//! stop, they may also wait for the next heartbeat, which carries the commit index.
 
 mod message;
 mod ring;

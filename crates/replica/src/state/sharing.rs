@@ -7,6 +7,9 @@
 //! - a value without such a list belongs to the one record that wrote it;
 //! - a value with a list stays until its last sharer is deleted. A record that enters a trash remains a
 //!   sharer.
+//!
+//! In a bucket with rules or a trash, a value is separate from `SHARED_MIN_BYTES` on, so that deleting it does
+//! not rewrite it.
 
 use std::collections::BTreeMap;
 

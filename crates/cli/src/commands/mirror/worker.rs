@@ -6,6 +6,9 @@
 //!
 //! A *stray* worker has not found the marker file that identifies the mirror's copy. It sends only new and
 //! recent files, and does not save its position in the cluster.
+//!
+//! The position is saved at most once a minute, so the next worker repeats that minute. The leader raises
+//! `mirror-behind` from the saved position and the lock alone.
 
 use std::{
     cell::{Cell, RefCell},
