@@ -1,6 +1,6 @@
 //! Uses what 0.1.0 made public. Frozen: change the library, not this file.
 //!
-//! It leaves out what 0.2.0 broke, which `docs/client-library.md` lists.
+//! It leaves out what 0.2.0 broke, which `docs/upgrading.md` lists.
 
 use std::fmt::{Debug, Display};
 use std::hash::Hash;

@@ -12,10 +12,11 @@ use serde_json::Value;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const ARCH: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
-/// The commands of docs/installing.md.
+/// The commands of SECURITY.md.
 const VERIFY: &str = "gpg --dearmor < rusty-kv.asc > rusty-kv.gpg
     gpgv --keyring ./rusty-kv.gpg SHA256SUMS.asc SHA256SUMS
     sha256sum --check --ignore-missing SHA256SUMS";
+/// The command of docs/installing.md.
 const START: &str = "rusty-kvd --http 0.0.0.0:50080 --heartbeat-ms 200 --election-ms 1000-2000";
 
 #[tokio::test]
