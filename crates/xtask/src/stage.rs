@@ -54,7 +54,8 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "lint",
-        about: "rustfmt, clippy, rustdoc, ShellCheck, actionlint, Ruff, mypy, ESLint and tsc",
+        about: "rustfmt, clippy, rustdoc, ShellCheck, actionlint, Ruff and mypy; ESLint and strict `tsc \
+                --checkJs` for the web page",
         packages: packages::LINT,
         test_prefixes: &[],
         steps: lint::steps,
@@ -76,16 +77,16 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "robustness",
-        about: "cameras on three boards with full cards, under faults that a seed chooses, judged only by the \
-                outcome; needs root",
+        about: "cameras on three boards with full cards, under faults that a seed chooses, judged only by \
+                the outcome; how much a full card keeps; needs root",
         packages: packages::ROBUSTNESS,
         test_prefixes: &["robustness::"],
         steps: robustness,
     },
     Stage {
         name: "released",
-        about: "the same commands and requests with each released version and with this one, compared; \
-                needs `cargo xtask build-released` first",
+        about: "the same commands and requests with each released version and with this one, compared; a \
+                cluster that serves while it is upgraded; needs `cargo xtask build-released` first",
         packages: packages::RELEASED,
         test_prefixes: &[],
         steps: released,
@@ -100,23 +101,29 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "keys",
-        about: "watches, transactions, keys that expire, locks, backups, mirrors and damaged disks, while nodes die",
+        about: "watches, transactions, keys that expire, locks, backups, mirrors, long-running commands and \
+                damaged disks, while nodes die; the manual's commands, with OpenSSH, Garage and two versions \
+                of rclone",
         packages: packages::KEYS,
         test_prefixes: &["backup::", "commands::", "keys::", "manual::", "mirror::", "repair::"],
         steps: keys,
     },
     Stage {
         name: "http",
-        about: "S3 clients and malformed requests, while the leader \
-                dies; writes 30 GB",
+        about: "curl, rclone, restic, aws, boto3 and s3cmd while the leader dies; the AWS SDK for \
+                JavaScript; forged requests, endless bodies, many writers of one key; six TLS libraries; the \
+                manual's nginx configuration; downloads the S3 clients without installing them, and writes \
+                30 GB",
         packages: packages::HTTP,
         test_prefixes: &["http::"],
         steps: http,
     },
     Stage {
         name: "pictures",
-        about: "cameras: the web page in a browser, real pictures, cards that fill, many \
-                files, FTP, retention; writes 60 GB, and needs root for its disk images",
+        about: "the web page (Chromium; a day and a shared video in WebKit), zip archives (unzip, Python, \
+                Java, bsdtar), thumbnails, folder uploads, `capture` (curl, ffmpeg), FTP (lftp, curl, \
+                ftplib, busybox, basic-ftp), full disks, retention; writes 60 GB, and needs root for its \
+                disk images",
         packages: packages::PICTURES,
         test_prefixes: &["ftp::", "page::", "pictures::", "retention::"],
         steps: cameras,
@@ -130,15 +137,16 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "power",
-        about: "power cuts of one node and of all under load; needs root, for its disk images",
+        about: "power cuts of one node and of all, under load and while a board fetches its blobs; needs \
+                root, for its disk images",
         packages: packages::POWER,
         test_prefixes: &["power::"],
         steps: power,
     },
     Stage {
         name: "lan",
-        about: "boards on a network inside this machine: formation, partitions, moving addresses, the \
-                shared address, slow cards, attackers; needs root",
+        about: "boards on a network inside this machine: formation, partitions, stale reads, moving \
+                addresses, the shared address, slow cards and links, attackers; needs root",
         packages: packages::LAN,
         test_prefixes: &["lan::", "stale_reads::"],
         steps: lan,
@@ -153,8 +161,9 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "board",
-        about: "flashed boards, each a container with systemd: apt install, mDNS, power, addresses, \
-                the shared address, watchdog, cloud-init; needs root and a container engine",
+        about: "flashed boards, each a container with systemd: the guide's commands, apt install, mDNS, \
+                power, addresses, the shared address, new cards, watchdog, cloud-init, NetworkManager; needs \
+                root and a container engine",
         packages: packages::BOARDS,
         test_prefixes: &["system::board::"],
         steps: board,
@@ -169,16 +178,17 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "ansible",
-        about: "the Ansible collection: lints, then blank boards in containers to a cluster, changes and \
-                upgrades under load; needs root and a container engine",
+        about: "the Ansible collection: lints, then blank boards in containers to a cluster; changes, \
+                upgrades and new disks under load; the playbook `check`; needs root and a container engine",
         packages: packages::ANSIBLE,
         test_prefixes: &["system::ansible"],
         steps: ansible,
     },
     Stage {
         name: "install",
-        about: "the archive and `cargo install --git`, each with the README's example on a minimal Debian 12; \
-                compiles both programs again; needs root and a container engine",
+        about: "the archive and `cargo install --git` of the last commit, each with the README's example on \
+                a minimal Debian 12; with --from, also the signature and the archive's checksum; compiles \
+                both programs again; needs root and a container engine",
         packages: packages::INSTALL,
         test_prefixes: &["system::install::"],
         steps: without_packages,
@@ -186,7 +196,7 @@ pub const ALL: &[Stage] = &[
     Stage {
         name: "arm64",
         about: "the programs for the boards, cross-built: what they require of a board, and clusters of them \
-                under QEMU; needs docker",
+                under QEMU, also without the crypto extension; needs docker",
         packages: packages::ARM64_TESTS,
         test_prefixes: &["system::arm64::"],
         steps: arm64,

@@ -3,6 +3,19 @@
 //! Logs and states are in memory; blobs are in a temporary directory. The nodes are wired as in `rusty-kvd`,
 //! and reach each other over loopback, on ports that the system picks. Tests wait for conditions, and wait
 //! for a fixed time only to show that something does not happen.
+//!
+//! ```text
+//! let cluster = Cluster::start().await;
+//! cluster.write(0, "key", b"value").await.unwrap();             // at node 0
+//! assert!(cluster.read(1, "key").await.unwrap() == b"value");   // at node 1
+//! ```
+//!
+//! For more examples, see `failover.rs`, which stops and kills the leader, and `store.rs`, which tests
+//! permissions, bucket limits and listings.
+//!
+//! The in-memory stores (`MemLog`, `MemGenerations`) and the fixtures need the feature `testing` of `storage`
+//! and `store`. The simulator and the fuzzers enable it, so builds of the whole workspace have it. The
+//! packages do not.
 
 use std::{
     fs,

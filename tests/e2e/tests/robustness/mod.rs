@@ -4,6 +4,10 @@
 //! seen from outside (`history`), and the `checks` judge only that. The harness helps the cluster as systemd
 //! would (`unit`), and types the commands that `status` names (`owner`).
 //!
+//! Each board runs a node and keepalived in its own network, with the packaged timing, on a 256 MiB card that
+//! is full from the start. `site` scales down the low mark (16 MiB), the write buffer (1 MiB), the retained
+//! log (2 MiB) and `notify add --after` (10 s).
+//!
 //! To add an operation, extend `plan::Operation` and `user`; to add a fault, `plan::Fault` and `faults`.
 //!
 //! Amid faults, any loss of the oldest pictures is accepted. A second test checks how many stay (`space`).

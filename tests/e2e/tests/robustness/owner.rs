@@ -1,5 +1,8 @@
 //! An owner who reads `status` every few seconds, and types the commands that it names to bring a board back.
-//! The cluster gets no other help.
+//! These are `doctor`, `cluster join` (also if `doctor` names it) and `member replace`.
+//!
+//! Apart from systemd's restarts, the only other help is in `faults`: a board gets a blank card if it no
+//! longer starts because a file outside its database and blobs was damaged.
 
 use std::process::Output;
 use std::time::Duration;

@@ -5,6 +5,8 @@
 //!
 //! Only one board of a run, the *worn* one, loses its card or has bits changed at random. The others lose only
 //! values of which `damage` has seen another copy. So every value keeps a good copy, and a majority keeps its logs.
+//!
+//! Every run ends with two exchanges of the boards' addresses. Odd seeds have no IPv6.
 
 use std::time::Duration;
 

@@ -1,4 +1,9 @@
 //! Judges listings. A file keeps its name in every folder, so equal names stand for the same bytes.
+//!
+//! - Check A: a move, copy or restore loses no file. Beforehand, other files take all space above the
+//!   eviction mark except 4 MiB, and 1 KiB for each file's records.
+//! - Check B: after any operation, the album is complete, and the *history* (the cameras' distinct live
+//!   bytes) is below the model's by at most the *slack*: 12 MiB, plus the largest file that only the model has.
 
 use std::collections::BTreeMap;
 

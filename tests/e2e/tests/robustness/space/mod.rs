@@ -7,6 +7,10 @@
 //! A node evicts ahead of need by a multiple of the last minute's uploads. At the speed of a test, that would excuse
 //! the loss of half the card. So a day's uploads arrive in *time lapse*: the other files on the card make way for them,
 //! the node restarts and thus forgets the rate, and the other files grow back while it evicts.
+//!
+//! The storage settings are scaled down as in the parent module, and there is no thumbnail cache. Other files
+//! leave space for 96 MB of pictures. A refused upload or command fails the test too, and so does a node that
+//! does not free space within 90 s.
 
 mod boards;
 mod checks;
