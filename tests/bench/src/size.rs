@@ -1,4 +1,8 @@
 //! Measures how the costs of a cluster scale with its data. None may grow faster than linearly.
+//!
+//! In `--only bulk`, three nodes hold 100,000 values of 1 KiB and 20,000 pictures of 50 KiB, and then ten
+//! times as many. For both amounts, it measures the memory, a listing, a restart after SIGKILL, a new node,
+//! and the deletion of all pictures.
 
 use std::{
     fs,

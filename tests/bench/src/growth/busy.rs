@@ -1,5 +1,10 @@
 //! Measures a node's peak memory while cameras write, retention deletes, the web page is open and a backup
 //! runs.
+//!
+//! `--only million` first stores a million pictures of 400 bytes, which a setting for tests turns into blobs,
+//! and restarts the node. For 150 s, cameras then upload up to 50 pictures a second, the full bucket deletes
+//! its oldest ones, a browser loads the newest day with its thumbnails every second, and a backup runs until
+//! it is cut off. The result is the node's peak resident size.
 
 use std::time::{Duration, Instant};
 
