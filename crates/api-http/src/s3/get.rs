@@ -1,4 +1,4 @@
-//! The S3 calls that read an object: all of it, a range, one part, or only its headers.
+//! The S3 calls that read an object: all of it, a range, one part, or only its headers or its tags.
 
 use std::{
     pin::Pin,
