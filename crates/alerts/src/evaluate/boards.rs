@@ -234,7 +234,8 @@ fn disk_crowded(board: &RespondingBoard<'_>) -> AlertCheck {
     let RespondingBoard { facts, name, status, .. } = *board;
     board.leader_finding(|space| {
         let is_crowded = space.crowded_voters.contains(&status.node_id);
-        let exception = if is_crowded { " unless the quorum needs it" } else { "" };
+        let is_stalled = stalled_voter(facts, NodeId(status.node_id)).is_some();
+        let exception = if is_crowded || is_stalled { " unless the quorum needs it" } else { "" };
         let Some(disk) = space.unfit_disks.iter().find(|disk| disk.node_id == status.node_id) else {
             return is_crowded.then(|| {
                 format!(
@@ -245,7 +246,6 @@ fn disk_crowded(board: &RespondingBoard<'_>) -> AlertCheck {
 
         let finding = unfit_disk_finding(name, disk.needed_bytes) + exception;
         // The remedies for a stalled voter depend on the other boards, and are in the advice.
-        let is_stalled = stalled_voter(facts, NodeId(status.node_id)).is_some();
         Some(if is_stalled { finding } else { unfit_disk_message(&finding, &disk.remedy) })
     })
 }

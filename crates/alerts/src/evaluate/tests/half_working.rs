@@ -31,6 +31,7 @@ fn no_alert_advises_deleting_pictures_for_a_stalled_voter() {
 
     let text = text_of(&facts);
     assert!(text.contains("Other files take 2.0 GB"), "{text}");
+    assert!(text.contains("unless the quorum needs it"), "{text}");
     for words in ["bucket set", "blank card", "replace"] {
         assert!(!text.contains(words), "{text}");
     }

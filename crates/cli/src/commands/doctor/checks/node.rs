@@ -287,8 +287,9 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
     }
 
     let advice = "The node accepts no new data, and once a majority is this full the cluster rejects it. \
-                  Deletes still work, and free the space of files within ten minutes. sudo rusty-kv list --long \
-                  shows what the store holds; the command shows what else uses the disk.";
+                  Deletes free the space of files within ten minutes, unless an alert says that this board \
+                  takes no changes. sudo rusty-kv list --long shows what the store holds; the command shows \
+                  what else uses the disk.";
     let next = "sudo du -xh --max-depth=3 / | sort -h | tail -n 20";
 
     let mut detail = format!("{}, and the node needs {}", size(free), size(low));
