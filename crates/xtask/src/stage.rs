@@ -196,7 +196,7 @@ pub const ALL: &[Stage] = &[
     Stage {
         name: "arm64",
         about: "the programs for the boards, cross-built: what they require of a board, and clusters of them \
-                under QEMU, also without the crypto extension; needs docker",
+                under QEMU, also without the crypto extension; needs root and docker",
         packages: packages::ARM64_TESTS,
         test_prefixes: &["system::arm64::"],
         steps: arm64,

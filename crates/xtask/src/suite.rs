@@ -30,8 +30,8 @@ pub fn run(args: &TestArgs) -> ExitCode {
 
     // The build may succeed all the same: other distributions keep the tools in places that we do not search.
     if let Err(message) = packages::install_missing(packages::BUILD) {
-        println!("{message}\nTrying without them.");
-        report.push(format!("{:<11}{message}", "install"));
+        println!("{message}\nGoing on all the same, in case they are installed elsewhere.");
+        report.push(format!("{:<11}{}", "install", message.replace('\n', " ")));
     }
 
     for stage in args.stages() {

@@ -49,7 +49,7 @@ impl Profile {
         if self.dir().join("server").is_file() {
             return 0;
         }
-        let crate_minutes = if self == Profile::Dev { 6 } else { 18 };
+        let crate_minutes = if self == Profile::Dev { 9 } else { 18 };
         crate_minutes + if rocksdb_is_cached() { 0 } else { ROCKSDB_MINUTES }
     }
 
