@@ -7,14 +7,15 @@
 
 use hyper::{HeaderMap, header::HeaderName};
 use s3s::{
-    HttpRequest, S3Result,
+    HttpRequest, S3Request, S3Result,
     access::{S3Access, S3AccessContext},
     auth::{S3Auth, SecretKey},
+    dto::GetObjectInput,
     s3_error,
 };
 use store::{AccessKey, Handle, Keyring, Store};
 
-use super::{checksums::uncheckable, lifecycle, payload, routing};
+use super::{checksums::uncheckable, get::take_header_overrides, lifecycle, payload, routing};
 use crate::{
     camera_refusals::Uploader,
     errors::to_s3,
@@ -85,6 +86,10 @@ impl S3Access for Authenticator {
             ));
         }
         check_headers(request.headers())
+    }
+
+    async fn get_object(&self, request: &mut S3Request<GetObjectInput>) -> S3Result<()> {
+        take_header_overrides(request)
     }
 }
 

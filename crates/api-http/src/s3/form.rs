@@ -221,7 +221,8 @@ fn respond(fields: &Fields, url: &str, bucket: &str, name: &str, etag: &str) -> 
         }
     };
 
-    let location = redirect.as_deref().unwrap_or(url);
+    // A header that is built from a string must be ASCII, and the redirect may have any letter.
+    let location = redirect.as_deref().unwrap_or(url).as_bytes();
     let mut response = Response::builder().status(status).header(ETAG, etag).header(LOCATION, location);
     let mut xml = Vec::new();
     if status == StatusCode::CREATED {
@@ -278,6 +279,13 @@ mod tests {
         assert_eq!(to("https://app/done").unwrap(), "https://app/done?bucket=b&key=a%26b&etag=1");
         assert_eq!(to("http://app/?a=1#top").unwrap(), "http://app/?a=1&bucket=b&key=a%26b&etag=1#top");
         assert_eq!([to("javascript:alert(1)"), to("http://app/\r\na: b"), to("")], [None, None, None]);
+    }
+
+    #[test]
+    fn redirect_may_have_an_accent() {
+        let fields = Fields::from([("success_action_redirect".into(), "http://app/Küche".into())]);
+        let response = respond(&fields, "http://pi/b/k", "b", "k", "1").unwrap();
+        assert!(response.headers()[LOCATION].as_bytes().starts_with("http://app/Küche?".as_bytes()));
     }
 
     #[test]

@@ -61,7 +61,38 @@ pub async fn get(store: &Handle, request: S3Request<GetObjectInput>) -> Reply<Ge
     };
     let output =
         GetObjectOutput { body: body.map(StreamingBlob::new), ..output!(GetObjectOutput, selection) };
-    Ok(S3Response::with_headers(output, without_replaced(selection.headers, &request.uri)))
+
+    let mut headers = without_replaced(selection.headers, &request.uri);
+    if let Some(HeaderOverrides(overrides)) = request.extensions.get() {
+        headers.extend(overrides.clone());
+    }
+    Ok(S3Response::with_headers(output, headers))
+}
+
+/// A request extension: the response headers that the URL sets, as with `response-content-disposition`.
+#[derive(Clone)]
+struct HeaderOverrides(HeaderMap);
+
+/// Moves the URL's textual header overrides from the input to an extension, for [`get`] to send. `s3s` would
+/// reject those that are not ASCII, such as a file name with an accent.
+pub fn take_header_overrides(request: &mut S3Request<GetObjectInput>) -> S3Result<()> {
+    let input = &mut request.input;
+    let mut overrides = HeaderMap::new();
+    for (name, text) in [
+        ("cache-control", input.response_cache_control.take()),
+        ("content-disposition", input.response_content_disposition.take()),
+        ("content-encoding", input.response_content_encoding.take()),
+        ("content-language", input.response_content_language.take()),
+        ("content-type", input.response_content_type.take()),
+    ] {
+        let Some(text) = text else { continue };
+        let value = HeaderValue::from_bytes(text.as_bytes())
+            .map_err(|_| s3_error!(InvalidRequest, "response-{name} must not contain control characters"))?;
+        overrides.insert(name, value);
+    }
+
+    request.extensions.insert(HeaderOverrides(overrides));
+    Ok(())
 }
 
 pub async fn head(store: &Handle, request: S3Request<HeadObjectInput>) -> Reply<HeadObjectOutput> {
@@ -85,8 +116,7 @@ pub async fn tags(
     Ok(S3Response::new(GetObjectTaggingOutput::default()))
 }
 
-/// Removes the headers that the URL overrides (`response-content-type` and others), so that `s3s` can set
-/// them.
+/// Removes the headers that the URL overrides (`response-content-type` and others).
 fn without_replaced(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
     for pair in uri.query().unwrap_or_default().split('&') {
         let name = pair.strip_prefix("response-").and_then(|pair| pair.split_once('='));

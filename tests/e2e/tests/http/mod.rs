@@ -15,6 +15,7 @@ mod dates;
 mod errors;
 pub mod failover;
 pub mod files;
+mod header_overrides;
 mod hung_leader;
 mod invalid_requests;
 mod javascript;
