@@ -47,6 +47,8 @@ const FORMATS: [(&str, Kind, Option<&str>); 38] = [
 
 /// Folders in which other programs keep thumbnails and resource forks.
 const SIDECAR_FOLDERS: [&str; 5] = [".thumbnails", ".@__thumb", ".AppleDouble", "@eaDir", "__MACOSX"];
+/// Folders in which macOS, Linux desktops and Windows keep the files that were deleted on a card.
+const TRASH_FOLDERS: [&str; 3] = [".Trashes", ".Trash", "$RECYCLE.BIN"];
 /// The media type that curl gives by default to everything that it sends with `-d` or `--data-binary`.
 pub const CURL_TYPE: &str = "application/x-www-form-urlencoded";
 /// The type of a file about which nothing is known.
@@ -87,11 +89,17 @@ pub fn is_ambiguous(name: &str) -> bool {
     name.ends_with(".ts") || name.ends_with(".mts")
 }
 
-/// Whether the file is another program's thumbnail or resource fork, and so neither a picture nor a video.
+/// Whether the file is another program's thumbnail or resource fork, or is in another system's trash. Such a
+/// file counts as neither a picture nor a video.
 pub fn is_sidecar(path: &str) -> bool {
     let mut parts = path.rsplit('/');
-    parts.next().is_some_and(|name| name.starts_with("._"))
-        || parts.any(|part| SIDECAR_FOLDERS.contains(&part))
+    parts.next().is_some_and(|name| name.starts_with("._") || name.starts_with(".trashed-"))
+        || parts.any(|part| SIDECAR_FOLDERS.contains(&part) || is_trash_folder(part))
+}
+
+fn is_trash_folder(name: &str) -> bool {
+    let is_for_one_user = name.strip_prefix(".Trash-").is_some_and(|uid| uid.parse::<u32>().is_ok());
+    is_for_one_user || TRASH_FOLDERS.iter().any(|folder| folder.eq_ignore_ascii_case(name))
 }
 
 /// Returns the trimmed media type, or `None` if it is empty or a default that says nothing about the file.

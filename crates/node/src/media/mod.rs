@@ -142,6 +142,16 @@ mod tests {
         {
             assert_eq!(kind(key, None, b"GIF89a"), None, "{key}");
         }
+        for key in [
+            "a/.Trashes/501/1.jpg",
+            "a/.Trash/1.jpg",
+            "a/.Trash-1000/files/1.jpg",
+            "a/$RECYCLE.BIN/1.jpg",
+            "a/DCIM/.trashed-17-1.jpg",
+        ] {
+            assert_eq!(kind(key, None, b"GIF89a"), None, "{key}");
+        }
+        assert!(kind("a/Trash/trashed-1.jpg", None, b"GIF89a").is_some());
         assert_eq!(kind("a/1", Some("video/mp4"), b""), Some(Kind::Video));
         assert_eq!((kind("a/1", Some("text/plain"), b"GIF89a"), kind("a/1", None, b"text")), (None, None));
     }
