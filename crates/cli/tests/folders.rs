@@ -5,9 +5,9 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use crate::common::fake::{Fake, Order, not_executed};
+use crate::common::fake::{Fake, Order, not_executed, refusal};
 use crate::common::{User, expect, fill_bucket};
-use proto::v1::Reason;
+use proto::v1::{Outcome, Reason};
 use serde_json::{Value, json};
 
 const LARGE_BYTES: usize = 100_000;
@@ -138,6 +138,39 @@ fn a_key_that_is_there_can_be_left_alone() {
     assert!(stderr.contains("x/a exists with a different value, and is kept"), "{stderr}");
     assert_eq!(node.value(b"x/a").unwrap(), b"other");
     assert_eq!(node.value(b"x/c").unwrap(), b"p/c");
+}
+
+#[test]
+fn no_queued_file_starts_after_a_fatal_error() {
+    const FILES: usize = 100;
+    let (user, node) = (User::new("upload-fatal"), Fake::start());
+    for number in 0..FILES {
+        create_files(&user, &[&format!("card/large{number}")]);
+    }
+
+    // The listings are answered. Then the login loses its rights.
+    node.order([Order::Obey, Order::Obey]);
+    node.order((0..FILES).map(|_| Order::Answer(refusal(Outcome::Rejected, Reason::Permission, ""))));
+    assert!(!user.run(&["upload", "card/", "--to", "x", "--addr", &node.addr]).status.success());
+
+    let tried = node.calls().iter().filter(|call| **call == "upload").count();
+    assert!((1..FILES / 2).contains(&tried), "{tried} files were tried");
+}
+
+#[test]
+fn put_with_a_file_and_a_destination_advises_upload() {
+    let (user, node) = (User::new("put-destination"), Fake::start());
+    create_files(&user, &["1.jpg"]);
+
+    for (destination, advice) in [
+        ("photos/", "upload 1.jpg --to photos/"),
+        ("s3://photos", "upload 1.jpg --to photos/"),
+        ("s3://photos/a.jpg", "upload photos/a.jpg 1.jpg"),
+    ] {
+        let (_, stderr) = run(&user, &node, &["put", "1.jpg", destination], 0);
+        assert!(stderr.contains("1.jpg is not stored") && stderr.contains(advice), "{stderr}");
+    }
+    assert!(!run(&user, &node, &["put", "folder", "photos/"], 0).1.contains("warning"));
 }
 
 #[test]

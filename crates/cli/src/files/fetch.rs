@@ -127,7 +127,11 @@ impl FolderFetcher<'_> {
                 let mut share = self.bar.begin(item.meta.size);
                 tasks.spawn(async move {
                     let result = fetch_file(&source, &folder, &context, &item, &path, &mut share).await;
-                    share.end();
+                    if result.is_ok() {
+                        share.end();
+                    } else {
+                        share.moved(0);
+                    }
                     FetchResult { item, path, result }
                 });
             }

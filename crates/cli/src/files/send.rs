@@ -15,7 +15,7 @@ use std::collections::HashSet;
 use std::fs::symlink_metadata;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -105,6 +105,8 @@ struct UploadLimits {
     comparisons: Semaphore,
     /// Hashes of values of which the cluster has no intact copy.
     lost: OnceCell<HashSet<Vec<u8>>>,
+    /// The first error that affects all files. Those that still wait for a permit fail with it too.
+    fatal: OnceLock<Error>,
 }
 
 /// The outcome for a file.
@@ -160,6 +162,7 @@ impl FileSender<'_> {
                 large_ready: Semaphore::new(LARGE_MAX + LARGE_READY_MAX),
                 comparisons: Semaphore::new(COMPARED_MAX),
                 lost: OnceCell::new(),
+                fatal: OnceLock::new(),
             }),
             tasks: JoinSet::new(),
         };
@@ -396,11 +399,21 @@ impl FileSender<'_> {
     }
 }
 
+impl UploadLimits {
+    fn check_no_fatal_error(&self) -> Result<(), Error> {
+        self.fatal.get().cloned().map_or(Ok(()), Err)
+    }
+}
+
 impl SendTask {
     async fn run(self, bar: FilesBar) -> SendResult {
         let mut share = bar.begin(self.file.size);
         let result = self.send(&mut share).await;
-        share.end();
+        match &result {
+            Ok(_) => share.end(),
+            Err(error) if is_fatal(error) => drop(self.limits.fatal.set(error.clone())),
+            Err(_) => {}
+        }
         (self.key, self.file, result)
     }
 
@@ -460,8 +473,11 @@ impl SendTask {
     async fn put(&self, condition: Option<Condition>, share: &mut FileShare) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
         let _ready_permit = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
+        self.limits.check_no_fatal_error()?;
         let value = Ready::with_mtime(&self.file.path).await?;
+
         let _send_permit = if value.is_large() { Some(acquire(&self.limits.large).await) } else { None };
+        self.limits.check_no_fatal_error()?;
         self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
     }
 
@@ -478,6 +494,7 @@ impl SendTask {
 
     async fn has_bytes_of(&self, existing: &Item) -> Result<bool, Error> {
         let _permit = acquire(&self.limits.comparisons).await;
+        self.limits.check_no_fatal_error()?;
         has_bytes_of(&self.client, &self.file, existing).await
     }
 }

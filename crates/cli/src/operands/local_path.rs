@@ -130,8 +130,24 @@ fn literal_warning(key: &[u8]) -> Option<String> {
     ))
 }
 
-/// Returns a warning if a value that was stored as text is the name of a local file.
+/// Returns a warning if a value that was stored as text is the name of a local file, or if the operands look
+/// like those of `put FILE DESTINATION` in S3 and FTP clients.
 pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
+    if (value.ends_with(b"/") || value.starts_with(S3_SCHEME)) && path(key).is_file() {
+        let mut destination = value.strip_prefix(S3_SCHEME).unwrap_or(value).to_vec();
+        // `s3://photos` names a bucket, not a key.
+        if !destination.contains(&b'/') {
+            destination.push(b'/');
+        }
+        return Some(format!(
+            "rusty-kv: warning: the file {} is not stored, only the text \"{}\" under its name\n  \
+             to store the file: {}",
+            escape(key),
+            escape(value),
+            upload_command(key, &destination)
+        ));
+    }
+
     path(value).is_file().then(|| {
         let text = escape(value);
         let key = shell_word(key);

@@ -89,7 +89,7 @@ impl FileShare {
         self.moved = moved;
     }
 
-    /// Counts the file and all its bytes as done, whether or not the transfer succeeded.
+    /// Counts the file and all its bytes as done. A file that has failed must not be counted.
     pub fn end(mut self) {
         self.moved(self.size);
         self.files.counts.done.fetch_add(1, Ordering::Relaxed);
