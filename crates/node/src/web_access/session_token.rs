@@ -47,7 +47,7 @@ impl SessionToken {
         SessionToken::new(key, now_s + SESSION_S, now_s + LINK_S)
     }
 
-    /// Creates the token for a link that continues this session at another node, without extending it.
+    /// Creates the token for a link that continues the session at another node, without extending it.
     pub fn onwards(&self, key: &AccessKey, now_s: u64) -> SessionToken {
         SessionToken::new(key, self.until_s, self.until_s.min(now_s + LINK_S))
     }
