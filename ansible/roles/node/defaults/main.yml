@@ -23,8 +23,9 @@ node_reconnect: true
 # Changing a cluster of one or two boards briefly interrupts it. Set this to allow that.
 node_allow_interruption: false
 
-# A directory for a nightly backup of the whole cluster, such as /mnt/usb/home. Set it only for the board that has the disk. Empty: no backup.
-node_backup_dir: ""
+# A directory for a nightly backup of the whole cluster, such as /mnt/usb/home. Set it only for the board that has the disk.
+# Unset or null leaves the board's backup timers alone, and "" disables them all.
+node_backup_dir: null
 
 # Mirrors by name, such as {offsite: {prefix: cams/, to: "offsite:cams", options: "--bwlimit 500k"}}. Set them for all boards.
 node_mirrors: {}

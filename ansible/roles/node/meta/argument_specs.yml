@@ -45,11 +45,11 @@ argument_specs:
         default: false
       node_backup_dir:
         description:
-          - Directory of this board for a nightly backup of the whole cluster. If it is empty, the timer of an earlier one is removed.
+          - Directory of this board for a nightly backup of the whole cluster. The timers of other directories are disabled.
+          - If it is unset or null, the board's backup timers are left alone. An empty string disables them all.
           - Its disk belongs in C(/etc/fstab), so that nothing is written to the card while it is missing.
           - Seven backups are kept, or as many as C(rusty-kv backup DIR --keep N) last asked for. The role does not change that.
         type: str
-        default: ""
       node_mirrors:
         description:
           - Mirrors by name, each with C(prefix), C(to) and optionally C(options). Those of earlier runs that are missing here are stopped.
@@ -80,5 +80,5 @@ argument_specs:
     short_description: Enables or disables the service that keeps NetworkManager trying to connect
     options: *options
   backup:
-    short_description: Enables the timer of the configured nightly backup, and disables any others
+    short_description: Enables the timer of the configured nightly backup, and disables any others, unless node_backup_dir is unset
     options: *options

@@ -13,7 +13,7 @@
   register: node_backup_wanted
   changed_when: false
   check_mode: false
-  when: node_backup_dir | length > 0
+  when: node_backup_dir is truthy
 
 - name: Stop the others
   ansible.builtin.systemd_service:
@@ -21,8 +21,8 @@
     state: stopped
     enabled: false
   loop: "{{ node_backup_timers | difference(['rusty-kv-backup@.timer', node_backup_wanted.stdout | default('')]) }}"
-  # Without an inventory, backups are set up by hand.
-  when: node_by_rollout is undefined
+  # If the variable is unset, the timers may have been set up by hand.
+  when: node_backup_dir is not none
 
 - name: Back up every night
   ansible.builtin.systemd_service:
@@ -30,4 +30,4 @@
     state: started
     enabled: true
   # Check mode has not installed the package that has the timer.
-  when: node_backup_dir | length > 0 and (not ansible_check_mode or 'rusty-kv-backup@.timer' in node_backup_timers)
+  when: node_backup_dir is truthy and (not ansible_check_mode or 'rusty-kv-backup@.timer' in node_backup_timers)

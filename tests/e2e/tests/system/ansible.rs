@@ -76,10 +76,14 @@ fn form(controller: &Controller<'_>, versions: &Versions) {
     let tokens = controller.boards[0].exec(&["rusty-kv", "token", "show"], 0);
     assert!(tokens.lines().all(|token| token.ends_with(" 0 uses left")), "{tokens}");
 
-    // A second run changes nothing.
+    // A second run changes nothing, not even a nightly backup that was set up by hand.
+    let timer = "rusty-kv-backup@srv-manual.timer";
+    controller.boards[0].exec(&["systemctl", "enable", "--now", timer], 0);
     let processes = controller.processes();
     assert_eq!(controller.play("site", &[]).assert_success().steps_that_changed(), [""; 0]);
     assert_eq!(controller.processes(), processes);
+    assert_eq!(controller.boards[0].property(timer, "ActiveState"), "active");
+    controller.boards[0].exec(&["systemctl", "disable", "--now", timer], 0);
 
     // With two nodes stopped, the cluster does not work, but the playbook can still start them.
     controller.boards[1..].iter().for_each(|board| drop(board.exec(&["systemctl", "stop", "rusty-kv"], 0)));
