@@ -1,10 +1,12 @@
-//! On a disk, a file gets its name only when it is complete, and never at the cost of another.
+//! On a disk or a file server, a file gets its name only when it is complete, and never at the cost of another.
 
 use std::fs::{self, File};
+use std::net::TcpStream;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use e2e::{eventually, files_below};
+use e2e::web::{Program, Running};
+use e2e::{eventually, fetched, files_below, free_ports};
 
 use super::{Home, LIMIT_S};
 
@@ -18,6 +20,50 @@ const BEGUN_BYTES: u64 = 1_000;
 async fn transfer_begins(remote: &Path) {
     let largest = async || files_below(remote).iter().map(|(_, meta)| meta.len()).max();
     eventually(LIMIT_S, "the picture is on its way", largest, |bytes| *bytes > Some(BEGUN_BYTES)).await;
+}
+
+/// Serves `folder` by FTP, as the remote `nas:`.
+async fn serve_ftp(home: &Home, folder: &Path) -> Running {
+    let [port] = free_ports();
+    let address = format!("127.0.0.1:{port}");
+    // Debian's rclone has no FTP server.
+    let rclone = Program::at(fetched("rclone-recent/bin/rclone", "keys"), home.cluster.path());
+    let server = rclone.start(&["serve", "ftp", folder.to_str().unwrap(), "--addr", &address]);
+    let connect = async || TcpStream::connect(&address).is_ok();
+    eventually(LIMIT_S, "the FTP server listens", connect, |is_connected| *is_connected).await;
+
+    let port = format!("port={port}");
+    home.rclone.run_ok(&[
+        "config",
+        "create",
+        "nas",
+        "ftp",
+        "host=127.0.0.1",
+        &port,
+        "user=anonymous",
+        "pass=any",
+    ]);
+    server
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn interrupted_ftp_transfer_leaves_nothing_under_the_real_name() {
+    let mut home = Home::new("mirror-ftp", 1).await;
+    let remote = home.empty_folder();
+    let _server = serve_ftp(&home, &remote).await;
+    home.store("rome/1.jpg", PICTURE_BYTES);
+    let mirror = home.mirror("nas:", &SLOW);
+    transfer_begins(&remote).await;
+    mirror.kill_with_children();
+
+    let picture = remote.join("rome/1.jpg");
+    assert!(!picture.exists());
+
+    // This server keeps no modification times, which `assert_arrives` would compare.
+    let _mirror = home.mirror("nas:", &[]);
+    eventually(LIMIT_S, "the picture has its name", async || picture.exists(), |exists| *exists).await;
+    assert_eq!(*blake3::hash(&fs::read(&picture).unwrap()).as_bytes(), home.stored[0].hash);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

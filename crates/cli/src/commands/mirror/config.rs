@@ -8,6 +8,8 @@ const WRAPPERS_MAX: usize = 16;
 /// rclone stores a password in base64, after a nonce of this size.
 const NONCE_BYTES: usize = 16;
 const PASSWORD_MIN_BYTES: usize = 8;
+/// The rclone backends of file servers, where a file is visible under its name while it is being written.
+const FILE_SERVER_BACKENDS: [&str; 3] = ["sftp", "smb", "ftp"];
 
 /// The output of `rclone config dump`: the settings of each remote, by its name.
 pub type Remotes = HashMap<String, HashMap<String, String>>;
@@ -19,8 +21,8 @@ pub struct Destination {
     pub local_folder: Option<PathBuf>,
     /// The name of a `crypt` remote whose key can be guessed.
     pub weak_remote: Option<String>,
-    /// Whether the innermost remote is an SFTP server.
-    pub is_sftp: bool,
+    /// Whether the innermost remote is an SFTP, SMB or FTP server.
+    pub is_file_server: bool,
 }
 
 impl Destination {
@@ -39,12 +41,14 @@ impl Destination {
             let setting = |key: &str| {
                 parameter(parameters, key).or_else(|| Some(remotes.get(name)?.get(key)?.as_str()))
             };
-            destination.is_sftp = name == ":sftp" || setting("type") == Some("sftp");
+            let backend = name.strip_prefix(':').or_else(|| setting("type"));
+            destination.is_file_server =
+                backend.is_some_and(|backend| FILE_SERVER_BACKENDS.contains(&backend));
             if setting("type") == Some("crypt") && setting("password").is_some_and(is_weak) {
                 destination.weak_remote = Some(name.into());
             }
 
-            to = if setting("type") == Some("local") || name == ":local" {
+            to = if backend == Some("local") {
                 path.into()
             } else if let Some(wrapped) = setting("remote") {
                 join(wrapped, path)
@@ -137,9 +141,23 @@ mod tests {
         .unwrap();
         assert_eq!(
             Destination::of("photos:", &remotes),
-            Destination { is_sftp: true, ..Destination::default() }
+            Destination { is_file_server: true, ..Destination::default() }
         );
-        assert!(Destination::of(":sftp,host=nas:cams", &remotes).is_sftp);
-        assert!(!Destination::of("offsite:", &remotes).is_sftp);
+        assert!(!Destination::of("offsite:", &remotes).is_file_server);
+    }
+
+    #[test]
+    fn file_servers_are_recognized_by_their_backend() {
+        for (backend, expected) in [("sftp", true), ("smb", true), ("ftp", true), ("s3", false)] {
+            let remotes: Remotes = serde_json::from_value(serde_json::json!({
+                "away": {"type": backend},
+                "offsite": {"type": "crypt", "remote": "away:cams"},
+            }))
+            .unwrap();
+            let connection_string = format!(":{backend},host=nas:cams");
+            for to in ["away:cams", "offsite:", connection_string.as_str()] {
+                assert_eq!(Destination::of(to, &remotes).is_file_server, expected, "{backend}: {to}");
+            }
+        }
     }
 }

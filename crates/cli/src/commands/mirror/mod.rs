@@ -10,7 +10,7 @@
 //! - `remote` looks up names and markers, and `compare` reads files back.
 //! - `rclone` runs the program; `config` and `rclone_log` interpret its settings and its log.
 //! - `tmpfs` holds files until they are sent, and `http_source` streams those that are too large for it.
-//! - `session` reaches SFTP servers and disks through an rclone `daemon`, and `parts` writes to them under
+//! - `session` reaches file servers and disks through an rclone `daemon`, and `parts` writes to them under
 //!   temporary names. `disk` checks that a local destination is mounted.
 //! - `adopt`, `check` and `list` are the subcommands; the first two reach the remote through `open`.
 

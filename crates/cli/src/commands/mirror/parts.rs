@@ -1,4 +1,5 @@
-//! Writes to SFTP servers and disks, where an interrupted transfer leaves the beginning of a file behind.
+//! Writes to disks and to SFTP, SMB and FTP servers, where an interrupted transfer leaves the beginning of a
+//! file behind.
 //!
 //! A file is written as a *part* with a unique name, and is renamed when it is complete. If the server
 //! forbids that, the file is written *in place*, under its final name. Parts are the only files that a mirror
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 use super::{
     proof::now_ms,
     rclone::UploadSource,
-    rclone_log::{FileVerdict, RcloneResult, is_denied},
+    rclone_log::{FileVerdict, RcloneResult, is_name_forbidden},
     session::{Session, Upload},
     tmpfs::cannot_stage,
 };
@@ -86,7 +87,7 @@ impl PartWriter {
         for (upload, part) in group.iter().zip(parts) {
             let verdict = match part {
                 Ok(part) => self.rename(session, &part, upload).await?,
-                Err(why) if is_denied(&why) => write_in_place(session, upload).await?,
+                Err(why) if is_name_forbidden(&why) => write_in_place(session, upload).await?,
                 Err(why) => FileVerdict::Failed(why),
             };
             verdicts.push((upload.name.clone(), verdict));

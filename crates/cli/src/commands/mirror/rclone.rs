@@ -1,7 +1,7 @@
 //! Runs rclone to look up, read and write files at the remote.
 //!
-//! No run lists a folder there, so the cost does not grow with the copy. For an SFTP server or a disk, a
-//! [`Session`] takes the place of most runs.
+//! No run lists a folder there, so the cost does not grow with the copy. For a disk or a *file server* (SFTP,
+//! SMB or FTP), a [`Session`] takes the place of most runs.
 
 use std::{
     collections::HashMap,
@@ -71,7 +71,7 @@ pub struct Rclone {
     config: Option<PathBuf>,
     /// `None` if the destination is on another machine.
     disk: Option<Arc<LocalDisk>>,
-    /// `None` unless the destination is an SFTP server or a local disk.
+    /// `None` unless the destination is a file server or a local disk.
     session: Option<Session>,
     part_writer: PartWriter,
 }
@@ -127,7 +127,7 @@ impl Rclone {
         }
 
         let disk = destination.local_folder.map(|folder| Arc::new(LocalDisk::new(folder)));
-        let is_file_system = destination.is_sftp || disk.is_some();
+        let is_file_system = destination.is_file_server || disk.is_some();
         let session = is_file_system.then(|| Session::new(rclone.root(), rclone.command(), disk.clone()));
         Ok(Rclone { disk, session, ..rclone })
     }
@@ -266,7 +266,7 @@ impl Rclone {
         self.copy("copy --no-check-dest --s3-no-head-object", source).await
     }
 
-    /// Deletes the temporary files that interrupted transfers have left on an SFTP server or a disk.
+    /// Deletes the temporary files that interrupted transfers have left on a file server or a disk.
     pub async fn delete_stale_parts(&self) -> Result<(), Error> {
         let Some(session) = self.session().await? else { return Ok(()) };
         Box::pin(delete_stale_parts(session)).await

@@ -143,6 +143,18 @@ pub fn is_refused(error: &Error) -> bool {
         && mentions(&error.message, &["connection refused", "couldn't connect ssh"])
 }
 
+/// Returns whether rclone's message says that it cannot reach an SFTP, SMB or FTP server, or cannot log in.
+pub fn is_failed_login(why: &str) -> bool {
+    mentions(why, &["couldn't connect ssh", "couldn't connect smb", "failed to make ftp connection"])
+}
+
+/// Returns whether rclone's message about an upload says that no file may be created under that name.
+pub fn is_name_forbidden(why: &str) -> bool {
+    // Samba treats a name in its `veto files` as missing. FTP's reply 553 means "file name not allowed".
+    let is_vetoed = why.contains("failed to open: ") && why.ends_with("file does not exist");
+    is_denied(why) || is_vetoed || why.contains("stor: 553 ")
+}
+
 /// Returns whether rclone's message says that the credential lacks a permission.
 pub fn is_denied(why: &str) -> bool {
     mentions(
@@ -186,6 +198,23 @@ mod tests {
         let log = "2026/12/20 10:00:00 DEBUG : Setting --password secret\n\
                    {\"level\": \"notice\", \"msg\": \"Failed to cat: Forbidden\"}";
         assert_eq!(RcloneResult::parse(false, log).why_unsent(), "Failed to cat: Forbidden");
+    }
+
+    #[test]
+    fn forbidden_name_differs_from_failed_login() {
+        for why in [
+            "update stor: 550 Permission denied.",
+            "update stor: 553 Could not create file.",
+            "failed to open: open 1.part: file does not exist",
+        ] {
+            assert!(is_name_forbidden(why) && !is_failed_login(why), "{why}");
+        }
+        for why in [
+            "couldn't connect SMB: response error: The attempted logon is invalid.",
+            r#"NewFs: failed to make FTP connection to "nas:21": 530 Login incorrect."#,
+        ] {
+            assert!(is_failed_login(why) && !is_name_forbidden(why), "{why}");
+        }
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Requests to an SFTP server or a disk. A file takes several requests, so one long-running rclone, the
-//! [`Daemon`], makes them all.
+//! Requests to a disk, or to an SFTP, SMB or FTP server. A file takes several requests, so one long-running
+//! rclone, the [`Daemon`], makes them all.
 //!
 //! That also saves logins, which firewalls limit: `ufw limit ssh` allows five in 30 seconds, for all boards
 //! of a house. Each run of rclone logs in, and so does each concurrent request. So requests take turns, and
@@ -24,7 +24,11 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{daemon::Daemon, disk::LocalDisk, rclone_log::remote_error};
+use super::{
+    daemon::Daemon,
+    disk::LocalDisk,
+    rclone_log::{is_failed_login, remote_error},
+};
 use crate::files::walk::LocalFile;
 use client::Error;
 
@@ -82,7 +86,7 @@ pub struct Session {
     root: String,
     /// The template for the daemon's command.
     rclone: Command,
-    /// `None` for an SFTP server.
+    /// `None` for a server.
     disk: Option<Arc<LocalDisk>>,
     /// The daemon to use. Requests take turns by holding this lock.
     current: Mutex<StartedDaemon>,
@@ -154,7 +158,15 @@ impl Session {
 
     pub async fn is_folder(&self, name: &str) -> Result<bool, Error> {
         let response = self.request(0, async |daemon| daemon.open(&self.root, name).await).await?;
-        Ok(response.is_err_and(|why| why.contains("is a directory")))
+        if response.is_err_and(|why| why.contains("is a directory")) {
+            return Ok(true);
+        }
+
+        // FTP reports a folder as a missing file. This request comes second, because it lists the parent.
+        let options = json!({"noModTime": true, "noMimeType": true});
+        let response =
+            self.call("operations/stat", json!({"fs": self.root, "remote": name, "opt": options})).await?;
+        Ok(response.is_ok_and(|stat| stat["item"]["IsDir"].as_bool() == Some(true)))
     }
 
     /// Returns the names of the files in a folder that were last modified at least `age` ago.
@@ -237,7 +249,7 @@ impl Session {
         *idle_timer = JoinSet::new();
         let response = response?;
         if let Err(why) = &response
-            && why.contains("couldn't connect SSH")
+            && is_failed_login(why)
         {
             return Err(remote_error(why));
         }
