@@ -120,6 +120,8 @@ impl Authority {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = usages;
+        // Strict verifiers, such as that of Python 3.13, reject a certificate without it.
+        params.use_authority_key_identifier_extension = true;
         Ok(params.signed_by(&key, &self.issuer).map_err(no_randomness)?.der().to_vec())
     }
 }

@@ -177,6 +177,7 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
     report_done(console, rotation.changed, &rotation)?;
     console.message(if rotation.changed {
         "a new authority is trusted in addition to the old one; each login picks it up at its next use\n\
+             exported logins do not, so export them again: `rusty-kv login export DIR`\n\
              when you have used all that you need: `rusty-kv ca rotate --finish`"
     } else {
         "a new authority is already trusted in addition to the old one; `rusty-kv ca rotate --finish` \
@@ -213,6 +214,7 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
     report_done(console, rotation.changed, &rotation)?;
     console.message(
         "the old authority is no longer trusted; earlier tokens, and logins that were not used meanwhile, are invalid\n\
+         logins that were exported before the rotation must be exported again\n\
          `rusty-kv token new` makes a new token",
     );
     Ok(Exit::Done)

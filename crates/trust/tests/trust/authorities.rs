@@ -239,3 +239,26 @@ fn pem_has_lines_of_64_characters() {
         format!("-----BEGIN CERTIFICATE-----\n{}\nAAA=\n-----END CERTIFICATE-----\n", "A".repeat(64));
     assert_eq!(trust::to_pem(&[0; 50]), expected);
 }
+
+#[test]
+fn certificates_name_the_key_of_their_authority() {
+    use x509_parser::{extensions::ParsedExtension, parse_x509_certificate};
+
+    let garden = Cluster::new(1);
+    let (_, authority) = parse_x509_certificate(garden.authority.cert_der()).unwrap();
+    let key_id = authority.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::SubjectKeyIdentifier(id) => Some(id.clone()),
+        _ => None,
+    });
+    assert!(key_id.is_some());
+
+    let kept = Authority::from_der(garden.authority.cert_der(), garden.authority.key_der()).unwrap();
+    for leaf in [garden.node(1).leaf, Cluster { id: garden.id, authority: kept }.client(5).leaf] {
+        let (_, leaf) = parse_x509_certificate(&leaf).unwrap();
+        let named_id = leaf.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+            ParsedExtension::AuthorityKeyIdentifier(id) => id.key_identifier.clone(),
+            _ => None,
+        });
+        assert_eq!(named_id, key_id);
+    }
+}
