@@ -28,8 +28,6 @@ const PAGE_ENTRIES: usize = 60;
 const DAY_ENTRIES_MAX: usize = 500;
 const PAGE_CAMERAS: usize = 50;
 const PAGE_DAYS: usize = 30;
-/// A folder with no more pictures than this is shown in full, without a page for each day.
-const SMALL_ALBUM_FILES_MAX: usize = 30;
 const SUBFOLDERS_MAX: usize = 100;
 /// How many entries are searched for the picture next to a file, in a folder without a timeline.
 const NEIGHBOUR_SCAN_MAX: usize = 50;
@@ -149,15 +147,8 @@ pub async fn days(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         }
 
         let Some(timeline) = Timeline::open(view, &name, offset_s)? else { return Ok(page) };
-        // A small album is returned in full, without days.
-        if before.is_none()
-            && let ListingPage { entries, next: None } = timeline.page(None, None, SMALL_ALBUM_FILES_MAX)?
-        {
-            let files = entries.into_iter().filter_map(|entry| match entry {
-                ListingEntry::File(file) => Some(file),
-                ListingEntry::Folder { .. } => None,
-            });
-            return Ok(DayPage { files: files.collect(), ..page });
+        if before.is_none() && !timeline.has_days()? {
+            return Ok(DayPage { files: timeline.grid()?, ..page });
         }
 
         let (days, next) = timeline.days(before.as_deref(), PAGE_DAYS)?;
@@ -267,9 +258,7 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
 
         let (has_day, [earlier, later]) = match Timeline::open(view, &album, offset_s)? {
             Some(timeline) => (
-                timeline.size()? > SMALL_ALBUM_FILES_MAX as u64
-                    && file.kind != FileType::Other
-                    && file.size > 0,
+                timeline.has_days()? && file.kind != FileType::Other && file.size > 0,
                 timeline.beside(&file)?,
             ),
             None => {

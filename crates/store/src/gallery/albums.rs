@@ -89,7 +89,7 @@ fn cover(view: View<'_>, name: &str) -> Result<Option<GalleryFile>> {
     let folder = Folder::open(view, name.as_bytes())?;
     let latest = newest::cover(view, &folder)?;
     match (latest, Timeline::open(view, name, 0)?) {
-        (latest, Some(timeline)) if !name.starts_with("cams/") => {
+        (latest, Some(timeline)) if !timeline.is_camera() => {
             newest::unless_truncated(view, &folder, timeline.cover()?, |_| Ok(latest))
         }
         (Some(file), timeline) if timeline.is_none() || file.album() == name => Ok(Some(file)),

@@ -254,3 +254,29 @@ fn access_key_sees_only_its_part() {
         assert!(Timeline::open(fixture.view(), album, 0).unwrap().is_none());
     }
 }
+
+#[test]
+fn large_albums_and_cameras_have_days() {
+    for (album, files, has_days, count) in [
+        ("cams/yard/", 30, false, None),
+        ("cams/yard/", 31, true, None),
+        ("photos/rome/", 300, false, Some(300)),
+        ("photos/rome/", 301, false, None),
+        ("photos/rome/", 500, false, None),
+        ("photos/rome/", 501, true, None),
+    ] {
+        let fixture = with_buckets(LEVEL);
+        fixture.apply((0..files).map(|number| Operation::Store {
+            key: key(&format!("{album}{number}.jpg")),
+            value: Value::Inline(b"GIF89a".to_vec()),
+            condition: Condition::Always,
+            metadata: Metadata::written(WallTime { ms: NOW_S as u64 * 1_000, is_certain: true }),
+            in_bucket: true,
+        }));
+
+        let timeline = Timeline::open(fixture.view(), album, 0).unwrap().unwrap();
+        assert_eq!(timeline.has_days().unwrap(), has_days, "{files}");
+        assert!(has_days || timeline.grid().unwrap().len() == files, "{files}");
+        assert_eq!(timeline.days(None, 1).unwrap().0[0].count, count, "{files}");
+    }
+}

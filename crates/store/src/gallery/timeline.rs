@@ -13,6 +13,12 @@ use crate::{error::Result, keys::successor, view::View};
 const DAY_MS: i64 = 86_400_000;
 /// How many files are examined for a cover.
 const COVERS_MAX: usize = 8;
+/// An album with more files than this is shown as a list of days.
+const GRID_FILES_MAX: usize = 500;
+/// The same limit for a camera, whose pictures are looked for by their time.
+const CAMERA_GRID_FILES_MAX: usize = 30;
+/// A day with more files than this has no count, because counting reads them all.
+const COUNTED_FILES_MAX: usize = 300;
 /// A bound beyond every file's time, to which a time zone's offset can be added without overflow.
 const FOREVER_MS: i64 = i64::MAX / 2;
 
@@ -36,6 +42,9 @@ pub struct DaySummary {
     /// with files.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<GalleryFile>,
+    /// The number of files; `None` for a camera, and above `COUNTED_FILES_MAX`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub count: Option<usize>,
 }
 
 /// The `[from, end]` bounds of a scan: first for the list by local time, then for the list by UTC.
@@ -55,6 +64,22 @@ impl<'a> Timeline<'a> {
     /// Returns the number of files in the album.
     pub fn size(&self) -> Result<u64> {
         Ok(state::album_size(self.view.state, self.album.as_bytes())?)
+    }
+
+    /// Returns whether the album is too large for one grid, and is shown as a list of days.
+    pub fn has_days(&self) -> Result<bool> {
+        let files_max = if self.is_camera() { CAMERA_GRID_FILES_MAX } else { GRID_FILES_MAX };
+        Ok(self.size()? > files_max as u64)
+    }
+
+    /// Returns the files of an album without days, the newest first.
+    pub fn grid(&self) -> Result<Vec<GalleryFile>> {
+        let files = self.scan(&self.between(-FOREVER_MS, FOREVER_MS), true, GRID_FILES_MAX)?;
+        Ok(files.into_iter().map(|(_, file)| file).collect())
+    }
+
+    pub(super) fn is_camera(&self) -> bool {
+        self.album.starts_with("cams/")
     }
 
     /// Returns one page of files, the newest first. If given, `span` limits their times, and `before` is the
@@ -123,9 +148,19 @@ impl<'a> Timeline<'a> {
                 after_noon => after_noon,
             };
 
-            days.push(DaySummary { first, noon: noon.unwrap_or_else(|| last.clone()), last, others });
+            let count = self.count(&self.between(midnight, end_ms))?;
+            days.push(DaySummary { first, noon: noon.unwrap_or_else(|| last.clone()), last, others, count });
             end_ms = midnight;
         }
+    }
+
+    /// Counts the files of a day, if that is cheap. A camera usually has too many, so none are read for it.
+    fn count(&self, day: &ScanRange) -> Result<Option<usize>> {
+        if self.is_camera() {
+            return Ok(None);
+        }
+        let count = self.scan(day, false, COUNTED_FILES_MAX + 1)?.len();
+        Ok((count <= COUNTED_FILES_MAX).then_some(count))
     }
 
     /// Returns the newest of the last few pictures that can have a thumbnail, or else the last file.

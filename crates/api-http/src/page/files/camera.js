@@ -1,7 +1,7 @@
 // The days of a camera or an album.
 
 import { call, readWithRetry } from './api.js';
-import { baseName, bdi, el, folderUrl, setContent, withLiveText } from './dom.js';
+import { albumTitle, bdi, counted, el, folderUrl, setContent, withLiveText } from './dom.js';
 import { folderView } from './folder.js';
 import { captureLabel, entryRow, icon, thumbnail } from './items.js';
 import { descending, grid, PagedList } from './list.js';
@@ -34,14 +34,14 @@ export function daysView(view, folder) {
   const subfolders = el('div');
   const list = new PagedList(view, { moreLabel: 'Earlier days', read: readPage, hasReached: descending });
   view.root.replaceChildren(
-    el('h1', { tabindex: '-1' }, bdi(baseName(folder))),
+    el('h1', { tabindex: '-1' }, bdi(albumTitle(folder))),
     listTools(view, folder, {}),
     notice,
     list.root,
     subfolders,
     el('p', {}, el('a', { href: folderUrl(folder, { order: 'up' }) }, 'All files by name')),
   );
-  view.setTitle(baseName(folder));
+  view.setTitle(albumTitle(folder));
   view.refresh = (isReturn) => list.refresh(isReturn);
 
   /** @param {Next} [before] */
@@ -58,20 +58,34 @@ export function daysView(view, folder) {
       const label = withLiveText(el('span'), () => dayTitle(day, fullDay));
       return entryRow(file, grid(dayName(day), { href: folderUrl(folder, { day }), label }), captureLabel);
     });
-    return { rows: [...files, ...found.days.flatMap((day) => dayRows(folder, day))], next: found.next };
+    return { rows: [...files, ...dayRows(folder, found.days)], next: found.next };
   }
 }
 
+const coversOf = (/** @type {Day} */ { first, noon, last, others = [] }) => [noon, last, first, ...others];
 // The node divides days by today's UTC offset. If it was another one then, a day of the node spans two here.
-/** @param {string} folder @param {Day} day @returns {Row[]} */
-function dayRows(folder, { first, noon, last, others = [] }) {
-  const covers = [noon, last, first, ...others];
-  return [...new Set(covers.map(dayOfFile))].sort().reverse().map((day) => {
-    const cover = covers.find((file) => dayOfFile(file) === day) ?? noon;
-    const label = withLiveText(el('span', { class: 'label' }), () => dayTitle(day, weekday));
-    const render = () => el('li', {}, el('a', { href: folderUrl(folder, { day }) }, thumbnail(cover), label));
-    return { id: day, version: cover.revision, group: grid(dayName(day, month), { kind: 'days' }), render };
-  });
+const localDays = (/** @type {Day} */ summary) => [...new Set(coversOf(summary).map(dayOfFile))].sort().reverse();
+
+/** @param {string} folder @param {Day[]} summaries @returns {Row[]} */
+function dayRows(folder, summaries) {
+  // The node's counts do not hold for these.
+  const splitDays = summaries.map(localDays).filter((days) => days.length > 1).flat();
+  return summaries.flatMap((summary) =>
+    localDays(summary).map((day) => {
+      const cover = coversOf(summary).find((file) => dayOfFile(file) === day) ?? summary.noon;
+      return dayRow(folder, day, cover, splitDays.includes(day) ? undefined : summary.count);
+    }),
+  );
+}
+
+/** @param {string} folder @param {string} day @param {StoredFile} cover @param {number} [count] @returns {Row} */
+function dayRow(folder, day, cover, count) {
+  const render = () => {
+    const name = withLiveText(el('span'), () => dayTitle(day, weekday));
+    const label = el('span', { class: 'label' }, name, count ? el('small', {}, counted(count, 'file')) : '');
+    return el('li', {}, el('a', { href: folderUrl(folder, { day }) }, thumbnail(cover), label));
+  };
+  return { id: day, version: `${cover.revision} ${count}`, group: grid(dayName(day, month), { kind: 'days' }), render };
 }
 
 const isSelecting = (/** @type {View} */ view) => view.root.querySelector('.selection') !== null;

@@ -2,7 +2,7 @@
 
 import { readWithRetry } from './api.js';
 import { clockNotice } from './camera.js';
-import { baseName, bdi, el, folderUrl, setContent, setText } from './dom.js';
+import { albumTitle, bdi, el, folderUrl, setContent, setText } from './dom.js';
 import { hourRow, readHours } from './hours.js';
 import { captureLabel, entryRow, icon } from './items.js';
 import { descending, grid, PagedList } from './list.js';
@@ -45,7 +45,7 @@ export function dayView(view, folder, params, go) {
     'div',
     { class: 'bar' },
     el('a', { href: folderUrl(folder), class: 'beside', title: 'All days' }, icon('back')),
-    el('h1', { tabindex: '-1' }, el('small', {}, bdi(baseName(folder))), ' ', title),
+    el('h1', { tabindex: '-1' }, el('small', {}, bdi(albumTitle(folder))), ' ', title),
     el('nav', { 'aria-label': 'Other days' }, before, after),
     listTools(view, folder, whole),
   );
@@ -54,7 +54,7 @@ export function dayView(view, folder, params, go) {
 
   function showTitle() {
     setText(title, dayTitle(day));
-    view.setTitle(`${dayTitle(day)}, ${baseName(folder)}`);
+    view.setTitle(`${dayTitle(day)}, ${albumTitle(folder)}`);
   }
   showTitle();
 

@@ -143,3 +143,7 @@ export function setChildren(element, children) {
 // The tile of a file in a list.
 /** @param {Element} root @param {string} key */
 export const itemOf = (root, key) => root.querySelector(`[data-key="${CSS.escape(key)}"]`);
+
+// The whole path, because every card has a folder such as `100CANON`. The two usual buckets go without saying.
+/** @param {string} folder */
+export const albumTitle = (folder) => folder.replace(/\/$/, '').replace(/^(cams|photos)\//, '');

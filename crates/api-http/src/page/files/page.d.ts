@@ -13,7 +13,7 @@ type StoredFile = { key: string; size: number; revision: number; time: string | 
 type Timed = { time: string | null };
 type Entry = StoredFile | { folder: string };
 /** `others`: more files, so that there is one of each of the viewer's days that this one spans. */
-type Day = { first: StoredFile; noon: StoredFile; last: StoredFile; others?: StoredFile[] };
+type Day = { first: StoredFile; noon: StoredFile; last: StoredFile; others?: StoredFile[]; count?: number };
 /** Where the next call continues; `null` after the last one. */
 type Next = string | null;
 

@@ -3,7 +3,7 @@
 
 import { readWithRetry, toApiError } from './api.js';
 import { controls, omissionsText } from './controls.js';
-import { baseName, bdi, el, errorParagraph, fileUrl, folderUrl, formatSize, loadingNote, parentFolder, setContent, setText } from './dom.js';
+import { albumTitle, baseName, bdi, el, errorParagraph, fileUrl, folderUrl, formatSize, loadingNote, parentFolder, setContent, setText } from './dom.js';
 import { onSwipe, toggleZoom } from './gestures.js';
 import { hourRow, readHours } from './hours.js';
 import { icon } from './items.js';
@@ -75,7 +75,7 @@ class Viewer {
     this.#folder = folder;
     this.#routes = routes;
     this.#back.href = folderUrl(folder);
-    this.#album.textContent = baseName(folder);
+    this.#album.textContent = albumTitle(folder);
     const heading = el('h1', { tabindex: '-1' }, el('small', {}, this.#album), ' ', this.#title);
     view.root.classList.add('viewer');
     view.root.append(
@@ -251,7 +251,7 @@ class Viewer {
   #update() {
     const { file, mode } = this.#player;
     this.#view.root.dataset.mode = mode;
-    setText(this.#album, baseName(this.#folder));
+    setText(this.#album, albumTitle(this.#folder));
     setText(this.#title, titleOf(file));
     setText(this.#omissions, omissionsText(this.#player));
     this.#controls.root.hidden = file.kind === 'other';
@@ -274,7 +274,7 @@ class Viewer {
   // Returns the title. Both it and the caption may say "Today".
   #showTime() {
     const { file } = this.#player;
-    const title = `${titleOf(file)}, ${baseName(this.#folder)}`;
+    const title = `${titleOf(file)}, ${albumTitle(this.#folder)}`;
     setText(this.#details, file.is_dated ? baseName(file.key) : dayAndTime(file));
     this.#view.setTitle(title);
     return title;
