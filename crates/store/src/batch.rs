@@ -8,10 +8,12 @@ use replica::{
     state::{Meta, Outcome, bucket_of},
 };
 
-pub use crate::write::why_not_fitting;
+pub use crate::{camera_picture::CameraPicture, write::why_not_fitting};
 use crate::{
+    camera_picture::is_camera,
     error::{Result, write_result},
     media_probe::{with_exif_time, with_mtime},
+    principal::Principal,
     truncation,
     write::put_operation,
 };
@@ -63,4 +65,9 @@ pub fn with_origin(
         _ => None,
     };
     Command { origin, ..command }
+}
+
+/// Returns the camera's picture that a command stores, if any. The command must have its origin.
+pub fn camera_picture(caller: &Caller, command: &Command) -> Option<CameraPicture> {
+    CameraPicture::of(command, |key| is_camera(&Principal::Caller(caller.clone()), key))
 }

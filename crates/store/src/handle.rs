@@ -18,7 +18,7 @@ use node::{
 };
 use replica::{
     Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, levels,
-    state::{CAMERA_BUCKET, Media, Outcome},
+    state::{Media, Outcome},
 };
 use tokio::{
     sync::{OnceCell, Semaphore},
@@ -26,8 +26,8 @@ use tokio::{
 };
 
 use crate::{
+    camera_picture::{CameraPicture, is_camera},
     error::{Error, Result},
-    keys::bucket_of,
     lookups::LookupBatcher,
     principal::{Access, Principal},
     secrets::SecretVerifier,
@@ -236,7 +236,7 @@ impl Handle {
     /// Returns whether a write to `key` counts as a camera's: the key is in the cameras' bucket, or the
     /// principal lacks the right to change it.
     pub(crate) fn is_camera(&self, key: &Key) -> bool {
-        bucket_of(key.as_bytes()) == CAMERA_BUCKET || !self.principal.may(Access::Change, key.as_bytes())
+        is_camera(&self.principal, key)
     }
 
     /// Fails with a redirect if the route is direct and this node does not lead. Call it before work that
@@ -307,13 +307,6 @@ impl Handle {
 
         let origin =
             self.node().features().origin(self.principal.actor(), self.principal.check_admin().is_ok());
-        let camera_picture = match (&operation, media.as_deref()) {
-            (
-                Operation::Store { key, .. } | Operation::Move { key, .. } | Operation::Copy { key, .. },
-                Some([(_, media)]),
-            ) => (!media.is_video && self.is_camera(key)).then(|| key.clone()),
-            _ => None,
-        };
         let origin = origin.map(|origin| Origin { media, ..origin });
 
         let session = match self.route {
@@ -321,7 +314,9 @@ impl Handle {
             WriteRoute::Relayed | WriteRoute::Plain(_) => None,
         };
         let node = self.node();
-        let proposal = Proposal::new(Command { session, operation, origin });
+        let command = Command { session, operation, origin };
+        let camera_picture = CameraPicture::of(&command, |key| self.is_camera(key));
+        let proposal = Proposal::new(command);
 
         // Below this level, the leader accepts no relayed write of a value that expires.
         let must_write_here = proposal.expires() && !is_active(node, levels::RELAY_STREAM).await?;
@@ -334,9 +329,8 @@ impl Handle {
         };
         self.expire_barrier();
 
-        // Announce a camera's picture, so that its thumbnail can be made in the background.
-        if let (Some(key), Ok(_)) = (camera_picture, &outcome) {
-            self.node().thumbnails().record_arrival(key, Instant::now().into_std());
+        if let (Some(picture), Ok(_)) = (camera_picture, &outcome) {
+            picture.announce(node);
         }
         Ok(outcome?)
     }

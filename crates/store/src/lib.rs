@@ -22,6 +22,7 @@ mod access_keys;
 mod albums;
 pub mod batch;
 mod buckets;
+mod camera_picture;
 mod camera_refusals;
 mod cameras;
 mod content_hash;

@@ -134,12 +134,33 @@ async fn cameras_get_their_tiles_in_the_background() {
     eventually(LIMIT_S, "the tile is saved", async || heads(&cluster), |heads| heads[0] != [0; 8]).await;
     assert!(view(&cluster, &thumbnail_request(&endpoint, KEY, 320).await).await.1);
 
+    // The command line sends a small picture in a batch of calls.
+    let before = heads(&cluster);
+    let file = cluster.path().join("small.jpg");
+    fs::write(&file, photo(80, 60)).unwrap();
+    cluster.cli(&["upload", file.to_str().unwrap(), "--to", "cams/front/"], 0);
+    eventually(LIMIT_S, "its tile is saved", async || heads(&cluster), |heads| *heads != before).await;
+    assert!(view(&cluster, &thumbnail_request(&endpoint, "cams/front/small.jpg", 320).await).await.1);
+
     cluster.set("RUSTY_KV_STORAGE_BACKGROUND_THUMBNAILS", "false");
     restart(&mut cluster, Signal::TERM).await;
     endpoint.put(KEY, numbered(&photo(800, 600), 2)).await.unwrap().expect("200");
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(children_page_faults(cluster.nodes[0].pid()), 0);
     cluster.assert_no_panics();
+}
+
+/// The node must start its decoder so that the allocator stays within the sandbox's limit.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn large_thumbnail_is_made_and_cached() {
+    let cluster = node("thumbnails-large", false).formed().await;
+    let endpoint = with_picture(&cluster).await;
+    endpoint.put(KEY, photo(2_400, 1_800)).await.unwrap().expect("200");
+
+    let request = thumbnail_request(&endpoint, KEY, 1_280).await;
+    let jpeg = first_view(&cluster, &request).await;
+    assert_eq!(view(&cluster, &request).await, (jpeg, true));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -111,6 +111,7 @@ struct PendingWrite {
     /// The size of the key plus that of the value.
     bytes: usize,
     started_at: Instant,
+    camera_picture: Option<batch::CameraPicture>,
 }
 
 #[derive(Clone, Copy)]
@@ -207,6 +208,7 @@ impl BatchedCalls {
                     kind: WriteKind::Set,
                     key: key_if_in_bucket(&request.key),
                     bytes: request.key.len() + request.value.len(),
+                    camera_picture: None,
                     started_at,
                 };
                 let time = *call_batch.write_time.get_or_init(|| self.node.features().time_of_write());
@@ -223,6 +225,7 @@ impl BatchedCalls {
                     kind: WriteKind::Delete,
                     key: key_if_in_bucket(&request.key),
                     bytes: request.key.len(),
+                    camera_picture: None,
                     started_at,
                 };
                 let time = *call_batch.write_time.get_or_init(|| self.node.features().time_of_write());
@@ -263,7 +266,8 @@ impl BatchedCalls {
     fn queue_write(&mut self, write: PendingWrite, command: Command, call_batch: &mut CallBatch) {
         let (number, reply) = self.next_reply_to();
         self.writes_bytes += write.bytes;
-        self.writes.insert(number, write);
+        let camera_picture = batch::camera_picture(&self.caller, &command);
+        self.writes.insert(number, PendingWrite { camera_picture, ..write });
         call_batch.requests.push(Request::Write { command, acks: None, login: self.caller.login(), reply });
     }
 
@@ -296,7 +300,8 @@ impl BatchedCalls {
                     if let Reply::Written(Outcome::Object(ObjectOutcome::BucketFull)) = reply {
                         self.bucket_full_writes.spawn(explain_bucket_full(self.node.clone(), write));
                     } else {
-                        self.answer_write(&write, write_response(&self.node, write.kind, reply));
+                        let answer = write_response(&self.node, write.kind, reply);
+                        self.answer_write(write, answer);
                     }
                 }
                 None => match reply {
@@ -311,16 +316,19 @@ impl BatchedCalls {
         while let Poll::Ready(Some(result)) = self.bucket_full_writes.poll_join_next(cx) {
             // A task is cancelled only when the process ends.
             let Ok((write, answer)) = result else { continue };
-            self.answer_write(&write, answer);
+            self.answer_write(write, answer);
         }
     }
 
     /// Counts a finished write in the metrics, and queues its response.
-    fn answer_write(&mut self, write: &PendingWrite, answer: Answer) {
+    fn answer_write(&mut self, write: PendingWrite, answer: Answer) {
         let error = if let Answer::Error(error) = &answer { Some(error) } else { None };
         count_write(&self.node, write.started_at, error);
         if let (WriteKind::Set, Some(error)) = (write.kind, error) {
             self.record_refusal(&write.key, error);
+        }
+        if let (Some(picture), None) = (write.camera_picture, error) {
+            picture.announce(&self.node);
         }
         self.answers.push_back(CallResponse { tag: write.tag, answer: Some(answer) });
     }
@@ -347,7 +355,7 @@ impl BatchedCalls {
         {
             let write = write.remove();
             self.writes_bytes -= write.bytes;
-            self.answer_write(&write, Answer::Error(unconfirmed_write().into()));
+            self.answer_write(write, Answer::Error(unconfirmed_write().into()));
         }
 
         self.reads.expire(now, &self.node, &mut self.answers);
