@@ -134,7 +134,11 @@ impl<'a> Exporter<'a> {
         let mut file_progress = progress.begin(size_of(record));
         let value = SavedValue::new(record, blob);
         let result = sink.write_saved(value, &mut |moved, _| file_progress.moved(moved)).await;
-        file_progress.end();
+        if result.is_ok() {
+            file_progress.end();
+        } else {
+            file_progress.moved(0);
+        }
         result.map(|()| Some(RestoreOutcome::Written(record)))
     }
 

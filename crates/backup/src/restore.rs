@@ -376,7 +376,11 @@ impl Restorer<'_> {
                     let path = repository.path_of(FileKind::Blob, &hash);
                     let result =
                         client.restore_value(header, &path, &mut |moved, _| file_progress.moved(moved)).await;
-                    file_progress.end();
+                    if result.is_ok() {
+                        file_progress.end();
+                    } else {
+                        file_progress.moved(0);
+                    }
                     match result {
                         Err(error) if !is_fatal(&error) => {
                             (record, Err(explain_rejection(error, repository, hash).await))

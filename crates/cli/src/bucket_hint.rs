@@ -19,6 +19,15 @@ pub fn is_media(name: &[u8]) -> bool {
     media::Kind::of(&name, None).is_some() && !media::is_ambiguous(&name)
 }
 
+/// Returns whether a bucket could have this name, which is then also safe to print in a command. The node has
+/// a few more checks, and explains them.
+pub fn is_bucket_name(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    (3..=63).contains(&name.len())
+        && name.starts_with(is_plain)
+        && name.chars().all(|c| is_plain(c) || ".-".contains(c))
+}
+
 /// Prints the hint, if one applies. `key` is the stored file's key, or the common prefix of several files.
 pub async fn show(client: &Client, key: &[u8], console: &Console) {
     if !console.shows_messages() {
@@ -56,13 +65,7 @@ fn deletion_warning(bucket: &Bucket) -> Option<String> {
 /// includes the command that creates it.
 fn no_bucket_hint(key: &str) -> String {
     let folder = key.split_once('/').map_or("", |(folder, _)| folder);
-    // These checks make the name safe to print in a command. The node has a few more, and explains them.
-    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-    let is_name = (3..=63).contains(&folder.len())
-        && folder.starts_with(is_plain)
-        && folder.chars().all(|c| is_plain(c) || ".-".contains(c));
-
-    if is_name {
+    if is_bucket_name(folder) {
         format!(
             "{folder}/ has no trash and is not on the web page until you make it a bucket: {} bucket create {folder}",
             program()

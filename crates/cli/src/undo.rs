@@ -35,6 +35,8 @@ const FOLDERS_MAX: usize = 1_000;
 #[derive(Default)]
 pub struct ChangedKeys {
     count: u64,
+    /// Whether the count includes writes whose outcome is unknown.
+    is_uncertain: bool,
     /// The first `NAMED_MAX` keys in byte order.
     first_keys: Vec<Vec<u8>>,
     common_prefix: Vec<u8>,
@@ -72,6 +74,12 @@ impl ChangedKeys {
 
         self.first_keys.insert(self.first_keys.partition_point(|other| other[..] < *key), key.to_vec());
         self.first_keys.truncate(NAMED_MAX);
+    }
+
+    /// Adds a key whose write may or may not have been executed. Undoing it does no harm in either case.
+    pub fn add_uncertain(&mut self, key: &[u8]) {
+        self.is_uncertain = true;
+        self.add(key);
     }
 
     /// Asks the user whether these keys may be replaced for good. Returns true without asking if there are
@@ -151,7 +159,8 @@ impl ChangedKeys {
             _ => ONLY_BUCKETS.into(),
         };
 
-        format!("replaced {}\n  {advice}", self.summary())
+        let verb = if self.is_uncertain { "may have replaced" } else { "replaced" };
+        format!("{verb} {}\n  {advice}", self.summary())
     }
 
     /// Returns the advice for keys that are not all in one bucket: a command for each bucket that has a

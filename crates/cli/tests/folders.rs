@@ -193,6 +193,41 @@ fn interrupt_prints_a_summary() {
 }
 
 #[test]
+fn interrupt_offers_to_undo_a_write_in_flight() {
+    let (user, node) = (User::new("upload-unknown"), Fake::start());
+    run(&user, &node, &["bucket", "create", "photos"], 0);
+    create_files(&user, &["card/large"]);
+    node.insert(b"photos/large", b"from another card");
+
+    node.order([Order::Obey, Order::Obey, Order::HangAtEnd]);
+    let child = user.spawn(&mut user.command(&["upload", "card/", "--to", "photos", "--addr", &node.addr]));
+    node.wait_until_it_hangs();
+    expect(user.shell(&node.addr, &format!("kill -INT {}", child.id())), 0);
+
+    let (_, stderr) = expect(child.wait_with_output().unwrap(), 130);
+    for part in
+        ["; 1 with an unknown outcome", "may have replaced 1 file", "trash restore photos/large --since"]
+    {
+        assert!(stderr.contains(part), "{stderr}");
+    }
+}
+
+#[test]
+fn a_bar_that_stands_still_says_what_it_waits_for() {
+    let (user, node) = (User::new("upload-stall"), Fake::start());
+    create_files(&user, &["card/large"]);
+    node.order([Order::Obey, Order::Obey, Order::HangAtEnd]);
+
+    // The user presses Ctrl+C on seeing the notice. Without one, the upload ends by itself.
+    let upload = format!("'{}' --addr {} upload -y card/ --to x", env!("CARGO_BIN_EXE_rusty-kv"), node.addr);
+    let line = format!(
+        "{{ until grep -qsE 'waiting for the cluster: 0/1 files|^Script done' screen; do sleep 0.1; done; printf '\\3'; }} | \
+         TERM=xterm script -qfec \"stty cols 80 rows 24; exec {upload}\" screen"
+    );
+    expect(user.shell(&node.addr, &line), 130);
+}
+
+#[test]
 fn everything_below_a_prefix_is_written_to_a_folder_and_only_there() {
     let (user, node) = (User::new("download-many"), Fake::start());
     for name in ["1.jpg", "sea/large.jpg", "a", "a/b", "../escaped", "x//y", "/abs", "link/in", "empty/"] {

@@ -261,3 +261,41 @@ fn suggested_command_keeps_sudo() {
     let is_root = rustix::process::geteuid().is_root();
     assert_eq!(said.contains(": sudo rusty-kv upload"), is_root, "{said}");
 }
+
+#[test]
+fn hints_reach_the_cluster_that_was_named() {
+    let (user, node) = (User::new("hint-addr"), Fake::start());
+    fs::write(user.home.join("1.jpg"), "image").unwrap();
+    let stderr =
+        |command: &mut std::process::Command| String::from_utf8(command.output().unwrap().stderr).unwrap();
+
+    // The shell's `rusty-kv` has an address of its own, at which no node listens.
+    let said = stderr(&mut user.command(&["upload", "1.jpg", "--addr", &node.addr]));
+    expect(user.shell("127.0.0.1:1", command_after(&said, "give a destination: ")), 0);
+    assert_eq!(keys(&node), ["photos/1.jpg"]);
+    let said = stderr(&mut user.command(&["download", "photos", "out", "--addr", &node.addr]));
+    expect(user.shell("127.0.0.1:1", said.split('`').nth(1).unwrap()), 0);
+
+    let said =
+        stderr(user.command(&["upload", "1.jpg", "--cluster", "my attic"]).env("RUSTY_KV_ADDR", &node.addr));
+    assert!(said.contains(": rusty-kv --cluster 'my attic' upload 1.jpg"), "{said}");
+}
+
+#[test]
+fn hints_for_a_card_store_exactly_the_files_that_were_named() {
+    let (user, node) = (User::new("hint-card"), Fake::start());
+    stderr_of(&user, &node, "mkdir -p 'my card/DCIM'; touch 'my card'/DCIM/{{1..9}.JPG,1.MOV,._1.JPG}", 0);
+
+    for (operands, suggestion, files) in [
+        ("my*/DCIM/*.JPG photos/", "'my card/DCIM/'*.JPG --to", 9),
+        ("my*/DCIM/* photos/", "'my card/DCIM/'* --to", 10),
+        ("my*/DCIM/[1-6].JPG photos/", "6.JPG' --to", 6),
+        ("my*/DCIM", "--to photos/DCIM/", 11),
+    ] {
+        node.state.data.lock().unwrap().clear();
+        let said = stderr_of(&user, &node, &format!("rusty-kv upload {operands}"), 2);
+        assert!(said.contains(suggestion), "{said}");
+        stderr_of(&user, &node, command_after(&said, "give a destination: "), 0);
+        assert_eq!(keys(&node).len(), files, "{said}");
+    }
+}

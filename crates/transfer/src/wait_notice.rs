@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// How long to wait before the notice. An election takes less time, and so causes none.
-const NOTICE_AFTER: Duration = Duration::from_secs(3);
+pub const NOTICE_AFTER: Duration = Duration::from_secs(3);
 
 /// Awaits `work`. If that takes long, calls `notify` once with a message for the user, and keeps waiting.
 pub async fn with_notice<T>(work: impl Future<Output = T>, notify: impl FnOnce(&str)) -> T {

@@ -19,10 +19,11 @@ const GLOBAL: &str = "Global options";
 pub struct Global {
     /// Nodes to ask: host, host:port, URL or a comma-separated list; one node of the cluster is enough
     /// [default: found by mDNS]
-    #[arg(long, global = true, value_name = "HOST", env = "RUSTY_KV_ADDR")]
+    // This option and the next may be repeated, because both a shell alias and a pasted hint may have them.
+    #[arg(long, global = true, value_name = "HOST", env = "RUSTY_KV_ADDR", overrides_with = "addr")]
     pub addr: Option<String>,
     /// The cluster to use if several are found: its name or a prefix of its id
-    #[arg(long, global = true, value_name = "NAME", env = "RUSTY_KV_CLUSTER")]
+    #[arg(long, global = true, value_name = "NAME", env = "RUSTY_KV_CLUSTER", overrides_with = "cluster")]
     pub cluster: Option<String>,
     /// How long to try; for uploads and downloads, how long to wait without progress [default: 10s; 30s
     /// without progress; doctor: 15s; wait: 30s; member: 5m]

@@ -18,6 +18,7 @@ use crate::{
         bar::TransferBar,
         console::Console,
         escape::escape,
+        stall_notice,
         text::{counted, size},
     },
 };
@@ -116,7 +117,7 @@ async fn scrub_all(
 ) -> BTreeMap<u64, Result<ScrubNowResponse, Error>> {
     // Bytes read and bytes to read, of each member.
     let progress: Arc<Mutex<BTreeMap<u64, (u64, u64)>>> = Arc::default();
-    let bar = Arc::new(TransferBar::new(console));
+    let bar = Arc::new(TransferBar::new(console).waiting_for(stall_notice::CLUSTER));
 
     let mut tasks = JoinSet::new();
     for member in view.members.iter().filter(|member| member.status.is_some()) {

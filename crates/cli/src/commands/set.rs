@@ -18,7 +18,7 @@ use crate::{
     json_output,
     operands::{local_path, target::TargetKey},
     settings::Settings,
-    terminal::{bar::TransferBar, console::Console, escape::escape, text::span},
+    terminal::{bar::TransferBar, console::Console, escape::escape, stall_notice, text::span},
 };
 use client::{Client, Condition, Error, Meta, Ready, Source, Transacted, Value, Written, standard};
 
@@ -99,7 +99,7 @@ pub async fn store(
     console: &Console,
 ) -> Result<Exit, Error> {
     let key = &target.key[..];
-    let bar = TransferBar::new(console);
+    let bar = TransferBar::new(console).waiting_for(stall_notice::CLUSTER);
     let progress = &mut |done, total| bar.moved(done, total);
     let written = client.put_ready(key, value, condition, progress).await?;
     drop(bar);

@@ -28,7 +28,7 @@ use crate::{
     interrupt::unless_interrupted,
     operands::local_path,
     settings::Settings,
-    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
+    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, stall_notice},
 };
 use client::{Client, Error, Kind};
 
@@ -102,7 +102,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
 
     let roots = UploadRoots::pin(&[folder.join("")], exclude);
     let client = with_transfer_timeout(connect(settings).await?);
-    let bar = FilesBar::new(console);
+    let bar = FilesBar::new(console, stall_notice::CLUSTER);
     if bar.is_shown() {
         count(Walk::within(folder, Vec::new(), exclude), bar.clone());
     }
@@ -155,7 +155,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     bar.clear();
 
     let action = TransferAction::stored(&prefix, args.dry_run);
-    let changes = std::mem::take(&mut report.changes);
+    let changes = report.end_upload();
     let has_media = report.has_media;
     // A file error means that --delete refused to delete keys, or that the folder has gone. Running the same
     // command again would not help.

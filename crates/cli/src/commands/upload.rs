@@ -27,7 +27,9 @@ use crate::{
     interrupt::unless_interrupted,
     operands::{local_path, target::TargetKey, wildcard},
     settings::Settings,
-    terminal::{console::Console, files_bar::FilesBar, program::program, quote::quote, spinner::Spinner},
+    terminal::{
+        console::Console, files_bar::FilesBar, program::program, quote::quote, spinner::Spinner, stall_notice,
+    },
     undo::{ChangedKeys, must_ask},
 };
 use client::{Client, Error, Kind, Ready, Source};
@@ -200,7 +202,7 @@ async fn upload_many(
         return Ok(Exit::Done);
     }
 
-    let bar = FilesBar::new(console);
+    let bar = FilesBar::new(console, stall_notice::CLUSTER);
     if bar.is_shown() {
         count(walk()?, bar.clone());
     }
@@ -223,7 +225,7 @@ async fn upload_many(
     bar.clear();
 
     let has_media = report.has_media;
-    let changes = std::mem::take(&mut report.changes);
+    let changes = report.end_upload();
     let exit = conclude(result, report, &TransferAction::stored(&prefix, args.dry_run), console);
     changes.report(&client, console).await;
     if has_media {

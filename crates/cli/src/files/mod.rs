@@ -10,10 +10,11 @@
 //! - `unstored`: files that were not uploaded, whose old keys `prune` must keep;
 //! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
 //! - `watch`: stores files as they appear; `mounts`: which disks are mounted;
-//! - `report`: the final summary.
+//! - `report`: the final summary; `in_flight`: the writes whose outcome it does not know yet.
 
 mod by_age;
 pub mod fetch;
+mod in_flight;
 pub mod prune;
 pub mod remote_lookup;
 pub mod report;

@@ -7,7 +7,10 @@ use std::{
 
 use crate::{
     exit::Exit,
-    files::eviction,
+    files::{
+        eviction,
+        in_flight::{WriteEffect, WritesInFlight},
+    },
     json_output,
     terminal::{
         console::Console,
@@ -40,6 +43,9 @@ pub struct TransferReport {
     pub has_media: bool,
     pub deleted: u64,
     pub failed: u64,
+    /// Files that may or may not be stored.
+    unknown: u64,
+    pub(super) in_flight: WritesInFlight,
     /// Local files with other contents that a download has replaced.
     pub replaced_files: u64,
     /// Files and folders that were deleted or renamed while the command ran.
@@ -146,6 +152,22 @@ impl TransferReport {
         ));
     }
 
+    /// Counts a write that may or may not have been executed.
+    pub(super) fn add_unknown(&mut self, key: &[u8], effect: WriteEffect) {
+        self.unknown += 1;
+        if effect == WriteEffect::Replaces {
+            self.changes.replaced.add_uncertain(key);
+        }
+    }
+
+    /// Ends an upload, and returns its changes. Writes that are still in flight count as unknown.
+    pub fn end_upload(&mut self) -> UndoableChanges {
+        for (key, effect) in self.in_flight.close() {
+            self.add_unknown(&key, effect);
+        }
+        std::mem::take(&mut self.changes)
+    }
+
     pub fn fail(&mut self, error: &Error) {
         self.failed += 1;
         self.ends_with(Exit::from(error.kind));
@@ -188,7 +210,7 @@ impl TransferReport {
 
     pub fn is_empty(&self) -> bool {
         let others = self.kept + self.too_old + self.deleted + self.failed + self.skipped + self.vanished;
-        self.done.files + self.unchanged.files + others == 0
+        self.done.files + self.unchanged.files + self.unknown + others == 0
     }
 
     /// Returns the summary as one sentence.
@@ -207,6 +229,7 @@ impl TransferReport {
                 text.push_str(&format!("; {count} {what}"));
             }
         };
+        add(self.unknown, "with an unknown outcome");
         add(self.replaced_files, "replaced");
         add(self.unchanged.files, "unchanged");
         add(self.kept, "kept with a different value");

@@ -27,6 +27,7 @@ use crate::{
     bucket_hint,
     files::{
         by_age::{AgeSorter, Candidate},
+        in_flight::{WriteEffect, WritesInFlight},
         prune::Inventory,
         remote_lookup::{RemoteLookup, has_bytes_of},
         report::{TransferReport, is_fatal},
@@ -127,6 +128,7 @@ enum SendOutcome {
 struct SendTask {
     client: Client,
     limits: Arc<UploadLimits>,
+    in_flight: WritesInFlight,
     key: Bytes,
     file: LocalFile,
     existing: Option<Item>,
@@ -258,6 +260,7 @@ impl FileSender<'_> {
         let task = SendTask {
             client: self.client.clone(),
             limits: limits.clone(),
+            in_flight: report.in_flight.clone(),
             key: self.key_of(&file),
             file,
             existing,
@@ -322,6 +325,11 @@ impl FileSender<'_> {
         (key, file, result): SendResult,
         report: &mut TransferReport,
     ) -> Result<(), Error> {
+        if let Some(effect) = report.in_flight.end(&key)
+            && result.as_ref().is_err_and(|error| error.kind == Kind::Unknown)
+        {
+            report.add_unknown(&key, effect);
+        }
         if let Some(unstored) = self.unstored {
             match &result {
                 Ok(
@@ -422,7 +430,7 @@ impl SendTask {
         let mut condition = self.is_only_new.then_some(Condition::Absent);
         let mut outcome = SendOutcome::Stored;
         if let Some(existing) = &self.existing {
-            if existing.meta.size == self.file.size && self.has_bytes_of(existing).await? {
+            if existing.meta.size == self.file.size && self.has_bytes_of(existing, share).await? {
                 if !self.is_lost(existing).await {
                     return Ok(SendOutcome::Unchanged);
                 }
@@ -438,11 +446,13 @@ impl SendTask {
             return Ok(outcome);
         }
 
+        let effect =
+            if matches!(outcome, SendOutcome::Replaced) { WriteEffect::Replaces } else { WriteEffect::Adds };
         let mut read_tries = 1;
         let mut busy_tries = 1;
         let mut full_tries = 1;
         loop {
-            let error = match self.put(condition, share).await {
+            let error = match self.put(condition, effect, share).await {
                 Ok(Written::Done(_)) => return Ok(outcome),
                 Ok(Written::ConditionFalse(_)) => return Ok(SendOutcome::Kept),
                 Err(error) => error,
@@ -470,14 +480,20 @@ impl SendTask {
     }
 
     /// Makes one attempt to read and store the file.
-    async fn put(&self, condition: Option<Condition>, share: &mut FileShare) -> Result<Written, Error> {
+    async fn put(
+        &self,
+        condition: Option<Condition>,
+        effect: WriteEffect,
+        share: &mut FileShare,
+    ) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
         let _ready_permit = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
         self.limits.check_no_fatal_error()?;
-        let value = Ready::with_mtime(&self.file.path).await?;
+        let value = share.while_reading(Ready::with_mtime(&self.file.path)).await?;
 
         let _send_permit = if value.is_large() { Some(acquire(&self.limits.large).await) } else { None };
         self.limits.check_no_fatal_error()?;
+        self.in_flight.begin(&self.key, effect).await;
         self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
     }
 
@@ -492,10 +508,10 @@ impl SendTask {
         existing.hash.is_some_and(|hash| lost.contains(&hash[..]))
     }
 
-    async fn has_bytes_of(&self, existing: &Item) -> Result<bool, Error> {
+    async fn has_bytes_of(&self, existing: &Item, share: &FileShare) -> Result<bool, Error> {
         let _permit = acquire(&self.limits.comparisons).await;
         self.limits.check_no_fatal_error()?;
-        has_bytes_of(&self.client, &self.file, existing).await
+        share.while_reading(has_bytes_of(&self.client, &self.file, existing)).await
     }
 }
 

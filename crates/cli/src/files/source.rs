@@ -1,6 +1,9 @@
 //! Where `download` and `backup` read from: the cluster, or with `--stale` only the node of this board.
 
-use std::sync::Arc;
+use std::{
+    io::{IsTerminal as _, stdout},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 
@@ -12,6 +15,7 @@ use crate::{
     terminal::{
         bar::TransferBar,
         console::Console,
+        stall_notice,
         text::{clean, timestamp},
     },
 };
@@ -85,7 +89,11 @@ impl ReadSource {
         sink: &mut Sink<'_>,
         console: &Console,
     ) -> Result<Option<Meta>, Error> {
-        let bar = TransferBar::new(console);
+        let mut bar = TransferBar::new(console);
+        // A pager stops reading for as long as its user likes, and the notice would be drawn over its text.
+        if stdout().is_terminal() {
+            bar = bar.waiting_for(stall_notice::CLUSTER_OR_DISK);
+        }
         let notify = |text: &str| bar.print_above(|| console.message(&format!("rusty-kv: {text}")));
         self.download(key, sink, &mut |done, total| bar.moved(done, total), &notify).await
     }

@@ -1,14 +1,18 @@
 //! Detects `upload *.jpg` without a destination, and suggests the right command. The shell expands the
 //! wildcard to file names, of which the first would be taken for a key.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use crate::terminal::{program::program, quote::quote};
+use crate::{
+    bucket_hint::is_bucket_name,
+    terminal::{program::program, quote::quote},
+};
 use client::{Error, Kind};
 
-/// Maximum number of names in an example.
+/// More names than this are replaced by a wildcard in an example, if there is one for them.
 const NAMES_MAX: usize = 4;
 /// Placeholder in examples for the prefix that the user has not named.
 const SOME_PREFIX: &str = "photos/";
@@ -50,8 +54,7 @@ pub fn no_prefix_error(words: &[&Path]) -> Error {
             return Error::new(Kind::Usage, message, next);
         }
         [folder] if folder.is_dir() => {
-            let name = folder.file_name().map(|name| format!("{}/", name.to_string_lossy()));
-            let line = upload_contents_command(folder, name.as_deref().unwrap_or(SOME_PREFIX));
+            let line = upload_contents_command(folder, &prefix_for(folder));
             let message = "upload needs a prefix to store the files of a folder below";
             return Error::new(Kind::Usage, message, format!("give a destination: {line}"));
         }
@@ -86,16 +89,17 @@ pub fn upload_file_command(key: &Path, file: &Path) -> String {
     format!("{} upload{dashes} {} {}", program(), shell_word(key), shell_word(file))
 }
 
-/// Returns the command line that stores these files below a prefix. It names at most `NAMES_MAX` of them.
+/// Returns the command line that stores these files below a prefix.
 pub fn upload_files_command(words: &[&Path], prefix: &str) -> String {
     let prefix = quote(prefix);
-    let names = words.iter().take(NAMES_MAX).map(|path| shell_word(path)).collect::<Vec<_>>().join(" ");
-    let more = if words.len() > NAMES_MAX { " ..." } else { "" };
+    let wildcard = if words.len() > NAMES_MAX { wildcard_for(words) } else { None };
+    let names =
+        wildcard.unwrap_or_else(|| words.iter().map(|path| shell_word(path)).collect::<Vec<_>>().join(" "));
     if words.iter().any(|path| starts_with_dash(path)) {
         // Such a name would be taken for an option.
-        format!("{} upload --to {prefix} -- {names}{more}", program())
+        format!("{} upload --to {prefix} -- {names}", program())
     } else {
-        format!("{} upload {names}{more} --to {prefix}", program())
+        format!("{} upload {names} --to {prefix}", program())
     }
 }
 
@@ -103,6 +107,37 @@ pub fn upload_files_command(words: &[&Path], prefix: &str) -> String {
 /// or its name would become a part of the keys.
 pub fn upload_contents_command(folder: &Path, prefix: &str) -> String {
     upload_files_command(&[&folder.join("")], prefix)
+}
+
+/// Returns a wildcard such as `card/*.JPG` that matches exactly these files, if there is one.
+fn wildcard_for(files: &[&Path]) -> Option<String> {
+    let first = files.first()?;
+    let folder = first.parent()?;
+    let entries = Path::new(".").join(folder).read_dir().ok()?;
+    let names =
+        entries.map(|entry| entry.map(|entry| entry.file_name())).collect::<Result<Vec<_>, _>>().ok()?;
+
+    let wanted: BTreeSet<_> = files.iter().map(|file| file.to_path_buf()).collect();
+    let matches_exactly = |suffix: &String| {
+        // The shell's `*` skips hidden files.
+        let is_match = |name: &[u8]| !name.starts_with(b".") && name.ends_with(suffix.as_bytes());
+        let matches = names.iter().filter(|name| is_match(name.as_bytes())).map(|name| folder.join(name));
+        matches.collect::<BTreeSet<_>>() == wanted
+    };
+    let extension = first.extension().map(|extension| format!(".{}", extension.to_string_lossy()));
+    let suffix = extension.into_iter().chain([String::new()]).find(matches_exactly)?;
+
+    let quote_part = |text: &str| if text.is_empty() { String::new() } else { quote(text) };
+    Some(format!("{}*{}", quote_part(&folder.join("").to_string_lossy()), quote_part(&suffix)))
+}
+
+/// Suggests a prefix for a folder's contents. It begins with a name that a bucket can have.
+fn prefix_for(folder: &Path) -> String {
+    match folder.file_name().map(OsStr::to_string_lossy) {
+        Some(name) if is_bucket_name(&name) => format!("{name}/"),
+        Some(name) => format!("{SOME_PREFIX}{name}/"),
+        None => SOME_PREFIX.into(),
+    }
 }
 
 fn shell_word(path: &Path) -> String {

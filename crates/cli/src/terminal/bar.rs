@@ -2,7 +2,7 @@
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 
-use crate::terminal::console::Console;
+use crate::terminal::{console::Console, stall_notice};
 
 /// The progress of a single transfer: a spinner until the size is known, and then a bar.
 pub struct TransferBar {
@@ -12,6 +12,12 @@ pub struct TransferBar {
 impl TransferBar {
     pub fn new(console: &Console) -> TransferBar {
         TransferBar { bar: shown(console, "{spinner} {bytes} {bytes_per_sec}") }
+    }
+
+    /// Makes the bar name `awaited` whenever it stands still.
+    pub fn waiting_for(self, awaited: &'static str) -> TransferBar {
+        stall_notice::show_on(&self.bar, move || awaited);
+        self
     }
 
     /// Shows that `done` bytes have been transferred. `total` is `None` while the size is unknown.
@@ -38,6 +44,7 @@ pub(super) fn shown(console: &Console, template: &str) -> ProgressBar {
         .with_finish(ProgressFinish::AndClear)
 }
 
+/// Returns the style of a template, with room for a `stall_notice` in front.
 pub(super) fn style(template: &str) -> ProgressStyle {
-    ProgressStyle::with_template(template).expect("the template is a constant")
+    ProgressStyle::with_template(&format!("{{prefix}}{template}")).expect("the template is a constant")
 }

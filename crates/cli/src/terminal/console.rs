@@ -13,6 +13,7 @@ use crate::{
     terminal::{
         escape::{escape, escape_line, is_bidi_control},
         fit::wrap,
+        program::with_cluster_options,
         text::{counted, precise_size},
     },
 };
@@ -59,8 +60,9 @@ impl Console {
 
     /// Writes prose to stdout, wrapped on a terminal.
     pub fn text(&self, text: &str) -> Result<(), Error> {
+        let text = with_cluster_options(text);
         match self.width() {
-            Some(width) => self.data(wrap(text, width).as_bytes()),
+            Some(width) => self.data(wrap(&text, width).as_bytes()),
             None => self.data(text.as_bytes()),
         }
     }
@@ -104,7 +106,7 @@ impl Console {
     /// Prints a status message, unless the output is quiet or JSON.
     pub fn message(&self, text: &str) {
         if self.shows_messages() {
-            print_stderr(text);
+            print_prose(text);
         }
     }
 
@@ -123,7 +125,7 @@ impl Console {
 
     /// Prints a warning, even with `--quiet`.
     pub fn warn(&self, text: &str) {
-        print_stderr(text);
+        print_prose(text);
     }
 
     /// Prints the reason for a negative answer, such as a missing key, and returns `Exit::No`. `kind` is the
@@ -132,7 +134,7 @@ impl Console {
         if self.is_json() {
             print_stderr(&error_json(kind, &Error::new(Kind::Rejected, text, "")).to_string());
         } else {
-            print_stderr(&format!("rusty-kv: {text}"));
+            print_prose(&format!("rusty-kv: {text}"));
         }
         Exit::No
     }
@@ -147,9 +149,9 @@ impl Console {
         if self.is_json() {
             print_stderr(&error_json(kind_name(error.kind), error).to_string());
         } else if error.next.is_empty() {
-            print_stderr(&format!("rusty-kv: {}", error.message));
+            print_prose(&format!("rusty-kv: {}", error.message));
         } else {
-            print_stderr(&format!("rusty-kv: {}\n  {}", error.message, error.next));
+            print_prose(&format!("rusty-kv: {}\n  {}", error.message, error.next));
         }
         exit
     }
@@ -193,6 +195,11 @@ fn is_plain() -> bool {
     is_unwanted || std::env::var_os("TERM").is_some_and(|term| term == "dumb")
 }
 
+/// Prints a message to stderr, so that the commands in it can be pasted.
+fn print_prose(text: &str) {
+    print_stderr(&with_cluster_options(text));
+}
+
 /// Prints a line to stderr, or drops it if stderr is closed. Control characters are replaced, because text
 /// from the network must not move the cursor or reverse the writing direction.
 fn print_stderr(text: &str) {
@@ -213,7 +220,8 @@ fn kind_name(kind: Kind) -> &'static str {
 }
 
 fn error_json(kind: &str, error: &Error) -> Value {
-    let mut fields = json!({"kind": kind, "message": error.message, "next": error.next});
+    let mut fields =
+        json!({"kind": kind, "message": error.message, "next": with_cluster_options(&error.next)});
     if error.reason != Reason::Unspecified {
         fields["reason"] = error.reason.as_str_name().into();
     }

@@ -8,6 +8,7 @@ use indicatif::ProgressBar;
 use crate::terminal::{
     bar::{shown, style},
     console::Console,
+    stall_notice,
     text::counted,
 };
 
@@ -23,6 +24,8 @@ struct FileCounts {
     done: AtomicU64,
     /// The number of all files; 0 until they have been counted.
     total: AtomicU64,
+    /// The number of local files that are being read ahead of their transfer.
+    reading: AtomicU64,
 }
 
 /// One file's contribution to a `FilesBar`. Its bytes are taken back if the transfer starts again.
@@ -33,9 +36,16 @@ pub struct FileShare {
 }
 
 impl FilesBar {
-    pub fn new(console: &Console) -> FilesBar {
+    /// Creates a bar that names `awaited` whenever it stands still.
+    pub fn new(console: &Console, awaited: &'static str) -> FilesBar {
         let bar = shown(console, "{spinner} {msg} {bytes} {bytes_per_sec}");
-        FilesBar { bar, counts: Arc::default() }
+        let files = FilesBar { bar, counts: Arc::default() };
+
+        let counts = files.counts.clone();
+        stall_notice::show_on(&files.bar, move || {
+            if counts.reading.load(Ordering::Relaxed) > 0 { stall_notice::DISK } else { awaited }
+        });
+        files
     }
 
     /// Creates a bar that is never drawn, for files that are reported individually.
@@ -80,6 +90,14 @@ impl FilesBar {
 }
 
 impl FileShare {
+    /// Awaits a read of the local file. Meanwhile, a bar that stands still names the disk.
+    pub async fn while_reading<T>(&self, read: impl Future<Output = T>) -> T {
+        self.files.counts.reading.fetch_add(1, Ordering::Relaxed);
+        let result = read.await;
+        self.files.counts.reading.fetch_sub(1, Ordering::Relaxed);
+        result
+    }
+
     /// Sets the number of bytes transferred, counted from the beginning of the file.
     pub fn moved(&mut self, moved: u64) {
         match moved.checked_sub(self.moved) {

@@ -9,5 +9,6 @@ pub mod program;
 pub mod prompt;
 pub mod qr;
 pub mod spinner;
+pub mod stall_notice;
 
 pub use transfer::{escape, quote, text};

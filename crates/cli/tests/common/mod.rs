@@ -62,7 +62,7 @@ impl User {
 
         let shown = String::from_utf8(output.stdout).unwrap().replace('\r', "");
         assert_eq!(output.status.code(), Some(code), "{shown}");
-        shown
+        without_addr(&shown)
     }
 
     pub fn run(&self, args: &[&str]) -> Output {
@@ -82,12 +82,19 @@ impl User {
     }
 }
 
-/// Checks that the exit code is `code`, and returns stdout and stderr.
+/// Checks that the exit code is `code`, and returns stdout and stderr. Hints in stderr lose their `--addr`.
 #[track_caller]
 pub fn expect(output: Output, code: i32) -> (Vec<u8>, String) {
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(code), "stderr: {stderr}");
-    (output.stdout, stderr)
+    (output.stdout, without_addr(&stderr))
+}
+
+/// Removes `--addr` from the commands in a message, because its port differs in each run.
+fn without_addr(message: &str) -> String {
+    let Some((before, rest)) = message.split_once("rusty-kv --addr ") else { return message.into() };
+    let (_address, after) = rest.split_once(' ').unwrap();
+    format!("{before}rusty-kv {}", without_addr(after))
 }
 
 /// Syncs a new folder `dir` to the bucket `x`, which holds 1 kB and deletes its oldest objects. The files

@@ -325,7 +325,7 @@ async fn ca_rotation() {
         assert_eq!(expect_exit(&boards.ask(friend, 2, &["get", "gate"]), 0), "open", "{friend}");
     }
     let locked_out = expect_exit(&boards.ask("absent", 0, &["--timeout", "2s", "get", "gate"]), 5);
-    assert!(locked_out.contains("rusty-kv login"), "{locked_out}");
+    assert!(locked_out.contains(" login TOKEN"), "{locked_out}");
 
     // Waiting longer does not help, whichever other nodes are down.
     boards.nodes[2].kill();
@@ -337,7 +337,7 @@ async fn ca_rotation() {
             5,
         );
         assert!(
-            ended.contains("rusty-kv login") && begun.elapsed() < Duration::from_secs(45),
+            ended.contains(" login TOKEN") && begun.elapsed() < Duration::from_secs(45),
             "after {:?}: {ended}",
             begun.elapsed()
         );
@@ -479,10 +479,7 @@ async fn removed_board_must_be_wiped() {
     boards.nodes[2].start();
     expect_exit(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
     let removed = expect_exit(&boards.ask("admin", 0, &["member", "remove", "board3", "--yes"]), 0);
-    assert!(
-        removed.contains("card of board3") && removed.contains("rusty-kv ca rotate --finish"),
-        "{removed}"
-    );
+    assert!(removed.contains("card of board3") && removed.contains(" ca rotate --finish"), "{removed}");
 
     // The removed node continues to run but has no authority. A client that contacts it first goes on to the
     // other nodes.

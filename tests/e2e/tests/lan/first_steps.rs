@@ -128,10 +128,10 @@ fn each_phone_has_its_own_access_key() {
         let upload = |phone, key| send(phone, &format!("-/upload?key={key}"), &["--data-binary", "picture"]);
         assert_eq!([upload("anna", "photos/1"), upload("ben", "photos/2")], ["200", "403"]);
 
-        assert!(cluster.cli(&["login", "revoke", "anna"], 1).ends_with(": rusty-kv key revoke anna\n"));
+        assert!(cluster.cli(&["login", "revoke", "anna"], 1).ends_with(" key revoke anna\n"));
         let login = object(&cluster, &["login", "list"]);
         let hint = cluster.cli(&["key", "revoke", login["name"].as_str().unwrap()], 1);
-        assert!(hint.contains(": rusty-kv login revoke "), "{hint}");
+        assert!(hint.contains(" login revoke "), "{hint}");
 
         assert_eq!(send("anna", "photos/1", &[]), "200");
         cluster.cli(&["key", "revoke", "anna"], 0);

@@ -114,7 +114,7 @@ async fn cameras_come_first_and_a_day_plays() {
     fill(&cluster.endpoints(&writer)[0]).await;
     let beach = photographs(&cluster, &[12]).remove(0);
     let upload = ["upload", "beach/sea", beach.to_str().unwrap()];
-    assert!(cluster.cli(&upload, 0).contains("rusty-kv bucket create beach"));
+    assert!(cluster.cli(&upload, 0).contains(" bucket create beach"));
 
     let mut session = PageSession::begin(&cluster, DESKTOP, 1, &reader).await;
     session.logs_in_by_key().await;

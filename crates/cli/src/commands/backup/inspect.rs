@@ -12,6 +12,7 @@ use crate::{
         console::Console,
         escape::escape,
         files_bar::FilesBar,
+        stall_notice,
         text::{clean, counted, size, table},
     },
 };
@@ -90,7 +91,7 @@ fn row(backup: &ListedBackup) -> [String; 7] {
 
 /// Verifies all backups in `dir`. Fails if a file is damaged or missing, or if no backup is complete.
 pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
-    let bar = FilesBar::new(console);
+    let bar = FilesBar::new(console, stall_notice::DISK);
     let progress = on_terminal(console, &bar);
     let report = spawn_blocking(move || verify(&Repository::open(&dir, OpenMode::Verify)?, &*progress)).await;
     let report = report.expect("reading files does not panic")?;

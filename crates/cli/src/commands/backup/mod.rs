@@ -33,6 +33,7 @@ use crate::{
         escape::escape,
         files_bar::FilesBar,
         program::program,
+        stall_notice,
         text::{counted, rate, size},
     },
 };
@@ -86,7 +87,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     });
     let (repository, pruner) = opened.await.expect("reading files does not panic")?;
 
-    let bar = FilesBar::new(console);
+    let bar = FilesBar::new(console, stall_notice::CLUSTER_OR_DISK);
     let saver = Saver {
         source: match &source {
             ReadSource::Cluster(client) => save::BackupSource::Cluster(client),

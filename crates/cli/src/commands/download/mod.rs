@@ -28,7 +28,7 @@ use crate::{
     json_output,
     operands::escaped_key::resolve_key,
     settings::Settings,
-    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
+    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, stall_notice},
 };
 use client::{Client, Error, Kind, Meta, Sink, standard};
 use hints::DownloadArgs;
@@ -215,7 +215,7 @@ async fn download_prefix(
     mounts::check_listed(folder)?;
     let is_new_folder = !folder.exists();
 
-    let bar = FilesBar::new(console);
+    let bar = FilesBar::new(console, stall_notice::CLUSTER_OR_DISK);
     if bar.is_shown()
         && let Some(client) = source.cluster()
     {

@@ -21,7 +21,9 @@ use crate::{
     files::{report::TransferReport, with_transfer_timeout},
     interrupt::unless_interrupted,
     settings::Settings,
-    terminal::{backup_progress::on_terminal, console::Console, escape::escape, files_bar::FilesBar},
+    terminal::{
+        backup_progress::on_terminal, console::Console, escape::escape, files_bar::FilesBar, stall_notice,
+    },
 };
 use confirm::{Replacements, must_ask};
 use tally::RestoreTally;
@@ -89,6 +91,10 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let result = unless_interrupted(run.write_to_cluster(&client)).await?;
     run.bar.clear();
 
+    if !matches!(result, Some(Ok(_))) {
+        let changes = &mut run.report.changes;
+        changes.replacing.iter().for_each(|key| changes.replaced.add_uncertain(key));
+    }
     if run.report.too_old > 0 {
         run.report.warn_of_old(console);
     }
@@ -115,7 +121,8 @@ impl RestoreRun<'_> {
 
     /// Shows the progress bar and restarts the clock, so that the rate leaves out the wait for the user.
     fn begin_writing(&mut self) {
-        self.bar = FilesBar::new(self.console);
+        let awaited = if self.args.to.is_some() { stall_notice::DISK } else { stall_notice::CLUSTER_OR_DISK };
+        self.bar = FilesBar::new(self.console, awaited);
         self.started_at = Instant::now();
     }
 
