@@ -48,6 +48,13 @@ pub async fn connect_unchecked(settings: &Settings) -> Result<Client, Error> {
     connect_unchecked_with(settings, true).await
 }
 
+/// Returns whether this board's node admits this user to the `wanted` cluster.
+async fn can_log_in_locally(wanted: Option<&str>, timeout: Duration) -> bool {
+    let Some(socket) = socket::present() else { return false };
+    let login = admission::log_in_locally(&socket, timeout).await;
+    login.is_ok_and(|login| matches_cluster(wanted, &login.cluster_name, Some(login.cluster_id)))
+}
+
 /// Chooses a login, and connects. In order of preference, that is the login in the settings, one of the
 /// user's saved logins, or one from this board's node.
 async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
@@ -60,8 +67,10 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
 
     // A user who names the socket of a node means that node, even if there are logins to other clusters.
     let is_node_named = peers.is_none() && settings.cluster.is_none() && socket::is_named();
+    let is_node_preferred =
+        peers.is_none() && socket::is_preferred() && can_log_in_locally(wanted, options.timeout / 2).await;
     options.login = match (&settings.login, Logins::of_user()) {
-        (None, Some(logins)) if !is_node_named => {
+        (None, Some(logins)) if !is_node_named && !is_node_preferred => {
             let mut candidates = logins.matching(wanted)?;
             if candidates.is_empty()
                 && let Some(name) = wanted.and_then(remembered_name)

@@ -68,16 +68,16 @@ mod undo;
 
 use std::ffi::OsString;
 
-use client::{Error, Logins};
+use client::Error;
 use proto::v1::Reason;
 use transfer::bucket_rules;
 
 pub use commands::parsing::{command, completion_script};
 use commands::{Verb, doctor::Doctor, ends_itself, lock, parsing, run};
 use interrupt::interrupted;
-use local_node::socket;
+use local_node::{advice::explain_refusal, socket};
 use settings::Settings;
-use terminal::console::Console;
+use terminal::{console::Console, program::set_cluster_options};
 
 /// Runs the command line `argv` (with the program's name first) and returns the exit code.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
@@ -115,6 +115,7 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
         }
     };
     let console = Console::new(settings.output, settings.quiet);
+    set_cluster_options(args.global.addr.as_deref(), args.global.cluster.as_deref());
 
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = match runtime {
@@ -125,12 +126,12 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     // A signal cancels the command, unless the command handles signals itself.
     let ends_itself = ends_itself(&args.verb);
     let is_read = matches!(args.verb, Verb::Get(_) | Verb::Download(_) | Verb::List(_) | Verb::Backup(_));
-    let explain = |error| suggest_stale_read(explain_stopped_node(error, &settings), is_read);
     let exit = runtime.block_on(async {
         tokio::select! {
-            result = run(args.verb, &settings, &console) => {
-                result.unwrap_or_else(|error| console.fail(&explain(error)))
-            }
+            result = run(args.verb, &settings, &console) => match result {
+                Ok(exit) => exit,
+                Err(error) => console.fail(&suggest_stale_read(explain_refusal(error, &settings).await, is_read)),
+            },
             signal = interrupted(), if !ends_itself => match signal {
                 Ok(()) => console.interrupted(),
                 Err(error) => console.fail(&error),
@@ -140,21 +141,6 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
 
     shutdown::shut_down(runtime);
     exit.code()
-}
-
-/// Rewords a permission error whose real cause is that this board's node is stopped. Root gets access through
-/// that node, so without it the other nodes ask for a login.
-fn explain_stopped_node(error: Error, settings: &Settings) -> Error {
-    let has_logged_in = || Logins::of_user().is_some_and(|logins| !logins.load().is_empty());
-    let is_unauthenticated =
-        error.reason == Reason::Permission && settings.peers.is_none() && !has_logged_in();
-    if !is_unauthenticated || !socket::is_missing_service() {
-        return error;
-    }
-
-    let message =
-        format!("the node of this board is stopped, and root logs in through it ({})", error.message);
-    Error { message, next: socket::START.into(), ..error }
 }
 
 /// Adds the advice to use `--stale` to the error of a read that found no leader.

@@ -60,6 +60,12 @@ pub fn is_named() -> bool {
     named().is_some()
 }
 
+/// Whether a login through the socket takes precedence over stored ones. The units of backups and mirrors ask
+/// for that. They cannot name the socket, because they also run on machines that are no members.
+pub fn is_preferred() -> bool {
+    env::var_os("RUSTY_KV_PREFER_SOCKET").is_some_and(|value| value == "1")
+}
+
 fn named() -> Option<PathBuf> {
     let in_environment = || env::var_os("RUSTY_KV_SOCKET").filter(|path| !path.is_empty()).map(PathBuf::from);
     COMMAND_LINE_SOCKET.get().cloned().or_else(in_environment)

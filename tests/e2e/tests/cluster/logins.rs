@@ -29,6 +29,13 @@ impl User {
         (user, token)
     }
 
+    /// Lets the user find this node's socket at a default path, as root does on a board.
+    fn link_socket(&self, node: &e2e::Node) {
+        let dir = self.home.join(".local/state/rusty-kv/50051");
+        fs::create_dir_all(&dir).unwrap();
+        std::os::unix::fs::symlink(node.socket(), dir.join("control.sock")).unwrap();
+    }
+
     fn run(&self, args: &[&str]) -> Output {
         self.run_at(&self.addresses, args)
     }
@@ -188,7 +195,7 @@ async fn logout_revokes_and_token_revoke_does_not() {
 
     cluster.nodes.iter_mut().for_each(e2e::Node::kill);
     let said = expect_exit(&second.run(&["--timeout", "1s", "logout"]), 0);
-    assert!(said.contains("is deleted") && said.contains("rusty-kv login revoke "), "{said}");
+    assert!(said.contains("is deleted") && said.contains(" login revoke "), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -282,4 +289,34 @@ async fn stolen_card_is_locked_out() {
     let desk = User::new(&cluster, "desk");
     expect_exit(&desk.run(&["login", &token]), 0);
     expect_exit(&desk.run(&["set", "key", "value"]), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn refusals_on_a_board_name_their_cause() {
+    let cluster = closed_cluster("board-refusals").await;
+    let root = User::new(&cluster, "root");
+    root.link_socket(&cluster.nodes[0]);
+    let as_admin = ["login", "list"];
+    let in_unit = |user: &User, args: &[&str]| {
+        client_command(&user.home, args).env("RUSTY_KV_PREFER_SOCKET", "1").output().unwrap()
+    };
+
+    let token = token_in(&cluster.cli(&["token", "new", "--client", "--role", "read"], 0));
+    assert!(expect_exit(&root.run(&["login", &token]), 0).contains(" logout`"));
+    assert!(expect_exit(&client(&root.home, &as_admin), 5).contains("rusty-kv logout"));
+    expect_exit(&in_unit(&root, &as_admin), 0);
+    expect_exit(&client(&root.home, &["logout"]), 0);
+    expect_exit(&client(&root.home, &as_admin), 0);
+
+    // A board that is no member has only its login.
+    let mut blank = Cluster::new("board-blank", 1, Discovery::Mdns);
+    blank.nodes[0].args = ["--interface", "lo"].map(String::from).into();
+    blank.start();
+    let outsider = User::new(&cluster, "outsider");
+    outsider.link_socket(&blank.nodes[0]);
+    let refusal = async || expect_exit(&outsider.run(&["list"]), 5);
+    eventually(30, "the advice is to join", refusal, |refusal| refusal.contains("cluster join")).await;
+    assert!(!expect_exit(&outsider.run(&["login", &token]), 0).contains("logout"));
+    expect_exit(&in_unit(&outsider, &["list"]), 0);
 }

@@ -21,9 +21,9 @@ use super::{
 use crate::{
     bucket_hint,
     connect::connect_with,
-    explain_stopped_node,
     files::{eviction::max_bytes, with_transfer_timeout},
     json_output,
+    local_node::advice::explain_refusal,
     settings::Settings,
     terminal::{
         console::Console,
@@ -104,7 +104,7 @@ impl<'a> Uploader<'a> {
             // Reconnect: the nodes may have other addresses by now, and the user another login.
             self.client = None;
             if outage.should_report(error.reason.as_str_name(), Instant::now()) {
-                let error = explain_stopped_node(error, self.settings);
+                let error = explain_refusal(error, self.settings).await;
                 let waiting = counted(self.spool.count(), "picture");
                 let message = format!("keeping {waiting} in the spool: {}", error.message);
                 // The advice for an unknown outcome is about repeating the request, which this loop does.

@@ -28,7 +28,7 @@ use self::{
 use crate::{
     connect::connect,
     exit::Exit,
-    explain_stopped_node,
+    local_node::advice::explain_refusal,
     settings::Settings,
     terminal::{
         console::Console,
@@ -92,7 +92,7 @@ pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<
         result = wait_for_lock(settings, &args, deadline, console) => result,
         _ = signals.interrupted() => Err(Error::new(Kind::NotExecuted, "interrupted before the command ran", "")),
     };
-    let Some(lock) = or_report(result, settings, console) else { return Ok(NEVER_RAN) };
+    let Some(lock) = or_report(result, settings, console).await else { return Ok(NEVER_RAN) };
 
     Ok(match run_locked(&args, lock, LeftoverPolicy::Await, &mut signals, console).await {
         CommandEnd::Ended { code, .. } => Exit::Passed(code),
@@ -110,7 +110,7 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
             result = campaign(&args, settings, console) => result,
             _ = signals.interrupted() => return Ok(Exit::Done),
         };
-        let Some(lock) = or_report(result, settings, console) else { return Ok(NEVER_RAN) };
+        let Some(lock) = or_report(result, settings, console).await else { return Ok(NEVER_RAN) };
 
         let started_at = Instant::now();
         match run_locked(&args, lock, LeftoverPolicy::End, &mut signals, console).await {
@@ -146,8 +146,14 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
 
 /// Returns the value, or prints the error and returns `None`. The error is not propagated, because its exit
 /// code could be mistaken for the command's.
-fn or_report<T>(result: Result<T, Error>, settings: &Settings, console: &Console) -> Option<T> {
-    result.map_err(|error| console.fail(&explain_stopped_node(error, settings))).ok()
+async fn or_report<T>(result: Result<T, Error>, settings: &Settings, console: &Console) -> Option<T> {
+    match result {
+        Ok(value) => Some(value),
+        Err(error) => {
+            console.fail(&explain_refusal(error, settings).await);
+            None
+        }
+    }
 }
 
 /// Waits for the lock, however long the cluster is unavailable: a service may start before the cluster does.

@@ -16,6 +16,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output::login_id,
+    local_node::advice::logout_advice,
     operands::given_token,
     settings::Settings,
     terminal::{console::Console, text::clean},
@@ -71,6 +72,9 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
         console.message(&format!(
             "it replaces another login here; copies of that one work until `rusty-kv login revoke {id}`"
         ));
+    }
+    if let Some(advice) = logout_advice().await {
+        console.warn(&format!("rusty-kv: warning: {advice}"));
     }
     Ok(Exit::Done)
 }

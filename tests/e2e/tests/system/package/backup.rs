@@ -43,7 +43,10 @@ async fn nightly_backup() {
 
     come_by_timer(board).await;
     board.exec(&["rusty-kv", "set", "gate", "open"], 0);
+    // The unit ignores a login that root has stored.
+    board.exec(&["sh", "-c", "$(rusty-kv token new --client --role read --prefix other/)"], 0);
     let printed = back_up(board, 0);
+    board.exec(&["rusty-kv", "logout"], 0);
     assert!(printed.contains("2 keys") && printed.contains("new: 1 file "), "the image is there: {printed}");
 
     fail_without_disk(board);

@@ -1,0 +1,64 @@
+//! Explains refusals whose cause is on this board.
+//!
+//! Root gets access through the board's own node. That fails if the node is stopped or has joined no cluster,
+//! and it is not tried if root has a stored login. The nodes that refuse root cannot know any of this.
+
+use std::time::Duration;
+
+use client::{Error, Logins, Reason, admission};
+
+use super::socket;
+use crate::settings::Settings;
+
+/// How long a message waits for this board's node.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+
+const JOIN: &str = "run `sudo rusty-kv token new` on a member, and here the line that it prints: \
+                    sudo rusty-kv cluster join TOKEN";
+
+/// Rewords a refusal if its real cause is on this board. Returns any other error unchanged.
+pub async fn explain_refusal(error: Error, settings: &Settings) -> Error {
+    if !matches!(error.reason, Reason::Permission | Reason::NotAdmitted) {
+        return error;
+    }
+
+    if Logins::of_user().is_some_and(|logins| !logins.load().is_empty()) {
+        let Some(advice) = logout_advice().await else { return error };
+        return Error { next: format!("{}\n  {advice}", error.next).trim_start().into(), ..error };
+    }
+    if error.reason != Reason::Permission {
+        return error;
+    }
+
+    if settings.peers.is_none() && socket::is_missing_service() {
+        let message =
+            format!("the node of this board is stopped, and root logs in through it ({})", error.message);
+        return Error { message, next: socket::START.into(), ..error };
+    }
+    if is_in_no_cluster().await {
+        let message = format!("this board has not joined a cluster ({})", error.message);
+        return Error { message, next: JOIN.into(), ..error };
+    }
+    error
+}
+
+/// Returns the advice for a user whose stored login hides the admin role that this board's node would give
+/// them. Returns `None` if it would give none, or if the socket is named, which no login hides.
+pub async fn logout_advice() -> Option<String> {
+    if socket::is_named() {
+        return None;
+    }
+    admission::log_in_locally(&socket::present()?, NODE_TIMEOUT).await.ok()?;
+
+    let (user, sudo) =
+        if rustix::process::geteuid().is_root() { ("root", "sudo ") } else { ("this user", "") };
+    Some(format!(
+        "on this board, {user} is an admin without a login, but a stored login takes precedence; \
+         `{sudo}rusty-kv logout` removes it"
+    ))
+}
+
+async fn is_in_no_cluster() -> bool {
+    let Some(socket) = socket::present() else { return false };
+    admission::local_status(&socket, NODE_TIMEOUT).await.is_ok_and(|status| status.cluster_id.is_empty())
+}
