@@ -113,7 +113,7 @@ fn create(path: PathBuf, mode: u32) -> io::Result<Option<PartialFile>> {
     // Another download that looks for leftovers may have taken this file for one before it was locked. On a
     // file system without locks, a leftover looks like a running download, so nothing is removed there.
     let is_taken = flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK);
-    Ok((!is_taken && is_at(&file, &path)).then_some(PartialFile { file, path: Some(path) }))
+    Ok((!is_taken && is_at(&file, &path)).then(|| PartialFile { file, path: Some(path) }))
 }
 
 /// Removes the file at `path`, unless a running download holds its lock.
