@@ -107,7 +107,7 @@ impl Node {
     }
 
     /// Does a leader's periodic work: checks whether to step down or to transfer leadership, tracks how far
-    /// the peers lag, and sends the heartbeat when it is due.
+    /// the peers lag, and sends the heartbeat or a new commit index when they are due.
     pub(crate) fn tick_leader(&mut self) {
         if !self.is_quorum_active_at(self.now) {
             self.become_follower(None);
@@ -149,6 +149,19 @@ impl Node {
         if now >= leader.heartbeat_deadline {
             self.heartbeat();
             self.send_timeout_now_if_caught_up();
+        }
+        self.announce_commit();
+    }
+
+    /// Sends the commit index to the peers that wait for it, so that their watches need not wait for the next
+    /// heartbeat. This happens at a tick, and not at each commit, because under load the next append carries
+    /// the index anyway.
+    fn announce_commit(&mut self) {
+        let Role::Leader(leader) = &self.role else { return };
+        let waiting = leader.peers.iter().filter(|(_, peer)| peer.awaits_commit(self.commit_index));
+        let peers: Vec<NodeId> = waiting.map(|(id, _)| *id).collect();
+        for peer in peers {
+            self.probe(peer);
         }
     }
 

@@ -194,11 +194,16 @@ impl Node {
         }
     }
 
-    /// Returns how many of the next ticks bring no heartbeat, no election and no loss of the quorum. A driver
+    /// Returns how many of the next ticks bring no message, no election and no loss of the quorum. A driver
     /// without input may report these ticks together. That delays all other timers by less than one heartbeat
     /// interval.
     pub fn idle_ticks(&self) -> u64 {
         let due = match &self.role {
+            Role::Leader(leader)
+                if leader.peers.values().any(|peer| peer.awaits_commit(self.commit_index)) =>
+            {
+                self.now
+            }
             Role::Leader(leader) if self.is_quorum_active_at(leader.heartbeat_deadline) => {
                 leader.heartbeat_deadline
             }

@@ -190,6 +190,11 @@ impl Progress {
         Validity::Valid
     }
 
+    /// Whether the peer holds entries up to `commit` of which it has not been told that they are committed.
+    pub fn awaits_commit(&self, commit: Index) -> bool {
+        self.sent_commit < commit.min(self.match_index)
+    }
+
     /// The index at which the peer counts towards a commit.
     pub fn counted_index(&self) -> Index {
         if self.forgot { 0 } else { self.match_index }

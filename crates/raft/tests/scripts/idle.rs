@@ -1,6 +1,6 @@
 //! How long a driver may wait before it reports the ticks that have passed.
 
-use raft::RoleName;
+use raft::{Message, RoleName};
 
 use crate::member::{Member, heartbeat, id};
 
@@ -21,6 +21,8 @@ fn a_leader_wakes_for_each_heartbeat_and_to_step_down() {
     for offset in 0..5 {
         let mut member = Member::of(3);
         member.lead();
+        // The leader first announces the commit of its no-op.
+        sleep(&mut member);
         sleep(&mut member);
         assert_eq!(sleep(&mut member), 5);
         assert_eq!(member.appends_to(2).len(), 1);
@@ -33,6 +35,21 @@ fn a_leader_wakes_for_each_heartbeat_and_to_step_down() {
         }
         assert_eq!(silence, 31);
     }
+}
+
+#[test]
+fn a_commit_is_announced_at_the_next_tick_to_the_peers_that_have_the_entry() {
+    let mut member = Member::of(3);
+    member.lead();
+    sleep(&mut member);
+    let index = member.propose("a");
+    member.sync();
+    member.all_hold(&[2]);
+
+    assert_eq!(sleep(&mut member), 1);
+    let sent = member.take_sent();
+    assert!(matches!(&sent[..], [(2, _, Message::Append(append))] if append.commit == index), "{sent:?}");
+    assert!(sleep(&mut member) > 1, "it is announced only once");
 }
 
 #[test]
