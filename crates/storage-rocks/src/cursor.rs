@@ -1,7 +1,8 @@
 //! Iterates over a range of keys in either direction, reading past damaged values and skipping known gaps.
 //!
 //! A *gap* is a range with many tombstones and no keys (see `tombstone_ranges`). The gaps divide the scanned
-//! range into *sections*, and each section gets its own RocksDB iterator.
+//! range into *sections*, and each section gets its own RocksDB iterator. A section of a single key is looked
+//! up instead, because an iterator seeks in every table, whereas a lookup skips most by their filters.
 
 use rocksdb::{DBRawIterator, ErrorKind, ReadOptions};
 use storage::{Error, Pair};
@@ -9,7 +10,7 @@ use storage::{Error, Pair};
 use crate::{
     damaged_values::{SnapshotView, is_value_damage},
     engine_error,
-    tombstone_ranges::{KeyRange, TOMBSTONES_MAX},
+    tombstone_ranges::{KeyRange, TOMBSTONES_MAX, is_single_key, successor},
 };
 
 #[derive(Clone, Copy)]
@@ -92,7 +93,7 @@ impl<'a> Cursor<'a> {
             self.new_gap = Some(match (iterator.key(), self.direction) {
                 (None, _) => start..end,
                 (Some(key), Direction::Forward) => start..key.to_vec(),
-                (Some(key), Direction::Reverse) => [key, &[0]].concat()..end,
+                (Some(key), Direction::Reverse) => successor(key)..end,
             });
         }
         iterator
@@ -100,6 +101,11 @@ impl<'a> Cursor<'a> {
 
     /// Returns the next pair of the section, or `None` at its end.
     fn advance(&mut self) -> Result<Option<Pair>, Error> {
+        let KeyRange { start, end } = &self.section;
+        if is_single_key(start, end) {
+            return Ok(self.view.get(start)?.map(|value| (start.clone(), value)));
+        }
+
         let mut iterator = match self.iterator.take() {
             Some(mut iterator) => {
                 match self.direction {

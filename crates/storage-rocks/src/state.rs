@@ -319,7 +319,7 @@ impl StateStore for RocksState {
         let deleted_sizes = self.dead_bytes.take_expected();
         let mut prefixed = vec![DATA_PREFIX];
         let mut puts = 0;
-        let gaps_guard = self.tombstone_ranges.begin_write();
+        let mut gaps_guard = self.tombstone_ranges.begin_write();
 
         for (key, write) in last_of_each_key(writes) {
             prefixed.truncate(1);
@@ -341,13 +341,15 @@ impl StateStore for RocksState {
                         self.dead_bytes.record_read(hash, *size);
                     }
                     self.dead_bytes.record_write(&prefixed, hash, 0);
+                    gaps_guard.delete(&prefixed);
                     batch.delete(&prefixed);
                 }
             }
         }
 
         self.write_with_totals(batch)?;
-        drop((gaps_guard, filters));
+        gaps_guard.finish();
+        drop(filters);
 
         // This may start the build of a new filter.
         if let Some(key_filter) = &self.key_filter {

@@ -4,9 +4,13 @@
 //! which may be months away, and RocksDB steps over each of them in every scan from the beginning of the
 //! camera's folder. Compacting sooner would rewrite all tables each time.
 //!
+//! A queue with random ids writes each job among its tombstones. So a new key splits its gap, and its deletion
+//! joins the two parts again. Gaps with only one key between each two of them form a *chain*.
+//!
 //! Invariants:
 //! - a range is added only if it is empty while no batch is being written;
-//! - a key's position is removed from the ranges before the key is written;
+//! - a key's position is removed from the ranges before the key is written, and returns to them only after
+//!   its deletion is written;
 //! - a snapshot is taken together with the ranges. So it has no key in any of them.
 
 use std::{
@@ -20,6 +24,9 @@ use storage::Error;
 pub(super) const TOMBSTONES_MAX: u64 = 256;
 /// Beyond this number, all ranges are forgotten. Those that are still in use are found again.
 const GAPS_MAX: usize = 1_024;
+/// When a new key has a chain of this many gaps before it, they are forgotten. A camera would otherwise leave
+/// a gap without tombstones behind each picture.
+const CHAIN_GAPS_MAX: usize = 32;
 
 pub(super) type KeyRange = Range<Vec<u8>>;
 
@@ -36,7 +43,7 @@ pub(super) struct TombstoneRanges {
 struct RangeLists {
     /// The confirmed gaps, in ascending order. No two of them touch.
     known: Arc<Vec<KeyRange>>,
-    /// The range that `add` is checking, if any. A write into it shrinks it, like a confirmed gap.
+    /// The range that `add` is checking, if any. A write into it leaves only the part after the key.
     candidate: Option<KeyRange>,
 }
 
@@ -47,13 +54,14 @@ impl TombstoneRanges {
         (take_snapshot(), lists.known.clone())
     }
 
-    /// Begins a batch. The caller reports each key that gets a value to [`BatchGuard::put`], and holds the
-    /// guard until the batch is in the database.
+    /// Begins a batch. The caller reports each key that gets a value to [`BatchGuard::put`], and each
+    /// deleted key to [`BatchGuard::delete`]. It reports no key twice, and calls [`BatchGuard::finish`] when the
+    /// batch is in the database.
     pub fn begin_write(&self) -> BatchGuard<'_> {
         let _writing = lock(&self.writing);
         let lists = lock(&self.lists);
         let has_gaps = !lists.known.is_empty() || lists.candidate.is_some();
-        BatchGuard { _writing, lists: has_gaps.then_some(&self.lists) }
+        BatchGuard { _writing, lists: has_gaps.then_some(&self.lists), deleted: Vec::new() }
     }
 
     /// Adds a range that was empty in an earlier snapshot, if `is_empty` confirms that it still is. That
@@ -78,7 +86,6 @@ impl TombstoneRanges {
         let mut lists = lock(&self.lists);
         if let Some(gap) = lists.candidate.take()
             && has_no_keys
-            && !gap.is_empty()
         {
             insert(Arc::make_mut(&mut lists.known), gap);
         }
@@ -90,33 +97,73 @@ pub(super) struct BatchGuard<'a> {
     _writing: MutexGuard<'a, ()>,
     /// `None` if there are no gaps and no candidate. Neither can appear while this guard is held.
     lists: Option<&'a Mutex<RangeLists>>,
+    /// The batch's deleted keys at which a gap ends.
+    deleted: Vec<Vec<u8>>,
 }
 
 impl BatchGuard<'_> {
-    /// Removes `key` from the gap that contains it, if any. Only the part after the key is kept, because that
-    /// is where the next camera's tombstones are.
+    /// Splits the gap that contains `key`, if any.
     pub fn put(&self, key: &[u8]) {
         let Some(mut lists) = self.lists.map(lock) else { return };
         let has_key = |gap: &KeyRange| &gap.start[..] <= key && key < &gap.end[..];
-        let successor = || [key, &[0]].concat();
 
         if let Some(candidate) = lists.candidate.as_mut().filter(|gap| has_key(gap)) {
-            candidate.start = successor();
+            candidate.start = successor(key);
         }
 
         let at = lists.known.partition_point(|gap| &gap.end[..] <= key);
         if lists.known.get(at).is_some_and(has_key) {
-            let known = Arc::make_mut(&mut lists.known);
-            known[at].start = successor();
-            if known[at].is_empty() {
-                known.remove(at);
-            }
+            split(Arc::make_mut(&mut lists.known), at, key);
+        }
+    }
+
+    /// Notes that the batch deletes `key`. The gaps do not change yet, because snapshots still have the key.
+    pub fn delete(&mut self, key: &[u8]) {
+        let Some(lists) = self.lists.map(lock) else { return };
+        if lists.known.binary_search_by(|gap| gap.end[..].cmp(key)).is_ok() {
+            self.deleted.push(key.to_vec());
+        }
+    }
+
+    /// Ends a batch that is in the database, and extends the gaps over its deleted keys.
+    pub fn finish(self) {
+        let Some(mut lists) = self.lists.map(lock) else { return };
+        for key in self.deleted {
+            let end = successor(&key);
+            insert(Arc::make_mut(&mut lists.known), key..end);
         }
     }
 }
 
+/// Returns the smallest key that is greater than `key`.
+pub(super) fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
+/// Returns whether `start` is the only possible key in `start..end`.
+pub(super) fn is_single_key(start: &[u8], end: &[u8]) -> bool {
+    end.strip_suffix(&[0]) == Some(start)
+}
+
+/// Replaces the gap at the index `at` by its parts before and after `key`.
+fn split(known: &mut Vec<KeyRange>, at: usize, key: &[u8]) {
+    let is_chained = |pair: &&[KeyRange]| is_single_key(&pair[0].end, &pair[1].start);
+    let chained_count = known[..=at].windows(2).rev().take_while(is_chained).count();
+    let KeyRange { start, end } = known.remove(at);
+
+    if chained_count + 1 >= CHAIN_GAPS_MAX {
+        known.drain(at - chained_count..at);
+    } else {
+        insert(known, start..key.to_vec());
+    }
+    insert(known, successor(key)..end);
+}
+
 /// Inserts a gap into the sorted list, merging it with those that it touches or overlaps.
 fn insert(known: &mut Vec<KeyRange>, gap: KeyRange) {
+    if gap.is_empty() {
+        return;
+    }
     if known.len() >= GAPS_MAX {
         known.clear();
     }
@@ -161,6 +208,36 @@ mod tests {
             Ok(true)
         });
         assert_eq!(known(&gaps), [gap("m\0", "z")]);
+    }
+
+    #[test]
+    fn key_splits_a_gap_until_its_deletion_is_written() {
+        let gaps = TombstoneRanges::default();
+        gaps.add(gap("a", "z"), |_| Ok(true));
+        gaps.begin_write().put(b"m");
+
+        // This batch fails, and is never finished.
+        gaps.begin_write().delete(b"m");
+        let mut batch = gaps.begin_write();
+        batch.delete(b"m");
+        assert_eq!(known(&gaps), [gap("a", "m"), gap("m\0", "z")]);
+
+        batch.finish();
+        assert_eq!(known(&gaps), [gap("a", "z")]);
+    }
+
+    #[test]
+    fn ascending_keys_leave_few_gaps_and_evict_no_other() {
+        let gaps = TombstoneRanges::default();
+        gaps.add(gap("a", "b"), |_| Ok(true));
+        gaps.add(gap("c", "z"), |_| Ok(true));
+        for number in 0..2 * GAPS_MAX {
+            gaps.begin_write().put(format!("m{number:04}").as_bytes());
+            let known = known(&gaps);
+            assert!(known.len() <= 1 + CHAIN_GAPS_MAX);
+            assert_eq!(known.first(), Some(&gap("a", "b")));
+            assert_eq!(known.last(), Some(&gap(&format!("m{number:04}\0"), "z")));
+        }
     }
 
     /// The check could miss the keys of that batch.

@@ -1,14 +1,17 @@
 //! Tests that reads do not cost more when more is stored or has been deleted. The cost is measured with
 //! RocksDB's per-thread counters.
 
-use std::{collections::BTreeSet, ops::Range};
+use std::{collections::BTreeSet, ops::Range, thread};
 
 use raft::{LogId, Term};
 use rocksdb::{BlockBasedOptions, DB, Options, PerfContext, PerfMetric, WriteBatch};
 use storage::{Scan, StateStore, Write, testing::Scratch};
 
 use super::noise;
-use crate::{RocksState, RocksTuning, tombstone_ranges::TOMBSTONES_MAX};
+use crate::{
+    RocksState, RocksTuning,
+    tombstone_ranges::{TOMBSTONES_MAX, successor},
+};
 
 /// Runs `work`, and returns its result and how much it added to RocksDB's counter `metric`.
 fn measure<T>(metric: PerfMetric, work: impl FnOnce() -> T) -> (T, u64) {
@@ -124,4 +127,93 @@ fn scans_over_gaps_miss_no_key() {
             assert_eq!(scan(&state, range, usize::MAX, true), expected, "round {round}");
         }
     }
+}
+
+/// The ids of a queue's jobs are below this number.
+const JOB_IDS: u32 = 5_000;
+
+fn random_job(round: u64) -> u32 {
+    u32::from_be_bytes(noise(round, 4).try_into().unwrap()) % JOB_IDS
+}
+
+#[test]
+fn queue_with_random_ids_steps_through_its_tombstones_once() {
+    let scratch = Scratch::create();
+    let state = RocksState::open(&scratch, &RocksTuning::default()).unwrap();
+    delete(&state, 0..JOB_IDS);
+    assert!(scan(&state, 0..JOB_IDS, 1, false).is_empty());
+
+    let ((), tombstones) = measure(PerfMetric::InternalDeleteSkippedCount, || {
+        for job in (0..2_000).map(random_job) {
+            put(&state, job..job + 1);
+            assert_eq!(scan(&state, 0..JOB_IDS, usize::MAX, job % 2 == 0), [job]);
+            delete(&state, job..job + 1);
+        }
+    });
+    assert!(tombstones < TOMBSTONES_MAX, "{tombstones}");
+}
+
+/// The queue grows and shrinks, so that gaps are found, split, joined and forgotten. Each scan must return
+/// what the model had after one of the batches that were written while it ran.
+#[test]
+fn scans_beside_a_changing_queue_see_whole_batches() {
+    let mut models = vec![BTreeSet::new(); 2];
+    for round in 0..4_000 {
+        let mut jobs = models.last().unwrap().clone();
+        let jobs_max = if round % 500 < 80 { 80 } else { 3 };
+        while jobs.len() >= jobs_max {
+            let done = *jobs.iter().nth(round as usize % jobs.len()).unwrap();
+            jobs.remove(&done);
+        }
+        jobs.insert(random_job(round));
+        models.push(jobs);
+    }
+
+    let scratch = Scratch::create();
+    let state = RocksState::open(&scratch, &RocksTuning::default()).unwrap();
+    delete(&state, 0..JOB_IDS);
+    let applied = || state.applied().unwrap().index as usize;
+    let check_scan = |is_reverse| {
+        let first = applied();
+        let jobs = BTreeSet::from_iter(scan(&state, 0..JOB_IDS, usize::MAX, is_reverse));
+        assert!(models[first..=applied()].contains(&jobs), "batch {first}: {jobs:?}");
+    };
+
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            for pair in models[1..].windows(2) {
+                let deletes = pair[0].difference(&pair[1]).map(|job| Write::Delete(key(*job)));
+                let puts = pair[1].difference(&pair[0]).map(|job| Write::Put(key(*job), Vec::new()));
+                write(&state, deletes.chain(puts));
+                if applied() % 4 == 0 {
+                    check_scan(false);
+                }
+                if applied() % 1_000 == 0 {
+                    state.flush().unwrap();
+                }
+            }
+        });
+        while !writer.is_finished() {
+            check_scan(true);
+            check_scan(false);
+        }
+    });
+}
+
+/// A read of a separate value makes such a scan.
+#[test]
+fn scan_of_one_key_seeks_in_no_table() {
+    let scratch = Scratch::create();
+    let state = RocksState::open(&scratch, &RocksTuning::default()).unwrap();
+    put(&state, 0..10);
+    state.flush().unwrap();
+
+    let seeks = |end| {
+        let scan = Scan { start: key(5), end: Some(end), max_items: 9, max_bytes: usize::MAX };
+        let (pairs, seeks) = measure(PerfMetric::SeekChildSeekCount, || state.scan(&scan).unwrap());
+        assert_eq!(pairs, [(key(5), Vec::new())]);
+        seeks
+    };
+    assert!(seeks(key(6)) > 0);
+    assert_eq!(seeks(successor(&key(5))), 0);
 }
