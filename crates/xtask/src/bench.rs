@@ -6,6 +6,8 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
 
+use bench_options::Part;
+
 use crate::apt;
 use crate::args::{BenchArgs, ComparedStore};
 use crate::http_clients;
@@ -30,6 +32,9 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
     if args.options.cards {
         packages::install_missing(packages::CARDS)?;
+    }
+    if args.options.does(Part::H2load) {
+        packages::install_missing(packages::H2LOAD)?;
     }
     if args.options.is_idle() {
         http_clients::fetch_rclone();

@@ -90,6 +90,13 @@ pub const CARDS: &[Package] = &[
     },
 ];
 
+/// Needed by the benchmark with an independent load generator.
+pub const H2LOAD: &[Package] = &[Package {
+    name: "nghttp2-client",
+    why: "has the load generator h2load",
+    present: || has_tool("h2load"),
+}];
+
 const IPROUTE2: Package = Package {
     name: "iproute2",
     why: "makes networks for boards inside this machine",

@@ -86,6 +86,8 @@ pub enum Part {
     Reads,
     /// Writes and reads again, with a connection for each client
     Each,
+    /// Plain gRPC calls for one key, by the load generator h2load; five minutes beside etcd
+    H2load,
     /// Large files over gRPC
     Uploads,
     /// Large files over HTTP
@@ -118,6 +120,13 @@ pub enum Part {
 impl Options {
     /// Checks the rules that depend on the chosen parts, which clap cannot express.
     pub fn check(&self) -> Result<(), &'static str> {
+        if self.does(Part::H2load) {
+            let has_other_comparison =
+                self.tls || self.beside_noop || self.beside_build.is_some() || self.beside_nats.is_some();
+            if self.only.len() > 1 || has_other_comparison {
+                return Err("h2load runs alone, and compares only with etcd");
+            }
+        }
         if self.does(Part::Pictures) {
             let has_other_comparison =
                 self.tls || self.beside_noop || self.beside_etcd.is_some() || self.beside_nats.is_some();

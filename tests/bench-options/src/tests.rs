@@ -46,3 +46,9 @@ fn errors_name_the_mistake() {
         assert!(message.contains(named), "{line}: {message}");
     }
 }
+
+#[test]
+fn h2load_runs_alone_or_beside_etcd() {
+    assert!(parse("--only h2load --beside-etcd etcd").is_ok());
+    assert!(parse("--only h2load,writes").is_err() && parse("--only h2load --tls").is_err());
+}

@@ -13,7 +13,6 @@
 //!   writing after its clients have gone. Data that is still in memory then, a few MiB of 200, is not
 //!   counted.
 
-mod allocations;
 mod capped;
 mod closed_loop;
 mod corpus;
@@ -22,6 +21,7 @@ mod failover;
 mod files;
 mod garage;
 mod growth;
+mod h2load;
 mod handshakes;
 mod http;
 mod idle;
@@ -36,13 +36,13 @@ mod stores;
 mod thumbnails;
 mod upload;
 
-pub use allocations::allocations;
 pub use capped::capped;
 pub use closed_loop::{Kind, Stats, Until, closed_loop};
 pub use corpus::{Corpus, KEY_BYTES, KEYS, PAYLOAD_BYTES, VALUE_BYTES};
 pub use failover::failovers;
 pub use files::files;
 pub use growth::{catch_up, growth, million};
+pub use h2load::h2load;
 pub use handshakes::{Handshakes, handshakes};
 pub use http::over_http;
 pub use idle::idle;

@@ -8,8 +8,8 @@ use std::{
 
 use bench::{
     Amount, Api, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Load, Measured, Nats, Noop, OtherStore, Pictures,
-    RustyKv, Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, allocations, capped, catch_up, failovers, files,
-    growth, handshakes, idle, interleave, million, over_http, size, thumbnails, uploads,
+    RustyKv, Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, capped, catch_up, failovers, files, growth,
+    h2load, handshakes, idle, interleave, million, over_http, size, thumbnails, uploads,
     use_batch_scheduling,
 };
 use bench_options::{DEFAULT_CLIENTS, Options, Part};
@@ -131,6 +131,9 @@ async fn run(options: &Options) -> ExitCode {
         .await;
         return ExitCode::SUCCESS;
     }
+    if options.does(Part::H2load) {
+        return beside_etcd_by_h2load(options.beside_etcd.as_deref()).await;
+    }
     if options.does(Part::Thumbnails) {
         thumbnails().await;
         return ExitCode::SUCCESS;
@@ -180,9 +183,6 @@ async fn run(options: &Options) -> ExitCode {
 
     let mut table = Table::new("rusty-kv", beside.as_ref().map_or("-", Beside::name));
     compare(&mut table, &ours, theirs.as_ref());
-    if options.does(Part::Writes) {
-        allocations(&mut table, None).await;
-    }
     if options.does(Part::Uploads) {
         measure_uploads(&mut table, &cluster).await;
     }
@@ -201,6 +201,20 @@ async fn run(options: &Options) -> ExitCode {
     }
 
     table.print();
+    ExitCode::SUCCESS
+}
+
+async fn beside_etcd_by_h2load(program: Option<&Path>) -> ExitCode {
+    match program {
+        None => h2load(None).await,
+        Some(program) => match Etcd::start(program).await {
+            Ok(etcd) => h2load(Some(&etcd)).await,
+            Err(reason) => {
+                eprintln!("bench: etcd did not start: {reason}");
+                return ExitCode::FAILURE;
+            }
+        },
+    }
     ExitCode::SUCCESS
 }
 
@@ -259,9 +273,6 @@ async fn beside_build(options: &Options, program: &Path) {
 
     let mut table = Table::new("this build", "other");
     compare(&mut table, &ours, theirs.as_ref());
-    if options.does(Part::Writes) {
-        allocations(&mut table, Some(program)).await;
-    }
     table.print();
 }
 

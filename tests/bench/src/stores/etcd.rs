@@ -16,8 +16,8 @@ use super::{Caller, Connections, Store, caller::Methods, store::plain_callers};
 #[derive(Debug)]
 pub struct Etcd {
     nodes: Vec<Child>,
-    /// The client address of the node that led at the start.
-    address: String,
+    /// The nodes' addresses for clients.
+    pub(crate) addresses: Vec<String>,
     _scratch: Scratch,
 }
 
@@ -82,28 +82,31 @@ impl Etcd {
             nodes.push(child.map_err(|error| format!("{}: {error}", program.display()))?);
         }
 
-        let mut etcd = Etcd { nodes, address: format!("127.0.0.1:{}", ports[0]), _scratch: scratch };
-        etcd.find_leader(&ports[..3]).await;
+        let addresses = ports[..3].iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let etcd = Etcd { nodes, addresses, _scratch: scratch };
+        for address in &etcd.addresses {
+            let caller = Caller::Plain { channel: channel_to(address), methods: METHODS };
+            eventually(30, "etcd serves", || caller.put("warm".into(), "x".into()), Result::is_ok).await?;
+        }
         Ok(etcd)
     }
 
-    /// Waits until all nodes serve, and sets `address` to the leader's. Measuring at a follower would be
-    /// unfair, because it forwards proposals.
-    async fn find_leader(&mut self, ports: &[u16]) {
-        for port in ports {
-            let address = format!("127.0.0.1:{port}");
-            let channel = tonic::transport::Endpoint::from_shared(format!("http://{address}"))
-                .expect("a URL")
-                .connect_lazy();
-            let caller = Caller::Plain { channel: channel.clone(), methods: METHODS };
-            eventually(30, "etcd serves", || caller.put("warm".into(), "x".into()), Result::is_ok)
-                .await
-                .expect("just checked");
-
-            if is_leader(channel).await {
-                self.address = address;
+    /// Waits for a leader, and returns its index in `addresses`.
+    pub(crate) async fn leader(&self) -> usize {
+        let find = async || {
+            for (index, address) in self.addresses.iter().enumerate() {
+                let status = status_of(address).await;
+                if status.header.is_some_and(|header| header.member_id == status.leader) {
+                    return Some(index);
+                }
             }
-        }
+            None
+        };
+        eventually(30, "etcd has a leader", find, Option::is_some).await.expect("just checked")
+    }
+
+    pub(crate) async fn revision(&self) -> u64 {
+        status_of(&self.addresses[self.leader().await]).await.header.expect("the leader answers").revision
     }
 }
 
@@ -117,12 +120,13 @@ impl Store for Etcd {
     }
 
     async fn callers(&self, clients: usize, connections: Connections) -> Vec<Caller> {
-        plain_callers(&self.address, clients, connections, METHODS).await
+        // Measuring at a follower would be unfair, because it forwards proposals.
+        plain_callers(&self.addresses[self.leader().await], clients, connections, METHODS).await
     }
 }
 
 /// The methods that etcd's own client calls. Its reads are linearizable by default.
-const METHODS: Methods = Methods {
+pub const METHODS: Methods = Methods {
     put: "/etcdserverpb.KV/Put",
     get: "/etcdserverpb.KV/Range",
     encode_put: |key, value| Put { key, value }.encode_to_vec(),
@@ -152,10 +156,17 @@ struct Status {
 struct Header {
     #[prost(uint64, tag = "2")]
     member_id: u64,
+    #[prost(uint64, tag = "3")]
+    revision: u64,
 }
 
-async fn is_leader(channel: Channel) -> bool {
-    let answer = e2e::call_raw(channel, "/etcdserverpb.Maintenance/Status", bytes::Bytes::new()).await;
-    let status = answer.ok().and_then(|bytes| Status::decode(bytes).ok()).unwrap_or_default();
-    status.header.is_some_and(|header| header.member_id == status.leader)
+/// Asks a node for its status, which is empty if the node does not answer.
+async fn status_of(address: &str) -> Status {
+    let answer =
+        e2e::call_raw(channel_to(address), "/etcdserverpb.Maintenance/Status", bytes::Bytes::new()).await;
+    answer.ok().and_then(|bytes| Status::decode(bytes).ok()).unwrap_or_default()
+}
+
+fn channel_to(address: &str) -> Channel {
+    Channel::from_shared(format!("http://{address}")).expect("a URL").connect_lazy()
 }

@@ -11,3 +11,4 @@ pub use etcd::Etcd;
 pub use nats::Nats;
 pub use noop::Noop;
 pub use store::{Api, Connections, OtherStore, RustyKv, Store};
+pub(crate) use {caller::Methods, etcd::METHODS as ETCD_METHODS, store::METHODS as OUR_METHODS};

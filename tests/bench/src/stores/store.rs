@@ -151,7 +151,7 @@ impl Store for OtherStore {
     }
 }
 
-pub(super) const METHODS: Methods = Methods {
+pub const METHODS: Methods = Methods {
     put: "/rustykv.v1.Kv/Set",
     get: "/rustykv.v1.Kv/Get",
     encode_put: |key: Bytes, value: Bytes| {
