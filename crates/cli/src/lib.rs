@@ -17,6 +17,7 @@
 //! - `connect`: finds the cluster.
 //! - `survey`: asks all nodes for their status.
 //! - `local_node`: the node on this machine.
+//! - `refusal`: explains refusals whose cause is on this machine.
 //! - `membership`: the progress of a membership change.
 //! - `first_boot`: the cloud-init file for a blank board.
 //!
@@ -59,6 +60,7 @@ mod lost_blobs;
 mod manual;
 mod membership;
 mod operands;
+mod refusal;
 mod settings;
 mod shown_address;
 mod shutdown;
@@ -75,7 +77,8 @@ use transfer::bucket_rules;
 pub use commands::parsing::{command, completion_script};
 use commands::{Verb, doctor::Doctor, ends_itself, lock, parsing, run};
 use interrupt::interrupted;
-use local_node::{advice::explain_refusal, socket};
+use local_node::socket;
+use refusal::explain_refusal;
 use settings::Settings;
 use terminal::{console::Console, program::set_cluster_options};
 
@@ -126,10 +129,12 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     // A signal cancels the command, unless the command handles signals itself.
     let ends_itself = ends_itself(&args.verb);
     let is_read = matches!(args.verb, Verb::Get(_) | Verb::Download(_) | Verb::List(_) | Verb::Backup(_));
+    let uses_token = matches!(&args.verb, Verb::Login(login) if login.token.is_some());
     let exit = runtime.block_on(async {
         tokio::select! {
             result = run(args.verb, &settings, &console) => match result {
                 Ok(exit) => exit,
+                Err(error) if uses_token => console.fail(&error),
                 Err(error) => console.fail(&suggest_stale_read(explain_refusal(error, &settings).await, is_read)),
             },
             signal = interrupted(), if !ends_itself => match signal {

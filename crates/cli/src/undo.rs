@@ -107,6 +107,11 @@ impl ChangedKeys {
         }
     }
 
+    /// Like `report_replaced`, but without asking the cluster whether there is a trash.
+    pub fn report_replaced_at_once(&self, console: &Console) {
+        console.message(&self.replacement_message(None));
+    }
+
     /// Prints how to get the deleted keys back, if there are any.
     pub async fn report_deleted(&self, client: &Client, console: &Console) {
         if self.count > 0 && console.shows_messages() {

@@ -273,5 +273,5 @@ fn a_missing_bucket_is_named_once() {
     let capture = Capture::start(&user, &node, &["--every", "100ms"], "echo GIF89a");
     until("three pictures are stored", || stored_pictures(&node).len() >= 3);
     let log = capture.stop();
-    assert_eq!(log.matches("rusty-kv bucket create cam").count(), 1, "{log}");
+    assert_eq!(log.matches(" bucket create cam").count(), 1, "{log}");
 }

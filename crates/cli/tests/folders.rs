@@ -197,18 +197,22 @@ fn interrupt_offers_to_undo_a_write_in_flight() {
     let (user, node) = (User::new("upload-unknown"), Fake::start());
     run(&user, &node, &["bucket", "create", "photos"], 0);
     create_files(&user, &["card/large"]);
+    node.state.objects.lock().unwrap().trash_s.insert("photos".into(), 60);
     node.insert(b"photos/large", b"from another card");
 
-    node.order([Order::Obey, Order::Obey, Order::HangAtEnd]);
-    let child = user.spawn(&mut user.command(&["upload", "card/", "--to", "photos", "--addr", &node.addr]));
-    node.wait_until_it_hangs();
-    expect(user.shell(&node.addr, &format!("kill -INT {}", child.id())), 0);
+    for (operands, listings, outcome) in [
+        (["card/", "--to=photos"], 2, "; 1 with an unknown outcome"),
+        (["photos/large", "card/large"], 1, "its outcome is unknown"),
+    ] {
+        node.order((0..listings).map(|_| Order::Obey).chain([Order::HangAtEnd]));
+        let child = user.spawn(user.command(&["upload", "--addr", &node.addr]).args(operands));
+        node.wait_until_it_hangs();
+        expect(user.shell(&node.addr, &format!("kill -INT {}", child.id())), 0);
 
-    let (_, stderr) = expect(child.wait_with_output().unwrap(), 130);
-    for part in
-        ["; 1 with an unknown outcome", "may have replaced 1 file", "trash restore photos/large --since"]
-    {
-        assert!(stderr.contains(part), "{stderr}");
+        let (_, stderr) = expect(child.wait_with_output().unwrap(), 130);
+        for part in [outcome, "may have replaced 1 file", "trash restore photos/large --since"] {
+            assert!(stderr.contains(part), "{stderr}");
+        }
     }
 }
 

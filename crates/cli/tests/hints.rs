@@ -74,7 +74,7 @@ fn a_folder_alone_is_stored_below_a_prefix_of_its_name() {
     fs::write(user.home.join("photos/1.jpg"), "image").unwrap();
     for line in ["rusty-kv upload photos", "rusty-kv upload photos/"] {
         let said = stderr_of(&user, &node, line, 2);
-        assert_eq!(command_after(&said, "give a destination: "), "rusty-kv upload photos/ --to photos/");
+        assert_eq!(command_after(&said, "give a destination: "), "rusty-kv upload -n photos/ --to photos/");
     }
     stderr_of(&user, &node, "rusty-kv upload photos/ --to photos/", 0);
     assert_eq!(keys(&node), ["photos/1.jpg"]);
@@ -298,4 +298,22 @@ fn hints_for_a_card_store_exactly_the_files_that_were_named() {
         stderr_of(&user, &node, command_after(&said, "give a destination: "), 0);
         assert_eq!(keys(&node).len(), files, "{said}");
     }
+}
+
+#[test]
+fn hints_do_not_replace_the_first_card_with_the_second() {
+    let (user, node) = (User::new("hint-second-card"), Fake::start());
+    stderr_of(&user, &node, "mkdir DCIM; echo second | tee DCIM/{1,2}.JPG", 0);
+    node.insert(b"photos/DCIM/1.JPG", b"first");
+
+    for (operands, code) in
+        [("DCIM", 2), ("-n DCIM", 2), ("-n DCIM/ photos/DCIM/", 7), ("-n DCIM/* photos/DCIM/", 2)]
+    {
+        let said = stderr_of(&user, &node, &format!("rusty-kv upload {operands}"), code);
+        stderr_of(&user, &node, command_after(&said, "destination: "), 1);
+        assert_eq!(node.value(b"photos/DCIM/1.JPG").unwrap(), b"first");
+    }
+    assert!(
+        stderr_of(&user, &node, "rusty-kv put DCIM photos/", 0).contains("the folder DCIM is not stored")
+    );
 }

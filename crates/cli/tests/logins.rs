@@ -83,10 +83,7 @@ fn a_damaged_login_is_named_with_the_way_out_and_is_in_the_way_of_no_other() {
         fs::write(&home, damaged).unwrap();
         for cluster in [&[][..], &["--cluster", "home"], &["--cluster", "01010101"]] {
             let (_, stderr) = expect(get(cluster), 7);
-            assert!(
-                stderr.contains(home.to_str().unwrap()) && stderr.contains("rusty-kv login TOKEN"),
-                "{stderr}"
-            );
+            assert!(stderr.contains(home.to_str().unwrap()) && stderr.contains(" login TOKEN"), "{stderr}");
             assert!(!stderr.contains(&key[7..40]), "no secret is shown: {stderr}");
         }
         expect(get(&["--cluster", "shed"]), 3);

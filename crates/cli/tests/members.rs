@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::cluster::{NEW, PI2, PI3, follower_of, leader};
 use crate::common::fake::{Fake, Order, member, not_executed, refusal};
-use crate::common::{User, expect, object};
+use crate::common::{User, expect, object, without_addr};
 use proto::v1::change_member_request::Change;
 use proto::v1::{
     AddMember, LearnerIntent, Member, MemberKind, Outcome, Pending, PromoteMember, Reason, RemoveMember,
@@ -270,7 +270,7 @@ fn suggests_replacing_a_dead_voter() {
     let (user, leader) = (User::new("successor"), leader());
     let list = |lines: &[&str]| {
         let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "member", "list"]), 0);
-        let text = String::from_utf8(stdout).unwrap();
+        let text = without_addr(&String::from_utf8(stdout).unwrap());
         let typed: Vec<&str> =
             text.lines().filter(|line| line.contains("rusty-kv member")).map(str::trim).collect();
         assert_eq!(typed, lines, "{text}");

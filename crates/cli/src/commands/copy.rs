@@ -28,6 +28,7 @@ use crate::{
         escaped_key::resolve_key,
         local_path,
         target::{TargetKey, differ},
+        wildcard::with_no_clobber,
     },
     settings::Settings,
     survey::SURVEY_TIMEOUT,
@@ -131,7 +132,8 @@ pub async fn copy(
     if to.is_empty() {
         return Err(Error::new(Kind::Usage, "the new key is empty", "give a key or a prefix"));
     }
-    local_path::check_copy(if action == CopyAction::Move { "move" } else { "copy" }, &from, &to)?;
+    local_path::check_copy(if action == CopyAction::Move { "move" } else { "copy" }, &from, &to)
+        .map_err(|error| Error { next: with_no_clobber(error.next, args.no_clobber), ..error })?;
     local_path::warn_of_destination(&to, console);
 
     if from.ends_with(b"/") {
@@ -145,7 +147,7 @@ pub async fn copy(
         return copy_prefix(&folder, &as_folder(to), options, settings, console).await;
     }
 
-    let upload_hint = local_path::upload_hint(&from, &to);
+    let upload_hint = local_path::upload_hint(&from, &to, args.no_clobber);
     let from = resolve_key(&client, from).await?;
     let name = last_part(&from);
     let (to, name) = if to.ends_with(b"/") { ([&to[..], name].concat(), None) } else { (to, Some(name)) };
@@ -292,7 +294,7 @@ async fn copy_prefix(
             Ok(Exit::No)
         }
         Ok(()) if tally.done == 0 => {
-            let hint = local_path::upload_hint(from, to).unwrap_or_default();
+            let hint = local_path::upload_hint(from, to, options.no_clobber).unwrap_or_default();
             Ok(console.no("absent", &format!("no key begins with \"{}\"{hint}", escape(from))))
         }
         Ok(()) => {

@@ -19,8 +19,9 @@ use crate::{
     operands::{local_path, target::TargetKey},
     settings::Settings,
     terminal::{bar::TransferBar, console::Console, escape::escape, stall_notice, text::span},
+    undo::ChangedKeys,
 };
-use client::{Client, Condition, Error, Meta, Ready, Source, Transacted, Value, Written, standard};
+use client::{Client, Condition, Error, Kind, Meta, Ready, Source, Transacted, Value, Written, standard};
 
 const STDIN: &str = "/dev/stdin";
 
@@ -90,6 +91,20 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     Ok(exit)
 }
 
+/// Prints how to undo a write when it is dropped, as by Ctrl+C, unless `changes` was cleared before.
+struct UndoOnDrop<'a> {
+    changes: Option<ChangedKeys>,
+    console: &'a Console,
+}
+
+impl Drop for UndoOnDrop<'_> {
+    fn drop(&mut self) {
+        if let Some(changes) = &self.changes {
+            changes.report_replaced_at_once(self.console);
+        }
+    }
+}
+
 /// Stores a value, and prints the result, including whether different contents were replaced.
 pub async fn store(
     target: &TargetKey,
@@ -99,12 +114,18 @@ pub async fn store(
     console: &Console,
 ) -> Result<Exit, Error> {
     let key = &target.key[..];
+    let changes = if condition == Some(Condition::Absent) { None } else { target.uncertain_changes() };
+    let mut undo = UndoOnDrop { changes, console };
+
     let bar = TransferBar::new(console).waiting_for(stall_notice::CLUSTER);
     let progress = &mut |done, total| bar.moved(done, total);
-    let written = client.put_ready(key, value, condition, progress).await?;
+    let written = client.put_ready(key, value, condition, progress).await;
     drop(bar);
 
-    match written {
+    if !matches!(written, Ok(Written::Done(_)) | Err(Error { kind: Kind::Unknown, .. })) {
+        undo.changes = None;
+    }
+    match written? {
         Written::Done(meta) => {
             let replaced = target.was_replaced_by(&meta, client).await;
             let printed = console
@@ -118,6 +139,7 @@ pub async fn store(
             if replaced {
                 target.changes().report_replaced(client, console).await;
             }
+            undo.changes = None;
             printed.map(|()| Exit::Done).map_err(|error| not_printed_error(key, error))
         }
         Written::ConditionFalse(meta) => condition_false(key, meta, console),

@@ -101,7 +101,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     }
 
     let roots = UploadRoots::pin(&[folder.join("")], exclude);
-    let client = with_transfer_timeout(connect(settings).await?);
+    let client = with_transfer_timeout(stall_notice::before_bar(console, connect(settings)).await?);
     let bar = FilesBar::new(console, stall_notice::CLUSTER);
     if bar.is_shown() {
         count(Walk::within(folder, Vec::new(), exclude), bar.clone());

@@ -28,7 +28,12 @@ use crate::{
     operands::{local_path, target::TargetKey, wildcard},
     settings::Settings,
     terminal::{
-        console::Console, files_bar::FilesBar, program::program, quote::quote, spinner::Spinner, stall_notice,
+        console::Console,
+        files_bar::FilesBar,
+        program::program,
+        quote::quote,
+        spinner::Spinner,
+        stall_notice::{self, before_bar},
     },
     undo::{ChangedKeys, must_ask},
 };
@@ -99,15 +104,22 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     }
 
     // Without --to, the operands are a key and a file.
+    let keep_option = |error: Error| Error {
+        next: wildcard::with_no_clobber(error.next, args.condition.if_absent),
+        ..error
+    };
     let [key, file] = &args.words[..] else {
-        return Err(wildcard::no_prefix_error(&paths.iter().map(PathBuf::as_path).collect::<Vec<_>>()));
+        return Err(keep_option(wildcard::no_prefix_error(
+            &paths.iter().map(PathBuf::as_path).collect::<Vec<_>>(),
+        )));
     };
     let path = &paths[1];
-    wildcard::check(&key.0, path)?;
-    let source = if file.0 == b"-" { stdin()? } else { open_single_file(&paths[0], path)? };
+    wildcard::check(&key.0, path).map_err(keep_option)?;
+    let source =
+        if file.0 == b"-" { stdin()? } else { open_single_file(&paths[0], path).map_err(keep_option)? };
     local_path::warn_of_destination(&key.0, console);
 
-    let client = connect(settings).await?;
+    let client = before_bar(console, connect(settings)).await?;
     let value = match source {
         Source::File(path) if file.0 != b"-" => Ready::with_mtime(&path).await?,
         source => Ready::of(source).await?,
@@ -117,7 +129,7 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     // which refers to the exact key, nor to a pipe or device, whose name is not worth keeping.
     let is_named_file = file.0 != b"-" && path.is_file() && args.condition.if_revision.is_none();
     let name = if is_named_file { path.file_name().map(|name| name.as_bytes()) } else { None };
-    let target = TargetKey::find(&client, &key.0, name).await?;
+    let target = before_bar(console, TargetKey::find(&client, &key.0, name)).await?;
     let exit = store(&target, value, args.condition.condition(), &client, console).await?;
 
     if exit == Exit::Done && target.key.ends_with(b"/") {
@@ -192,11 +204,11 @@ async fn upload_many(
     let walk = || Walk::through(paths, &exclude);
     let roots = UploadRoots::pin(paths, &exclude);
     let files = walk()?;
-    let client = with_transfer_timeout(connect(settings).await?);
+    let client = with_transfer_timeout(before_bar(console, connect(settings)).await?);
 
     let is_only_new = args.condition.if_absent;
     if !(is_only_new || args.yes || args.dry_run)
-        && must_ask(&client, &prefix).await?
+        && before_bar(console, must_ask(&client, &prefix)).await?
         && !would_replace(&client, &prefix, walk()?, console).await?.confirm(console).await?
     {
         return Ok(Exit::Done);

@@ -1,5 +1,4 @@
 //! The node that runs on this machine.
 
-pub mod advice;
 pub mod own_node;
 pub mod socket;

@@ -65,9 +65,12 @@ pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
 }
 
 /// Returns a hint to append to the message about a missing source key, if `from` is a local file or folder.
-pub fn upload_hint(from: &[u8], to: &[u8]) -> Option<String> {
+pub fn upload_hint(from: &[u8], to: &[u8], no_clobber: bool) -> Option<String> {
     let kind = if path(from).metadata().ok()?.is_dir() { "folder" } else { "file" };
-    Some(format!("\n  to store the {kind} from this machine: {}", upload_command(from, to)))
+    Some(format!(
+        "\n  to store the {kind} from this machine: {}",
+        wildcard::with_no_clobber(upload_command(from, to), no_clobber)
+    ))
 }
 
 /// Returns the `upload` command that does what `cp` would do with a local source.
@@ -133,15 +136,16 @@ fn literal_warning(key: &[u8]) -> Option<String> {
 /// Returns a warning if a value that was stored as text is the name of a local file, or if the operands look
 /// like those of `put FILE DESTINATION` in S3 and FTP clients.
 pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
-    if (value.ends_with(b"/") || value.starts_with(S3_SCHEME)) && path(key).is_file() {
+    if (value.ends_with(b"/") || value.starts_with(S3_SCHEME)) && path(key).exists() {
+        let kind = if path(key).is_dir() { "folder" } else { "file" };
         let mut destination = value.strip_prefix(S3_SCHEME).unwrap_or(value).to_vec();
         // `s3://photos` names a bucket, not a key.
         if !destination.contains(&b'/') {
             destination.push(b'/');
         }
         return Some(format!(
-            "rusty-kv: warning: the file {} is not stored, only the text \"{}\" under its name\n  \
-             to store the file: {}",
+            "rusty-kv: warning: the {kind} {} is not stored, only the text \"{}\" under its name\n  \
+             to store the {kind}: {}",
             escape(key),
             escape(value),
             upload_command(key, &destination)

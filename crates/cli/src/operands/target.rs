@@ -60,6 +60,15 @@ impl TargetKey {
         changes.add(&self.key);
         changes
     }
+
+    /// Like `changes`, for a write whose outcome is unknown. Returns `None` if the key had no value.
+    pub fn uncertain_changes(&self) -> Option<ChangedKeys> {
+        let old = self.old.as_ref()?;
+        let mut changes = ChangedKeys::default();
+        changes.listed_at(self.listed_at);
+        changes.add_uncertain(&old.key);
+        Some(changes)
+    }
 }
 
 /// Returns whether two values differ. Also true if the hash of either cannot be determined.

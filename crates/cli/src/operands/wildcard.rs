@@ -56,6 +56,8 @@ pub fn no_prefix_error(words: &[&Path]) -> Error {
         [folder] if folder.is_dir() => {
             let line = upload_contents_command(folder, &prefix_for(folder));
             let message = "upload needs a prefix to store the files of a folder below";
+            // Every card has a folder `DCIM`, and cameras reuse their file names.
+            let line = with_no_clobber(line, true);
             return Error::new(Kind::Usage, message, format!("give a destination: {line}"));
         }
         [_] => "upload needs the key to store the file under, or a prefix",
@@ -69,6 +71,13 @@ pub fn no_prefix_error(words: &[&Path]) -> Error {
         _ => upload_files_command(words, SOME_PREFIX),
     };
     Error::new(Kind::Usage, message, format!("give a destination: {line}"))
+}
+
+/// Adds `-n` to the `upload` commands in a hint if `no_clobber` is set, so that pasting one replaces nothing.
+pub fn with_no_clobber(hint: String, no_clobber: bool) -> String {
+    let plain = format!("{} upload ", program());
+    let careful = format!("{plain}-n ");
+    if no_clobber && !hint.contains(&careful) { hint.replace(&plain, &careful) } else { hint }
 }
 
 /// Whether `word` is meant as the folder for the `others`, as in `upload *.jpg holiday/`.

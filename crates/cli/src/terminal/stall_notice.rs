@@ -6,7 +6,9 @@ use std::{
 };
 
 use indicatif::ProgressBar;
-use transfer::wait_notice::NOTICE_AFTER;
+use transfer::wait_notice::{NOTICE_AFTER, with_notice};
+
+use super::console::Console;
 
 const CHECK_PERIOD: Duration = Duration::from_millis(250);
 
@@ -39,8 +41,20 @@ pub(super) fn show_on(bar: &ProgressBar, awaited: impl Fn() -> &'static str + Se
             let is_stalled = moved_at.elapsed() >= NOTICE_AFTER;
             let notice = if is_stalled { format!("waiting for {}: ", awaited()) } else { String::new() };
             if notice != bar.prefix() {
+                // The rate and the time left no longer hold.
+                bar.reset_eta();
                 bar.set_prefix(notice);
             }
         }
     });
+}
+
+/// Awaits the requests that precede a bar. If they take long, a user who would see the bar gets a message.
+pub async fn before_bar<T>(console: &Console, requests: impl Future<Output = T>) -> T {
+    let notify = |text: &str| {
+        if console.shows_progress() {
+            console.message(text);
+        }
+    };
+    with_notice(requests, notify).await
 }

@@ -91,7 +91,7 @@ pub fn expect(output: Output, code: i32) -> (Vec<u8>, String) {
 }
 
 /// Removes `--addr` from the commands in a message, because its port differs in each run.
-fn without_addr(message: &str) -> String {
+pub fn without_addr(message: &str) -> String {
     let Some((before, rest)) = message.split_once("rusty-kv --addr ") else { return message.into() };
     let (_address, after) = rest.split_once(' ').unwrap();
     format!("{before}rusty-kv {}", without_addr(after))

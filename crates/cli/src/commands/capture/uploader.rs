@@ -23,7 +23,7 @@ use crate::{
     connect::connect_with,
     files::{eviction::max_bytes, with_transfer_timeout},
     json_output,
-    local_node::advice::explain_refusal,
+    refusal::explain_refusal,
     settings::Settings,
     terminal::{
         console::Console,

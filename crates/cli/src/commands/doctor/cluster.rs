@@ -13,6 +13,7 @@ use crate::{
     alerts,
     commands::doctor::facts::{ClusterFacts, LocalNode},
     local_node::{own_node, socket},
+    refusal::explain_refusal,
     settings::Settings,
     survey::{SurveyResult, survey_all_or_local, time_until, to_own_cluster},
 };
@@ -69,7 +70,9 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
 
     let SurveyResult { survey, caveat, client } = match timeout(time, survey_all_or_local(&settings)).await {
         Ok(Ok(surveyed)) => surveyed,
-        Ok(Err(error)) => return ClusterFacts { survey: Err(error), ..cluster },
+        Ok(Err(error)) => {
+            return ClusterFacts { survey: Err(explain_refusal(error, &settings).await), ..cluster };
+        }
         Err(_) => return cluster,
     };
     let view = ClusterView::of(&survey);

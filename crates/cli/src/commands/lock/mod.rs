@@ -28,7 +28,7 @@ use self::{
 use crate::{
     connect::connect,
     exit::Exit,
-    local_node::advice::explain_refusal,
+    refusal::explain_refusal,
     settings::Settings,
     terminal::{
         console::Console,

@@ -16,8 +16,8 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output::login_id,
-    local_node::advice::logout_advice,
     operands::given_token,
+    refusal::logout_advice,
     settings::Settings,
     terminal::{console::Console, text::clean},
 };

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use client::{Error, Logins, Reason, admission};
 
-use super::socket;
-use crate::settings::Settings;
+use crate::{local_node::socket, settings::Settings};
 
 /// How long a message waits for this board's node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
