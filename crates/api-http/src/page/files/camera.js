@@ -12,6 +12,8 @@ const INDEXING = 'The pictures are being indexed after an upgrade. Until then, t
 const MORE_FOLDERS = 'There are more folders under “All files by name”.';
 /** @param {string} folder */
 const title = (folder) => folder.replace(/\/$/, '');
+/** @param {string} path */
+const breakableAtSlashes = (path) => path.split('/').flatMap((name, index) => (index ? ['/', el('wbr'), name] : [name]));
 
 // Where the new pictures of a camera with a wrong clock are listed.
 /** @param {string} folder @param {Timed} clock */
@@ -34,7 +36,7 @@ export function daysView(view, folder) {
   const subfolders = el('div');
   const list = new PagedList(view, { moreLabel: 'Earlier days', read: readPage, hasReached: descending });
   view.root.replaceChildren(
-    el('h1', { tabindex: '-1' }, bdi(albumTitle(folder))),
+    el('h1', { tabindex: '-1' }, el('bdi', {}, breakableAtSlashes(albumTitle(folder)))),
     listTools(view, folder, {}),
     notice,
     list.root,
