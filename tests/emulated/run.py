@@ -183,6 +183,8 @@ def each_board_makes_a_thumbnail(site):
         assert status == 200 and small.startswith(b"\xff\xd8") and len(small) < len(JPEG), (
             f"{board.name}: {small[:200]}"
         )
+        status, large = request(board.address, site.logins()["viewer"], "GET", f"{path}&size=1280")
+        assert status == 200 and len(large) > len(small), f"{board.name}: {large[:200]}"
 
 
 def nightly_backup_works(site):

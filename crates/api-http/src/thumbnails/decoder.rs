@@ -17,6 +17,10 @@ use super::sandbox;
 pub const FLAG: &str = "--make-thumbnail";
 const IDLE: &str = "idle";
 
+/// The whole environment of the process. With its first allocation, which may precede `main`, mimalloc would
+/// reserve an arena of 1 GiB. That exceeds the sandbox's limit, and allocations inside it would have no limit.
+pub const ENVIRONMENT: [(&str, &str); 1] = [("MIMALLOC_ARENA_RESERVE", "0")];
+
 /// Memory for the program itself, in addition to the decoders' and the file's.
 const PROGRAM_BYTES: usize = 16 << 20;
 

@@ -72,6 +72,7 @@ async fn decode(
     // The process inherits no files or sockets, because the node opens all of them with close-on-exec.
     let mut process = program
         .env_clear()
+        .envs(decoder::ENVIRONMENT)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())

@@ -42,6 +42,7 @@ pub fn run(config: Config, request: Request) -> ExitCode {
         }
     };
 
+    runtime.spawn(allocator::return_unused_memory());
     let result = runtime.block_on(serve(config, request));
     runtime.shutdown_timeout(EXIT_GRACE);
     match result {

@@ -10,13 +10,14 @@ use std::{
     time::Duration,
 };
 
+use api_http::thumbnails::decoder::{ENVIRONMENT, FLAG};
 use thumbnails::encode;
 
 const MEMORY_MAX_KB: u64 = 30_000;
 
 fn decoder() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_rusty-kvd"));
-    command.arg("--make-thumbnail").env_clear().stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.arg(FLAG).env_clear().envs(ENVIRONMENT).stdin(Stdio::piped()).stdout(Stdio::piped());
     command
 }
 
@@ -87,7 +88,10 @@ fn decoder_is_small_and_sandboxed() {
     assert_eq!(field(&limits, "Max core file size"), "0");
     assert_eq!(field(&limits, "Max file size"), "0");
     assert_eq!(field(&limits, "Max cpu time"), "20");
-    assert!(field(&limits, "Max data size").parse::<u64>().unwrap() < 200 << 20);
+    let data_max_bytes: u64 = field(&limits, "Max data size").parse().unwrap();
+    assert!(data_max_bytes < 200 << 20);
+    let data_kb: u64 = field(&read("status"), "VmData:").parse().unwrap();
+    assert!(data_kb << 10 < data_max_bytes / 2, "the allocator has reserved {data_kb} kB");
     assert_eq!(read("oom_score_adj").trim(), "1000");
 
     let mut open =
@@ -103,6 +107,23 @@ fn decoder_is_small_and_sandboxed() {
     assert!(process.wait().unwrap().success());
     let thumbnail = &thumbnail[filled..];
     assert!(thumbnail.starts_with(&[0xFF, 0xD8]) && thumbnail.len() < 100_000, "{} bytes", thumbnail.len());
+}
+
+#[test]
+fn large_thumbnails_fit_into_the_memory_limit() {
+    let photo = photo();
+    let lengths = ["320", "1280", "1920"].map(|side| {
+        let mut process = decoder().arg(side).spawn().unwrap();
+        process.stdin.take().unwrap().write_all(&photo).unwrap();
+        let output = process.wait_with_output().unwrap();
+        assert!(
+            output.status.success() && output.stdout.starts_with(&[0xFF, 0xD8]),
+            "{side}: {}",
+            output.status
+        );
+        output.stdout.len()
+    });
+    assert!(lengths.is_sorted_by(|smaller, larger| smaller < larger), "{lengths:?}");
 }
 
 #[test]

@@ -156,7 +156,7 @@ fn extension_of(instruction: &str) -> Option<&'static str> {
 
 #[test]
 #[ignore = "end-to-end"]
-fn no_planted_faults_or_custom_allocator() {
+fn no_planted_faults_or_jemalloc() {
     for program in PROGRAMS {
         let content = fs::read(board_binary(program)).unwrap();
         let holds = |text: &str| content.windows(text.len()).any(|window| window == text.as_bytes());
@@ -169,9 +169,9 @@ fn no_planted_faults_or_custom_allocator() {
         assert!(symbols.contains(" main\n"), "{program}: it has no symbols");
         // jemalloc assumes the page size of the machine on which it was built, and crashes if pages are
         // larger.
-        let foreign = symbols.lines().find(|line| {
-            ["mallctl", "_rjem_", "je_malloc", "mi_malloc"].iter().any(|name| line.contains(name))
-        });
+        let foreign = symbols
+            .lines()
+            .find(|line| ["mallctl", "_rjem_", "je_malloc"].iter().any(|name| line.contains(name)));
         assert_eq!(foreign, None, "{program}");
     }
 }
