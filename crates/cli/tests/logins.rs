@@ -2,22 +2,16 @@
 //! accepted and the client tried to connect.
 
 use std::fs::{self, Permissions};
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use crate::common::{User, expect};
+use crate::common::{User, expect, nowhere};
 use client::{Login, Logins};
 use proto::v1::{AdmitResponse, Certificate};
 use trust::{Authority, Grant, KeyPair, Principal, Role, Subject, Token, UnixSecs};
 
 const NOW: UnixSecs = UnixSecs(1_700_000_000);
 const YEAR_S: u64 = 365 * 86_400;
-
-/// Returns an address at which nothing listens.
-fn nowhere() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
 
 /// Stores a login as a node would grant it, and returns the file's path. The cluster is called `name`, and
 /// its id is the byte `cluster`, repeated.

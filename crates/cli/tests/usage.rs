@@ -1,13 +1,6 @@
 //! The command line without a cluster: grammar, settings, exit codes.
 
-use std::net::TcpListener;
-
-use crate::common::{User, expect};
-
-/// Returns an address at which nothing listens.
-fn nowhere() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
+use crate::common::{User, expect, nowhere};
 
 #[test]
 fn help_and_version_go_to_stdout_under_the_installed_name() {

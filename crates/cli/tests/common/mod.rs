@@ -128,3 +128,10 @@ pub fn report_skipped(reason: &str) {
     let line = format!("SKIPPED: {reason}\n");
     std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
 }
+
+/// Returns an address at which nothing listens. Its port stays bound, or another test's node could get it.
+pub fn nowhere() -> String {
+    let socket = Box::leak(Box::new(tokio::net::TcpSocket::new_v4().unwrap()));
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    socket.local_addr().unwrap().to_string()
+}
