@@ -314,6 +314,7 @@ fn hints_do_not_replace_the_first_card_with_the_second() {
         assert_eq!(node.value(b"photos/DCIM/1.JPG").unwrap(), b"first");
     }
     assert!(
-        stderr_of(&user, &node, "rusty-kv put DCIM photos/", 0).contains("the folder DCIM is not stored")
+        stderr_of(&user, &node, "rusty-kv put DCIM photos/", 0)
+            .contains("to store the folder: rusty-kv upload -n DCIM")
     );
 }

@@ -148,7 +148,7 @@ pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
              to store the {kind}: {}",
             escape(key),
             escape(value),
-            upload_command(key, &destination)
+            wildcard::with_no_clobber(upload_command(key, &destination), path(key).is_dir())
         ));
     }
 

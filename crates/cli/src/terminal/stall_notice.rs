@@ -15,7 +15,7 @@ const CHECK_PERIOD: Duration = Duration::from_millis(250);
 pub const CLUSTER: &str = "the cluster";
 pub const DISK: &str = "the disk";
 /// For a transfer that does not know which of its ends is slow.
-pub const CLUSTER_OR_DISK: &str = "the cluster or the disk";
+pub const CLUSTER_OR_DISK: &str = "cluster or disk";
 
 /// Puts a notice into the bar's prefix whenever the bar stands still, until it is finished or dropped.
 /// `awaited` names what the command waits for. This uses a thread, because a disk may block the command's own.

@@ -79,7 +79,9 @@ fn no_node_answers(facts: &Facts) -> ClusterFinding {
         // On a board, root needs no login, because root may ask the board's own node.
         Finding::unknown(check, &error.message, "sudo rusty-kv doctor")
     } else {
-        Finding::broken(check, &error.message, "Nothing can be read or written from here.", &error.next)
+        // A finding has one line for the next step.
+        let next = error.next.replace("\n  ", "; ");
+        Finding::broken(check, &error.message, "Nothing can be read or written from here.", &next)
     };
     finding.because(AlertMapping::Advice(Advice::ConnectionFromHere))
 }
