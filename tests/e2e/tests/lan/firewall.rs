@@ -23,14 +23,16 @@ fn failing_uploads_name_the_leader() {
 
         // `follower` has led so far, so it has no connection on which to relay writes to the next leader.
         let leader = cluster.followers(follower)[0];
-        cluster.cli(&["leader", "transfer", &cluster.nodes[leader].name], 0);
-        assert_eq!(cluster.settled().await, leader);
 
         // The follower's new connections come from ports to which the leader sends nothing.
         let use_other_ports = || fs::write("/proc/sys/net/ipv4/ip_local_port_range", "62000 65000");
         lan.boards[follower].network.run(use_other_ports).unwrap();
         let rules = "rule add from 0.0.0.0/0 ipproto tcp dport 62000-65000 blackhole\n";
         lan.boards[leader].network.ip(rules).unwrap();
+
+        // The transfer comes last, or a background write could open that connection ahead of the firewall.
+        cluster.cli(&["leader", "transfer", &cluster.nodes[leader].name], 0);
+        assert_eq!(cluster.settled().await, leader);
 
         let upload_and_ask = async || {
             let _ = timeout(Duration::from_secs(3), camera.put("cams/1.jpg", "picture")).await;
