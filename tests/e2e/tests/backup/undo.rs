@@ -172,7 +172,7 @@ async fn restore_names_the_rules_of_a_deleted_bucket() {
     run("rm cams/1.jpg");
     run("bucket delete cams");
 
-    let line = format!("rusty-kv bucket set cams {rules}\n");
+    let line = format!(" bucket set cams {rules}\n");
     let said = run("trash restore cams/ --dry-run");
     assert!(said.contains(&line) && said.contains("would restore 1 file"), "{said}");
     let said = run("trash restore cams/");

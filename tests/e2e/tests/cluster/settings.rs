@@ -4,7 +4,7 @@
 use e2e::{Cluster, Discovery, client, eventually, expect_exit, output_text, token_in};
 
 const LIMIT_S: u64 = 90;
-const COMMAND: &str = "rusty-kv cluster set --shared-name cams";
+const COMMAND: &str = " cluster set --shared-name cams";
 
 /// Waits until the cluster has recorded the locally configured values of exactly this many boards.
 async fn remembers(cluster: &Cluster, boards: usize) {

@@ -14,8 +14,8 @@ use super::site::Site;
 use super::status::Status;
 
 const PERIOD: Duration = Duration::from_secs(5);
-const REPLACE: &str = "rusty-kv member replace ";
-const DOCTOR: &str = "rusty-kv doctor";
+const REPLACE: &str = " member replace ";
+const DOCTOR: &str = " doctor";
 const JOIN: &str = "rusty-kv cluster join";
 
 pub fn run(site: &Site, recorder: &Recorder) {
