@@ -4,9 +4,13 @@
 //! A request allocates many small blocks on one thread and frees them on another. glibc takes a lock for that,
 //! and mimalloc does not. But for the chunks of files, mimalloc either keeps tens of megabytes more than glibc,
 //! or returns each chunk to the kernel, which is slow.
+//!
+//! The threads of the blocking pool use glibc too. mimalloc keeps freed blocks for the thread that allocated
+//! them, so each of these many threads would hold on to its last page of a listing.
 
 use std::{
     alloc::{GlobalAlloc, Layout, System},
+    cell::Cell,
     ffi::c_long,
     time::Duration,
 };
@@ -22,32 +26,53 @@ const PURGE_DELAY_MS: c_long = 10;
 const COLLECT_PERIOD: Duration = Duration::from_secs(10);
 
 #[global_allocator]
-static ALLOCATOR: BySize = BySize;
+static ALLOCATOR: SplitAllocator = SplitAllocator;
 
-/// Chooses the allocator of each block by its size.
-struct BySize;
-
-fn is_small(size: usize) -> bool {
-    size <= SMALL_MAX_BYTES
+thread_local! {
+    static IS_IN_BLOCKING_POOL: Cell<bool> = const { Cell::new(false) };
 }
 
-// SAFETY: the caller passes each block with the size that it was allocated with, so the block always reaches the
-// allocator that it came from. Both allocators have the same contract as this one.
+/// Chooses the allocator of each block by its size and its thread.
+struct SplitAllocator;
+
+/// Lets the allocator recognize the threads of this runtime's blocking pool. Workers start like those, but
+/// only workers park.
+pub fn mark_blocking_pool(runtime: &mut tokio::runtime::Builder) -> &mut tokio::runtime::Builder {
+    runtime
+        .on_thread_start(|| IS_IN_BLOCKING_POOL.set(true))
+        .on_thread_park(|| IS_IN_BLOCKING_POOL.set(false))
+}
+
+fn is_for_mimalloc(size: usize) -> bool {
+    size <= SMALL_MAX_BYTES && !IS_IN_BLOCKING_POOL.get()
+}
+
 #[allow(unsafe_code)]
-unsafe impl GlobalAlloc for BySize {
+fn is_from_mimalloc(block: *const u8) -> bool {
+    // SAFETY: this looks the address up in mimalloc's map of pages, and accepts any pointer.
+    unsafe { mimalloc::sys::mi_any_heap_contains(block.cast()) }
+}
+
+// SAFETY: each block goes back to the allocator that it came from, and both have the same contract as this one.
+#[allow(unsafe_code)]
+unsafe impl GlobalAlloc for SplitAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        unsafe { if is_small(layout.size()) { MiMalloc.alloc(layout) } else { System.alloc(layout) } }
+        unsafe { if is_for_mimalloc(layout.size()) { MiMalloc.alloc(layout) } else { System.alloc(layout) } }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         unsafe {
-            if is_small(layout.size()) { MiMalloc.alloc_zeroed(layout) } else { System.alloc_zeroed(layout) }
+            if is_for_mimalloc(layout.size()) {
+                MiMalloc.alloc_zeroed(layout)
+            } else {
+                System.alloc_zeroed(layout)
+            }
         }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         unsafe {
-            if is_small(layout.size()) {
+            if is_from_mimalloc(block) {
                 MiMalloc.dealloc(block, layout)
             } else {
                 System.dealloc(block, layout)
@@ -56,18 +81,21 @@ unsafe impl GlobalAlloc for BySize {
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        match (is_small(layout.size()), is_small(new_size)) {
-            (true, true) => unsafe { MiMalloc.realloc(block, layout, new_size) },
-            (false, false) => unsafe { System.realloc(block, layout, new_size) },
-            // SAFETY: the caller guarantees that the new size makes a valid layout. A new block overlaps no other.
-            _ => unsafe {
-                let moved = self.alloc(Layout::from_size_align_unchecked(new_size, layout.align()));
-                if !moved.is_null() {
-                    moved.copy_from_nonoverlapping(block, layout.size().min(new_size));
-                    self.dealloc(block, layout);
-                }
-                moved
-            },
+        if !is_from_mimalloc(block) {
+            return unsafe { System.realloc(block, layout, new_size) };
+        }
+        if is_for_mimalloc(new_size) {
+            return unsafe { MiMalloc.realloc(block, layout, new_size) };
+        }
+
+        // SAFETY: the caller guarantees that the new size makes a valid layout. A new block overlaps no other.
+        unsafe {
+            let moved = System.alloc(Layout::from_size_align_unchecked(new_size, layout.align()));
+            if !moved.is_null() {
+                moved.copy_from_nonoverlapping(block, layout.size().min(new_size));
+                MiMalloc.dealloc(block, layout);
+            }
+            moved
         }
     }
 }
@@ -127,6 +155,16 @@ mod tests {
             block.reserve_exact(size - block.len());
             block.extend_from_slice(&bytes[block.len()..size]);
             assert!(block == bytes[..size]);
+
+            block = block.clone();
+            assert_eq!(is_from_mimalloc(block.as_ptr()), size <= SMALL_MAX_BYTES);
         }
+    }
+
+    #[test]
+    fn the_blocking_pool_uses_the_c_library() {
+        let runtime = mark_blocking_pool(&mut tokio::runtime::Builder::new_multi_thread()).build().unwrap();
+        let block = runtime.block_on(runtime.spawn_blocking(|| vec![1_u8; 100])).unwrap();
+        assert!(!is_from_mimalloc(block.as_ptr()));
     }
 }

@@ -30,7 +30,7 @@ pub fn run(config: Config, request: Request) -> ExitCode {
     abort_on_panic();
     allocator::limit_arenas();
 
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let runtime = allocator::mark_blocking_pool(&mut tokio::runtime::Builder::new_multi_thread())
         .enable_all()
         .max_blocking_threads(BLOCKING_THREADS_MAX)
         .build();
