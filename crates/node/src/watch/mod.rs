@@ -11,7 +11,7 @@
 //!
 //! Every node derives the same changes from the log, so a watch can resume at any node. A follower with no
 //! waiting request applies entries once per tick, so its watchers may see a change one tick late. When writes
-//! stop, they may also wait for the next heartbeat, which carries the commit index.
+//! stop, they also wait for the leader's next tick, which sends the commit index.
 
 mod message;
 mod ring;
