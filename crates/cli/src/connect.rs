@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use client::{AddressCache, Client, Error, Logins, Targets, admission, find, matches_cluster};
+use client::{AddressCache, Client, Error, Login, Logins, Targets, admission, find, matches_cluster};
 use proto::v1::Reason;
 
 use crate::{local_node::socket, settings::Settings};
@@ -48,13 +48,6 @@ pub async fn connect_unchecked(settings: &Settings) -> Result<Client, Error> {
     connect_unchecked_with(settings, true).await
 }
 
-/// Returns whether this board's node admits this user to the `wanted` cluster.
-async fn can_log_in_locally(wanted: Option<&str>, timeout: Duration) -> bool {
-    let Some(socket) = socket::present() else { return false };
-    let login = admission::log_in_locally(&socket, timeout).await;
-    login.is_ok_and(|login| matches_cluster(wanted, &login.cluster_name, Some(login.cluster_id)))
-}
-
 /// Chooses a login, and connects. In order of preference, that is the login in the settings, one of the
 /// user's saved logins, or one from this board's node.
 async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
@@ -67,10 +60,8 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
 
     // A user who names the socket of a node means that node, even if there are logins to other clusters.
     let is_node_named = peers.is_none() && settings.cluster.is_none() && socket::is_named();
-    let is_node_preferred =
-        peers.is_none() && socket::is_preferred() && can_log_in_locally(wanted, options.timeout / 2).await;
     options.login = match (&settings.login, Logins::of_user()) {
-        (None, Some(logins)) if !is_node_named && !is_node_preferred => {
+        (None, Some(logins)) if !is_node_named => {
             let mut candidates = logins.matching(wanted)?;
             if candidates.is_empty()
                 && let Some(name) = wanted.and_then(remembered_name)
@@ -94,13 +85,22 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
         (given, _) => given.clone(),
     };
 
-    if options.login.is_none()
+    // Where the socket is preferred, a stored login still selects the cluster. Otherwise a board that backs up
+    // another cluster would back up its own.
+    let stored_id = options.login.as_ref().map(|login| login.cluster_id);
+    let is_wanted = |login: &Login| match stored_id {
+        Some(id) => login.cluster_id == id,
+        None => matches_cluster(wanted, &login.cluster_name, Some(login.cluster_id)),
+    };
+
+    if settings.login.is_none()
+        && (stored_id.is_none() || socket::is_preferred())
         && peers.is_none()
         && let Some(socket) = socket::present()
     {
         match admission::log_in_locally(&socket, options.timeout / 2).await {
             // A user who may read a node's files needs no token on its board.
-            Ok(login) if matches_cluster(wanted, &login.cluster_name, Some(login.cluster_id)) => {
+            Ok(login) if is_wanted(&login) => {
                 peers = Some(login.peers.clone());
                 options.login = Some(login);
                 // The board's node knows the others, so no addresses need to be stored, and writing them
@@ -108,6 +108,7 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
                 options.remember = false;
             }
             Ok(_) => {}
+            Err(_) if stored_id.is_some() => {}
             // The board's node belongs to a closed cluster, so the other nodes would not admit a user without
             // a login either.
             Err(error) if matches!(error.reason, Reason::NoLeader | Reason::Removed) => return Err(error),

@@ -60,8 +60,9 @@ pub fn is_named() -> bool {
     named().is_some()
 }
 
-/// Whether a login through the socket takes precedence over stored ones. The units of backups and mirrors ask
-/// for that. They cannot name the socket, because they also run on machines that are no members.
+/// Whether a login through the socket takes precedence over a stored one to the same cluster. The units of
+/// backups and mirrors ask for that. They cannot name the socket, because they also run on machines that are
+/// no members.
 pub fn is_preferred() -> bool {
     env::var_os("RUSTY_KV_PREFER_SOCKET").is_some_and(|value| value == "1")
 }

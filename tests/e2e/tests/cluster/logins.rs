@@ -44,6 +44,11 @@ impl User {
         client(&self.home, &[&["--addr", address], args].concat())
     }
 
+    /// Runs a command as the units of backups and mirrors do.
+    fn run_in_unit(&self, args: &[&str]) -> Output {
+        client_command(&self.home, args).env("RUSTY_KV_PREFER_SOCKET", "1").output().unwrap()
+    }
+
     /// Starts a command in the background. Its stdout goes to a file named `args[0]` in the user's home.
     fn start(&self, args: &[&str]) -> Background {
         let mut command = client_command(&self.home, &[&["--addr", &self.addresses], args].concat());
@@ -298,14 +303,11 @@ async fn refusals_on_a_board_name_their_cause() {
     let root = User::new(&cluster, "root");
     root.link_socket(&cluster.nodes[0]);
     let as_admin = ["login", "list"];
-    let in_unit = |user: &User, args: &[&str]| {
-        client_command(&user.home, args).env("RUSTY_KV_PREFER_SOCKET", "1").output().unwrap()
-    };
 
     let token = token_in(&cluster.cli(&["token", "new", "--client", "--role", "read"], 0));
     assert!(expect_exit(&root.run(&["login", &token]), 0).contains(" logout`"));
     assert!(expect_exit(&client(&root.home, &as_admin), 5).contains("rusty-kv logout"));
-    expect_exit(&in_unit(&root, &as_admin), 0);
+    expect_exit(&root.run_in_unit(&as_admin), 0);
     expect_exit(&client(&root.home, &["logout"]), 0);
     expect_exit(&client(&root.home, &as_admin), 0);
 
@@ -318,5 +320,17 @@ async fn refusals_on_a_board_name_their_cause() {
     let refusal = async || expect_exit(&outsider.run(&["list"]), 5);
     eventually(30, "the advice is to join", refusal, |refusal| refusal.contains("cluster join")).await;
     assert!(!expect_exit(&outsider.run(&["login", &token]), 0).contains("logout"));
-    expect_exit(&in_unit(&outsider, &["list"]), 0);
+    expect_exit(&outsider.run_in_unit(&["list"]), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn unit_on_a_member_keeps_its_login_to_another_cluster() {
+    let own = closed_cluster("unit-own").await;
+    let other = closed_cluster("unit-other").await;
+    other.cli(&["set", "place", "elsewhere"], 0);
+    let (root, _) = User::logged_in(&other, "root", "admin");
+    root.link_socket(&own.nodes[0]);
+
+    assert!(expect_exit(&root.run_in_unit(&["get", "place"]), 0).contains("elsewhere"));
 }
