@@ -28,7 +28,6 @@ use crate::{
         escaped_key::resolve_key,
         local_path,
         target::{TargetKey, differ},
-        wildcard::with_no_clobber,
     },
     settings::Settings,
     survey::SURVEY_TIMEOUT,
@@ -132,8 +131,8 @@ pub async fn copy(
     if to.is_empty() {
         return Err(Error::new(Kind::Usage, "the new key is empty", "give a key or a prefix"));
     }
-    local_path::check_copy(if action == CopyAction::Move { "move" } else { "copy" }, &from, &to)
-        .map_err(|error| Error { next: with_no_clobber(error.next, args.no_clobber), ..error })?;
+    let verb = if action == CopyAction::Move { "move" } else { "copy" };
+    local_path::check_copy(verb, &from, &to, args.no_clobber)?;
     local_path::warn_of_destination(&to, console);
 
     if from.ends_with(b"/") {

@@ -32,31 +32,34 @@ fn shell_word(word: &[u8]) -> String {
 }
 
 /// Fails if an operand is a relative path, and suggests the command to use instead. `verb` is `copy` or
-/// `move`.
-pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
+/// `move`. With `no_clobber`, no suggested command replaces anything.
+pub fn check_copy(verb: &str, from: &[u8], to: &[u8], no_clobber: bool) -> Result<(), Error> {
     let source = shell_word(from);
     let target = shell_word(to);
     let moves = verb == "move";
+    let option = if no_clobber { " -n" } else { "" };
 
     let mut next = match (is_relative(from), is_relative(to)) {
         (false, false) => return Ok(()),
-        (true, true) => format!("on this machine: {} {source} {target}", if moves { "mv" } else { "cp -r" }),
+        (true, true) => {
+            format!("on this machine: {}{option} {source} {target}", if moves { "mv" } else { "cp -r" })
+        }
         (false, true) => {
             let dashes = if from.starts_with(b"-") { " --" } else { "" };
-            let download = format!("to fetch it: rusty-kv download{dashes} {source} {target}");
+            let download = format!("to fetch it: rusty-kv download{option}{dashes} {source} {target}");
             match (moves, from.ends_with(b"/")) {
                 (false, _) => download,
                 (true, false) => format!("{download} && rusty-kv delete{dashes} {source}"),
                 (true, true) => format!("{download} && rusty-kv delete --prefix={source}"),
             }
         }
-        (true, false) => format!("to store it: {}", upload_command(from, to)),
+        (true, false) => format!("to store it: {}", upload_command(from, to, no_clobber)),
     };
 
     if is_relative(from) {
         let key = quote(&format!("{DOT}{}", String::from_utf8_lossy(&from[1..]).replace('\\', r"\\")));
         let target = if is_relative(to) { "KEY" } else { &target };
-        next.push_str(&format!("\n  if a key has this name: rusty-kv {verb} {key} {target}"));
+        next.push_str(&format!("\n  if a key has this name: rusty-kv {verb}{option} {key} {target}"));
     }
 
     let local = escape(if is_relative(to) { to } else { from });
@@ -67,19 +70,17 @@ pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
 /// Returns a hint to append to the message about a missing source key, if `from` is a local file or folder.
 pub fn upload_hint(from: &[u8], to: &[u8], no_clobber: bool) -> Option<String> {
     let kind = if path(from).metadata().ok()?.is_dir() { "folder" } else { "file" };
-    Some(format!(
-        "\n  to store the {kind} from this machine: {}",
-        wildcard::with_no_clobber(upload_command(from, to), no_clobber)
-    ))
+    Some(format!("\n  to store the {kind} from this machine: {}", upload_command(from, to, no_clobber)))
 }
 
 /// Returns the `upload` command that does what `cp` would do with a local source.
-fn upload_command(from: &[u8], to: &[u8]) -> String {
-    if to.ends_with(b"/") || path(from).is_dir() {
+fn upload_command(from: &[u8], to: &[u8], no_clobber: bool) -> String {
+    let command = if to.ends_with(b"/") || path(from).is_dir() {
         wildcard::upload_files_command(&[path(from)], &String::from_utf8_lossy(to))
     } else {
         wildcard::upload_file_command(path(to), path(from))
-    }
+    };
+    wildcard::with_no_clobber(command, no_clobber)
 }
 
 /// Returns a hint to append to the message about a new key, if the key looks like a file in the current
@@ -148,7 +149,7 @@ pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
              to store the {kind}: {}",
             escape(key),
             escape(value),
-            wildcard::with_no_clobber(upload_command(key, &destination), path(key).is_dir())
+            upload_command(key, &destination, path(key).is_dir())
         ));
     }
 
@@ -166,6 +167,16 @@ pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_hint_repeats_no_clobber() {
+        for (from, to) in [("./a", "b"), ("a", "./b"), ("./a", "./b")] {
+            for no_clobber in [true, false] {
+                let hints = check_copy("copy", from.as_bytes(), to.as_bytes(), no_clobber).unwrap_err().next;
+                assert!(hints.lines().all(|hint| hint.contains(" -n ") == no_clobber), "{hints}");
+            }
+        }
+    }
 
     #[test]
     fn urls_and_absolute_names_get_the_name_without_their_start() {
