@@ -5,7 +5,7 @@
 //!
 //! | route   | client                      | function                  | attempts                         |
 //! |---------|-----------------------------|---------------------------|----------------------------------|
-//! | direct  | gRPC that follows redirects | `write_here`              | one, on this node                |
+//! | direct  | gRPC that follows redirects | `write_here`              | on this node only                |
 //! | relayed | HTTP, FTP, the node itself  | `write`, `write_proposal` | repeated, at any leader          |
 //! | plain   | gRPC without a session      | `write_for_plain_client`  | direct if possible, else relayed |
 

@@ -24,6 +24,8 @@ use crate::{
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// How often `write_here` has a blob confirmed again, before the client gets the refusal.
+const RECONFIRMATIONS_MAX: usize = 2;
 /// How long a former leader may still respond. A healthy one does, and its refusal leaves no doubt.
 const FORMER_LEADER_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long writes may be refused for lack of space before the client gets the error.
@@ -140,14 +142,32 @@ fn lacks_space(refused_since: &mut Option<Instant>, reason: Reason, now: Instant
     refused_since.is_some_and(|since| now - since >= NO_SPACE_TIMEOUT)
 }
 
-/// Makes one attempt, which fails unless this node leads. For a client that follows redirects and retries by
-/// itself.
+/// Writes on this node, and fails unless it leads. For a client that follows redirects and retries by itself.
+///
+/// Only the write of a blob is repeated here. A `collect` entry can invalidate its confirmations at any moment,
+/// and a client that reads from a pipe cannot send the bytes again.
 pub async fn write_here(
     node: &Arc<Node>,
     proposal: Proposal,
     blob: Option<&mut ConfirmedBlob>,
 ) -> Result<Outcome, Error> {
-    proposal.write(node, acks(node, blob).await?).await
+    let Some(blob) = blob else { return proposal.write(node, None).await };
+
+    for _ in 0..RECONFIRMATIONS_MAX {
+        match proposal.clone().write(node, acks(node, Some(blob)).await?).await {
+            Err(error) if may_need_confirmation(node, &error) => sleep(RETRY_PAUSE).await,
+            outcome => return outcome,
+        }
+    }
+    proposal.write(node, acks(node, Some(blob)).await?).await
+}
+
+/// Returns whether a write may have been refused only for outdated confirmations. That refusal has the reason
+/// `LeaderChanged`, although this node still leads.
+fn may_need_confirmation(node: &Node, error: &Error) -> bool {
+    error.outcome() == wire::Outcome::NotExecuted
+        && error.reason() == Reason::LeaderChanged
+        && node.member().is_some_and(|member| member.engine.status().leader == Some(node.id))
 }
 
 /// Returns the nodes' confirmations that they hold the write's blob, or `None` if it has no blob. The first

@@ -5,6 +5,7 @@ mod albums;
 mod alerts;
 mod cameras;
 mod cluster;
+mod collection;
 mod config;
 mod dates;
 mod failover;
