@@ -2,6 +2,7 @@
 //! path is printed.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use tempfile::TempDir;
 
@@ -29,11 +30,23 @@ fn temp_dir_on_disk() -> PathBuf {
     if is_tmpfs { "/var/tmp".into() } else { temp_dir }
 }
 
+/// Unmounts the file systems below `dir`. A test may drop its disks after its directory, and their mount points
+/// would then stop the removal and leave gigabytes of images behind.
+fn unmount_below(dir: &Path) {
+    let mounts = std::fs::read_to_string("/proc/thread-self/mounts").unwrap_or_default();
+    let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
+    for point in points.filter(|point| Path::new(point).starts_with(dir)) {
+        let _ = Command::new("umount").args(["--lazy", point]).status();
+    }
+}
+
 impl Drop for Scratch {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.0.disable_cleanup(true);
             eprintln!("logs and data are kept in {}", self.path().display());
+        } else {
+            unmount_below(self.path());
         }
     }
 }

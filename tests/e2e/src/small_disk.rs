@@ -106,6 +106,6 @@ impl Drop for Frozen {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // A lazy unmount, because a node that is killed a moment later may still use the disk.
-        let _ = Command::new("umount").arg("-l").arg(&self.mount).status();
+        let _ = Command::new("umount").arg("-l").arg(&self.mount).output();
     }
 }

@@ -199,4 +199,8 @@ async fn gives_way_on_a_full_or_hung_disk() {
     assert!(!view(&cluster, &request).await.1);
     drop(frozen);
     cluster.assert_no_panics();
+
+    let dir = cluster.path().to_owned();
+    drop(cluster);
+    assert!(!dir.exists(), "the mounted disk has kept the test's directory");
 }
