@@ -167,4 +167,37 @@ mod tests {
         let block = runtime.block_on(runtime.spawn_blocking(|| vec![1_u8; 100])).unwrap();
         assert!(!is_from_mimalloc(block.as_ptr()));
     }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn an_idle_process_returns_the_memory_of_a_burst() {
+        let burst = vec![vec![1_u8; SMALL_MAX_BYTES]; 2000];
+        let addresses: Vec<usize> = burst.iter().map(|block| block.as_ptr().addr()).collect();
+        let resident = || addresses.iter().filter(|address| is_resident(**address)).count();
+        assert!(resident() > addresses.len() / 2);
+        drop(burst);
+
+        tokio::spawn(return_unused_memory());
+        let start = std::time::Instant::now();
+        // Half is enough, because other tests may reuse some blocks.
+        while resident() > addresses.len() / 2 {
+            assert!(start.elapsed() < 6 * COLLECT_PERIOD, "{} blocks are still resident", resident());
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Returns whether the memory around `address` is in RAM.
+    #[cfg(target_os = "linux")]
+    #[allow(unsafe_code)]
+    fn is_resident(address: usize) -> bool {
+        const PAGE_MAX_BYTES: usize = 64 << 10;
+        unsafe extern "C" {
+            fn mincore(page: usize, length: usize, states: *mut u8) -> std::ffi::c_int;
+        }
+
+        let mut state = 0;
+        // SAFETY: `mincore` accepts any address, and writes one byte for the one page.
+        let result = unsafe { mincore(address.next_multiple_of(PAGE_MAX_BYTES), 1, &mut state) };
+        result == 0 && state & 1 == 1
+    }
 }
