@@ -318,3 +318,26 @@ fn hints_do_not_replace_the_first_card_with_the_second() {
             .contains("to store the folder: rusty-kv upload -n DCIM")
     );
 }
+
+#[test]
+fn hints_of_commands_with_no_clobber_replace_nothing() {
+    let (user, node) = (User::new("no-clobber-hints"), Fake::start());
+    node.insert(b"holiday/beach.jpg", b"stored");
+    fs::write(user.home.join("beach.jpg"), "local").unwrap();
+
+    for (line, code, lead_in) in [
+        ("download -n holiday .", 1, "`"),
+        ("download -n holiday/", 2, "to write to this one: "),
+        ("download -n holiday/ beach.jpg", 7, "for this file alone: "),
+        ("download -n beach.jpg holiday/beach.jpg", 7, "the key comes before the file: "),
+        ("copy -n holiday/beach.jpg beach.jpg", 0, "for a file on this machine: "),
+        ("upload -n holiday/ beach.jpg", 0, "instead:\n"),
+    ] {
+        let said = stderr_of(&user, &node, &format!("rusty-kv {line}"), code);
+        let hint = command_after(&said, lead_in).split(['`', '\n']).next().unwrap();
+        stderr_of(&user, &node, hint, 1);
+
+        assert_eq!(fs::read(user.home.join("beach.jpg")).unwrap(), b"local", "{hint}");
+        assert_eq!(node.value(b"holiday/beach.jpg").unwrap(), b"stored", "{hint}");
+    }
+}

@@ -201,7 +201,7 @@ async fn copy_single(
         CopyOutcome::SourceAbsent => Ok(None),
         CopyOutcome::Kept(_) => console.answer(Exit::No, printed).map(Some),
         CopyOutcome::Written { replaced, .. } => {
-            let hint = local_path::download_hint(to).unwrap_or_default();
+            let hint = local_path::download_hint(to, options.no_clobber).unwrap_or_default();
             console.message(&format!(
                 "{} {from} to the key {}{hint}",
                 options.action.past_tense(),

@@ -133,7 +133,8 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     let exit = store(&target, value, args.condition.condition(), &client, console).await?;
 
     if exit == Exit::Done && target.key.ends_with(b"/") {
-        console.message(&no_folder_hint(&paths[0], path));
+        let hint = no_folder_hint(&paths[0], path);
+        console.message(&wildcard::with_no_clobber(hint, args.condition.if_absent));
     } else if exit == Exit::Done && (bucket_hint::is_media(&file.0) || bucket_hint::is_media(&target.key)) {
         bucket_hint::show(&client, &target.key, console).await;
     }
@@ -174,7 +175,7 @@ fn no_folder_hint(key: &Path, file: &Path) -> String {
     let prefix = key.to_string_lossy();
     let name = quote(&prefix);
     let line = if file == Path::new("-") {
-        format!("rusty-kv upload {} -", quote(&format!("{prefix}NAME")))
+        format!("{} upload {} -", program(), quote(&format!("{prefix}NAME")))
     } else {
         wildcard::upload_files_command(&[file], &prefix)
     };

@@ -84,14 +84,15 @@ fn upload_command(from: &[u8], to: &[u8], no_clobber: bool) -> String {
 }
 
 /// Returns a hint to append to the message about a new key, if the key looks like a file in the current
-/// directory, such as `out.jpg`.
-pub fn download_hint(key: &[u8]) -> Option<String> {
+/// directory, such as `out.jpg`. With `no_clobber`, the suggested command keeps that file.
+pub fn download_hint(key: &[u8], no_clobber: bool) -> Option<String> {
     if key.contains(&b'/') || path(key).extension().is_none() {
         return None;
     }
+    let option = if no_clobber { " -n" } else { "" };
     let dashes = if key.starts_with(b"-") { " --" } else { "" };
     let name = shell_word(key);
-    Some(format!("\n  for a file on this machine: {} download{dashes} {name} {name}", program()))
+    Some(format!("\n  for a file on this machine: {} download{option}{dashes} {name} {name}", program()))
 }
 
 /// Returns the prefix that `word` stands for. It is unescaped only if it is a relative path written with

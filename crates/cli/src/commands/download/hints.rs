@@ -17,6 +17,7 @@ pub struct DownloadArgs<'a> {
     pub client: Option<&'a Client>,
     pub key: &'a [u8],
     pub file: Option<&'a Path>,
+    pub keeps_existing: bool,
     pub console: &'a Console,
 }
 
@@ -36,7 +37,8 @@ impl DownloadArgs<'_> {
 
         let prefix = quote(&escape(&as_folder(self.key.to_vec())));
         let folder = self.file.map_or(".".into(), quote_path);
-        format!("{message}; `rusty-kv download {prefix} {folder}` fetches everything below it")
+        let command = download_command(&prefix, &folder, self.keeps_existing);
+        format!("{message}; `{command}` fetches everything below it")
     }
 
     /// Adds a next step to the error for a file that cannot be written, if the arguments seem to be swapped
@@ -56,7 +58,7 @@ impl DownloadArgs<'_> {
     async fn swapped_arguments_hint(&self) -> Option<String> {
         let file = self.file?;
         let is_swapped = self.is_key(file.as_os_str().as_bytes()).await && !self.is_key(self.key).await;
-        let command = || format!("rusty-kv download {} {}", quote_path(file), quote(&escape(self.key)));
+        let command = || download_command(&quote_path(file), &quote(&escape(self.key)), self.keeps_existing);
         is_swapped.then(|| format!("the key comes before the file: {}", command()))
     }
 
@@ -67,7 +69,8 @@ impl DownloadArgs<'_> {
         let name = file.file_name().unwrap_or_default().as_bytes();
         let key = [self.key, name].concat();
         let next = if self.is_key(&key).await {
-            format!("for this file alone: rusty-kv download {} {}", quote(&escape(&key)), quote_path(file))
+            let command = download_command(&quote(&escape(&key)), &quote_path(file), self.keeps_existing);
+            format!("for this file alone: {command}")
         } else {
             "name a folder".into()
         };
@@ -79,6 +82,13 @@ impl DownloadArgs<'_> {
         let Some(client) = self.client else { return false };
         is_key(client, key, self.console).await
     }
+}
+
+/// Returns the `download` command for two operands that are already quoted. It repeats the user's `-n`, so that
+/// pasting it replaces no file.
+pub fn download_command(key: &str, file: &str, keeps_existing: bool) -> String {
+    let option = if keeps_existing { " -n" } else { "" };
+    format!("rusty-kv download{option} {key} {file}")
 }
 
 fn quote_path(path: &Path) -> String {

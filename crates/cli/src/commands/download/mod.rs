@@ -31,7 +31,7 @@ use crate::{
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, stall_notice},
 };
 use client::{Client, Error, Kind, Meta, Sink, standard};
-use hints::DownloadArgs;
+use hints::{DownloadArgs, download_command};
 
 /// How long half-written files may take to be removed after Ctrl+C.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -68,7 +68,7 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
     if args.is_for_many() {
         let Some(folder) = &args.file else {
             let key = quote(&escape(&args.key.0));
-            let next = format!("to write to this one: rusty-kv download {key} .");
+            let next = format!("to write to this one: {}", download_command(&key, ".", args.no_clobber));
             return Err(Error::new(Kind::Usage, "name the folder to write to", next));
         };
         let source = ReadSource::open(args.stale, settings, console).await?.with_transfer_timeout();
@@ -97,7 +97,8 @@ async fn download_key(
     keeps_existing: bool,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let download_args = DownloadArgs { client: source.cluster(), key, file: file.as_deref(), console };
+    let download_args =
+        DownloadArgs { client: source.cluster(), key, file: file.as_deref(), keeps_existing, console };
     if file.as_deref() == Some(Path::new("-")) {
         return match (source.cluster(), std::io::stdout().is_terminal()) {
             (Some(client), true) => show(client, key, false, console).await,
@@ -207,8 +208,13 @@ async fn download_prefix(
         return download_key(source, prefix, Some(folder.into()), keeps_existing, console).await;
     }
     if folder.exists() && !folder.is_dir() {
-        let download_args =
-            DownloadArgs { client: source.cluster(), key: prefix, file: Some(folder), console };
+        let download_args = DownloadArgs {
+            client: source.cluster(),
+            key: prefix,
+            file: Some(folder),
+            keeps_existing,
+            console,
+        };
         return Err(download_args.no_folder(folder).await);
     }
 
