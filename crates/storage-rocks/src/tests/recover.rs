@@ -68,6 +68,16 @@ fn survivor_forms_a_new_cluster() {
     assert_eq!(image.memberships, [(image.last, Membership::of_voters([ME]))]);
 }
 
+/// Such an anchor is left by a power cut just after the node has joined, or by damage to its newer slot.
+#[test]
+fn new_cluster_gets_its_own_id_if_the_anchor_names_none() {
+    let scratch = Scratch::create();
+    assert_eq!(create_member(&scratch).anchor.read().cluster_id, None);
+
+    recover(&scratch, "home", 2).unwrap();
+    assert_eq!(open(&scratch, OTHER).unwrap().formation.started.unwrap().cluster_id, [2; 16]);
+}
+
 /// Recovers the directory as a cluster of one node, whose cluster id repeats the byte `id`.
 fn recover(path: &Path, name: &str, id: u8) -> Result<LogId, Error> {
     DataDir::recover(path, name, [id; 16], &RocksGenerations::new(path, RocksTuning::default()))

@@ -62,17 +62,17 @@ impl DataDir {
         // The data that this disk lost is part of the accepted loss, so neither a missing anchor nor one that
         // is ahead of the log stops the recovery.
         let anchor = path.join(ANCHOR).exists().then(|| Anchor::open(&path.join(ANCHOR))).transpose();
-        let old_anchor = match anchor {
+        let mut old_anchor = match anchor {
             Ok(Some(anchor)) => anchor.read().clone(),
             Err(error) if !matches!(error, Error::Corrupt { .. }) => return Err(error),
-            _ => {
-                let blank = AnchorRecord {
-                    cluster_id: Some(started.cluster_id),
-                    ..AnchorRecord::blank(formation.node)
-                };
-                Anchor::create(&path.join(ANCHOR), blank)?.read().clone()
-            }
+            _ => AnchorRecord::blank(formation.node),
         };
+
+        // The anchor must name the old cluster before step 1, so that an interruption can be recognized.
+        if old_anchor.cluster_id.is_none() {
+            old_anchor.cluster_id = Some(started.cluster_id);
+            Anchor::create(&path.join(ANCHOR), old_anchor.clone())?;
+        }
 
         // If the ids differ, an earlier call was interrupted after step 1, and its new id is kept.
         let cluster_id = if old_anchor.cluster_id == Some(started.cluster_id) {
