@@ -366,7 +366,8 @@ impl SegmentLog {
         Ok((writer.segment.to_closed(), progress.head_end))
     }
 
-    /// Passes the existing entries from `first` to `last` to `visit`, until `visit` returns `false`.
+    /// Passes the existing entries from `first` to `last` to `visit`, until `visit` returns `false`. Fails with
+    /// `NotInLog` if `first` has been cut off.
     fn read(
         &self,
         first: Index,
@@ -375,7 +376,11 @@ impl SegmentLog {
     ) -> Result<(), Error> {
         // Holding a `ClosedSegment` keeps its file from being reused while it is read without the lock.
         let ranges: Vec<(EntryRange, ClosedSegment)> = {
+            // The check shares the lock with the lookup, which after a cut would begin at a later entry.
             let map = self.map();
+            if first <= map.meta.mark.index {
+                return Err(Error::NotInLog { index: first });
+            }
             let ranges = map.positions.within(first, last.min(map.last)).into_iter();
             ranges.map(|range| (range, map.segment(range.position.segment))).collect()
         };
@@ -506,14 +511,6 @@ impl LogStore for SegmentLog {
 
     fn entries(&self, first: Index, last: Index, max_bytes: usize) -> Result<Vec<Entry>, Error> {
         assert!(first <= last, "entries {first}..={last} asked for");
-
-        let (mark, end) = {
-            let map = self.map();
-            (map.meta.mark.index, map.last)
-        };
-        if first <= mark || first > end {
-            return Err(Error::NotInLog { index: first });
-        }
 
         let mut entries = Vec::new();
         let mut bytes = 0;

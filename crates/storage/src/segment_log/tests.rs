@@ -581,6 +581,18 @@ fn read_during_cut_gets_entries_or_not_in_log() {
     reader.join().unwrap();
 }
 
+/// A cut may come at any moment before the reader looks up where its entries are.
+#[test]
+fn read_after_a_cut_does_not_begin_at_a_later_entry() {
+    let scratch = Scratch::create();
+    let log = create(&scratch.join("raft"));
+    (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
+    log.persist(&[cut(30)]).unwrap();
+
+    let end = log.read(1, 40, |entry| panic!("{} was taken for entry 1", entry.id));
+    assert!(matches!(end, Err(Error::NotInLog { index: 1 })), "{end:?}");
+}
+
 /// After the install, the positions that the reader looked up belong to another history, even where the new
 /// one holds an entry with the same index.
 #[test]
