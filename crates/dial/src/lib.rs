@@ -2,7 +2,8 @@
 //!
 //! Besides the channel, a TLS connection returns what its session proved: the certificate of the node that
 //! answered, and a value that only the two ends of the TLS session know. The caller decides whom to dial,
-//! whether the right node has answered, and when to try again.
+//! whether the right node has answered, and when to give up. For that, a [`Meter`] counts the bytes of a
+//! connection, and [`race`] keeps a slow dial going.
 
 use std::{
     convert::identity,
@@ -26,9 +27,13 @@ use tower::ServiceExt as _;
 
 mod cause;
 mod channel;
+mod meter;
+mod race;
 
 pub use cause::{Cause, cause};
 pub use channel::{Channel, checked};
+pub use meter::{ByteCounts, Meter, MeteredSocket, PROGRESS_MIN_BYTES};
+pub use race::{REDIAL_PERIOD, race};
 
 /// The name of our clients and nodes in the `user-agent` header, followed by the version. The first release
 /// did not send this name, and it reads error details in only one form: see `proto::details`.
