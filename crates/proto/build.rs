@@ -2,9 +2,9 @@
 
 use std::{env, path::PathBuf};
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     "error", "kv", "raft", "trust", "admin", "objects", "page", "keys", "locks", "backup", "scrub",
-    "cameras", "alerts", "trash", "mirrors", "settings",
+    "cameras", "alerts", "trash", "mirrors", "settings", "uploads",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -23,3 +23,6 @@ impl v1::StatusResponse {
         self.free_bytes.saturating_sub(self.low_mark_bytes)
     }
 }
+
+/// The metadata in which a client gives its upload an id; see `uploads.proto`.
+pub const UPLOAD_ID_METADATA: &str = "rusty-kv-upload-id";
