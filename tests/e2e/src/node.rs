@@ -20,6 +20,7 @@ use crate::tls::TlsClient;
 /// How long `stop` waits. The documented limit is five seconds; the additional time distinguishes a slow stop
 /// from a hang.
 const STOP_LIMIT_S: u64 = 30;
+const PACKAGED_HTTP_PORT: u16 = 50_080;
 const POLL_MS: u64 = 10;
 const PEAK_MEMORY_MAX_BYTES: u64 = 150 << 20;
 /// The free space below which a node refuses new data. It is small, so that the tests do not depend on the
@@ -112,8 +113,12 @@ impl Node {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// The `host:port` at which the node serves HTTP. Panics if `http` is `None`.
+    /// The `host:port` at which the node serves HTTP. Panics if it has neither `http` nor a board on a LAN.
     pub fn http_address(&self) -> String {
+        if self.http.is_none() && self.network.is_some() {
+            return format!("{}:{PACKAGED_HTTP_PORT}", self.host);
+        }
+
         let port = self.http.unwrap_or_else(|| panic!("{} does not serve HTTP", self.name));
         format!("127.0.0.1:{port}")
     }

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use super::cable::{Cable, Conditions};
 use super::frame::Mac;
@@ -10,7 +11,7 @@ use super::namespace::Namespace;
 use super::tap::open_tap;
 
 /// The name of a board's Ethernet interface, as on a Raspberry Pi.
-const INTERFACE: &str = "eth0";
+pub(super) const INTERFACE: &str = "eth0";
 
 #[derive(Debug)]
 pub struct Board {
@@ -49,6 +50,13 @@ impl Board {
             .ip(&format!("addr flush dev {INTERFACE}\n"))
             .and_then(|()| self.assign_address())
             .expect("an interface takes an address");
+    }
+
+    /// Drops all frames from and to this board for a while.
+    pub async fn drop_out(&self, duration: Duration) {
+        self.conditions().unplugged = true;
+        tokio::time::sleep(duration).await;
+        self.conditions().unplugged = false;
     }
 
     pub fn disable_ipv6(&self) {

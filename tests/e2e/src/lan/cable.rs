@@ -26,8 +26,23 @@ pub const MTU_MAX_BYTES: usize = 32_000;
 /// The size of the buffer for one frame: the largest payload, and space for the header.
 const FRAME_BYTES: usize = MTU_MAX_BYTES + 64;
 const FRAMES_WAITING: usize = 4_096;
-/// A slow link drops the frames that would wait longer than this.
-const QUEUE_MAX: Duration = Duration::from_millis(300);
+
+/// A link of limited speed, such as weak Wi-Fi.
+#[derive(Clone, Copy, Debug)]
+pub struct SlowLink {
+    pub bits_per_second: u32,
+    /// The link drops the frames that would wait longer than this.
+    pub queue: Duration,
+    /// The share of the frames that are lost at random, from 0 to 1.
+    pub loss: f64,
+}
+
+impl SlowLink {
+    /// Returns a link with a short queue and no random loss.
+    pub const fn new(bits_per_second: u32) -> SlowLink {
+        SlowLink { bits_per_second, queue: Duration::from_millis(300), loss: 0.0 }
+    }
+}
 
 /// The network conditions at one board's cable.
 #[derive(Debug, Default)]
@@ -38,8 +53,10 @@ pub struct Conditions {
     pub blocked: BTreeSet<Mac>,
     /// The maximum random delay of each frame to the board.
     pub jitter: Duration,
-    /// The speed of the link to the board; `None` for no limit.
-    pub bits_per_second: Option<u32>,
+    /// A fixed delay of each frame to the board, as in a queue that another program keeps full.
+    pub delay: Duration,
+    /// The link that frames to the board pass; `None` for no limit.
+    pub link: Option<SlowLink>,
     /// Addresses that no frame from this board should mention.
     pub watched: BTreeSet<Ipv4Addr>,
     /// The number of frames from this board that mentioned a watched address.
@@ -71,8 +88,8 @@ impl Cable {
             }
 
             let now = Instant::now();
-            if let Some(bits_per_second) = conditions.bits_per_second {
-                if busy_until > now + QUEUE_MAX {
+            if let Some(SlowLink { bits_per_second, queue, loss }) = conditions.link {
+                if busy_until > now + queue || fastrand::f64() < loss {
                     return None;
                 }
                 busy_until =
@@ -81,7 +98,8 @@ impl Cable {
 
             conditions.arrived += 1;
             conditions.arrived_bytes += frame.len() as u64;
-            Some(busy_until.saturating_duration_since(now) + conditions.jitter.mul_f64(fastrand::f64()))
+            let jitter = conditions.jitter.mul_f64(fastrand::f64());
+            Some(busy_until.saturating_duration_since(now) + conditions.delay + jitter)
         };
 
         let from_board = |frame: &[u8]| {

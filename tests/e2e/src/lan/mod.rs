@@ -26,8 +26,10 @@ use tokio::task::JoinSet;
 
 pub use avahi::Avahi;
 pub use board::Board;
+pub use cable::SlowLink;
 pub use namespace::Namespace;
 
+use board::INTERFACE;
 use cable::{Cable, MTU_MAX_BYTES};
 
 use crate::prerequisites::require_root;
@@ -48,7 +50,7 @@ pub struct Lan {
 }
 
 /// Runs a test on a new LAN. Needs root. The test code runs on the client's computer.
-pub fn on_lan(boards: u8, test: impl AsyncFnOnce(Lan) + Send) {
+pub fn on_lan<T: Send>(boards: u8, test: impl AsyncFnOnce(Lan) -> T + Send) -> T {
     require_root();
     assert!(Path::new("/dev/net/tun").exists(), "/dev/net/tun is missing; run `sudo modprobe tun`");
 
@@ -60,8 +62,8 @@ pub fn on_lan(boards: u8, test: impl AsyncFnOnce(Lan) + Send) {
             .enable_all()
             .build()
             .expect("threads start");
-        runtime.block_on(test(lan));
-    });
+        runtime.block_on(test(lan))
+    })
 }
 
 impl Lan {
@@ -86,6 +88,17 @@ impl Lan {
     pub fn use_large_frames(&self) {
         for board in self.boards.iter().chain([&self.client]) {
             board.set_mtu(&self.bridge, MTU_MAX_BYTES).expect("a tap allows it");
+        }
+    }
+
+    /// Puts every board and the client's computer behind such a link. Their new connections use CUBIC, as on
+    /// a Raspberry Pi, whatever this machine's default is: BBR would neither fill a queue nor mind a loss.
+    pub fn slow_down(&self, link: SlowLink) {
+        let subnet = initial_address(0);
+        let route = format!("route replace {subnet}/{PREFIX_BITS} dev {INTERFACE} congctl cubic\n");
+        for board in self.boards.iter().chain([&self.client]) {
+            board.network.ip(&route).expect("the kernel has CUBIC");
+            board.conditions().link = Some(link);
         }
     }
 

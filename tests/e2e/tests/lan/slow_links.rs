@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use e2e::{Cluster, Lan, Noise, eventually, on_lan};
+use e2e::{Cluster, Lan, Noise, SlowLink, eventually, on_lan};
 use proto::v1::StatusResponse;
 use rustix::process::Signal;
 
@@ -37,7 +37,7 @@ impl Boards {
 
     fn slow_down(&self) {
         let mut conditions = self.lan.boards[self.slow].conditions();
-        conditions.bits_per_second = Some(BITS_PER_SECOND);
+        conditions.link = Some(SlowLink::new(BITS_PER_SECOND));
         conditions.arrived_bytes = 0;
     }
 
