@@ -14,6 +14,7 @@ mod origins;
 mod selection;
 pub mod session;
 mod sizes;
+mod slow_link;
 mod trash;
 mod webkit;
 

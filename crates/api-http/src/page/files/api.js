@@ -25,20 +25,32 @@ export class ApiError extends Error {
 export const toApiError = (error) =>
   error instanceof ApiError ? error : new ApiError({ line: error instanceof Error ? error.message : String(error) });
 
-// `refused` for a refusal, `answered` for everything else.
+// A call emits `answered` if it succeeds, and `refused` if the node refuses it or cannot be reached.
 export const events = /** @type {PageEvents} */ (new EventTarget());
 /** @type {<T extends keyof EventDetails>(type: T, detail?: EventDetails[T]) => boolean} */
 export const emit = (type, detail) => events.dispatchEvent(new CustomEvent(type, { detail }));
 
+// The number of pictures that have come from the node. Those from the browser's cache have no `transferSize`.
+let pictureCount = 0;
+new PerformanceObserver((list) => {
+  for (const entry of /** @type {PerformanceResourceTiming[]} */ (list.getEntries())) {
+    if (entry.initiatorType === 'img' && entry.transferSize > 0 && entry.encodedBodySize > 0) {
+      pictureCount++;
+      emit('picture');
+    }
+  }
+}).observe({ type: 'resource' });
+
 /** @type {<P extends keyof Responses>(method: 'GET' | 'POST', path: P, query?: Query,
- *   options?: { headers?: HeadersInit, timeout?: number }) => Promise<Responses[P]>} */
-export async function call(method, path, query, { headers = {}, timeout = TIMEOUT_MS } = {}) {
+ *   options?: { headers?: HeadersInit, timeout?: number, priority?: RequestPriority }) => Promise<Responses[P]>} */
+export async function call(method, path, query, { headers = {}, timeout = TIMEOUT_MS, priority } = {}) {
+  const picturesBefore = pictureCount;
   const stop = new AbortController();
   const timer = setTimeout(() => stop.abort(), timeout);
   let response = null;
   let body;
   try {
-    response = await fetch(buildUrl(path, query), { method, headers, signal: stop.signal });
+    response = await fetch(buildUrl(path, query), { method, headers, priority, signal: stop.signal });
     body = await response.json();
   } catch {
     response = null;
@@ -51,7 +63,9 @@ export async function call(method, path, query, { headers = {}, timeout = TIMEOU
     return body;
   }
   const refused = new ApiError(body);
-  emit('refused', refused);
+  // If pictures have arrived while the call ran out of time, the link is slow and not dead.
+  const isLinkBusy = stop.signal.aborted && pictureCount > picturesBefore;
+  if (!isLinkBusy) emit('refused', refused);
   throw refused;
 }
 

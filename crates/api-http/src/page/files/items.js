@@ -68,7 +68,9 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
   }
   /** @param {string} which @param {string} reason */
   const showPlaceholder = (which, reason) => box.replaceChildren(icon(which), el('span', { class: 'reason' }, reason));
-  const image = el('img', { alt, loading: 'lazy', decoding: 'async', src: thumbnailUrl(file) });
+  // Without the low priority, the page's calls would wait behind every thumbnail that has been on the screen.
+  const attributes = { alt, loading: 'lazy', decoding: 'async', fetchpriority: 'low' };
+  const image = el('img', { ...attributes, src: thumbnailUrl(file) });
   image.addEventListener('error', async () => {
     const { src } = image;
     image.removeAttribute('src');
@@ -85,7 +87,7 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
       showPlaceholder('picture', formatOf(file) || 'No preview');
       // The key of an entry of the trash has other contents now, or none.
       if ('id' in file || file.size > ORIGINAL_MAX_BYTES || !(await canDecode(file))) return onBroken();
-      const original = el('img', { alt, loading: 'lazy', decoding: 'async', src: rawUrl(file.key) });
+      const original = el('img', { ...attributes, src: rawUrl(file.key) });
       original.addEventListener('error', () => showPlaceholder('picture', 'No preview'));
       box.replaceChildren(original);
     } else {

@@ -221,6 +221,8 @@ interface EventDetails {
   answered: null;
   refused: import('./api.js').ApiError;
   login: null;
+  /** A picture has come from the node, and not from the browser's cache. */
+  picture: null;
   /** The key of a file that was deleted or moved. */
   removed: string;
   state: null;

@@ -22,7 +22,7 @@ const toggle = find(HTMLElement, 'button', banner);
 /** @type {ClusterState | null} */
 export let cluster = null;
 export let receivedAt = new Date(0);
-// When the node last responded to any call. At first, it has just served the page.
+// When the node last responded to any call, or delivered a picture. At first, it has just served the page.
 let lastContact = new Date();
 // Why the last call failed, if that was the fault of the board or the network.
 /** @type {{ why?: Why, message: string } | null} */
@@ -43,6 +43,13 @@ export async function startPolling() {
   events.addEventListener('answered', () => {
     lastContact = new Date();
     if (lastFailure) {
+      lastFailure = null;
+      render();
+    }
+  });
+  events.addEventListener('picture', () => {
+    lastContact = new Date();
+    if (lastFailure?.why === 'silent') {
       lastFailure = null;
       render();
     }
@@ -84,7 +91,7 @@ async function poll() {
     }
   };
   setTimeout(probe, PROBE_AFTER_MS);
-  const state = await call('GET', '/-/state', {}, { timeout: TIMEOUT_MS }).catch(() => null);
+  const state = await call('GET', '/-/state', {}, { timeout: TIMEOUT_MS, priority: 'high' }).catch(() => null);
   isPending = false;
   if (!state) return;
   cluster = state;
