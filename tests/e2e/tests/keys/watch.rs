@@ -366,6 +366,29 @@ async fn slow_watcher_gets_too_old() {
     cluster.assert_no_panics();
 }
 
+/// A node forgets the recent changes when it restarts. The client knows only that node's address.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn resumes_at_another_member_than_the_restarted_one() {
+    let mut cluster = Cluster::new("watch-restart", 3, Discovery::Peers).with_slow_timing().formed().await;
+    let client = ready_client(&cluster).await;
+    let Written::Done(begin) = client.set(b"w/begin", "1", None).await.unwrap() else {
+        panic!("there is no condition")
+    };
+    client.set(b"w/missed", "1", None).await.unwrap();
+    client.set(b"w/end", "1", None).await.unwrap();
+    cluster.converged().await;
+
+    let follower = cluster.followers(cluster.settled().await)[0];
+    cluster.nodes[follower].stop(Signal::TERM);
+    cluster.nodes[follower].start();
+    cluster.settled().await;
+
+    let watch = watched(cluster.client_at_node(follower, TIMEOUT).await, Some(begin.modify_revision));
+    let changes = within(LIMIT_S, "the watch catches up", watch).await;
+    assert_eq!(Vec::from_iter(changes.into_iter().map(|(_, key, _)| key)), ["w/missed", "w/end"]);
+}
+
 /// Opens `CROWD` watches at one node, and keeps reading them all. Watch `n` has the prefix `prefix(n)`.
 async fn crowd(cluster: &Cluster, node: usize, prefix: impl Fn(usize) -> String) -> JoinSet<()> {
     let mut crowd = JoinSet::new();

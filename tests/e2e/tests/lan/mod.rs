@@ -20,3 +20,4 @@ mod router;
 mod shared_name;
 mod slow_disks;
 mod slow_links;
+mod weak_wifi;
