@@ -36,7 +36,10 @@ pub fn run(args: &BenchArgs) -> Result<(), String> {
     if args.options.does(Part::H2load) {
         packages::install_missing(packages::H2LOAD)?;
     }
-    if args.options.is_idle() {
+    if args.options.does(Part::Links) || args.options.does(Part::Plug) {
+        packages::install_missing(packages::NETWORKS)?;
+    }
+    if args.options.is_idle() || args.options.does(Part::Links) {
         http_clients::fetch_rclone();
     }
     Profile::Release.build(&["server", "client", "bench"])?;

@@ -97,6 +97,9 @@ pub const H2LOAD: &[Package] = &[Package {
     present: || has_tool("h2load"),
 }];
 
+/// Needed by the benchmarks that run on a simulated LAN.
+pub const NETWORKS: &[Package] = &[IPROUTE2];
+
 const IPROUTE2: Package = Package {
     name: "iproute2",
     why: "makes networks for boards inside this machine",

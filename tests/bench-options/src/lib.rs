@@ -17,6 +17,7 @@ pub const DEFAULT_CLIENTS: [usize; 3] = [1, 64, 500];
 const PICTURE_CLIENTS: [usize; 2] = [1, 16];
 const DEFAULT_SECONDS: u64 = 10;
 const PICTURE_SECONDS: u64 = 4;
+const LINK_SECONDS: u64 = 40;
 const IDLE_SECONDS: u64 = 120;
 
 /// The id of the clap group of comparison options, of which a run takes at most one.
@@ -94,6 +95,10 @@ pub enum Part {
     Http,
     /// The pause after the leader is killed
     Failover,
+    /// The pause after a board loses power; needs root; half a minute for each of --failovers
+    Plug,
+    /// Folders, backups and restores over five weak links, beside rclone; needs root; six minutes
+    Links,
     /// S3 uploads and downloads of three sizes; six minutes and 4 GB beside Garage
     Pictures,
     /// First and later views, beside libjpeg-turbo if it is installed, and a burst of uploads; 8 GB
@@ -120,6 +125,16 @@ pub enum Part {
 impl Options {
     /// Checks the rules that depend on the chosen parts, which clap cannot express.
     pub fn check(&self) -> Result<(), &'static str> {
+        if self.does(Part::Links) || self.does(Part::Plug) {
+            let programs = [&self.beside_build, &self.beside_etcd, &self.beside_nats];
+            let has_comparison = self.tls || self.beside_noop || programs.into_iter().any(Option::is_some);
+            if self.only.len() > 1 || has_comparison {
+                return Err("each of links and plug runs alone, and takes no comparison");
+            }
+        }
+        if self.does(Part::Plug) && self.failovers == 0 {
+            return Err("plug needs at least one failover");
+        }
         if self.does(Part::H2load) {
             let has_other_comparison =
                 self.tls || self.beside_noop || self.beside_build.is_some() || self.beside_nats.is_some();
@@ -155,6 +170,7 @@ impl Options {
         match self.seconds {
             Some(seconds) => seconds,
             None if self.does(Part::Pictures) => PICTURE_SECONDS,
+            None if self.does(Part::Links) => LINK_SECONDS,
             None if self.is_idle() => IDLE_SECONDS,
             None => DEFAULT_SECONDS,
         }

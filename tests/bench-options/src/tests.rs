@@ -11,6 +11,7 @@ fn parse(line: &str) -> Result<Options, String> {
 fn defaults_depend_on_what_is_measured() {
     for (line, seconds, clients) in [
         ("", 10, &[1, 64, 500][..]),
+        ("--only links", 40, &[1, 64, 500]),
         ("idle", 120, &[1, 64, 500]),
         ("--only pictures --cards", 4, &[1, 16]),
         ("--seconds 3 --clients 2,5 idle", 3, &[2, 5]),
@@ -39,6 +40,9 @@ fn errors_name_the_mistake() {
         ("--only pictures --cards --beside-garage .", "cannot be used with"),
         ("--only pictures,reads", "runs alone"),
         ("--only pictures --tls", "runs alone"),
+        ("--only links,plug", "runs alone"),
+        ("--only plug --tls", "no comparison"),
+        ("--only plug --failovers 0", "at least one"),
         ("--beside-garage .", "needs --only pictures"),
         ("--cards", "--only catch-up"),
     ] {

@@ -9,8 +9,8 @@ use std::{
 use bench::{
     Amount, Api, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Load, Measured, Nats, Noop, OtherStore, Pictures,
     RustyKv, Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, capped, catch_up, failovers, files, growth,
-    h2load, handshakes, idle, interleave, million, over_http, size, thumbnails, uploads,
-    use_batch_scheduling,
+    h2load, handshakes, idle, interleave, million, over_http, pulled_plug, size, thumbnails, uploads,
+    use_batch_scheduling, weak_links,
 };
 use bench_options::{DEFAULT_CLIENTS, Options, Part};
 use clap::{CommandFactory, Parser, error::ErrorKind};
@@ -140,6 +140,14 @@ async fn run(options: &Options) -> ExitCode {
     }
     if options.does(Part::Capped) {
         capped(Scale { percent: options.percent }).await;
+        return ExitCode::SUCCESS;
+    }
+    if options.does(Part::Links) {
+        let is_complete = weak_links(options.seconds()).await;
+        return if is_complete { ExitCode::SUCCESS } else { ExitCode::FAILURE };
+    }
+    if options.does(Part::Plug) {
+        pulled_plug(options.failovers).await;
         return ExitCode::SUCCESS;
     }
     if options.does(Part::Files) {
