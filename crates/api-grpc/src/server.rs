@@ -3,21 +3,26 @@
 use std::{io, sync::Arc, time::Duration};
 
 use alerts::Monitor;
-use node::{Node, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES, startup::ServiceState};
+use node::{
+    Node, net::socket::PING_TIMEOUT, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES,
+    startup::ServiceState,
+};
 use proto::v1::{
     DESCRIPTORS, admin_server::AdminServer, alerts_server::AlertsServer, backup_server::BackupServer,
     cameras_server::CamerasServer, keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer,
     logins_server::LoginsServer, mirrors_server::MirrorsServer, notifications_server::NotificationsServer,
     objects_server::ObjectsServer, page_server::PageServer, raft_server::RaftServer,
     scrub_server::ScrubServer, settings_server::SettingsServer, trash_server::TrashServer,
-    trust_server::TrustServer,
+    trust_server::TrustServer, uploads_server::UploadsServer,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{codec::CompressionEncoding, transport::Server};
 use tonic_health::server::HealthReporter;
 
 use crate::{
-    listener::{Connection, RequestChecksLayer, SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES},
+    listener::{
+        Connection, KEEPALIVE_INTERVAL, RequestChecksLayer, SHARE_WAITING_MAX_BYTES, UNREAD_MAX_BYTES,
+    },
     router::Router,
     services::Services,
 };
@@ -55,9 +60,6 @@ const _: () = assert!(FRAME_MAX_BYTES + STREAM_WINDOW_BYTES <= UNREAD_MAX_BYTES)
 /// The flow-control window of a connection. Requests that wait for memory must not be able to fill it, or the
 /// requests that hold the memory could never finish arriving.
 const CONNECTION_WINDOW_BYTES: u32 = SHARE_WAITING_MAX_BYTES + (1 << 20);
-/// How often the server pings a caller. This detects a pulled cable, which causes no TCP reset.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A connection of this age accepts no new streams, while open streams continue. Its caller reconnects and is
 /// checked against the current rules.
 const CONNECTION_AGE_MAX: Duration = Duration::from_secs(3_600);
@@ -106,6 +108,7 @@ pub async fn serve(
         .add_service(accepting!(ScrubServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(TrustServer::new(services.clone()), TRUST_MESSAGE_MAX_BYTES))
         .add_service(accepting!(LoginsServer::new(services.clone()), LOGINS_MESSAGE_MAX_BYTES))
+        .add_service(accepting!(UploadsServer::new(services.clone()), ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(health_service, ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(reflection_v1, ADMIN_MESSAGE_MAX_BYTES))
         .add_service(accepting!(reflection_v1alpha, ADMIN_MESSAGE_MAX_BYTES));
@@ -140,7 +143,7 @@ fn server_with_limits(streams_max: u32, max_age: Duration) -> Server {
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .http2_keepalive_timeout(Some(PING_TIMEOUT))
         .max_connection_age(max_age)
 }
 
@@ -249,6 +252,7 @@ mod tests {
             "rustykv.v1.Scrub",
             "rustykv.v1.Trust",
             "rustykv.v1.Logins",
+            "rustykv.v1.Uploads",
             "rustykv.v1.Raft",
             "grpc.health.v1.Health",
         ] {

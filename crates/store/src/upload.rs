@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use node::{
     Node,
+    blobs::BlobProgress,
     objects::{IncomingValue, ReceivedValue},
     retention::SizeLimit,
 };
@@ -100,6 +101,11 @@ impl Upload {
         let attempt = UploadAttempt::of(handle, key);
         let incoming = attempt.observe(&node, size.unwrap_or(0), StepLocation::ThisNode, incoming).await?;
         Ok(Upload { node, attempt, incoming, prefix: ValuePrefix::default(), jpeg_end: EndFinder::default() })
+    }
+
+    /// Counts the bytes that reach the other nodes in `progress`. Call it before the first `write`.
+    pub fn report_to(&mut self, progress: BlobProgress) {
+        self.incoming.report_to(progress);
     }
 
     /// Appends bytes to the value. Waits while the disks cannot keep up. Fails once the value exceeds what

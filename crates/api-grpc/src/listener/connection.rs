@@ -3,7 +3,7 @@
 //!
 //! The node closes the connection:
 //! - when the first bytes of HTTP/2 do not arrive within a few seconds: a caller that sends nothing must not
-//!   hold a slot. After that, the server's keepalive detects a dead caller;
+//!   hold a slot. After that, the `PeerSocket` below it detects a dead caller;
 //! - when its caller has shown no certificate, or a revoked one, and has had enough time to ask for admission
 //!   or to read the error;
 //! - when its login is revoked, with all its streams, and before another byte is read or written;
@@ -24,7 +24,10 @@ use std::{
 };
 
 use node::{
-    net::{ConnectionPermit, traffic::Traffic},
+    net::{
+        ConnectionPermit,
+        traffic::{Congestion, Traffic},
+    },
     security::caller::{Caller, ProvenIdentity},
 };
 use tokio::{
@@ -65,6 +68,7 @@ pub struct Connection {
     caller: Caller,
     activity: StreamActivity,
     traffic: Traffic,
+    congestion: Congestion,
     /// Ends the connection of a caller with no certificate, or a revoked one; `None` for other callers.
     lifetime: Option<Pin<Box<Sleep>>>,
     /// When to check next whether the connection is idle, and how long it may be idle; `None` for a node.
@@ -86,6 +90,7 @@ pub struct ConnectionInfo {
     pub activity: StreamActivity,
     /// Counts the bytes from the caller.
     pub traffic: Traffic,
+    pub congestion: Congestion,
     pub share: ConnectionShare,
 }
 
@@ -119,6 +124,7 @@ impl Connection {
             caller,
             activity,
             traffic: Traffic::default(),
+            congestion: Congestion::default(),
             lifetime,
             idle,
             preface,
@@ -126,6 +132,11 @@ impl Connection {
             revocation: None,
             _permits: permits,
         }
+    }
+
+    /// Lets streamed responses see the congestion of the socket below this connection.
+    pub fn with_congestion(self, congestion: Congestion) -> Connection {
+        Connection { congestion, ..self }
     }
 
     /// Makes all reads and writes fail once `is_allowed` has turned false.
@@ -186,6 +197,7 @@ impl Connected for Connection {
             caller: self.caller.clone(),
             activity: self.activity.clone(),
             traffic: self.traffic.clone(),
+            congestion: self.congestion.clone(),
             share: ConnectionShare::default(),
         }
     }

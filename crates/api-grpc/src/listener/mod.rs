@@ -28,9 +28,10 @@ use std::{
 };
 
 use config::Listen;
+use dial::Meter;
 use node::{
     Node, auth,
-    net::{self, ConnectionLimits, ConnectionPermit},
+    net::{self, ConnectionLimits, ConnectionPermit, socket::PeerSocket, traffic::Traffic},
     security::{
         caller::{Caller, ProvenIdentity},
         revocations::LoginStatus,
@@ -58,7 +59,11 @@ pub use request_checks::RequestChecksLayer;
 
 /// The most connections that are accepted, but not yet taken by the server.
 const ACCEPT_QUEUE_MAX: usize = 16;
-/// Time limit from connecting to the end of the TLS handshake.
+/// The server pings a caller after this much silence, because a pulled cable causes no TCP reset.
+pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// A connection ends after this long without a sign of life from its caller; see [`PeerSocket`].
+const SILENCE_MAX: Duration = KEEPALIVE_INTERVAL.saturating_mul(2);
+/// Time limit from connecting to the end of the TLS handshake, which takes one round trip.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a refused caller has to read the reason.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
@@ -208,13 +213,17 @@ async fn accept_tcp(
         let (socket, remote) = net::accept(|| listener.accept()).await;
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
         let _ = socket.set_nodelay(true);
+        let socket = PeerSocket::tcp(socket, SILENCE_MAX, Meter::default(), Traffic::default());
 
         let is_still_trusted = node.tls().watch_trust();
         let tls = node.tls().current();
         let unencrypted = match tls {
             None => limits.client().map(|permit| {
                 let caller = Caller { remote: Some(remote), proven: ProvenIdentity::Open };
-                Connection::new(socket, caller, vec![permit]).while_allowed(is_plaintext_allowed.clone())
+                let congestion = socket.congestion();
+                Connection::new(socket, caller, vec![permit])
+                    .with_congestion(congestion)
+                    .while_allowed(is_plaintext_allowed.clone())
             }),
             Some(tls) => {
                 let is_from_node = node.book().has_node_at(remote.ip());
@@ -259,7 +268,7 @@ struct PendingHandshakes {
 
 /// A connection whose caller still has to prove its identity.
 struct PendingConnection {
-    socket: TcpStream,
+    socket: PeerSocket,
     remote: SocketAddr,
     /// Its slot among the handshakes, released when the handshake is over.
     handshake: Handshake,
@@ -279,6 +288,7 @@ async fn authenticate(
     to_server: ConnectionSender,
 ) {
     let PendingConnection { socket, remote, handshake, address_permits, is_still_trusted } = pending;
+    let congestion = socket.congestion();
     let acceptor = TlsAcceptor::from(tls.server.clone());
     let accepting = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(socket).into_fallible());
     let session = tokio::select! {
@@ -287,11 +297,11 @@ async fn authenticate(
     };
     let session = match session {
         Ok(Ok(session)) => session,
-        Ok(Err((error, socket))) => {
+        Ok(Err((error, socket))) if is_refusal(&error) => {
             node.tls().record_refusal(remote.ip(), &error.to_string());
             return drain_and_close(socket).await;
         }
-        Err(_) => return,
+        Ok(Err(_)) | Err(_) => return,
     };
 
     let mut proven = match proven_identity(&tls, session.get_ref().1) {
@@ -332,13 +342,19 @@ async fn authenticate(
     let Some(permits) = permits else { return };
 
     let caller = Caller { remote: Some(remote), proven };
-    let connection = Connection::new(session, caller, permits);
+    let connection = Connection::new(session, caller, permits).with_congestion(congestion);
     let _ = to_server.send(Ok(connection.while_allowed(is_still_trusted).until_revoked(revocation))).await;
+}
+
+/// Whether TLS itself has failed a handshake. A caller that only hangs up was not refused: on a slow link, it
+/// dials several times and keeps one connection.
+fn is_refusal(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::InvalidData
 }
 
 /// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of
 /// the caller unread, the kernel would discard the bytes sent to the caller.
-async fn drain_and_close(mut socket: TcpStream) {
+async fn drain_and_close(mut socket: PeerSocket) {
     let drain = async {
         let mut buffer = [0; 1024];
         let mut bytes_left = DRAIN_MAX_BYTES;
@@ -380,10 +396,34 @@ async fn accept_local(listener: UnixListener, to_server: ConnectionSender) {
         // user.
         let is_trusted = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == own_uid);
         if is_trusted {
+            let socket = PeerSocket::local(socket, SILENCE_MAX);
             let caller = Caller { remote: None, proven: ProvenIdentity::Local };
             if to_server.send(Ok(Connection::new(socket, caller, Vec::new()))).await.is_err() {
                 return;
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::{ServerConfig, server::ResolvesServerCertUsingSni};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_abandoned_dial_is_no_refusal() {
+        let certificates = Arc::new(ResolvesServerCertUsingSni::new());
+        let config = ServerConfig::builder_with_provider(Arc::new(trust::crypto_provider()))
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_cert_resolver(certificates);
+        let acceptor = TlsAcceptor::from(Arc::new(config));
+        for (sent, expected) in [("", false), ("\x16\x03\x01", false), ("PRI * HTTP/2.0", true)] {
+            let error =
+                acceptor.accept(tokio::io::join(sent.as_bytes(), tokio::io::sink())).await.unwrap_err();
+            assert_eq!(is_refusal(&error), expected, "{error}");
         }
     }
 }

@@ -56,6 +56,10 @@ const PEER_SERVICE_PREFIX: &str = "/rustykv.v1.Raft/";
 const LIBRARY_SERVICES_PREFIX: &str = "/grpc.";
 /// The path prefixes of the methods whose streams may be silent for as long as the client likes.
 const SILENT_METHODS: [&str; 2] = ["/rustykv.v1.Kv/Calls", "/grpc.reflection."];
+/// The methods whose responses can fill a slow link. Only their requests get the connection's `Congestion`,
+/// because that costs an allocation.
+const BULK_METHODS: [&str; 3] =
+    ["/rustykv.v1.Kv/Download", "/rustykv.v1.Kv/List", "/rustykv.v1.Backup/ReadValue"];
 
 /// The methods that take one message which may be large: each path, and the message's limit in bytes.
 type LargeMethods = &'static [(&'static str, usize)];
@@ -199,7 +203,7 @@ impl<S> RequestChecks<S> {
         mut request: http::Request<Body>,
         discard_flag: Option<DiscardFlag>,
     ) -> Result<AdmittedRequest, Status> {
-        let ConnectionInfo { caller, activity, traffic, share } = request
+        let ConnectionInfo { caller, activity, traffic, congestion, share } = request
             .extensions_mut()
             .remove::<ConnectionInfo>()
             .expect("every connection of ours says whom it met");
@@ -220,6 +224,9 @@ impl<S> RequestChecks<S> {
         let rate = if may_be_silent { None } else { Some(MinimumRate::DEFAULT) };
         let is_peer_request =
             matches!(caller.proven, ProvenIdentity::Node(_)) || path.starts_with(PEER_SERVICE_PREFIX);
+        if BULK_METHODS.contains(&path) {
+            request.extensions_mut().insert(congestion);
+        }
         request.extensions_mut().insert(caller);
         if is_peer_request {
             request.extensions_mut().insert(traffic);
@@ -323,6 +330,7 @@ mod tests {
             caller: Caller { remote: None, proven },
             activity: StreamActivity::default(),
             traffic: Default::default(),
+            congestion: Default::default(),
             share: ConnectionShare::default(),
         };
 
@@ -386,6 +394,7 @@ mod tests {
             caller: Caller { remote: None, proven: ProvenIdentity::Open },
             activity: StreamActivity::default(),
             traffic: Default::default(),
+            congestion: Default::default(),
             share: ConnectionShare::default(),
         });
 
@@ -430,6 +439,7 @@ mod tests {
                 caller,
                 activity: activity.clone(),
                 traffic: Default::default(),
+                congestion: Default::default(),
                 share: ConnectionShare::default(),
             });
 
@@ -447,6 +457,7 @@ mod tests {
             caller: Caller { remote: None, proven: unauthenticated() },
             activity: StreamActivity::default(),
             traffic: Default::default(),
+            congestion: Default::default(),
             share: ConnectionShare::default(),
         };
 

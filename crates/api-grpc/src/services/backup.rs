@@ -6,11 +6,12 @@
 use node::{
     Error, Node,
     backup::{self, KeyToRestore, restore, restore_access_key},
+    blobs::BlobProgress,
     convert::hash_of,
     error::{rejected, stopping},
     local_blobs::CHUNK_BYTES,
     membership::features::require_level,
-    net::stream::{Reply, ResponseStream, response_stream},
+    net::stream::{Reply, ResponseStream, response_stream_for},
     objects::{self, IncomingValue},
     requests::{fate_unknown, try_permit},
     retention,
@@ -25,7 +26,7 @@ use tokio::task::JoinSet;
 use tonic::{Request, Response, Streaming};
 use trust::Role;
 
-use super::{Services, convert};
+use super::{Services, convert, uploads::UploadId};
 
 /// Maximum number of large values being streamed to backups.
 pub const VALUES_MAX: usize = 16;
@@ -36,6 +37,46 @@ impl Services {
     async fn require_admin_and_backup_level<T>(&self, request: &Request<T>) -> Result<(), Error> {
         Caller::of(request).may(Role::Admin, None)?;
         require_level(&self.node, levels::BACKUPS).await
+    }
+
+    /// Receives the header and the chunks of a large value, and restores its key.
+    async fn receive_value(
+        &self,
+        mut parts: Streaming<wire::RestoreValueRequest>,
+        progress: BlobProgress,
+    ) -> Reply<wire::RestoreValueResponse> {
+        use wire::restore_value_request::Part;
+
+        let out_of_order =
+            || rejected(Reason::Malformed, "unexpected message: a value must be one header, then chunks");
+
+        let Some(Part::Header(header)) = parts.message().await?.and_then(|message| message.part) else {
+            return Err(out_of_order().into());
+        };
+        let record = KeyToRestore::parse(header.record.unwrap_or_default(), header.expiry_time)?;
+        let Value::Blob { hash, size } = record.value else { return Err(out_of_order().into()) };
+        require_leader_for_expiry(&self.node, std::slice::from_ref(&record)).await?;
+
+        let limit = retention::SizeLimit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
+        let mut incoming = IncomingValue::new(&self.node, limit);
+        incoming.report_to(progress);
+        while let Some(message) = parts.message().await? {
+            let Some(Part::Chunk(chunk)) = message.part else { return Err(out_of_order().into()) };
+            if chunk.len() > CHUNK_BYTES {
+                let message = format!("a chunk of {} bytes; at most {CHUNK_BYTES}", chunk.len());
+                return Err(rejected(Reason::Malformed, message).into());
+            }
+            incoming.write(chunk).await?;
+        }
+
+        let received = incoming.finish().await?;
+        if (hash_of(&received.value), received.size) != (hash, size) {
+            return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent").into());
+        }
+
+        let record = KeyToRestore { value: received.value, ..record };
+        let result = restore(&self.node, record, header.overwrite, received.blob).await?;
+        Ok(Response::new(wire::RestoreValueResponse { result: result.into() }))
     }
 }
 
@@ -67,14 +108,14 @@ impl backup_server::Backup for Services {
 
     async fn read_value(&self, request: Request<wire::ReadValueRequest>) -> Reply<Self::ReadValueStream> {
         Caller::of(&request).may(Role::Admin, None)?;
-        let wire::ReadValueRequest { moment, key, offset, local_only } = request.into_inner();
+        let wire::ReadValueRequest { moment, key, offset, local_only } = request.get_ref().clone();
         let key = convert::parse_key(&key)?;
 
         let permit = try_permit(&self.backup_value_permits, "downloads for backups")?;
         let chunks =
             backup::read_value(&self.node, &self.backup_snapshots, moment, key, offset, local_only).await?;
 
-        let (sender, stream) = response_stream();
+        let (sender, stream) = response_stream_for(&request);
         tokio::spawn(async move {
             sender.send_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;
             drop(permit);
@@ -136,39 +177,9 @@ impl backup_server::Backup for Services {
         &self,
         request: Request<Streaming<wire::RestoreValueRequest>>,
     ) -> Reply<wire::RestoreValueResponse> {
-        use wire::restore_value_request::Part;
-
         self.require_admin_and_backup_level(&request).await?;
-        let out_of_order =
-            || rejected(Reason::Malformed, "unexpected message: a value must be one header, then chunks");
-
-        let mut parts = request.into_inner();
-        let Some(Part::Header(header)) = parts.message().await?.and_then(|message| message.part) else {
-            return Err(out_of_order().into());
-        };
-        let record = KeyToRestore::parse(header.record.unwrap_or_default(), header.expiry_time)?;
-        let Value::Blob { hash, size } = record.value else { return Err(out_of_order().into()) };
-        require_leader_for_expiry(&self.node, std::slice::from_ref(&record)).await?;
-
-        let limit = retention::SizeLimit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
-        let mut incoming = IncomingValue::new(&self.node, limit);
-        while let Some(message) = parts.message().await? {
-            let Some(Part::Chunk(chunk)) = message.part else { return Err(out_of_order().into()) };
-            if chunk.len() > CHUNK_BYTES {
-                let message = format!("a chunk of {} bytes; at most {CHUNK_BYTES}", chunk.len());
-                return Err(rejected(Reason::Malformed, message).into());
-            }
-            incoming.write(chunk).await?;
-        }
-
-        let received = incoming.finish().await?;
-        if (hash_of(&received.value), received.size) != (hash, size) {
-            return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent").into());
-        }
-
-        let record = KeyToRestore { value: received.value, ..record };
-        let result = restore(&self.node, record, header.overwrite, received.blob).await?;
-        Ok(Response::new(wire::RestoreValueResponse { result: result.into() }))
+        let id = UploadId::of(&request)?;
+        self.uploads.run(id, |progress| self.receive_value(request.into_inner(), progress)).await
     }
 
     async fn restore_access_keys(

@@ -6,9 +6,10 @@
 mod listing;
 
 use node::{
+    blobs::BlobProgress,
     error::{malformed, not_executed, rejected},
     local_blobs::CHUNK_BYTES,
-    net::stream::{Reply, ResponseSender, ResponseStream, response_stream},
+    net::stream::{Reply, ResponseSender, ResponseStream, response_stream_for},
     requests::{member, try_permit},
     security::caller::Caller,
 };
@@ -22,6 +23,7 @@ use super::{
     Services,
     batched_calls::BatchedCalls,
     convert::{self, WriteTarget, api_error},
+    uploads::UploadId,
 };
 use crate::listener::deadline::deadline_of;
 
@@ -76,7 +78,7 @@ impl kv_server::Kv for Services {
         member(store.node())?;
         let permit = try_permit(&self.list_permits, "lists")?;
 
-        let (pages, stream) = response_stream();
+        let (pages, stream) = response_stream_for(&request);
         tokio::spawn(async move {
             listing::list(store, request.into_inner(), pages).await;
             drop(permit);
@@ -91,12 +93,15 @@ impl kv_server::Kv for Services {
             .principal()
             .check_any(Access::Change)
             .map_err(|error| record_refusal(&store, &[], api_error(error)))?;
-        Ok(Response::new(receive_upload(store, request.into_inner(), deadline).await?))
+
+        let id = UploadId::of(&request)?;
+        let attempt = |progress| receive_upload(store, request.into_inner(), deadline, progress);
+        Ok(Response::new(self.uploads.run(id, attempt).await?))
     }
 
     async fn download(&self, request: Request<wire::DownloadRequest>) -> Reply<Self::DownloadStream> {
         let store = self.handle(&request).at_leader(None);
-        let wire::DownloadRequest { key, revision, offset, length } = request.into_inner();
+        let wire::DownloadRequest { key, revision, offset, length } = request.get_ref().clone();
 
         let object = optional(store.get(&convert::parse_key(&key)?).await).map_err(api_error)?;
         let meta = object.as_ref().map(|object| object.record.meta());
@@ -115,7 +120,7 @@ impl kv_server::Kv for Services {
             _ => None,
         };
 
-        let (parts, stream) = response_stream();
+        let (parts, stream) = response_stream_for(&request);
         tokio::spawn(send_value(meta, chunks, parts));
         Ok(Response::new(stream))
     }
@@ -205,6 +210,7 @@ async fn receive_upload(
     store: Handle,
     mut parts: Streaming<wire::UploadRequest>,
     deadline: Option<Instant>,
+    progress: BlobProgress,
 ) -> Result<wire::UploadResponse, Status> {
     use wire::upload_request::Part;
 
@@ -218,6 +224,7 @@ async fn receive_upload(
 
     let upload_error = |error| record_refusal(&store, &header.key, api_error(error));
     let mut upload = store.upload(&key, header.size).await.map_err(upload_error)?;
+    upload.report_to(progress);
     let expected_hash = loop {
         match next_part(&mut parts).await? {
             Part::Chunk(chunk) if chunk.len() > CHUNK_BYTES => {

@@ -20,6 +20,7 @@ mod settings;
 mod transact;
 mod trash;
 mod trust;
+mod uploads;
 mod watch;
 
 use std::sync::Arc;
@@ -42,6 +43,7 @@ pub struct Services {
     backup_snapshots: Arc<BackupSnapshots>,
     locks: Arc<Locks>,
     scrub: Arc<Scrub>,
+    uploads: Arc<uploads::RunningUploads>,
     /// Limits the concurrent listings of keys, of trash entries, and of files for mirrors.
     list_permits: Arc<Semaphore>,
     backup_value_permits: Arc<Semaphore>,
@@ -58,6 +60,7 @@ impl Services {
             backup_snapshots: state.backup_snapshots,
             locks: state.locks,
             scrub: Arc::default(),
+            uploads: Arc::default(),
             list_permits: Arc::new(Semaphore::new(kv::LISTS_MAX)),
             backup_value_permits: Arc::new(Semaphore::new(backup::VALUES_MAX)),
             receiver_test_permits: Arc::new(Semaphore::new(notifications::TESTS_MAX)),

@@ -7,12 +7,12 @@
 //! again resumes the join.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::BTreeSet,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use dial::Cause;
+use dial::{Cause, Channel, Proof};
 use proto::v1::{self as wire, Outcome, Reason, admit_request::Who as Applicant, trust_client::TrustClient};
 use raft::Membership;
 use replica::state;
@@ -20,9 +20,9 @@ use rustls::{CertificateError, OtherError};
 use storage::Started;
 use tokio::{
     task::spawn_blocking,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
-use tonic::transport::{self, Endpoint};
+use tonic::transport::Endpoint;
 use trust::{KeyPair, Token};
 
 use super::membership_check::check_membership;
@@ -30,6 +30,8 @@ use crate::{
     Error, Node,
     address_book::{Address, Origin},
     error::{not_executed, rejected},
+    net::staggered::Staggered,
+    peers::race_dials,
     security::credentials::NodeCredentials,
 };
 
@@ -37,7 +39,8 @@ use crate::{
 pub(super) const CANDIDATES_MAX: usize = 32;
 /// The most addresses that one mDNS search collects.
 const ANNOUNCED_MAX: usize = 256;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// If no member has answered for this long, only a new address is worth another round.
+const UNANSWERED_TIMEOUT: Duration = Duration::from_secs(20);
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(20);
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 /// How often the addresses are tried, with pauses in between. An election or another membership change may be
@@ -192,6 +195,8 @@ async fn obtain_credentials(
                   cluster join TOKEN --addr HOST`";
     let mut last_error = not_executed(Reason::UnknownNode, message);
     let mut met_a_member = false;
+    let started_at = Instant::now();
+    let dial = |address: String| async move { (connect(&address, token.ca_hash).await, address) };
 
     for round in 0..ROUNDS {
         // The search is repeated until a member answers, because anybody can announce nodes that do not
@@ -208,12 +213,16 @@ async fn obtain_credentials(
 
         let (already_tried, untried): (Vec<&String>, Vec<&String>) =
             addresses.iter().partition(|address| tried.contains(*address));
-        let mut queue: VecDeque<String> =
-            untried.into_iter().chain(already_tried).take(CANDIDATES_MAX).cloned().collect();
+        if !met_a_member && untried.is_empty() && started_at.elapsed() >= UNANSWERED_TIMEOUT {
+            break;
+        }
+
+        let mut dials =
+            Staggered::new(untried.into_iter().chain(already_tried).take(CANDIDATES_MAX).cloned().map(dial));
         for _ in 0..CANDIDATES_MAX {
-            let Some(address) = queue.pop_front() else { break };
+            let Some((connection, address)) = dials.next().await else { break };
             tried.insert(address.clone());
-            match request_admission(node, token, (&key, &csr), &address).await {
+            match request_admission(node, token, (&key, &csr), &address, connection).await {
                 Ok((credentials, mut members)) => {
                     members.push(address);
                     return Ok((credentials, members));
@@ -228,7 +237,7 @@ async fn obtain_credentials(
                         | Reason::ProtocolVersion
                         | Reason::NotAMember => return Err(status),
                         Reason::NotLeader if !detail.leader_address.is_empty() => {
-                            queue.push_front(detail.leader_address.clone())
+                            dials.push_front(dial(detail.leader_address.clone()))
                         }
                         _ => {}
                     }
@@ -252,13 +261,11 @@ async fn request_admission(
     token: &Token,
     (key, csr): (&KeyPair, &[u8]),
     address: &str,
+    connection: Result<(Channel, Proof), Cause>,
 ) -> Result<(NodeCredentials, Vec<String>), Error> {
     let unreachable =
         |error: &dyn std::fmt::Display| not_executed(Reason::UnknownNode, format!("{address}: {error}"));
-    let endpoint = endpoint(address).map_err(|error| unreachable(&error))?;
-    let connection =
-        dial::one_session(endpoint, trust::pinned_config(token.ca_hash), trust::joining_name()).await;
-    let (channel, proof) = connection.map_err(|error| match dial::cause(&error) {
+    let (channel, proof) = connection.map_err(|cause| match cause {
         cause if is_of_another_authority(&cause) => unreachable(
             &"it is of another cluster than this token, or its cluster has rotated its \
                           authority since; `sudo rusty-kv token new` makes another",
@@ -294,13 +301,15 @@ async fn request_admission(
 
 /// Whether the node at this address presents a certificate issued by this authority.
 pub(super) async fn has_authority(address: &str, ca_hash: [u8; 32]) -> bool {
-    let Ok(endpoint) = endpoint(address) else { return false };
-    dial::one_session(endpoint, trust::pinned_config(ca_hash), trust::joining_name()).await.is_ok()
+    connect(address, ca_hash).await.is_ok()
 }
 
-fn endpoint(address: &str) -> Result<Endpoint, transport::Error> {
-    let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
-    Ok(endpoint.connect_timeout(CONNECT_TIMEOUT))
+/// Opens a TLS session without a certificate, to a node whose own was issued by this authority.
+async fn connect(address: &str, ca_hash: [u8; 32]) -> Result<(Channel, Proof), Cause> {
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))
+        .map_err(|error| Cause::Other(error.to_string()))?;
+    let dial = || dial::one_session(endpoint.clone(), trust::pinned_config(ca_hash), trust::joining_name());
+    race_dials(dial).await.ok_or(Cause::NoAnswer)?.map_err(|error| dial::cause(&error))
 }
 
 /// Whether the presented chain lacks the authority that the token names.

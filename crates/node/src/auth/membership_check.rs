@@ -26,7 +26,7 @@ use crate::{
     address_book::Address,
     convert::Identity,
     error::{not_executed, rejected},
-    peers::{PeerConnection, dial},
+    peers::{DIAL_TIMEOUT, PeerConnection, dial, is_in_contact},
     requests::read_state,
 };
 
@@ -101,7 +101,12 @@ async fn check_leader(node: &Arc<Node>, member: &Member, given: &[String]) -> Re
         let addresses =
             leader.into_iter().chain(status.membership.members()).flat_map(|id| node.book.addresses_of(id));
         for address in addresses.chain(given.iter().cloned().map(Address::from)) {
-            match timeout(PROBE_TIMEOUT, identify(node, &address)).await {
+            // A leader that is heard is worth the wait for a slow link.
+            let is_live_leader = leader.is_some_and(|id| {
+                is_in_contact(node, id) && node.book.addresses_of(id).first() == Some(&address)
+            });
+            let limit = if is_live_leader { DIAL_TIMEOUT } else { PROBE_TIMEOUT };
+            match timeout(limit, identify(node, &address)).await {
                 // Only the leader's own answer counts: a removed board still remembers its leader, but that
                 // leader refuses to answer it.
                 Ok(Ok(other)) if other.cluster_id == Some(member.cluster_id) && Some(other.id) == leader => {

@@ -24,7 +24,7 @@ use tokio::{
 use tonic::Status;
 
 use crate::{
-    Member, Node, local_blobs::push_links::PushLink, net::traffic::Incoming, peers::dial_for_blobs,
+    Member, Node, local_blobs::push_links::PushLink, net::traffic::Incoming, peers::dial_links,
     requests::read_barrier,
 };
 
@@ -110,12 +110,12 @@ async fn request_from_peer(
     request: &wire::PullBlobRequest,
 ) -> Result<(Chunks, PushLink), NotFound> {
     let mut idle = node.blobs.links.take(peer);
-    let mut addresses = node.book.addresses_of(peer).into_iter();
+    let mut new_links = dial_links(node, peer);
     let mut not_found = NotFound::NotYet;
     loop {
         let mut link = match idle.take() {
             Some(link) => link,
-            None => match dial_for_blobs(&node.tls, &addresses.next().ok_or(not_found)?, peer).await {
+            None => match new_links.next().await.ok_or(not_found)? {
                 Ok(link) => link,
                 Err(_) => continue,
             },

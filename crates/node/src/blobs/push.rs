@@ -1,11 +1,14 @@
 //! Sends a blob to one peer.
 
 use std::{
+    pin::pin,
     sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use bytes::Bytes;
+use dial::Meter;
+use futures_util::stream::FuturesUnordered;
 use proto::{
     details,
     v1::{self as wire, Reason},
@@ -15,10 +18,12 @@ use storage::BlobHash;
 use tokio::{
     sync::mpsc,
     task::JoinHandle,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
+use tonic::Status;
 
+use super::progress::{BlobProgress, TransferCounter};
 use crate::{
     Node,
     local_blobs::{CHUNKS_QUEUED, push_links::PushLink, serve},
@@ -35,6 +40,8 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a peer may take to apply the `collect` entry that an `AckRequest` names.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 const CATCH_UP_POLL_PERIOD: Duration = Duration::from_millis(50);
+/// How often a transfer adds its delivered bytes to the progress of its blob.
+const PROGRESS_PERIOD: Duration = Duration::from_millis(250);
 
 /// A transfer in progress. If it is dropped without `finish`, the peer keeps nothing.
 #[derive(Debug)]
@@ -51,8 +58,7 @@ pub struct Push {
 #[derive(Debug)]
 struct PushError {
     reason: String,
-    /// Whether the peer has yet to apply the `collect` entry. It may have the blob nevertheless.
-    is_behind: bool,
+    outcome: PushOutcome,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +66,22 @@ enum PushOutcome {
     Stored,
     /// The peer cannot confirm the blob before it has applied the `collect` entry.
     Behind,
+    /// The peer does not take the bytes, for example because its disk is full.
+    Refused,
+    /// The peer lacks the blob, or the transfer broke.
     Failed,
+}
+
+impl PushOutcome {
+    fn of_error(status: &Status) -> PushOutcome {
+        match details::read(status.details()).map(|detail| detail.reason()) {
+            Some(Reason::NotCaughtUp) => PushOutcome::Behind,
+            None | Some(Reason::BlobMissing | Reason::Truncated | Reason::TimedOut | Reason::TooSlow) => {
+                PushOutcome::Failed
+            }
+            Some(_) => PushOutcome::Refused,
+        }
+    }
 }
 
 /// Asks a peer to confirm that it holds a blob. The answer counts only for this term and `collect` entry.
@@ -75,7 +96,7 @@ pub struct AckRequest {
 
 impl Push {
     /// Starts a transfer to the peer. It connects in the background, so a failure shows only in later calls.
-    pub fn open(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId) -> Push {
+    pub fn open(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId, progress: &BlobProgress) -> Push {
         let (parts, stream) = mpsc::channel(CHUNKS_QUEUED);
         let header = wire::push_blob_request::Header {
             cluster_id: cluster_id.to_vec().into(),
@@ -87,8 +108,9 @@ impl Push {
         let permit = node.blobs.permit_to_push(peer);
         let traffic = Arc::new(OnceLock::new());
         let weak_traffic = Arc::downgrade(&traffic);
+        let counter = progress.begin_transfer(peer);
         let task = tokio::spawn(async move {
-            let failed = |reason: String| PushError { reason, is_behind: false };
+            let failed = |reason: String| PushError { reason, outcome: PushOutcome::Failed };
             // The permit is held until the transfer ends.
             let Some(_permit) = permit else {
                 return Err(failed("too many transfers to it are in progress".into()));
@@ -103,20 +125,19 @@ impl Push {
 
             // The queued chunks of a dropped transfer would occupy a slow link for nothing.
             let stream = ReceiverStream::new(stream).take_while(move |_| weak_traffic.strong_count() > 0);
-            match link.client.push_blob(stream).await {
+            match count_delivered(&link.meter, counter, link.client.push_blob(stream)).await {
                 Ok(have) => {
                     node.blobs.links.keep(link);
                     Ok(have.into_inner())
                 }
                 Err(status) => {
-                    let detail = details::read(status.details());
-                    if detail.is_none() {
+                    if details::read(status.details()).is_none() {
                         // The error did not come from a node, so the connection has failed.
                         node.blobs.links.forget(peer);
                     }
                     Err(PushError {
                         reason: status.message().to_owned(),
-                        is_behind: detail.is_some_and(|detail| detail.reason() == Reason::NotCaughtUp),
+                        outcome: PushOutcome::of_error(&status),
                     })
                 }
             }
@@ -154,10 +175,12 @@ impl Push {
             }
         }
 
-        for mut push in stalled {
-            if !is_quorum(&accepted) && push.write(chunk.clone()).await {
-                accepted.push(push);
-            }
+        // The stalled transfers wait side by side, so that a dead peer does not hide a slow one.
+        let chunk = &chunk;
+        let write = |mut push: Push| async move { push.write(chunk.clone()).await.then_some(push) };
+        let mut writes: FuturesUnordered<_> = stalled.into_iter().map(write).collect();
+        while !writes.is_empty() && !is_quorum(&accepted) {
+            accepted.extend(writes.next().await.flatten());
         }
         accepted
     }
@@ -193,7 +216,7 @@ impl Push {
             }
             Ok(Ok(Err(refusal))) => {
                 log::debug!(peer:% = self.peer, reason = refusal.reason.as_str(); "a peer did not take a blob");
-                if refusal.is_behind { PushOutcome::Behind } else { PushOutcome::Failed }
+                refusal.outcome
             }
             _ => {
                 self.task.abort();
@@ -209,23 +232,35 @@ impl Push {
         cluster_id: [u8; 16],
         peer: NodeId,
         request: AckRequest,
+        progress: BlobProgress,
     ) -> bool {
+        let uncounted = BlobProgress::default();
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
             // A transfer without chunks only asks.
-            match Push::open(node.clone(), cluster_id, peer).request_ack(node.id, cluster_id, request).await {
+            let question = Push::open(node.clone(), cluster_id, peer, &uncounted);
+            match question.request_ack(node.id, cluster_id, request).await {
                 PushOutcome::Stored => return true,
                 // Sending the bytes again would not help, and would wear out its card.
                 PushOutcome::Behind if Instant::now() >= deadline => return false,
                 PushOutcome::Behind => sleep(CATCH_UP_POLL_PERIOD).await,
-                PushOutcome::Failed => return Push::send_file(node, cluster_id, peer, request).await,
+                PushOutcome::Failed => {
+                    return Push::send_file(node, cluster_id, peer, request, &progress).await;
+                }
+                PushOutcome::Refused => return false,
             }
         }
     }
 
     /// Sends a blob that is already on this disk. Returns whether the peer has confirmed it.
-    async fn send_file(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId, request: AckRequest) -> bool {
-        let mut push = Push::open(node.clone(), cluster_id, peer);
+    async fn send_file(
+        node: Arc<Node>,
+        cluster_id: [u8; 16],
+        peer: NodeId,
+        request: AckRequest,
+        progress: &BlobProgress,
+    ) -> bool {
+        let mut push = Push::open(node.clone(), cluster_id, peer, progress);
         let mut chunks = serve(node.blobs.clone(), request.hash, 0..request.size, !node.disk.is_full());
         while let Some(chunk) = chunks.recv().await {
             let Ok(chunk) = chunk else { return false };
@@ -240,6 +275,33 @@ impl Push {
     async fn send_part(&mut self, body: wire::push_blob_request::Part) -> bool {
         let bytes = || self.traffic.get().map_or(0, Traffic::bytes);
         matches!(unless_stalled(STALL_TIMEOUT, bytes, self.parts.send(part(body))).await, Ok(Ok(())))
+    }
+}
+
+/// Waits for the call of a transfer, and counts the bytes that its connection delivers meanwhile.
+async fn count_delivered<T>(
+    meter: &Meter,
+    mut counter: TransferCounter,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let mut call = pin!(call);
+    let mut position = meter.counts().unwrap_or_default().written;
+    loop {
+        let result = timeout(PROGRESS_PERIOD, &mut call).await;
+        let bytes = meter.counts().unwrap_or_default().acknowledged.saturating_sub(position);
+        position += bytes;
+
+        match result {
+            Err(_) => counter.record(bytes),
+            Ok(Err(status)) if PushOutcome::of_error(&status) == PushOutcome::Refused => {
+                counter.record_refusal(bytes);
+                return Err(status);
+            }
+            Ok(result) => {
+                counter.record(bytes);
+                return result;
+            }
+        }
     }
 }
 
@@ -284,5 +346,13 @@ mod tests {
             pushes.iter().map(|push| push.peer().0).collect()
         };
         assert_eq!(tokio::join!(continuing(1), continuing(2)), (vec![2], vec![2, 1]));
+    }
+
+    #[tokio::test]
+    async fn a_silent_peer_does_not_hide_a_slow_one() {
+        let pushes = vec![paused(1, STALL_TIMEOUT * 9 / 10), paused(2, STRAGGLER_TIMEOUT)];
+        let pushes =
+            Push::write_to_all(pushes, Bytes::new(), Duration::ZERO, |accepted| !accepted.is_empty()).await;
+        assert_eq!(pushes[0].peer(), NodeId(2));
     }
 }

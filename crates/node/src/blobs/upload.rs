@@ -24,19 +24,20 @@ use replica::BlobAcks;
 use storage::BlobHash;
 use tokio::{
     task::{JoinSet, spawn_blocking},
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep},
 };
 
-use super::{Push, push::AckRequest};
+use super::{BlobProgress, Push, push::AckRequest, sleep_until_postponed};
 use crate::{
     Error, Member, Node,
     engine::EngineStatus,
     error::{not_executed, rejected},
     local_blobs::{BlobWriteError, BlobWriter},
+    peers::is_in_contact,
     requests::not_leader,
 };
 
-/// Longest time from the last chunk until a quorum has confirmed the blob.
+/// The wait for a quorum fails once the blob has made no [progress](BlobProgress) for this long.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(30);
 const PUSH_RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Up to this size, an upload soon leaves a stalled peer behind if the others are a quorum. The buffers to a peer
@@ -53,6 +54,7 @@ pub struct Upload {
     cluster_id: [u8; 16],
     local: BlobWriter,
     peers: Vec<Push>,
+    progress: BlobProgress,
     /// `None` if the client sends the hash at the end. Each node that stores the blob then verifies it.
     hasher: Option<blake3::Hasher>,
     size: u64,
@@ -72,7 +74,7 @@ pub enum UploadError {
     NoSpace,
     #[error("the quorum needs a board whose disk is full; `rusty-kv alerts` names it, and the ways out")]
     QuorumNeedsUnfitDisk,
-    #[error("no quorum of nodes has stored the value within {} s", QUORUM_TIMEOUT.as_secs())]
+    #[error("no quorum of nodes has stored the value, and none of it has moved for {} s", QUORUM_TIMEOUT.as_secs())]
     NoQuorum,
     #[error("this node no longer leads")]
     Deposed,
@@ -86,22 +88,14 @@ impl Upload {
         cluster_id: [u8; 16],
         status: &EngineStatus,
         requires_leadership: bool,
+        progress: BlobProgress,
     ) -> Upload {
-        let silence_max = node.config.timing.election_max;
-        // Followers exchange no messages with each other, so an open stream has to count as contact.
-        let is_active = |id| {
-            if status.leader == Some(node.id) || status.leader == Some(id) {
-                node.book.since_contact(id).is_some_and(|since| since <= silence_max)
-            } else {
-                node.book.is_reached(id)
-            }
-        };
-        let others = status.membership.members().filter(|id| *id != node.id && is_active(*id));
-        let peers = others.map(|peer| Push::open(node.clone(), cluster_id, peer)).collect();
+        let others = status.membership.members().filter(|id| *id != node.id && is_in_contact(&node, *id));
+        let peers = others.map(|peer| Push::open(node.clone(), cluster_id, peer, &progress)).collect();
 
         let local = BlobWriter::open(&node.blobs, &node.fatal);
         let hasher = (!requires_leadership).then(blake3::Hasher::new);
-        Upload { node, cluster_id, local, peers, hasher, size: 0, requires_leadership }
+        Upload { node, cluster_id, local, peers, progress, hasher, size: 0, requires_leadership }
     }
 
     pub fn size(&self) -> u64 {
@@ -159,6 +153,7 @@ impl Upload {
     /// acknowledgements. Fails if the bytes do not have the expected `hash`.
     pub async fn finish(self, hash: BlobHash) -> Result<(u64, BlobAcks), UploadError> {
         let node = self.node;
+        let progress = self.progress;
         let cluster_id = self.cluster_id;
         let engine = &node.member().expect("an upload runs on a member").engine;
         let status = engine.status();
@@ -180,9 +175,12 @@ impl Upload {
             let me = node.id;
             pushes.spawn(async move { (push.peer(), push.finish(me, cluster_id, request).await) });
         }
-        let retry_push = |peer: NodeId, node: Arc<Node>| async move {
-            sleep(PUSH_RETRY_PAUSE).await;
-            (peer, Push::ensure_stored(node, cluster_id, peer, request).await)
+        let retry_push = |peer: NodeId, node: Arc<Node>| {
+            let progress = progress.clone();
+            async move {
+                sleep(PUSH_RETRY_PAUSE).await;
+                (peer, Push::ensure_stored(node, cluster_id, peer, request, progress).await)
+            }
         };
 
         let blobs = node.blobs.files.clone();
@@ -190,7 +188,7 @@ impl Upload {
         tokio::pin!(local);
 
         let mut acks = BTreeSet::new();
-        let deadline = Instant::now() + QUORUM_TIMEOUT;
+        let waiting_since = Instant::now();
         let mut is_stored_locally = false;
         loop {
             if is_stored_locally && status.membership.has_quorum(|id| acks.contains(&id)) {
@@ -200,7 +198,7 @@ impl Upload {
                 } else {
                     // A new `collect` entry has invalidated the acknowledgements. That happens every few seconds
                     // while buckets evict values from full disks. The bytes need not be resent.
-                    confirm(&node, hash, request.size).await.map_err(|error| {
+                    confirm(&node, hash, request.size, &progress).await.map_err(|error| {
                         if self.requires_leadership { error } else { UploadError::Deposed }
                     })?
                 };
@@ -241,7 +239,7 @@ impl Upload {
                     }
                 }
                 () = until_deposed(&node), if self.requires_leadership => return Err(UploadError::Deposed),
-                () = tokio::time::sleep_until(deadline) => return Err(UploadError::NoQuorum),
+                () = until_stalled(&progress, waiting_since) => return Err(UploadError::NoQuorum),
             }
         }
     }
@@ -261,8 +259,18 @@ async fn until_deposed(node: &Node) {
     let _ = status.wait_for(|status| status.leader.is_some_and(|leader| leader != node.id)).await;
 }
 
+/// Returns once a wait for a quorum has seen no progress for `QUORUM_TIMEOUT`.
+async fn until_stalled(progress: &BlobProgress, waiting_since: Instant) {
+    sleep_until_postponed(|| progress.stalls_at(waiting_since, QUORUM_TIMEOUT)).await;
+}
+
 /// Gets a quorum to confirm a blob that is durable here, sending it to the peers that lack it.
-pub async fn confirm(node: &Arc<Node>, hash: BlobHash, size: u64) -> Result<BlobAcks, UploadError> {
+pub async fn confirm(
+    node: &Arc<Node>,
+    hash: BlobHash,
+    size: u64,
+    progress: &BlobProgress,
+) -> Result<BlobAcks, UploadError> {
     let Some(Member { cluster_id, engine }) = node.member() else { return Err(UploadError::Deposed) };
     let status = engine.status();
     let term = status.term;
@@ -273,7 +281,10 @@ pub async fn confirm(node: &Arc<Node>, hash: BlobHash, size: u64) -> Result<Blob
     for peer in status.membership.members().filter(|id| *id != node.id) {
         let node = node.clone();
         let cluster_id = *cluster_id;
-        pushes.spawn(async move { (peer, Push::ensure_stored(node, cluster_id, peer, request).await) });
+        let progress = progress.clone();
+        pushes.spawn(
+            async move { (peer, Push::ensure_stored(node, cluster_id, peer, request, progress).await) },
+        );
     }
 
     let mut acks = BTreeSet::new();
@@ -282,9 +293,12 @@ pub async fn confirm(node: &Arc<Node>, hash: BlobHash, size: u64) -> Result<Blob
         acks.insert(node.id);
     }
 
-    let deadline = Instant::now() + QUORUM_TIMEOUT;
+    let waiting_since = Instant::now();
     while !status.membership.has_quorum(|id| acks.contains(&id)) {
-        let answer = timeout_at(deadline, pushes.join_next()).await.map_err(|_| UploadError::NoQuorum)?;
+        let answer = tokio::select! {
+            answer = pushes.join_next() => answer,
+            () = until_stalled(progress, waiting_since) => None,
+        };
         match answer {
             Some(Ok((peer, true))) => drop(acks.insert(peer)),
             Some(_) => {}

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use dial::Channel;
+use dial::{Channel, Meter};
 use proto::v1::raft_client::RaftClient;
 use raft::NodeId;
 use tokio::time::{Instant, sleep};
@@ -30,21 +30,25 @@ pub struct PushLinks {
 pub struct PushLink {
     pub client: RaftClient<Channel>,
     pub traffic: Traffic,
+    pub meter: Meter,
     peer: NodeId,
     opened_at: Instant,
     idle_since: Instant,
 }
 
 impl PushLink {
-    pub fn new(client: RaftClient<Channel>, traffic: Traffic, peer: NodeId) -> PushLink {
-        PushLink { client, traffic, peer, opened_at: Instant::now(), idle_since: Instant::now() }
+    pub fn new(client: RaftClient<Channel>, traffic: Traffic, meter: Meter, peer: NodeId) -> PushLink {
+        PushLink { client, traffic, meter, peer, opened_at: Instant::now(), idle_since: Instant::now() }
     }
 }
 
 impl PushLinks {
     /// Takes the most recently used idle connection to `peer`, if there is one.
     pub fn take(&self, peer: NodeId) -> Option<PushLink> {
-        self.idle.lock().unwrap().get_mut(&peer)?.pop()
+        let mut idle = self.idle.lock().unwrap();
+        let links = idle.get_mut(&peer)?;
+        // A channel that has lost its socket would reconnect by itself, and wait long for a dead board.
+        std::iter::from_fn(|| links.pop()).find(|link| link.meter.counts().is_some())
     }
 
     /// Keeps a connection whose last request succeeded.

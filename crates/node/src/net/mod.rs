@@ -1,6 +1,8 @@
-//! What all listeners share: binding, accepting, limits on connections, and streamed responses.
+//! What all connections share: binding, accepting, limits, timeouts, and streamed responses.
 
 mod limits;
+pub mod socket;
+pub mod staggered;
 pub mod stream;
 pub mod subnet;
 pub mod traffic;

@@ -3,6 +3,8 @@
 //! If a client reads nothing for `UNREAD_TIMEOUT`, the task ends and releases what it holds. If the client
 //! then resumes reading, it gets the messages already queued and then an error, never a regular end: half a
 //! list would otherwise look complete.
+//!
+//! Streams that share a slow link can wait longer than that for their turn; see [`response_stream_for`].
 
 use std::{
     pin::Pin,
@@ -18,12 +20,15 @@ use proto::v1::Reason;
 use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::Stream;
 
+use super::traffic::{Congestion, unless_stalled};
 use crate::{Error, error::not_executed};
 
 /// The result of a gRPC call. `T` is a message or a [`ResponseStream`].
 pub type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
 
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a message may wait while the link is congested. An unread stream ends then, even beside busy ones.
+const CONGESTED_TIMEOUT: Duration = Duration::from_secs(300);
 /// How many messages may wait for the client to read them.
 const MESSAGES_QUEUED: usize = 2;
 
@@ -40,6 +45,7 @@ pub struct ResponseSender<T> {
     messages: mpsc::Sender<Result<T, Error>>,
     has_timed_out: Arc<AtomicBool>,
     unread_timeout: Duration,
+    congestion: Congestion,
 }
 
 /// The client has disconnected, or reads nothing.
@@ -51,11 +57,23 @@ pub fn response_stream<T>() -> (ResponseSender<T>, ResponseStream<T>) {
     response_stream_with_timeout(UNREAD_TIMEOUT)
 }
 
+/// Like [`response_stream`], but a wait does not count as unread while the request's [`Congestion`] grows.
+pub fn response_stream_for<T, R>(request: &tonic::Request<R>) -> (ResponseSender<T>, ResponseStream<T>) {
+    let (sender, stream) = response_stream();
+    let congestion = request.extensions().get().cloned().unwrap_or_default();
+    (ResponseSender { congestion, ..sender }, stream)
+}
+
 fn response_stream_with_timeout<T>(unread_timeout: Duration) -> (ResponseSender<T>, ResponseStream<T>) {
     let (sender, receiver) = mpsc::channel(MESSAGES_QUEUED);
     let has_timed_out = Arc::new(AtomicBool::new(false));
     (
-        ResponseSender { messages: sender, has_timed_out: has_timed_out.clone(), unread_timeout },
+        ResponseSender {
+            messages: sender,
+            has_timed_out: has_timed_out.clone(),
+            unread_timeout,
+            congestion: Congestion::default(),
+        },
         ResponseStream { messages: receiver, has_timed_out, _held: None },
     )
 }
@@ -70,10 +88,11 @@ impl<T> ResponseStream<T> {
 impl<T> ResponseSender<T> {
     /// Queues a message. Fails if the client has disconnected, or the queue stays full until the timeout.
     pub async fn send(&self, message: Result<T, Error>) -> Result<(), ReaderGone> {
-        match timeout(self.unread_timeout, self.messages.send(message)).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(ReaderGone),
-            Err(_) => {
+        let send =
+            unless_stalled(self.unread_timeout, || self.congestion.0.bytes(), self.messages.send(message));
+        match timeout(CONGESTED_TIMEOUT, send).await {
+            Ok(Ok(result)) => result.map_err(|_| ReaderGone),
+            Ok(Err(_)) | Err(_) => {
                 self.has_timed_out.store(true, Ordering::Release);
                 Err(ReaderGone)
             }
@@ -160,5 +179,22 @@ mod tests {
         assert_eq!(Arc::strong_count(&held), 2);
         drop(answer);
         assert_eq!(Arc::strong_count(&held), 1);
+    }
+
+    #[tokio::test]
+    async fn a_stream_that_waits_for_a_congested_link_is_not_unread() {
+        let (source, _answer) = response_stream_with_timeout(Duration::from_millis(20));
+        let fill = async { while source.send(Ok(())).await.is_ok() {} };
+        let deliver_other_streams = async {
+            for _ in 0..100 {
+                source.congestion.0.add(dial::PROGRESS_MIN_BYTES);
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::select! {
+            () = fill => panic!("the stream timed out"),
+            () = deliver_other_streams => {}
+        }
+        assert!(source.send(Ok(())).await.is_err(), "the link is free now");
     }
 }

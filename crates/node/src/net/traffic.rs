@@ -12,17 +12,20 @@ use std::{
     time::Duration,
 };
 
+use dial::PROGRESS_MIN_BYTES;
 use tokio::time::timeout;
 
-/// The fewest bytes between two checks that count as progress: more than pings, and less than one full TCP
-/// segment.
-pub const PROGRESS_MIN_BYTES: u64 = 512;
 /// How often progress is checked within one timeout.
 const CHECKS_PER_TIMEOUT: u32 = 20;
 
 /// Counts the bytes that have crossed a connection. All clones share the count.
 #[derive(Clone, Debug, Default)]
 pub struct Traffic(Arc<AtomicU64>);
+
+/// Counts the bytes that a connection has delivered while more were waiting for the link. It grows while the
+/// link sets the pace, and not the reader.
+#[derive(Clone, Debug, Default)]
+pub struct Congestion(pub Traffic);
 
 /// The connection has carried no data for the whole timeout.
 #[derive(Debug, PartialEq, Eq)]

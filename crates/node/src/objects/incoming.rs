@@ -24,7 +24,7 @@ use tokio::{
 use super::threshold::BLOB_THRESHOLD_BYTES;
 use crate::{
     Error, Node,
-    blobs::{Upload, UploadError, is_here, upload_failed},
+    blobs::{BlobProgress, Upload, UploadError, is_here, upload_failed},
     error::{not_executed, rejected},
     local_blobs::CHUNK_BYTES,
     requests::{confirm_login, confirm_login_until, member, refused, try_permit},
@@ -46,6 +46,7 @@ pub struct IncomingValue {
     buffer: BytesMut,
     /// The transfer to the disks; `None` until the value becomes a blob.
     blob_upload: Option<Upload>,
+    progress: BlobProgress,
     /// One of the permits that limit this node's concurrent uploads.
     permit: Option<OwnedSemaphorePermit>,
     is_always_blob: bool,
@@ -93,6 +94,7 @@ pub struct ConfirmedBlob {
     /// The nodes' confirmations from the upload. `None` if the write has to ask for them: there was no
     /// upload, the leader changed during it, or an earlier attempt has used them.
     pub acks: Option<BlobAcks>,
+    pub progress: BlobProgress,
     _hold: BlobHold,
 }
 
@@ -101,7 +103,13 @@ impl ConfirmedBlob {
     pub fn of_value(node: &Node, value: &Value) -> Option<ConfirmedBlob> {
         let &Value::Blob { hash, size } = value else { return None };
         let hash = BlobHash(hash);
-        Some(ConfirmedBlob { hash, size, acks: None, _hold: node.blobs.files.hold(&hash) })
+        Some(ConfirmedBlob {
+            hash,
+            size,
+            acks: None,
+            progress: BlobProgress::default(),
+            _hold: node.blobs.files.hold(&hash),
+        })
     }
 
     /// Protects a blob that is already on this disk; `None` if it is not there.
@@ -109,7 +117,13 @@ impl ConfirmedBlob {
         let hash = BlobHash(blob.hash);
         let _hold = node.blobs.files.hold(&hash);
         let is_here = is_here(node, blob).await;
-        is_here.then(|| ConfirmedBlob { hash, size: blob.size, acks: None, _hold })
+        is_here.then(|| ConfirmedBlob {
+            hash,
+            size: blob.size,
+            acks: None,
+            progress: BlobProgress::default(),
+            _hold,
+        })
     }
 }
 
@@ -123,6 +137,7 @@ impl IncomingValue {
             md5: Some(Md5::new()),
             buffer: BytesMut::new(),
             blob_upload: None,
+            progress: BlobProgress::default(),
             permit: None,
             is_always_blob: false,
             sender: Sender::Relayed,
@@ -157,6 +172,11 @@ impl IncomingValue {
             permit: Some(try_permit(&node.blobs.uploads, "uploads")?),
             ..IncomingValue::new(node, limit)
         })
+    }
+
+    /// Counts the bytes that reach the peers in `progress`. Call it before the first `write`.
+    pub fn report_to(&mut self, progress: BlobProgress) {
+        self.progress = progress;
     }
 
     /// Returns the number of bytes received so far.
@@ -225,8 +245,13 @@ impl IncomingValue {
             self.confirm_login().await?;
             let member = member(&self.node)?;
             let status = member.engine.status();
-            self.blob_upload =
-                Some(Upload::open(self.node.clone(), member.cluster_id, &status, self.is_at_leader()));
+            self.blob_upload = Some(Upload::open(
+                self.node.clone(),
+                member.cluster_id,
+                &status,
+                self.is_at_leader(),
+                self.progress.clone(),
+            ));
         }
         Ok(())
     }
@@ -293,7 +318,7 @@ impl IncomingValue {
             Err(error) => return Err(upload_failed(&self.node, error)),
         };
 
-        let blob = ConfirmedBlob { hash, size, acks, _hold: hold };
+        let blob = ConfirmedBlob { hash, size, acks, progress: self.progress, _hold: hold };
         Ok(ReceivedValue { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob), _permit })
     }
 }

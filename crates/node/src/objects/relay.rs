@@ -13,12 +13,12 @@ use std::{future::pending, sync::Arc, time::Duration};
 
 use proto::v1::{self as wire, Reason};
 use replica::{BlobAcks, Command, Operation, Proposer, state::Outcome};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use super::{forward::forward, incoming::ConfirmedBlob, proposal::Proposal};
 use crate::{
     Error, Node,
-    blobs::{confirm, upload_failed},
+    blobs::{confirm, sleep_until_postponed, upload_failed},
     error::unknown,
     requests::{RESPONSE_MARGIN, RETRY_TIMEOUT, member, not_leader, try_permit, unconfirmed_write},
 };
@@ -93,7 +93,15 @@ async fn relay(
     mut blob: Option<&mut ConfirmedBlob>,
     deadline: Option<Instant>,
 ) -> Result<Outcome, Error> {
-    let deadline = deadline.unwrap_or_else(|| Instant::now() + RETRY_TIMEOUT);
+    // The client's own deadline is a hard one. Ours does not pass while the blob is on its way to the peers.
+    let started_at = Instant::now();
+    let progress = blob.as_ref().map(|blob| blob.progress.clone());
+    let deadline = || match (deadline, &progress) {
+        (Some(deadline), _) => deadline,
+        (None, Some(progress)) => progress.stalls_at(started_at, RETRY_TIMEOUT),
+        (None, None) => started_at + RETRY_TIMEOUT,
+    };
+
     let mut session = node.relay.session(member(node)?.engine.status().applied)?;
     proposal.command.session = Some(session.stamp);
 
@@ -101,11 +109,12 @@ async fn relay(
     let mut refused_since = None;
     loop {
         let attempt = async { propose(node, &proposal, acks(node, blob.as_deref_mut()).await?).await };
-        let error = match timeout_at(deadline, attempt).await {
-            Ok(Ok(outcome)) => return Ok(outcome),
-            Ok(Err(error)) => error,
-            Err(_) => return Err(unknown_outcome.unwrap_or_else(unconfirmed_write)),
+        let result = tokio::select! {
+            biased;
+            result = attempt => result,
+            () = sleep_until_postponed(deadline) => return Err(unknown_outcome.unwrap_or_else(unconfirmed_write)),
         };
+        let Err(error) = result else { return result };
 
         let is_full = lacks_space(&mut refused_since, error.reason(), Instant::now());
         match (error.outcome(), error.reason()) {
@@ -126,7 +135,7 @@ async fn relay(
             _ => return Err(unknown_outcome.unwrap_or(error)),
         }
 
-        if Instant::now() + RESPONSE_MARGIN >= deadline || node.is_stopping() {
+        if Instant::now() + RESPONSE_MARGIN >= deadline() || node.is_stopping() {
             return Err(unknown_outcome.unwrap_or(error));
         }
         sleep(RETRY_PAUSE).await;
@@ -176,7 +185,7 @@ async fn acks(node: &Arc<Node>, blob: Option<&mut ConfirmedBlob>) -> Result<Opti
     let Some(blob) = blob else { return Ok(None) };
     match blob.acks.take() {
         Some(acks) => Ok(Some(acks)),
-        None => Box::pin(confirm(node, blob.hash, blob.size))
+        None => Box::pin(confirm(node, blob.hash, blob.size, &blob.progress))
             .await
             .map(Some)
             .map_err(|error| upload_failed(node, error)),

@@ -1,27 +1,42 @@
 //! Opening connections to other nodes.
+//!
+//! A slow dial goes on until [`DIAL_TIMEOUT`], while fresh ones start beside it. Requests must not wait that long
+//! for a dead board, so a dial of a member ends after a second unless that member [is in contact](is_in_contact).
 
-use std::{convert::identity, error::Error, io, iter::successors, time::Duration};
+use std::{convert::identity, error::Error, io, iter::successors, pin::pin, time::Duration};
 
-use dial::Channel;
-use proto::v1::{admin_client::AdminClient, raft_client::RaftClient};
+use dial::{Cause, Channel, Meter, REDIAL_PERIOD};
+use proto::v1::raft_client::RaftClient;
 use raft::NodeId;
-use tokio::{net::TcpStream, time::Instant};
+use tokio::{
+    net::TcpStream,
+    time::{Instant, timeout},
+};
 use tonic::transport::Endpoint;
 use trust::Principal;
 
-use super::socket::PeerSocket;
 use crate::{
-    Node, address_book::Address, local_blobs::push_links::PushLink, net::traffic::Traffic, security::tls::Tls,
+    Node,
+    address_book::Address,
+    local_blobs::push_links::PushLink,
+    net::{
+        socket::{PING_TIMEOUT, PeerSocket},
+        staggered::Staggered,
+        traffic::Traffic,
+    },
+    security::tls::Tls,
 };
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time limit for connecting to one address. TCP and TLS take a round trip each, which can be seconds.
+pub const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A peer whose cable is pulled sends no reset, so a connection is pinged after this much silence.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a ping may wait behind data. [`PeerSocket`] notices a dead peer long before.
-const PING_TIMEOUT: Duration = Duration::from_secs(600);
+/// A connection ends after this long without a sign of life.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// The size limit of a message between nodes: an append of 512 KiB, or a single larger entry, with a margin.
 pub const PEER_MESSAGE_MAX_BYTES: usize = 8 << 20;
-/// The flow-control window for answers. The peer's own pings wait behind this much, and it gives them 10 s.
+/// The flow-control window for answers. The peer's own pings wait behind this much, and versions up to 0.8.0
+/// give them 10 s.
 const WINDOW_BYTES: u32 = 256 << 10;
 
 #[derive(Debug, thiserror::Error)]
@@ -33,17 +48,33 @@ pub struct DialError {
     pub is_untrusted: bool,
 }
 
+impl DialError {
+    fn no_answer(address: &Address) -> DialError {
+        DialError { address: address.to_string(), reason: Cause::NoAnswer.to_string(), is_untrusted: false }
+    }
+}
+
 /// A connection to the node that answers at an address.
 pub struct PeerConnection {
     pub client: RaftClient<Channel>,
     /// The node named in its certificate; `None` in an open cluster, where nodes have no certificates.
     pub proven_id: Option<NodeId>,
     pub traffic: Traffic,
+    meter: Meter,
+}
+
+/// Runs [`dial::race`]; `None` if no dial has ended within [`DIAL_TIMEOUT`].
+pub async fn race_dials<F: Future>(dial: impl FnMut() -> F) -> Option<F::Output> {
+    timeout(DIAL_TIMEOUT, dial::race(dial)).await.ok()
 }
 
 /// Connects to the Raft service of whichever node answers at `address`. The connection is pinged, and ends
 /// when the peer goes silent.
 pub async fn dial(tls: &Tls, address: &Address) -> Result<PeerConnection, DialError> {
+    race_dials(|| dial_once(tls, address)).await.ok_or_else(|| DialError::no_answer(address))?
+}
+
+async fn dial_once(tls: &Tls, address: &Address) -> Result<PeerConnection, DialError> {
     let configure = |endpoint: Endpoint| {
         endpoint
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
@@ -54,46 +85,89 @@ pub async fn dial(tls: &Tls, address: &Address) -> Result<PeerConnection, DialEr
 
     let traffic = Traffic::default();
     let socket_traffic = traffic.clone();
-    let (channel, proven_id) =
-        connect(tls, address, configure, |socket| PeerSocket::new(socket, socket_traffic)).await?;
+    let meter = Meter::default();
+    let socket_meter = meter.clone();
+    let wrap = |socket| PeerSocket::tcp(socket, SILENCE_MAX, socket_meter, socket_traffic);
+    let (channel, proven_id) = connect(tls, address, configure, wrap).await?;
 
     let client = RaftClient::new(channel)
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
-    Ok(PeerConnection { client, proven_id, traffic })
+    Ok(PeerConnection { client, proven_id, traffic, meter })
+}
+
+/// Whether this node has heard from a member within an election timeout. Followers exchange no messages with
+/// each other, so between them an open stream counts as contact.
+pub fn is_in_contact(node: &Node, id: NodeId) -> bool {
+    let leader = node.member().and_then(|member| member.engine.status().leader);
+    if leader == Some(node.id) || leader == Some(id) {
+        node.book.since_contact(id).is_some_and(|since| since <= node.config.timing.election_max)
+    } else {
+        node.book.is_reached(id)
+    }
+}
+
+/// Waits for a dial, and asks `is_alive` after each [`REDIAL_PERIOD`]. Returns `None` once that says no.
+async fn while_alive<T>(is_alive: impl Fn() -> bool, dial: impl Future<Output = T>) -> Option<T> {
+    let mut dial = pin!(dial);
+    loop {
+        if let Ok(result) = timeout(REDIAL_PERIOD, &mut dial).await {
+            return Some(result);
+        }
+        if !is_alive() {
+            return None;
+        }
+    }
 }
 
 /// Opens a separate connection for blobs, so that a heartbeat never waits behind one. Fails if the
 /// certificate at `address` names another node than `id`.
-pub async fn dial_for_blobs(tls: &Tls, address: &Address, id: NodeId) -> Result<PushLink, DialError> {
-    let connection = dial(tls, address).await?;
+async fn dial_for_blobs(node: &Node, address: Address, id: NodeId) -> Result<PushLink, DialError> {
+    let connection = while_alive(|| is_in_contact(node, id), dial(&node.tls, &address)).await;
+    let connection = connection.ok_or_else(|| DialError::no_answer(&address))??;
     match connection.proven_id {
         Some(other) if other != id => Err(DialError {
             address: address.to_string(),
             reason: format!("node {other} answers there, not {id}"),
             is_untrusted: false,
         }),
-        _ => Ok(PushLink::new(connection.client, connection.traffic, id)),
+        _ => Ok(PushLink::new(connection.client, connection.traffic, connection.meter, id)),
     }
 }
 
-/// Connects to a node for blobs, at the first of its known addresses where it answers. The error is that of
-/// the last address; `None` if no address is known.
-pub async fn dial_link(node: &Node, id: NodeId) -> Result<PushLink, Option<DialError>> {
-    let mut last_error = None;
-    for address in node.book.addresses_of(id) {
-        let link = dial_for_blobs(&node.tls, &address, id).await;
-        // A leader that is still heard, but accepts no connection, is probably behind a new firewall.
-        if node.member().is_some_and(|member| member.engine.status().leader == Some(id)) {
-            *node.relay.failed_connect.lock().unwrap() = link.is_err().then(|| (id, Instant::now()));
-        }
+/// Dials a node for blobs at each of its known addresses.
+pub fn dial_links(node: &Node, id: NodeId) -> Staggered<'_, Result<PushLink, DialError>> {
+    Staggered::new(node.book.addresses_of(id).into_iter().map(|address| dial_for_blobs(node, address, id)))
+}
 
-        match link {
-            Ok(link) => return Ok(link),
-            Err(error) => last_error = Some(error),
+/// Connects to a node for blobs, at the known address that answers first. The error is the last one; `None` if
+/// no address is known.
+pub async fn dial_link(node: &Node, id: NodeId) -> Result<PushLink, Option<DialError>> {
+    // A leader that is still heard, but accepts no connection, is probably behind a new firewall.
+    let record_failure = |has_failed: bool| {
+        if node.member().is_some_and(|member| member.engine.status().leader == Some(id)) {
+            *node.relay.failed_connect.lock().unwrap() = has_failed.then(|| (id, Instant::now()));
         }
+    };
+    let mut first_link = pin!(async {
+        let mut links = dial_links(node, id);
+        let mut last_error = None;
+        while let Some(link) = links.next().await {
+            record_failure(link.is_err());
+            match link {
+                Ok(link) => return Ok(link),
+                Err(error) => last_error = Some(error),
+            }
+        }
+        Err(last_error)
+    });
+
+    // A slow dial counts as failed until it succeeds, because a camera may give up before it ends.
+    if let Ok(result) = timeout(REDIAL_PERIOD, &mut first_link).await {
+        return result;
     }
-    Err(last_error)
+    record_failure(true);
+    first_link.await
 }
 
 /// Like [`dial_link`], but returns only the gRPC client.
@@ -101,16 +175,16 @@ pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, 
     Ok(dial_link(node, id).await?.client)
 }
 
-/// Connects to a node for its status.
-pub(super) async fn dial_admin(node: &Node, id: NodeId) -> Option<AdminClient<Channel>> {
-    dial_services(node, id).await.map(AdminClient::new)
-}
-
 /// Connects to a node for small requests. The connection is never pinged, so each request needs a timeout.
 pub async fn dial_services(node: &Node, id: NodeId) -> Option<Channel> {
-    for address in node.book.addresses_of(id) {
-        let connection = connect(&node.tls, &address, identity, identity).await;
-        if let Ok((channel, proven_id)) = connection
+    let dial_address = |address: Address| async move {
+        let dials = race_dials(|| connect(&node.tls, &address, identity, identity));
+        while_alive(|| is_in_contact(node, id), dials).await.flatten()
+    };
+
+    let mut connections = Staggered::new(node.book.addresses_of(id).into_iter().map(dial_address));
+    while let Some(connection) = connections.next().await {
+        if let Some(Ok((channel, proven_id))) = connection
             && proven_id.is_none_or(|proven_id| proven_id == id)
         {
             return Some(channel);
@@ -132,9 +206,10 @@ async fn connect<S: dial::Socket>(
         reason: dial::cause(error).to_string(),
         is_untrusted: is_tls_failure(error),
     };
+    // This timeout is for the channel's own reconnects.
     let endpoint = Endpoint::from_shared(address.uri())
         .map_err(|error| to_dial_error(&error))?
-        .connect_timeout(CONNECT_TIMEOUT);
+        .connect_timeout(DIAL_TIMEOUT);
 
     Ok(match tls.current() {
         None => (
@@ -166,4 +241,20 @@ fn is_tls_failure(error: &(dyn Error + 'static)) -> bool {
     successors(Some(error), |error| (*error).source())
         .filter_map(|cause| cause.downcast_ref::<io::Error>())
         .any(|error| error.kind() == io::ErrorKind::InvalidData)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slow_dial_goes_on_only_to_a_live_member() {
+        let slow = while_alive(|| true, race_dials(|| sleep(REDIAL_PERIOD * 3 / 2)));
+        let dead = while_alive(|| false, race_dials(pending::<()>));
+        assert_eq!(tokio::join!(slow, dead), (Some(Some(())), None));
+    }
 }

@@ -3,19 +3,21 @@
 //! Messages are never kept for later: those that wait while there is no stream are dropped when one opens.
 //! Raft repeats what still matters, and outdated messages would only load the network.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
+use ::dial::REDIAL_PERIOD;
 use proto::v1 as wire;
 use raft::{Envelope, NodeId};
 use replica::Input;
 use tokio::{
     sync::mpsc,
+    task::JoinSet,
     time::{sleep, timeout},
 };
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    PeerConnection,
+    DialError, PeerConnection,
     backlog::{Backlog, FRAME_MESSAGES},
     dial,
 };
@@ -29,7 +31,8 @@ use crate::{
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time limit for the round trip that opens a stream on a new connection.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// A stream is closed if frames wait for it and it carries nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const FRAMES_QUEUED: usize = 4;
@@ -44,30 +47,54 @@ pub struct Link {
     pub inbox: Arc<Inbox>,
 }
 
+/// The dials in progress, at most one for each address.
+#[derive(Default)]
+struct Dials {
+    addresses: BTreeSet<Address>,
+    tasks: JoinSet<(Address, Result<PeerConnection, DialError>)>,
+}
+
+impl Dials {
+    /// Dials `address`, unless that is in progress, and waits up to [`REDIAL_PERIOD`] for any dial to end.
+    /// Returns its connection if it has succeeded. The other dials go on.
+    async fn advance(&mut self, node: &Arc<Node>, address: &Address) -> Option<(Address, PeerConnection)> {
+        if self.addresses.insert(address.clone()) {
+            let node = node.clone();
+            let address = address.clone();
+            self.tasks.spawn(async move { (address.clone(), dial(&node.tls, &address).await) });
+        }
+
+        let (address, connection) = timeout(REDIAL_PERIOD, self.tasks.join_next()).await.ok()??.ok()?;
+        self.addresses.remove(&address);
+        Some((address, connection.ok()?))
+    }
+}
+
 impl Link {
     /// Sends the messages of `outbound`, trying the peer's known addresses in turn. Runs as long as the
     /// engine has a queue for this peer.
     pub async fn run(self, mut outbound: mpsc::Receiver<Envelope>) {
         let mut changes = self.node.book.changes();
         let mut is_up = false;
+        let mut dials = Dials::default();
         while !outbound.is_closed() {
             let addresses = self.node.book.addresses_of(self.peer);
             for address in &addresses {
-                match self.run_stream(address, &mut outbound, &mut is_up).await {
-                    Ok(()) => return,
-                    Err(reason) => {
-                        // The address is not marked as asked, so that `locate` soon finds out which node
-                        // listens there now. It may be the same board under a new id.
-                        if std::mem::take(&mut is_up) {
-                            log::warn!(message_id = events::PEER_LOST, peer:% = self.peer, address:%, reason = reason.as_str(); "lost the stream to a peer");
-                        }
+                if let Some((address, connection)) = dials.advance(&self.node, address).await {
+                    let stream = self.run_stream(&address, connection, &mut dials, &mut outbound, &mut is_up);
+                    let Err(reason) = stream.await else { return };
 
-                        // Skips the remaining addresses if the peer was found elsewhere meanwhile. Where
-                        // addresses change every day, many are known, and each attempt costs a second.
-                        if self.node.book.addresses_of(self.peer).first() != addresses.first() {
-                            break;
-                        }
+                    // The address is not marked as asked, so that `locate` soon finds out which node listens
+                    // there now. It may be the same board under a new id.
+                    if std::mem::take(&mut is_up) {
+                        log::warn!(message_id = events::PEER_LOST, peer:% = self.peer, address:%, reason = reason.as_str(); "lost the stream to a peer");
                     }
+                }
+
+                // Skips the remaining addresses if the peer was found elsewhere meanwhile. Where addresses
+                // change every day, many are known, and each attempt costs a second.
+                if self.node.book.addresses_of(self.peer).first() != addresses.first() {
+                    break;
                 }
             }
 
@@ -79,11 +106,13 @@ impl Link {
         }
     }
 
-    /// Opens a stream at this address, sets `is_up`, and sends until the stream breaks. Returns `Ok` when the
-    /// engine has closed `outbound`, or else the reason for the failure.
+    /// Opens a stream on the connection, ends the other `dials`, sets `is_up`, and sends until the stream
+    /// breaks. Returns `Ok` when the engine has closed `outbound`, or else the reason for the failure.
     async fn run_stream(
         &self,
         address: &Address,
+        connection: PeerConnection,
+        dials: &mut Dials,
         outbound: &mut mpsc::Receiver<Envelope>,
         is_up: &mut bool,
     ) -> Result<(), String> {
@@ -92,8 +121,7 @@ impl Link {
         frames.try_send(hello).expect("the queue is new");
 
         let (mut welcomes, level, traffic) = timeout(HELLO_TIMEOUT, async {
-            let PeerConnection { mut client, proven_id, traffic } =
-                dial(&self.node.tls, address).await.map_err(|error| error.to_string())?;
+            let PeerConnection { mut client, proven_id, traffic, .. } = connection;
             if proven_id.is_some_and(|proven_id| proven_id != self.peer) {
                 return Err("another node answers there now".to_owned());
             }
@@ -124,6 +152,7 @@ impl Link {
 
         // Drop the messages that were queued while there was no stream.
         while outbound.try_recv().is_ok() {}
+        *dials = Dials::default();
         *is_up = true;
         let _stream_guard = self.node.book.streams.open(self.peer, level);
         self.inbox.complete([Input::Connected(self.peer)]);

@@ -5,17 +5,13 @@
 //! of a frame are arriving, the previous append is delivered again, without its entries. Raft tolerates
 //! repeated messages, and this one confirms no new read round. When the bytes stop, so do the repeats.
 
+use dial::PROGRESS_MIN_BYTES;
 use proto::v1 as wire;
 use raft::{Append, Envelope, Message, NodeId};
 use tokio::time::{MissedTickBehavior, interval};
 use tonic::Status;
 
-use crate::{
-    Node,
-    convert::message_from_wire,
-    error::malformed,
-    net::traffic::{Incoming, PROGRESS_MIN_BYTES},
-};
+use crate::{Node, convert::message_from_wire, error::malformed, net::traffic::Incoming};
 
 /// Hands a peer's messages to the engine until the stream ends.
 pub async fn listen(node: &Node, from: NodeId, mut frames: Incoming<wire::PeerFrame>) -> Result<(), Status> {

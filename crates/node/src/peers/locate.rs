@@ -8,7 +8,7 @@
 //! A search probes every known address within a bounded time, whoever answered there last. The last answer
 //! only decides how often; see the address book. While all members are in contact, none of them searches.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use proto::{
     details,
@@ -17,7 +17,7 @@ use proto::{
 use raft::NodeId;
 use tokio::{task::JoinSet, time::timeout};
 
-use super::{PeerConnection, dial};
+use super::{DIAL_TIMEOUT, PeerConnection, dial};
 use crate::{Node, address_book::Address, convert::Identity};
 
 const UNFORMED_PERIOD: Duration = Duration::from_millis(200);
@@ -25,6 +25,9 @@ const FORMED_PERIOD: Duration = Duration::from_millis(250);
 /// The shortest pause between two probes of an address that may lead to a missing member.
 const REPROBE_PAUSE: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Up to this many probes at a time wait for a slow link; further ones get `PROBE_TIMEOUT`. Each holds several
+/// sockets, and anybody can announce addresses.
+const PATIENT_PROBES_MAX: usize = 8;
 /// Maximum number of addresses probed to identify one node.
 const ADDRESSES_MAX: usize = 4;
 /// A member that is silent for this long is searched for.
@@ -33,7 +36,14 @@ const MISSING_AFTER: Duration = Duration::from_secs(1);
 /// Probes the addresses that are due, round after round, and records the answers in the address book. Never
 /// returns.
 pub async fn locate(node: Arc<Node>) {
+    // Probes outlast their round, so that an address that does not answer delays no other.
+    let mut probes = JoinSet::new();
+    let mut in_progress = BTreeSet::new();
     loop {
+        while let Some(Ok(address)) = probes.try_join_next() {
+            in_progress.remove(&address);
+        }
+
         let is_formed = node.member().is_some();
         let due = if is_formed {
             addresses_to_search(&node)
@@ -41,15 +51,11 @@ pub async fn locate(node: Arc<Node>) {
             node.book.due_for_probe(UNFORMED_PERIOD, |_| true)
         };
 
-        let mut probes = JoinSet::new();
         for address in due {
-            probes.spawn(probe_and_record(node.clone(), address));
-        }
-        if is_formed {
-            crate::tasks::join_all(probes).await;
-        } else {
-            // An address that does not answer must not delay the formation with other nodes.
-            probes.detach_all();
+            if in_progress.insert(address.clone()) {
+                let limit = if probes.len() < PATIENT_PROBES_MAX { DIAL_TIMEOUT } else { PROBE_TIMEOUT };
+                probes.spawn(probe_and_record(node.clone(), address, limit));
+            }
         }
 
         let period = if is_formed { FORMED_PERIOD } else { UNFORMED_PERIOD };
@@ -92,13 +98,14 @@ enum ProbeResult {
     Node(Identity),
 }
 
-async fn probe_and_record(node: Arc<Node>, address: Address) {
-    match timeout(PROBE_TIMEOUT, exchange_identities(&node, &address)).await.unwrap_or(ProbeResult::NoAnswer)
-    {
+/// Probes an address for up to `limit`, records the result, and returns the address.
+async fn probe_and_record(node: Arc<Node>, address: Address, limit: Duration) -> Address {
+    match timeout(limit, exchange_identities(&node, &address)).await.unwrap_or(ProbeResult::NoAnswer) {
         ProbeResult::NoAnswer => node.book.record_no_answer(&address),
         ProbeResult::Untrusted => node.book.record_other_cluster(&address),
         ProbeResult::Node(identity) => node.book.record_identity(&address, identity),
     }
+    address
 }
 
 /// Calls `Identify` at an address. If a proven peer responds that this node was removed, records that claim.

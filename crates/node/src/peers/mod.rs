@@ -9,18 +9,19 @@ mod link;
 mod listen;
 mod locate;
 mod name_claim;
+mod polled;
 mod shared_name;
-mod socket;
 mod statuses;
 
 pub use clones::watch_for_clones;
 pub use dial::{
-    DialError, PEER_MESSAGE_MAX_BYTES, PeerConnection, dial, dial_for_blobs, dial_known, dial_link,
-    dial_services,
+    DIAL_TIMEOUT, DialError, PEER_MESSAGE_MAX_BYTES, PeerConnection, dial, dial_known, dial_link, dial_links,
+    dial_services, is_in_contact, race_dials,
 };
 pub use http_addresses::{http_address_of, http_addresses, public_address, public_host};
 pub use link::Link;
 pub use listen::listen;
 pub use locate::{identify, locate};
+pub use polled::PolledConnection;
 pub use shared_name::{holds_shared_address, shared_endpoint};
 pub use statuses::{StatusPoller, status_of};

@@ -8,40 +8,40 @@ use proto::v1::{StatusRequest, StatusResponse, admin_client::AdminClient};
 use raft::NodeId;
 use tokio::{task::JoinSet, time::timeout};
 
-use super::dial::dial_admin;
+use super::{PolledConnection, dial_services};
 use crate::{Member, Node};
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Polls the members, and keeps the connections that have worked for the next poll.
+/// Polls the members, and keeps their connections for the next poll.
 #[derive(Default)]
-pub struct StatusPoller(BTreeMap<NodeId, AdminClient<Channel>>);
+pub struct StatusPoller(BTreeMap<NodeId, PolledConnection>);
 
 impl StatusPoller {
     /// The statuses of the other members that respond in time.
     pub async fn poll(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, StatusResponse> {
-        let mut clients = std::mem::take(&mut self.0);
+        let mut connections = std::mem::take(&mut self.0);
         let mut polls = JoinSet::new();
         let status = member.engine.status();
         for id in status.membership.members().filter(|id| *id != node.id) {
             let node = node.clone();
-            let client = clients.remove(&id);
+            let cluster_id = member.cluster_id;
+            let mut connection = connections.remove(&id).unwrap_or_default();
             polls.spawn(async move {
-                let response = timeout(POLL_TIMEOUT, request_status(&node, id, client)).await.ok()??;
-                Some((id, response))
+                let dial = async move { dial_services(&node, id).await };
+                let request = |channel| async move {
+                    request_status(channel, id).await.filter(|status| status.cluster_id[..] == cluster_id[..])
+                };
+                let status = timeout(POLL_TIMEOUT, connection.call(dial, request)).await.ok().flatten();
+                (id, connection, status)
             });
         }
 
         let mut statuses = BTreeMap::new();
         while let Some(polled) = polls.join_next().await {
-            // Check who responded: in an open cluster, nothing else shows that another node has the address
-            // now.
-            if let Ok(Some((id, (client, status)))) = polled
-                && status.node_id == id.0
-                && status.cluster_id[..] == member.cluster_id[..]
-            {
-                self.0.insert(id, client);
-                statuses.insert(id, status);
+            if let Ok((id, connection, status)) = polled {
+                self.0.insert(id, connection);
+                statuses.extend(status.map(|status| (id, status)));
             }
         }
         statuses
@@ -51,22 +51,11 @@ impl StatusPoller {
 /// Requests one member's status over a new connection; `None` if that fails, or another node responds. The
 /// caller must set a timeout.
 pub async fn status_of(node: &Node, id: NodeId) -> Option<StatusResponse> {
-    request_status(node, id, None).await.map(|(_, status)| status).filter(|status| status.node_id == id.0)
+    request_status(dial_services(node, id).await?, id).await
 }
 
-/// Requests a status over `cached`, or else over a new connection. Also returns the client that worked.
-async fn request_status(
-    node: &Node,
-    id: NodeId,
-    cached: Option<AdminClient<Channel>>,
-) -> Option<(AdminClient<Channel>, StatusResponse)> {
-    if let Some(mut client) = cached
-        && let Ok(status) = client.status(StatusRequest {}).await
-    {
-        return Some((client, status.into_inner()));
-    }
-
-    let mut client = dial_admin(node, id).await?;
-    let status = client.status(StatusRequest {}).await.ok()?;
-    Some((client, status.into_inner()))
+async fn request_status(channel: Channel, id: NodeId) -> Option<StatusResponse> {
+    let status = AdminClient::new(channel).status(StatusRequest {}).await.ok()?.into_inner();
+    // In an open cluster, nothing else shows that another node has the address now.
+    (status.node_id == id.0).then_some(status)
 }

@@ -21,7 +21,11 @@ use super::{
     projection::{DiskProjection, MemberReport, project, reported_disk},
     space::Disk,
 };
-use crate::{Member, Node, engine::EngineStatus, peers::dial_services};
+use crate::{
+    Member, Node,
+    engine::EngineStatus,
+    peers::{PolledConnection, dial_services},
+};
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs
@@ -34,7 +38,7 @@ pub type Report = wire::TellRoomResponse;
 /// The connections to other members, and their latest reports.
 #[derive(Default)]
 pub struct DiskReports {
-    clients: BTreeMap<NodeId, RaftClient<Channel>>,
+    connections: BTreeMap<NodeId, PolledConnection>,
     reports: BTreeMap<NodeId, (Instant, Report)>,
     /// The members that the next request asks to measure their capacity, each with whether all data fits on
     /// its disk (see `Disk::fits_backlog`).
@@ -155,7 +159,7 @@ impl DiskReports {
 
     /// Asks the members in `ids` for their reports concurrently, and forgets all other members.
     async fn poll(&mut self, node: &Arc<Node>, member: &Member, ids: Vec<NodeId>) {
-        let mut clients = std::mem::take(&mut self.clients);
+        let mut connections = std::mem::take(&mut self.connections);
         let to_measure = std::mem::take(&mut self.to_measure);
         let mut requests = JoinSet::new();
         for id in ids.iter().copied() {
@@ -166,17 +170,19 @@ impl DiskReports {
                 wants_capacity: to_measure.contains_key(&id),
                 data_fits: to_measure.get(&id).copied().flatten(),
             };
-            let client = clients.remove(&id);
+            let mut connection = connections.remove(&id).unwrap_or_default();
             requests.spawn(async move {
-                let response = request_report(&node, request, id, client);
-                Some((id, timeout(REPORT_TIMEOUT, response).await.ok()??))
+                let dial = async move { dial_services(&node, id).await };
+                let response = connection.call(dial, |channel| request_report(channel, request.clone(), id));
+                let report = timeout(REPORT_TIMEOUT, response).await.ok().flatten();
+                (id, connection, report)
             });
         }
 
         while let Some(response) = requests.join_next().await {
-            if let Ok(Some((id, (client, report)))) = response {
-                self.clients.insert(id, client);
-                self.reports.insert(id, (Instant::now(), report));
+            if let Ok((id, connection, report)) = response {
+                self.connections.insert(id, connection);
+                self.reports.extend(report.map(|report| (id, (Instant::now(), report))));
             }
         }
 
@@ -204,20 +210,10 @@ fn follower_report(status: &EngineStatus, id: NodeId, space: Report) -> MemberRe
     report
 }
 
-/// Asks member `id` for its report, dialing if there is no `client`. Returns the client for reuse with the
-/// report, or `None` if the call fails or another node answers.
-async fn request_report(
-    node: &Node,
-    request: wire::TellRoomRequest,
-    id: NodeId,
-    client: Option<RaftClient<Channel>>,
-) -> Option<(RaftClient<Channel>, Report)> {
-    let mut client = match client {
-        Some(client) => client,
-        None => RaftClient::new(dial_services(node, id).await?),
-    };
-    let report = client.tell_room(request).await.ok()?.into_inner();
+/// Asks member `id` for its report; `None` if the call fails or another node answers.
+async fn request_report(channel: Channel, request: wire::TellRoomRequest, id: NodeId) -> Option<Report> {
+    let report = RaftClient::new(channel).tell_room(request).await.ok()?.into_inner();
 
     // In an open cluster, a new card answers at the address of the voter that it replaces.
-    [0, id.0].contains(&report.node_id).then_some((client, report))
+    [0, id.0].contains(&report.node_id).then_some(report)
 }

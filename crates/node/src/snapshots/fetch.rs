@@ -21,7 +21,7 @@ use crate::{
     engine::{Inbox, SnapshotRequest, SnapshotRequests},
     events,
     net::traffic::Incoming,
-    peers::dial_for_blobs,
+    peers::dial_links,
     tasks::run_blocking,
 };
 
@@ -213,14 +213,15 @@ impl SnapshotFetcher {
         after: &[u8],
     ) -> Result<Incoming<wire::PullSnapshotResponse>, TransferError> {
         let mut reason = "the address of the node that offers it is not known".to_owned();
-        for address in self.node.book.addresses_of(wanted.fetch.from) {
+        let mut links = dial_links(&self.node, wanted.fetch.from);
+        while let Some(link) = links.next().await {
             let request = wire::PullSnapshotRequest {
                 cluster_id: self.cluster_id.to_vec().into(),
                 from: self.node.id.0,
                 mark: Some(crate::convert::log_id_to_wire(wanted.fetch.mark)),
                 after: after.to_vec().into(),
             };
-            match dial_for_blobs(&self.node.tls, &address, wanted.fetch.from).await {
+            match link {
                 Ok(mut link) => match timeout(STALL_TIMEOUT, link.client.pull_snapshot(request)).await {
                     Ok(Ok(stream)) => {
                         return Ok(Incoming { messages: stream.into_inner(), traffic: link.traffic });

@@ -22,4 +22,5 @@ mod store;
 mod thumbnails;
 mod trash;
 mod truncation;
+mod upload_progress;
 mod uses;

@@ -1,4 +1,4 @@
-//! A connection to a peer that ends when the peer is gone, but not when the link is slow.
+//! A connection that ends when its peer, a node or a client, is gone, but not when the link is slow.
 //!
 //! A peer whose cable is pulled sends no reset, so HTTP/2 pings it. But a ping and its answer wait behind all
 //! data that was sent before, so no timeout for the answer suits every link. Instead, the peer counts as
@@ -9,36 +9,42 @@
 
 use std::{
     io,
-    os::fd::AsRawFd as _,
     pin::Pin,
     task::{Context, Poll},
     time::Duration,
 };
 
+use dial::{Meter, MeteredSocket, Socket};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    net::TcpStream,
+    net::{TcpStream, UnixStream},
     time::{Instant, Sleep, sleep},
 };
 
-use crate::net::traffic::Traffic;
+use super::traffic::{Congestion, Traffic};
 
-/// The connection ends after this long without a sign of life.
-const SILENCE_MAX: Duration = Duration::from_secs(5);
-const CHECK_PERIOD: Duration = Duration::from_millis(500);
+/// How long an HTTP/2 ping may wait behind data. [`PeerSocket`] notices a dead peer long before.
+pub const PING_TIMEOUT: Duration = Duration::from_secs(600);
+/// How often the socket is sampled within the longest silence.
+const CHECKS_PER_SILENCE: u32 = 10;
+/// A send queue of this length shows that data waits for the link. Small responses stay below it.
+const CONGESTED_MIN_BYTES: u64 = 16 << 10;
 
-/// A TCP stream whose waiting reads and writes fail with `TimedOut` once the peer is gone.
-pub struct PeerSocket {
-    socket: TcpStream,
+/// A socket whose waiting reads and writes fail with `TimedOut` once the peer is gone.
+pub struct PeerSocket<S = MeteredSocket> {
+    socket: S,
+    meter: Meter,
     /// Counts the bytes that were read, and those that the peer has acknowledged.
     traffic: Traffic,
-    written_bytes: u64,
+    congestion: Congestion,
     liveness: Liveness,
     next_check: Pin<Box<Sleep>>,
 }
 
 /// Decides from periodic samples whether the peer is alive.
 struct Liveness {
+    /// The connection ends after this long without a sign of life.
+    silence_max: Duration,
     /// The time of the last sign of life, moved forward by pauses of this process.
     alive_at: Instant,
     last: Sample,
@@ -53,8 +59,12 @@ struct Sample {
 }
 
 impl Liveness {
-    fn new(now: Instant) -> Liveness {
-        Liveness { alive_at: now, last: Sample { at: now, written_bytes: 0, acknowledged_bytes: 0 } }
+    fn new(now: Instant, silence_max: Duration) -> Liveness {
+        Liveness {
+            silence_max,
+            alive_at: now,
+            last: Sample { at: now, written_bytes: 0, acknowledged_bytes: 0 },
+        }
     }
 
     /// Records a sample. Returns when to check again, or `None` if the peer is gone.
@@ -67,32 +77,57 @@ impl Liveness {
         }
 
         // While this process did not run, it sent no ping that the peer could have answered.
-        let paused = (sample.at - last.at).saturating_sub(CHECK_PERIOD);
+        let period = self.silence_max / CHECKS_PER_SILENCE;
+        let paused = (sample.at - last.at).saturating_sub(period);
         self.alive_at = sample.at.min(self.alive_at + paused);
 
-        let deadline = self.alive_at + SILENCE_MAX;
-        (sample.at < deadline).then(|| deadline.min(sample.at + CHECK_PERIOD))
+        let deadline = self.alive_at + self.silence_max;
+        (sample.at < deadline).then(|| deadline.min(sample.at + period))
     }
 }
 
 impl PeerSocket {
-    pub fn new(socket: TcpStream, traffic: Traffic) -> PeerSocket {
-        let liveness = Liveness::new(Instant::now());
-        PeerSocket { socket, traffic, written_bytes: 0, liveness, next_check: Box::pin(sleep(CHECK_PERIOD)) }
+    /// Watches a TCP connection, and attaches `meter` to it.
+    pub fn tcp(socket: TcpStream, silence_max: Duration, meter: Meter, traffic: Traffic) -> Self {
+        PeerSocket::new(meter.attach(socket), silence_max, meter, traffic)
+    }
+}
+
+impl PeerSocket<UnixStream> {
+    /// Watches a Unix socket. It has no link that could be slow, so only arriving bytes count.
+    pub fn local(socket: UnixStream, silence_max: Duration) -> Self {
+        PeerSocket::new(socket, silence_max, Meter::default(), Traffic::default())
+    }
+}
+
+impl<S> PeerSocket<S> {
+    fn new(socket: S, silence_max: Duration, meter: Meter, traffic: Traffic) -> Self {
+        let liveness = Liveness::new(Instant::now(), silence_max);
+        let next_check = Box::pin(sleep(silence_max / CHECKS_PER_SILENCE));
+        PeerSocket { socket, meter, traffic, congestion: Congestion::default(), liveness, next_check }
+    }
+
+    pub fn congestion(&self) -> Congestion {
+        self.congestion.clone()
     }
 
     /// Runs the liveness checks that are due. Pending while the peer is alive, and an error once it is gone.
     fn poll_timed_out(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
         while self.next_check.as_mut().poll(cx).is_ready() {
-            let written_bytes = self.written_bytes;
-            let acknowledged_bytes = written_bytes.saturating_sub(unacknowledged_bytes(&self.socket));
-            self.traffic.add(acknowledged_bytes.saturating_sub(self.liveness.last.acknowledged_bytes));
+            let counts = self.meter.counts().unwrap_or_default();
+            let delivered_bytes = counts.acknowledged.saturating_sub(self.liveness.last.acknowledged_bytes);
+            self.traffic.add(delivered_bytes);
+            if counts.written - counts.acknowledged >= CONGESTED_MIN_BYTES {
+                self.congestion.0.add(delivered_bytes);
+            }
 
-            let sample = Sample { at: Instant::now(), written_bytes, acknowledged_bytes };
+            let sample = Sample {
+                at: Instant::now(),
+                written_bytes: counts.written,
+                acknowledged_bytes: counts.acknowledged,
+            };
             let Some(next) = self.liveness.check(sample) else {
-                // Discard unsent data on close, or the kernel would go on sending what the next connection
-                // sends again.
-                let _ = rustix::net::sockopt::set_socket_linger(&self.socket, Some(Duration::ZERO));
+                self.meter.abort();
                 return Poll::Ready(io::Error::new(io::ErrorKind::TimedOut, "the peer went silent"));
             };
             self.next_check.as_mut().reset(next);
@@ -100,32 +135,18 @@ impl PeerSocket {
         Poll::Pending
     }
 
-    /// Counts the bytes of a write and passes on its result. A blocked write fails if the peer is gone.
+    /// Passes on the result of a write. A blocked write fails if the peer is gone.
     fn after_write(
         &mut self,
         cx: &mut Context<'_>,
         written: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
-        match written {
-            // HTTP/2 may not read while it cannot write.
-            Poll::Pending => return self.poll_timed_out(cx).map(Err),
-            Poll::Ready(Ok(bytes)) => self.written_bytes += bytes as u64,
-            Poll::Ready(Err(_)) => {}
-        }
-        written
+        // HTTP/2 may not read while it cannot write.
+        if written.is_pending() { self.poll_timed_out(cx).map(Err) } else { written }
     }
 }
 
-/// The length of the kernel's send queue, or 0 if it is unknown.
-#[allow(unsafe_code)]
-fn unacknowledged_bytes(socket: &TcpStream) -> u64 {
-    let mut bytes: libc::c_int = 0;
-    // SAFETY: the descriptor is open, and this request writes one int.
-    unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
-    u64::try_from(bytes).unwrap_or(0)
-}
-
-impl AsyncRead for PeerSocket {
+impl<S: Socket> AsyncRead for PeerSocket<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -142,7 +163,7 @@ impl AsyncRead for PeerSocket {
     }
 }
 
-impl AsyncWrite for PeerSocket {
+impl<S: Socket> AsyncWrite for PeerSocket<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.socket).poll_write(cx, buf);
         self.after_write(cx, written)
@@ -172,13 +193,17 @@ impl AsyncWrite for PeerSocket {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt as _;
+
     use super::*;
+
+    const SILENCE_MAX: Duration = Duration::from_secs(5);
 
     /// Returns how long it takes to give up on a peer that sends nothing, if one byte is written in each
     /// millisecond. `None` if the peer still counts as alive after ten timeouts.
     fn timed_out_after(acknowledged_at_ms: impl Fn(u64) -> u64) -> Option<Duration> {
         let start = Instant::now();
-        let mut liveness = Liveness::new(start);
+        let mut liveness = Liveness::new(start, SILENCE_MAX);
         let mut at = start;
         while at - start < 10 * SILENCE_MAX {
             let ms = (at - start).as_millis() as u64;
@@ -202,8 +227,15 @@ mod tests {
 
     #[test]
     fn a_pause_of_this_process_is_not_the_peers_silence() {
-        let mut liveness = Liveness::new(Instant::now());
+        let mut liveness = Liveness::new(Instant::now(), SILENCE_MAX);
         let late = Sample { at: liveness.last.at + 2 * SILENCE_MAX, ..liveness.last };
         assert!(liveness.check(late).is_some());
+    }
+
+    #[tokio::test]
+    async fn a_frozen_local_client_is_noticed() {
+        let (socket, _client) = UnixStream::pair().unwrap();
+        let mut socket = PeerSocket::local(socket, Duration::from_millis(50));
+        assert_eq!(socket.read_u8().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 }
