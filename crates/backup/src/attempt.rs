@@ -24,7 +24,7 @@ use crate::{
     repository::{FileKind, Repository, is_disk_full},
 };
 use client::{Error, SnapshotError};
-use transfer::escape::escape;
+use transfer::{escape::escape, pacer::Pacer};
 
 /// Limit on concurrent blob downloads: enough to saturate Wi-Fi, and few enough for a slow disk.
 const BLOBS_MAX: usize = 8;
@@ -107,6 +107,7 @@ impl BackupAttempt {
             causes: HashMap::new(),
         };
 
+        let pacer = Arc::new(Pacer::new(BLOBS_MAX));
         let mut tasks = JoinSet::new();
         let mut after = Bytes::new();
         loop {
@@ -145,8 +146,10 @@ impl BackupAttempt {
                     let snapshot = snapshot.clone();
                     let repository = repository.clone();
                     let progress = progress.clone();
+                    let pacer = pacer.clone();
                     tasks.spawn(async move {
-                        let fetched = fetch(&snapshot, repository, hash, &record, &*progress).await;
+                        let download = fetch(&snapshot, repository, hash, &record, &*progress);
+                        let fetched = pacer.run(record.size, download).await;
                         (hash, record, fetched)
                     });
                 }

@@ -29,6 +29,7 @@ use transfer::{
     bucket_rules::{loss_by, retention_of},
     escape::escape,
     failure::is_fatal,
+    pacer::Pacer,
     remote_lookup::{RemoteLookup, has_hash},
     text::counted,
     wait_notice,
@@ -245,6 +246,7 @@ impl Restorer<'_> {
     ) -> Result<(), Error> {
         let mut blobs = Vec::new();
         let mut tasks: JoinSet<BatchResult> = JoinSet::new();
+        let pacer = Arc::new(Pacer::new(BATCHES_MAX));
         let mut batch = Batch::new();
         let mut bytes = 0;
         let mut lookup = RemoteLookup::new(self.client.clone(), self.prefix);
@@ -280,7 +282,8 @@ impl Restorer<'_> {
                 bytes += request_bytes(&record);
                 if !batch.is_empty() && (batch.len() == BATCH_RECORDS || bytes > BATCH_BYTES) {
                     bytes = request_bytes(&record);
-                    self.send_batch(std::mem::take(&mut batch), &mut tasks, &mut blobs, report).await?;
+                    self.send_batch(std::mem::take(&mut batch), &pacer, &mut tasks, &mut blobs, report)
+                        .await?;
                 }
                 batch.push(record);
             }
@@ -290,7 +293,7 @@ impl Restorer<'_> {
             }
         }
 
-        self.send_batch(batch, &mut tasks, &mut blobs, report).await?;
+        self.send_batch(batch, &pacer, &mut tasks, &mut blobs, report).await?;
         while let Some(task_result) = tasks.join_next().await {
             self.record_batch(task_result.expect("a request does not panic"), &mut blobs, report)?;
         }
@@ -306,6 +309,7 @@ impl Restorer<'_> {
     async fn send_batch(
         &self,
         batch: Batch,
+        pacer: &Arc<Pacer>,
         tasks: &mut JoinSet<BatchResult>,
         blobs: &mut Vec<PendingBlob>,
         report: &mut dyn OutcomeSink,
@@ -323,9 +327,10 @@ impl Restorer<'_> {
         let client = self.client.clone();
         let expiry_time = self.manifest.expiry_time;
         let overwrite = self.overwrite;
+        let pacer = pacer.clone();
         tasks.spawn(async move {
             let request = RestoreKeysRequest { records: batch.clone(), expiry_time, overwrite };
-            (batch, client.restore_keys(request).await)
+            (batch, pacer.run(request.encoded_len() as u64, client.restore_keys(request)).await)
         });
         Ok(())
     }
@@ -354,6 +359,7 @@ impl Restorer<'_> {
     ) -> Result<(), Error> {
         blobs.sort_by_key(|blob| blob.written_ms);
         let mut tasks: JoinSet<(BackupRecord, Result<RestoreResult, Error>)> = JoinSet::new();
+        let pacer = Arc::new(Pacer::new(BLOBS_MAX));
         let mut blobs = blobs.into_iter().map(PendingBlob::into_record);
 
         loop {
@@ -363,6 +369,7 @@ impl Restorer<'_> {
                 let client = self.client.clone();
                 let progress = self.progress.clone();
                 let repository = self.repository.clone();
+                let pacer = pacer.clone();
                 let hash = hash_of(&record);
                 let header = Header {
                     record: Some(record.clone()),
@@ -374,8 +381,9 @@ impl Restorer<'_> {
                     let mut file_progress = progress.begin(record.size);
                     let hash = hash.expect("only large values are blobs");
                     let path = repository.path_of(FileKind::Blob, &hash);
+                    let mut on_progress = |moved, _| file_progress.moved(moved);
                     let result =
-                        client.restore_value(header, &path, &mut |moved, _| file_progress.moved(moved)).await;
+                        pacer.run(record.size, client.restore_value(header, &path, &mut on_progress)).await;
                     if result.is_ok() {
                         file_progress.end();
                     } else {

@@ -42,7 +42,7 @@ pub struct EvictionGuard {
 impl EvictionGuard {
     /// Derives the budget from the member that allows the least. There is a limit only at `COPYING_LEVEL`.
     pub async fn budget(client: &Client) -> EvictionGuard {
-        let survey = client.survey(SURVEY_TIMEOUT).await;
+        let survey = client.survey_patiently(SURVEY_TIMEOUT, client.options.stall).await;
         if ClusterView::of(&survey).feature_level != COPYING_LEVEL {
             return EvictionGuard::default();
         }

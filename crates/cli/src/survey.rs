@@ -17,9 +17,10 @@ pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(4);
 /// The pause between surveys while a command waits for a change.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Asks all nodes once, for at most `time` or `SURVEY_TIMEOUT`, whichever is shorter. Fails if none answers.
+/// Asks all nodes once, for at most `time`. Only a slow link gets more than `SURVEY_TIMEOUT`. Fails if no
+/// node answers.
 pub async fn survey_all(client: &Client, time: Duration) -> Result<Survey, Error> {
-    let survey = client.survey(time.min(SURVEY_TIMEOUT)).await;
+    let survey = client.survey_patiently(SURVEY_TIMEOUT, time).await;
     if survey.answers.is_empty() { Err(explain::no_answer(&survey)) } else { Ok(survey) }
 }
 
@@ -99,7 +100,7 @@ async fn local_status(settings: &Settings) -> Option<Survey> {
 pub async fn wait_for_leader(client: &Client, deadline: Instant) -> Result<ClusterView, Error> {
     let started = Instant::now();
     loop {
-        let survey = client.survey(time_until(deadline).min(SURVEY_TIMEOUT)).await;
+        let survey = client.survey_patiently(SURVEY_TIMEOUT, time_until(deadline)).await;
         let view = ClusterView::of(&survey);
         if view.leader().is_some() {
             return Ok(view);

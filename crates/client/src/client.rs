@@ -11,6 +11,7 @@ use proto::v1::{self, Reason, WriteResult};
 
 use crate::address_cache::AddressCache;
 use crate::cluster_id::ClusterId;
+use crate::connection::attempt::BRIEF;
 use crate::connection::pool::Pool;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
@@ -29,6 +30,8 @@ pub struct Client {
     pub(crate) pool: Arc<Pool>,
     /// The settings for calls through this handle. Each clone has its own copy.
     pub options: Options,
+    /// Whether small calls are parts of a transfer, so that their time counts from their last progress.
+    is_transfer: bool,
 }
 
 /// Where to find the nodes.
@@ -88,14 +91,24 @@ impl Client {
         let wanted = options.cluster.as_deref();
         let login = options.login.as_ref();
         let may_search = matches!(targets, Targets::Find);
-        let Found { peers, cluster } = match targets {
-            Targets::Given(peers) => Found { peers, cluster: None },
-            Targets::Find => find::find(wanted, cache.as_ref(), login, options.timeout).await?,
+        let (Found { peers, cluster }, connection) = match targets {
+            Targets::Given(peers) => (Found { peers, cluster: None }, None),
+            Targets::Find => find::find_connected(wanted, cache.as_ref(), login, options.timeout).await?,
         };
 
         let pool = Pool::new(peers, options.cluster.clone(), cluster, cache_to_update, options.connections);
         let pool = pool.with_login(options.login.clone());
-        Ok(Client { pool: start_refresh(pool, may_search), options })
+        if let Some(node) = connection {
+            pool.adopt(&node);
+        }
+        Ok(Client { pool: start_refresh(pool, may_search), options, is_transfer: false })
+    }
+
+    /// Returns a handle for a transfer of many values. Its time limit is [`Options::stall`], so that an election
+    /// does not fail them all. Its small reads and writes may also wait behind each other while bytes move.
+    pub fn for_transfer(mut self) -> Client {
+        self.options.timeout = self.options.stall;
+        Client { is_transfer: true, ..self }
     }
 
     /// Asks the given addresses to identify themselves, so that [`Client::ambiguity`] has an answer. Ends
@@ -167,28 +180,29 @@ impl Client {
             mtime_ns,
             ..Default::default()
         };
-        self.write(|session| Call::Set(v1::SetRequest { session, ..request.clone() }), parse_set).await
+        let bytes = key.len() + request.value.len();
+        self.write(bytes, |session| Call::Set(v1::SetRequest { session, ..request.clone() }), parse_set).await
     }
 
     /// Reads a key. Returns `None` if there is no such key.
     pub async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
-        Ok(self.get_within(key, self.options.timeout).await?.map(|(value, _)| value))
+        Ok(self.get_with(key, self.retry()).await?.map(|(value, _)| value))
     }
 
-    /// Reads a key like `get`, but within `time`. Also returns the modification time that was stored with the
-    /// value, if any, in nanoseconds since 1970.
-    pub(crate) async fn get_within(
+    /// Reads a key like `get`, within the time of `retry`. Also returns the modification time that was stored
+    /// with the value, if any, in nanoseconds since 1970.
+    pub(crate) async fn get_with(
         &self,
         key: &[u8],
-        time: Duration,
+        mut retry: Retry,
     ) -> Result<Option<(Value, Option<i64>)>, Error> {
         check_key(key)?;
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
 
-        let mut retry = Retry::new(&self.pool, time);
         loop {
             let node = retry.next_node().await?;
-            let answer = node.call(Call::Get(request.clone()), Effect::None, retry.attempt_deadline()).await;
+            let call = Call::Get(request.clone());
+            let answer = retry.attempt(&node, BRIEF, INLINE_VALUE_BYTES).small_call(Effect::None, call).await;
             match answer.and_then(parse_get) {
                 Ok(value) => return Ok(value),
                 Err(fault) => retry.record_failure(&node, fault).await?,
@@ -204,8 +218,12 @@ impl Client {
             condition: Condition::to_wire(condition),
             ..Default::default()
         };
-        self.write(|session| Call::Delete(v1::DeleteRequest { session, ..request.clone() }), parse_delete)
-            .await
+        self.write(
+            key.len(),
+            |session| Call::Delete(v1::DeleteRequest { session, ..request.clone() }),
+            parse_delete,
+        )
+        .await
     }
 
     /// Asks every member for its own view of the cluster, which needs no quorum. Ends within `time`.
@@ -213,21 +231,28 @@ impl Client {
         Survey::take(&self.pool, time).await
     }
 
+    /// Like [`Client::survey`], but a slow link may take up to `time_max`. Once a node has answered quickly,
+    /// the survey ends within `time`.
+    #[doc(hidden)]
+    pub async fn survey_patiently(&self, time: Duration, time_max: Duration) -> Survey {
+        Survey::take_patiently(&self.pool, time, time_max).await
+    }
+
     /// Sends a write with retries, so that it takes effect at most once. All attempts carry the same session
     /// and serial number, unless the cluster has forgotten the session.
     async fn write<T>(
         &self,
+        bytes: usize,
         build_call: impl Fn(Option<v1::Session>) -> Call,
         parse: impl Fn(Answer) -> Result<T, Fault>,
     ) -> Result<T, Error> {
-        let mut retry = Retry::for_write(&self.pool, self.options.timeout);
+        let mut retry = self.limit_small_call(Retry::for_write(&self.pool, self.options.timeout));
         let mut retry_session = None;
         loop {
             let node = retry.next_node().await?;
             let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
-            let answer = node
-                .call(build_call(Some(session.stamp())), Effect::Possible, retry.attempt_deadline())
-                .await;
+            let call = build_call(Some(session.stamp()));
+            let answer = retry.attempt(&node, BRIEF, bytes).small_call(Effect::Possible, call).await;
 
             match answer.and_then(|answer| Ok((revision(&answer), parse(answer)?))) {
                 Ok((revision, result)) => {
@@ -244,12 +269,21 @@ impl Client {
     }
 
     pub(crate) fn retry(&self) -> Retry {
-        Retry::new(&self.pool, self.options.timeout)
+        self.limit_small_call(Retry::new(&self.pool, self.options.timeout))
+    }
+
+    /// Starts the clock for a request that fails after [`Options::stall`] without progress.
+    pub(crate) fn stall_retry(&self) -> Retry {
+        Retry::new(&self.pool, self.options.stall).until_stalled()
+    }
+
+    fn limit_small_call(&self, retry: Retry) -> Retry {
+        if self.is_transfer { retry.until_stalled() } else { retry }
     }
 
     /// Records `peer` as the presumed leader, because it has executed a write. Returns `result` unchanged.
     pub(crate) fn remember_leader<T>(&self, peer: &Peer, result: T) -> T {
-        self.pool.prefer(peer);
+        self.pool.routes(|routes| routes.record_leader(peer));
         result
     }
 }

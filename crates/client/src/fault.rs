@@ -57,6 +57,15 @@ pub enum NodeError {
     Refused(Reason, String),
 }
 
+impl Effect {
+    fn unanswered_outcome(self) -> Outcome {
+        match self {
+            Effect::None => Outcome::NotExecuted,
+            Effect::Possible => Outcome::Unknown,
+        }
+    }
+}
+
 impl NodeError {
     /// Returns whether `cluster recover` has moved this node to a new cluster.
     pub(crate) fn is_recovered(&self) -> bool {
@@ -77,12 +86,8 @@ impl fmt::Display for NodeError {
 impl Fault {
     /// Creates the fault for an attempt without an answer: it timed out, or the connection broke.
     pub fn silent(effect: Effect, message: impl Into<String>) -> Fault {
-        let outcome = match effect {
-            Effect::None => Outcome::NotExecuted,
-            Effect::Possible => Outcome::Unknown,
-        };
         Fault {
-            outcome,
+            outcome: effect.unanswered_outcome(),
             reason: Reason::Unspecified,
             message: message.into(),
             leader: None,
@@ -93,6 +98,11 @@ impl Fault {
 
     pub fn timed_out(effect: Effect) -> Fault {
         Fault { reason: Reason::TimedOut, ..Fault::silent(effect, "no answer in time") }
+    }
+
+    /// Sets the outcome of an attempt without an answer.
+    pub(crate) fn with_effect(self, effect: Effect) -> Fault {
+        Fault { outcome: effect.unanswered_outcome(), ..self }
     }
 
     /// Returns whether the client stopped waiting. A node's own timeout is a response, and leaves the
@@ -165,7 +175,7 @@ fn from_code(status: &Status, effect: Effect) -> Fault {
             }
             // The answer is too large to decode. This excludes writes, whose answer may have been "done".
             Code::OutOfRange if effect == Effect::None => (Outcome::Rejected, Reason::ProtocolVersion),
-            _ => (Fault::silent(effect, "").outcome, Reason::Unspecified),
+            _ => (effect.unanswered_outcome(), Reason::Unspecified),
         }
     };
     Fault { outcome, reason, message, leader: None, expired: None, broken: true }

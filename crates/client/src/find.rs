@@ -8,22 +8,24 @@
 //! same cluster id. One cluster in sight is used; two are refused and listed, because asking is better than
 //! writing to the wrong one. Naming a cluster that was used before saves the browse.
 
+mod probes;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use discovery::{Discovery, Event, Peer, Scope, Sighting, State};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::address_cache::{AddressCache, KnownCluster};
 use crate::cluster_id::{ClusterId, matches_cluster};
-use crate::connection::pool::Pool;
+use crate::connection::dialing::DIAL_PATIENCE;
+use crate::connection::node::Node;
 use crate::error::{Error, Kind};
 use crate::explain;
-use crate::fault::NodeError;
 use crate::login::file::Login;
+use probes::Probes;
 
 /// Longest time to browse. A node that is up answers within 1.2 s, so two queries fit into this time.
 const BROWSE_TIME_MAX: Duration = Duration::from_secs(3);
@@ -41,6 +43,10 @@ const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// may have formed within this second, and only the second query would find it. Losing a second once is
 /// better than writing to the wrong cluster.
 const UNKNOWN_CLUSTER_SETTLE_TIME: Duration = QUERY_TIME.saturating_add(SETTLE_TIME);
+
+/// How long the choice between several logins waits for a slow link. Their clusters may all be gone, and the
+/// command may have another way in.
+const LOGIN_CHOICE_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Possible causes when mDNS shows no node.
 const NO_NODE_HINT: &str = "check that rusty-kvd runs (with --interface lo only its own machine sees it, with \
@@ -103,6 +109,16 @@ pub async fn find(
     login: Option<&Login>,
     time: Duration,
 ) -> Result<Found, Error> {
+    Ok(find_connected(wanted, cache, login, time).await?.0)
+}
+
+/// Like `find`, but also returns the connection that has proven the cluster, if there is one.
+pub(crate) async fn find_connected(
+    wanted: Option<&str>,
+    cache: Option<&AddressCache>,
+    login: Option<&Login>,
+    time: Duration,
+) -> Result<(Found, Option<Arc<Node>>), Error> {
     let deadline = Instant::now() + time;
     let mut known = cache.map(AddressCache::load).unwrap_or_default();
     if let Some(login) = login {
@@ -110,23 +126,59 @@ pub async fn find(
     }
     known.retain(|cluster| matches_cluster(wanted, &cluster.name, Some(cluster.id)));
 
-    let browse_time = BROWSE_TIME_MAX.min(time);
-    // Skip the browse if exactly one remembered cluster answers; others of its name may no longer exist. With
-    // a login this is also safer, because anybody can answer a multicast query.
-    if (wanted.is_some() || login.is_some())
-        && let [cluster] = &probe_clusters(known.clone(), login, browse_time).await.0[..]
-    {
-        return Ok(Found { peers: cluster.peers.clone(), cluster: Some(cluster.id) });
+    let known_ids: Vec<ClusterId> = known.iter().map(|cluster| cluster.id).collect();
+    let mut probes = Probes::default();
+    for cluster in known {
+        probes.start(cluster, login.cloned());
     }
 
-    let browse_time = browse_time.min(deadline.saturating_duration_since(Instant::now())).max(SETTLE_TIME);
-    let known_ids: Vec<ClusterId> = known.iter().map(|cluster| cluster.id).collect();
+    // A remembered address that is silent may only be slow, so the search goes on while one is being dialled.
+    let found = loop {
+        match search(wanted, login, &known_ids, &mut probes, deadline).await {
+            Err(error)
+                if error.kind == Kind::NotExecuted
+                    && probes.is_dialling()
+                    && Instant::now() + SETTLE_TIME < deadline => {}
+            found => break found?,
+        }
+        // This paces a browse that fails at once.
+        let _search_again = timeout(QUERY_TIME_MIN, probes.await_proof()).await;
+    };
+    let connection = found.cluster.and_then(|id| probes.connection(id));
+    Ok((found, connection))
+}
+
+/// Chooses among the clusters that the probes and one browse show. `known_ids` are the remembered ones.
+async fn search(
+    wanted: Option<&str>,
+    login: Option<&Login>,
+    known_ids: &[ClusterId],
+    probes: &mut Probes,
+    deadline: Instant,
+) -> Result<Found, Error> {
+    // Skip the browse if exactly one remembered cluster answers; others of its name may no longer exist. With
+    // a login this is also safer, because anybody can answer a multicast query.
+    let is_named = wanted.is_some() || login.is_some();
+    if is_named {
+        probes.settle(deadline).await;
+        if let [cluster] = &probes.proven()[..] {
+            return Ok(Found { peers: cluster.peers.clone(), cluster: Some(cluster.id) });
+        }
+    }
+
+    let browse_time = (deadline - Instant::now()).clamp(SETTLE_TIME, BROWSE_TIME_MAX);
+    let browse_end = Instant::now() + browse_time;
     let settle = |node: &Seen| match node.cluster_id {
         Some(id) if known_ids.contains(&id) => SETTLE_TIME,
         _ => UNKNOWN_CLUSTER_SETTLE_TIME,
     };
-    let ((proven, failures), seen) =
-        tokio::join!(probe_clusters(known, login, browse_time), browse(browse_time, settle));
+    let seen = tokio::select! {
+        seen = browse(browse_time, settle) => seen,
+        true = probes.await_proof(), if is_named => Ok(Vec::new()),
+    };
+    probes.settle(browse_end).await;
+    let proven = probes.proven();
+    let failures = probes.failures();
 
     // A node that locks this user out explains more than an empty browse, so report the lockout.
     let prefer_lockout = |error: Error| match error.kind {
@@ -158,9 +210,9 @@ pub async fn reachable_login(
     cache: Option<&AddressCache>,
     time: Duration,
 ) -> Result<Option<Login>, Error> {
-    let time = BROWSE_TIME_MAX.min(time);
+    let deadline = Instant::now() + time.min(LOGIN_CHOICE_TIME_MAX);
     let known = cache.map(AddressCache::load).unwrap_or_default();
-    let mut probes = JoinSet::new();
+    let mut probes = Probes::default();
     for login in logins.iter().cloned() {
         let known = known.iter().filter(|cluster| cluster.id == login.cluster_id).cloned().collect();
         let mut cluster =
@@ -168,24 +220,21 @@ pub async fn reachable_login(
         if let Some(given) = given {
             cluster.peers = given.to_vec();
         }
-        probes.spawn(async move {
-            probe_cluster(cluster, Some(login), time).await.ok().map(|cluster| cluster.id)
-        });
+        probes.start(cluster, Some(login));
     }
 
     let mut ids = Vec::new();
-    let mut deadline = Instant::now() + time;
-    while let Ok(Some(proven)) = timeout_at(deadline, probes.join_next()).await {
-        if let Some(id) = proven.expect("asking a node does not panic") {
-            ids.push(id);
-            // Waiting for clusters that are gone would use up all the time.
-            deadline = deadline.min(Instant::now() + SETTLE_TIME);
-        }
+    if timeout(DIAL_PATIENCE.min(time), probes.await_proof()).await != Ok(true) && given.is_none() {
+        let seen = browse(BROWSE_TIME_MAX.min(time), |_| SETTLE_TIME).await.unwrap_or_default();
+        ids = seen.iter().filter_map(|node| node.cluster_id).collect();
     }
 
-    if ids.is_empty() && given.is_none() {
-        let seen = browse(time, |_| SETTLE_TIME).await.unwrap_or_default();
-        ids = seen.iter().filter_map(|node| node.cluster_id).collect();
+    let is_any_seen = logins.iter().any(|login| ids.contains(&login.cluster_id));
+    let deadline = if is_any_seen { Instant::now() } else { deadline };
+    if timeout_at(deadline, probes.await_proof()).await == Ok(true) {
+        // Waiting for clusters that are gone would use up all the time.
+        probes.settle(Instant::now() + SETTLE_TIME).await;
+        ids = probes.proven().iter().map(|cluster| cluster.id).collect();
     }
 
     let mut in_reach: Vec<Login> =
@@ -367,70 +416,6 @@ fn from_sighting(sighting: Sighting) -> Seen {
 /// URL cannot contain.
 fn needs_zone(address: &SocketAddr) -> bool {
     matches!(address, SocketAddr::V6(v6) if v6.ip().is_unicast_link_local())
-}
-
-/// Probes the remembered clusters in parallel. Returns those that still answer, and the failures at the
-/// addresses of the others.
-async fn probe_clusters(
-    known: Vec<KnownCluster>,
-    login: Option<&Login>,
-    time: Duration,
-) -> (Vec<KnownCluster>, BTreeMap<Peer, NodeError>) {
-    let mut probes: JoinSet<_> =
-        known.into_iter().map(|cluster| probe_cluster(cluster, login.cloned(), time)).collect();
-
-    let mut proven = Vec::new();
-    let mut failures = BTreeMap::new();
-    while let Some(joined) = probes.join_next().await {
-        match joined.expect("asking a node does not panic") {
-            Ok(cluster) => proven.push(cluster),
-            Err(errors) => failures.extend(errors),
-        }
-    }
-    (proven, failures)
-}
-
-/// Dials all remembered addresses of a cluster in parallel. Returns the cluster with the first address that
-/// answered for it in front, or the failures if none did within `time`.
-async fn probe_cluster(
-    cluster: KnownCluster,
-    login: Option<Login>,
-    time: Duration,
-) -> Result<KnownCluster, BTreeMap<Peer, NodeError>> {
-    let login_applies = login.as_ref().is_none_or(|login| login.cluster_id == cluster.id);
-    let pool = Arc::new(Pool::new(Vec::new(), None, Some(cluster.id), None, 1).with_login(login));
-    let mut dials = JoinSet::new();
-    for peer in &cluster.peers {
-        let pool = pool.clone();
-        let peer = peer.clone();
-        dials.spawn(async move {
-            let node = pool.dial(&peer, 0).await;
-            (peer, node)
-        });
-    }
-
-    let mut failures = BTreeMap::new();
-    let first = async {
-        while let Some(joined) = dials.join_next().await {
-            match joined {
-                Ok((peer, Ok(node))) if node.cluster().is_some() => return Some(peer),
-                Ok((peer, Err(failure))) => drop(failures.insert(peer, failure)),
-                _ => {}
-            }
-        }
-        None
-    };
-    let Some(first) = timeout(time, first).await.ok().flatten() else {
-        // The login is valid for no other cluster, so a refusal there says nothing.
-        if !login_applies {
-            failures.clear();
-        }
-        return Err(failures);
-    };
-
-    let mut peers = vec![first.clone()];
-    peers.extend(cluster.peers.iter().filter(|peer| **peer != first).cloned());
-    Ok(KnownCluster { peers, ..cluster })
 }
 
 #[deprecated(note = "renamed to `all_addresses`")]

@@ -20,7 +20,8 @@
 //!   deadline, or if the cluster has forgotten the session meanwhile.
 //! - Every call ends by its deadline: [`Options::timeout`], or for streamed data [`Options::stall`] without
 //!   progress.
-//! - A dead node (no answer, no reset) costs about a second, not the whole time until the deadline.
+//! - A dead node (no answer, no reset) costs a client about a second, and only once. A slow link is not
+//!   taken for a dead one.
 //! - Every node has to identify itself before it is used. Nodes of another cluster are never used, whatever
 //!   address they have taken over.
 //! - Small calls share one stream per connection, many at a time, whichever clone of a [`Client`] makes them.

@@ -4,15 +4,13 @@
 //! or may not appear. An interrupted listing continues after the last key received, at any node, so no key
 //! appears twice.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use proto::v1;
 use tonic::Streaming;
 
 use crate::client::Client;
-use crate::connection::pool::Node;
-use crate::connection::retry::{attempt, next_message};
+use crate::connection::attempt::BRIEF;
+use crate::connection::node::{InFlight, WINDOW_BYTES};
 use crate::error::Error;
 use crate::fault::{Effect, Fault};
 use crate::meta::{Meta, WallTime, hash_from_wire};
@@ -39,7 +37,8 @@ pub struct Listing {
     remaining: Option<u64>,
     wants_hashes: bool,
     now: Option<WallTime>,
-    stream: Option<(Arc<Node>, Streaming<v1::ListResponse>)>,
+    /// The node sends further pages between two calls, and other requests may wait behind them.
+    stream: Option<(InFlight, Streaming<v1::ListResponse>)>,
     has_ended: bool,
 }
 
@@ -72,19 +71,19 @@ impl Listing {
         self.now
     }
 
-    /// Returns the next page, which has at least one key, or `None` at the end. The client's timeout applies
-    /// to each page.
+    /// Returns the next page, which has at least one key, or `None` at the end. Fails if no byte of it
+    /// moves within the client's timeout.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Item>>, Error> {
-        let mut retry = self.client.retry();
+        let mut retry = self.client.retry().until_stalled();
         while !self.has_ended {
-            let (node, mut stream) = match self.stream.take() {
+            let (pages, mut stream) = match self.stream.take() {
                 Some(open) => open,
                 None => {
                     let node = retry.next_node().await?;
-                    match attempt(retry.attempt_deadline(), Effect::None, node.kv().list(self.request()))
-                        .await
-                    {
-                        Ok(stream) => (node, stream),
+                    let call = async { node.kv().list(self.request()).await };
+                    let answer = retry.attempt(&node, BRIEF, 0).call(Effect::None, call).await;
+                    match answer {
+                        Ok(stream) => (InFlight::new(node, WINDOW_BYTES), stream),
                         Err(fault) => {
                             retry.record_failure(&node, fault).await?;
                             continue;
@@ -93,16 +92,16 @@ impl Listing {
                 }
             };
 
-            let page = next_message(retry.attempt_deadline(), &mut stream).await;
+            let page = retry.attempt(&pages.node, BRIEF, 0).next_message(&mut stream).await;
             match page.and_then(|page| page.map(|page| self.accept(page)).transpose()) {
                 Ok(None) => self.has_ended = true,
                 Ok(Some(items)) => {
-                    self.stream = Some((node, stream));
+                    self.stream = Some((pages, stream));
                     if !items.is_empty() {
                         return Ok(Some(items));
                     }
                 }
-                Err(fault) => retry.record_failure(&node, fault).await?,
+                Err(fault) => retry.record_failure(&pages.node, fault).await?,
             }
         }
         Ok(None)

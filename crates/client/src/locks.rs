@@ -22,7 +22,9 @@ use tokio::{
 };
 
 use crate::client::Client;
-use crate::connection::retry::{Retry, attempt};
+use crate::connection::attempt::{BRIEF, call_until};
+use crate::connection::liveness::Patience;
+use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
 use crate::meta::WallTime;
@@ -148,10 +150,11 @@ impl LockQueue {
             let wait_s = remaining_s.min(WAIT_MAX.as_secs());
             let request = TakeLockRequest { wait_s: wait_s as u32, ..self.request.clone() };
             let sent_at = since_boot();
-            let deadline = Instant::now() + Duration::from_secs(wait_s) + RESPONSE_MARGIN;
+            let deadline = Instant::now() + Duration::from_secs(wait_s) + RESPONSE_MARGIN + node.round_trip();
 
             // The same holder may ask again, whatever became of an earlier attempt.
-            let answer = attempt(deadline, Effect::None, node.locks().take_lock(request)).await;
+            let call = async { node.locks().take_lock(request).await };
+            let answer = call_until(&client.pool, &node, deadline, Patience::LongPoll, call).await;
             let answer = match answer {
                 Ok(answer) => client.remember_leader(&node.peer, answer),
                 Err(fault) => {
@@ -229,9 +232,7 @@ impl Lock {
         let retry = Retry::new(&self.client.pool, self.client.options.timeout);
         // Freeing it twice has the same effect as freeing it once.
         retry
-            .send(Effect::None, Retry::attempt_deadline, request, async |node, request| {
-                node.locks().free_lock(request).await
-            })
+            .send(Effect::None, BRIEF, request, async |node, request| node.locks().free_lock(request).await)
             .await
             .map(drop)
     }
@@ -284,9 +285,9 @@ async fn renew(
     loop {
         let node = retry.next_node().await?;
         let sent_at = since_boot();
-        let deadline = retry.deadline().min(Instant::now() + lease / ATTEMPT_DIVISOR);
+        let deadline = retry.limit().deadline().min(Instant::now() + lease / ATTEMPT_DIVISOR);
         let call = async { node.locks().renew_lock(RenewLockRequest { name: name.into(), fence }).await };
-        match attempt(deadline, Effect::None, call).await {
+        match call_until(&client.pool, &node, deadline, Patience::Full, call).await {
             Ok(answer) => return Ok(client.remember_leader(&node.peer, answer.held.then_some(sent_at))),
             Err(fault) => retry.record_failure(&node, fault).await?,
         }

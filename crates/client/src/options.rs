@@ -9,7 +9,7 @@ use crate::login::file::Login;
 pub struct Options {
     /// The time limit for a call that moves at most 64 KiB, and for finding the cluster.
     pub timeout: Duration,
-    /// How long an upload or download may go without a byte moving or an answer arriving.
+    /// How long an upload or download may go without a new byte moving. Waiting for a local file does not count.
     pub stall: Duration,
     /// Name of the cluster, or the beginning of its id in hex; needed only where several are in sight.
     pub cluster: Option<String>,

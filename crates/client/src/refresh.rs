@@ -10,13 +10,17 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use crate::connection::pool::{LEARNED_PEERS_MAX, Pool};
+use crate::connection::dialing::DIAL_PATIENCE;
+use crate::connection::pool::Pool;
+use crate::connection::routes::LEARNED_PEERS_MAX;
 use crate::find::discover;
 
 /// The time between refreshes, which is far less than the day that root's login lasts.
 const PERIOD: Duration = Duration::from_secs(3_600);
 /// The shortest pause between refreshes. After each failure the pause doubles, up to `PERIOD`.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
+/// The longest wait for one stage of a dial.
+const PATIENCE_MAX: Duration = Duration::from_secs(4);
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 
 /// Spawns the refresh task for `pool`, and returns the shared pool. `may_search` allows the task to use mDNS.
@@ -28,7 +32,7 @@ pub fn start_refresh(pool: Pool, may_search: bool) -> Arc<Pool> {
 }
 
 async fn run(pool: Weak<Pool>, mut outages: mpsc::Receiver<()>, may_search: bool) {
-    let mut retry_pause = None;
+    let mut retry_pause: Option<Duration> = None;
     loop {
         // The wait ends early if the pool is dropped, or on an outage if a search is allowed.
         let needs_search = async { while outages.recv().await.is_some() && !may_search {} };
@@ -36,10 +40,12 @@ async fn run(pool: Weak<Pool>, mut outages: mpsc::Receiver<()>, may_search: bool
         sleep(PAUSE_MIN).await;
 
         let Some(pool) = pool.upgrade() else { return };
-        retry_pause = if refresh(&pool, may_search).await {
+        // The last refresh may have failed only because the link is slow.
+        let patience = retry_pause.unwrap_or_default().clamp(DIAL_PATIENCE, PATIENCE_MAX);
+        retry_pause = if refresh(&pool, may_search, patience).await {
             None
         } else {
-            Some(retry_pause.map_or(PAUSE_MIN, |pause: Duration| PERIOD.min(2 * pause)))
+            Some(retry_pause.map_or(PAUSE_MIN, |pause| PERIOD.min(2 * pause)))
         };
     }
 }
@@ -47,14 +53,14 @@ async fn run(pool: Weak<Pool>, mut outages: mpsc::Receiver<()>, may_search: bool
 /// Probes the known addresses until a node reports a leader. If none does, searches for the cluster if that
 /// is allowed. Returns false if the refresh should be retried soon: no known node reported a leader, or the
 /// login still needs renewal.
-async fn refresh(pool: &Pool, may_search: bool) -> bool {
+async fn refresh(pool: &Arc<Pool>, may_search: bool, patience: Duration) -> bool {
     // There is nothing to refresh until the first request has decided which cluster is meant.
     if pool.cluster().is_none() {
         return true;
     }
 
     for peer in pool.candidates() {
-        if let Ok(status) = pool.probe(&peer).await
+        if let Ok(status) = pool.probe(&peer, patience).await
             && status.leader_id != 0
         {
             return !pool.needs_renewal(&status);
@@ -62,21 +68,21 @@ async fn refresh(pool: &Pool, may_search: bool) -> bool {
     }
 
     if may_search {
-        search(pool).await;
+        search(pool, patience).await;
     }
     false
 }
 
 /// Searches for the cluster by mDNS, and makes a node that reports a leader the pool's first candidate.
 /// Anybody can answer a query, so an address counts only after its node has identified itself.
-async fn search(pool: &Pool) {
+async fn search(pool: &Arc<Pool>, patience: Duration) {
     let mut nodes = discover(None, SEARCH_TIME).await.unwrap_or_default();
     nodes.retain(|node| node.cluster_id == pool.cluster() || pool.is_member(node.node_id));
 
     let mut recovered_peer = None;
     for peer in nodes.into_iter().flat_map(|node| node.addresses).take(LEARNED_PEERS_MAX) {
-        match pool.probe(&peer).await {
-            Ok(status) if status.leader_id != 0 => return pool.promote(peer),
+        match pool.probe(&peer, patience).await {
+            Ok(status) if status.leader_id != 0 => return pool.routes(|routes| routes.promote(&peer)),
             Err(failure) if failure.is_recovered() => recovered_peer = Some(peer),
             Ok(_) | Err(_) => {}
         }
@@ -84,6 +90,6 @@ async fn search(pool: &Pool) {
 
     // Point the next request at the recovered node, so that it fails with that reason instead of waiting.
     if let Some(peer) = recovered_peer {
-        pool.promote(peer);
+        pool.routes(|routes| routes.promote(&peer));
     }
 }

@@ -16,10 +16,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use prost::Message as _;
 use proto::v1::{self, Reason, transact_request as wire};
 
 use crate::client::{Client, check_key};
-use crate::connection::retry::{Retry, attempt};
+use crate::connection::attempt::BRIEF;
+use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::meta::Condition;
@@ -98,6 +100,7 @@ impl Client {
         let conditions = request.conditions.iter().map(|condition| &condition.key);
         conditions.chain(request.writes.iter().map(|write| &write.key)).try_for_each(|key| check_key(key))?;
 
+        let bytes = request.encoded_len();
         let mut retry = Retry::for_write(&self.pool, self.options.timeout);
         let mut retry_session = None;
         loop {
@@ -105,7 +108,7 @@ impl Client {
             let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let request = v1::TransactRequest { session: Some(session.stamp()), ..request.clone() };
             let call = async { node.keys().transact(request).await };
-            let answer = attempt(retry.attempt_deadline(), Effect::Possible, call).await;
+            let answer = retry.attempt(&node, BRIEF, bytes).call(Effect::Possible, call).await;
 
             match answer.and_then(|answer| parse_response(&answer, transaction)) {
                 Ok(transacted) => {
@@ -130,7 +133,10 @@ impl Client {
         let mut retry = self.retry();
         loop {
             let node = retry.next_leader().await?;
-            match attempt(retry.attempt_deadline(), Effect::None, node.kv().get(request.clone())).await {
+            let call = async { node.kv().get(request.clone()).await };
+            let answer =
+                retry.attempt(&node, BRIEF, crate::INLINE_VALUE_BYTES).call(Effect::None, call).await;
+            match answer {
                 Ok(response) => return Ok(response.ttl_s.map(Duration::from_secs)),
                 Err(fault) => retry.record_failure(&node, fault).await?,
             }

@@ -7,17 +7,19 @@
 //! A watch can begin with an *initial listing*. It then delivers each existing key once, then
 //! [`Watched::Current`], then the changes that came meanwhile, which are *deferred* until that point.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use proto::details;
 use proto::v1::{ChangeType, DeleteCause, KeyChange, Listed, Reason, WatchRequest, WatchResponse};
-use tokio::time::timeout_at;
 use tonic::{Status, Streaming};
 
+use crate::CHUNK_BYTES;
 use crate::client::Client;
-use crate::connection::pool::Node;
-use crate::error::Error;
+use crate::connection::attempt::BRIEF;
+use crate::connection::node::Node;
+use crate::error::{Error, Kind};
 use crate::explain;
 use crate::fault::{Effect, Fault};
 use crate::meta::{Meta, WallTime};
@@ -150,17 +152,16 @@ impl Watch {
                     OpenResult::FirstResponse(first) => first,
                     OpenResult::TooOld { begin_after } => return Ok(Watched::TooOld { begin_after }),
                 },
-                Some((node, stream)) => match stream.message().await {
+                Some((node, stream)) => match next_response(node, stream).await {
                     Ok(Some(response)) => response,
                     result => {
-                        if let Err(status) = result {
-                            let fault = Fault::of(&status, Effect::None);
+                        if let Err(fault) = result {
                             log::debug!(
                                 node:% = node.peer, why = fault.message.as_str();
                                 "the watch goes on elsewhere"
                             );
                             if fault.broken {
-                                self.client.pool.disconnect(node).await;
+                                self.client.pool.disconnect(node);
                             }
                         }
                         self.stream = None;
@@ -181,43 +182,38 @@ impl Watch {
     }
 
     /// Opens a stream at a node that still has all the missing changes, and returns its first message, which
-    /// comes at once. Returns `TooOld` if no node has them.
+    /// comes at once. Returns `TooOld` once one member says so, and every other says so too, is off, or refuses
+    /// until the timeout.
     async fn open(&mut self) -> Result<OpenResult, Error> {
         self.batch = PendingBatch::default();
         let mut retry = self.client.retry();
-        // The nodes that have answered "too old" in a row, each with its `begin_after`.
-        let mut too_old = Vec::new();
+        // The nodes that have answered "too old", each with its `begin_after`.
+        let mut too_old = BTreeMap::new();
 
-        loop {
-            let node = retry.next_node().await?;
-            let opened = timeout_at(retry.attempt_deadline(), open_stream(&node, self.request())).await;
+        while too_old.is_empty() || !retry.do_all_refuse(Reason::TooOld) {
+            let node = match retry.next_node().await {
+                Err(error) if error.kind == Kind::NotExecuted && !too_old.is_empty() => break,
+                node => node?,
+            };
+            let opening = open_stream(&node, self.request());
+            let opened = retry.attempt(&node, BRIEF, CHUNK_BYTES).wait(Effect::None, opening).await;
             let fault = match opened {
                 Ok(Ok((stream, first))) => {
                     self.stream = Some((node, stream));
                     return Ok(OpenResult::FirstResponse(first));
                 }
                 Ok(Err(status)) => {
-                    match begin_after(&status) {
-                        // The same node says so again, so all others have been asked in between.
-                        Some(_) if too_old.iter().any(|(peer, _)| *peer == node.peer) => {
-                            let earliest = too_old.iter().map(|(_, begin_after)| *begin_after).min();
-                            let is_listing = matches!(self.position, ResumePoint::Listing(_));
-                            let begin_after = if is_listing { 0 } else { earliest.unwrap_or(0) };
-                            return Ok(OpenResult::TooOld { begin_after });
-                        }
-                        Some(begin_after) => too_old.push((node.peer.clone(), begin_after)),
-                        None => too_old.clear(),
-                    }
+                    too_old.extend(begin_after(&status).map(|revision| (node.identity.node_id, revision)));
                     Fault::of(&status, Effect::None)
                 }
-                Err(_) => {
-                    too_old.clear();
-                    Fault::timed_out(Effect::None)
-                }
+                Err(fault) => fault,
             };
-
             retry.record_failure(&node, fault).await?;
         }
+
+        let is_listing = matches!(self.position, ResumePoint::Listing(_));
+        let begin_after = if is_listing { 0 } else { too_old.into_values().min().unwrap_or(0) };
+        Ok(OpenResult::TooOld { begin_after })
     }
 
     fn request(&self) -> WatchRequest {
@@ -302,6 +298,19 @@ async fn open_stream(
     let mut stream = node.keys().watch(request).await?.into_inner();
     let first = stream.message().await?;
     first.map(|first| (stream, first)).ok_or_else(|| Status::unavailable("the watch ended at once"))
+}
+
+/// Waits for the next response, however long it takes, unless the connection goes silent. Returns `None` at the
+/// end of the stream.
+async fn next_response(
+    node: &Node,
+    stream: &mut Streaming<WatchResponse>,
+) -> Result<Option<WatchResponse>, Fault> {
+    tokio::select! {
+        biased;
+        message = stream.message() => message.map_err(|status| Fault::of(&status, Effect::None)),
+        () = node.until_silent() => Err(Fault::timed_out(Effect::None)),
+    }
 }
 
 /// If `status` refuses a watch as too old, returns the revision after which that node has all changes.

@@ -75,19 +75,21 @@ pub async fn plain_wrapped<S: Socket>(
     with_user_agent(endpoint).connect_with_connector(connector).await.map(checked)
 }
 
-/// Connects like [`plain`], but stops reconnecting once the caller sets `is_identified`. Otherwise a caller
-/// that has checked the node's identity could continue with another node that now has the same address.
-pub async fn plain_until(
+/// Connects like [`plain_wrapped`], but stops reconnecting once the caller sets `is_identified`. Otherwise a
+/// caller that has checked the node's identity could continue with another node at the same address.
+pub async fn plain_until<S: Socket>(
     endpoint: Endpoint,
     is_identified: Arc<AtomicBool>,
+    wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
 ) -> Result<Channel, transport::Error> {
     let connector = tower::service_fn(move |uri: Uri| {
         let has_ended = is_identified.load(Ordering::Relaxed);
+        let wrap = wrap.clone();
         async move {
             if has_ended {
                 return Err(ended_error());
             }
-            open_socket(uri).await.map(TokioIo::new)
+            open_socket(uri).await.map(|socket| TokioIo::new(wrap(socket)))
         }
     });
     with_user_agent(endpoint).connect_with_connector(connector).await.map(checked)
@@ -120,7 +122,17 @@ pub async fn one_session(
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
 ) -> Result<(Channel, Proof), transport::Error> {
-    connect_tls(endpoint, config, name, 1, identity).await
+    one_session_wrapped(endpoint, config, name, identity).await
+}
+
+/// Like [`one_session`], but passes the TCP connection through `wrap`, below the encryption.
+pub async fn one_session_wrapped<S: Socket>(
+    endpoint: Endpoint,
+    config: Arc<ClientConfig>,
+    name: ServerName<'static>,
+    wrap: impl FnOnce(TcpStream) -> S + Clone + Send + 'static,
+) -> Result<(Channel, Proof), transport::Error> {
+    connect_tls(endpoint, config, name, 1, wrap).await
 }
 
 /// Connects over a node's Unix socket.

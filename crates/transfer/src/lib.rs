@@ -9,6 +9,7 @@
 //! - `remote_lookup` finds out which keys are stored already.
 //! - `bucket_rules` predicts how much a change of a bucket's rules would delete.
 //! - `eviction` keeps old files from pushing newer ones out of a bucket.
+//! - `pacer` decides how many files are in flight.
 //! - `failure` decides which errors end the whole transfer.
 //!
 //! Messages:
@@ -24,6 +25,7 @@ pub mod failure;
 pub mod folder_identity;
 pub mod mounts;
 pub mod names;
+pub mod pacer;
 pub mod quote;
 pub mod remote_lookup;
 pub mod text;

@@ -19,7 +19,6 @@ use crate::{
         eviction::{self, DatedFile, EvictingBuckets, IncomingFile},
         names::last_part,
         remote_lookup::RemoteLookup,
-        with_transfer_timeout,
     },
     folders::{as_folder, folder_named},
     json_output,
@@ -138,7 +137,7 @@ pub async fn copy(
     if from.ends_with(b"/") {
         return copy_prefix(&local_path::prefix(from), &as_folder(to), options, settings, console).await;
     }
-    let client = with_transfer_timeout(connect(settings).await?);
+    let client = connect(settings).await?.for_transfer();
     if args.recursive
         && let Some(folder) = folder_named(&client, &from).await?
     {
@@ -238,7 +237,7 @@ async fn copy_prefix(
         return Err(Error::new(Kind::Usage, message, "move it to a folder elsewhere first"));
     }
 
-    let client = with_transfer_timeout(connect(settings).await?);
+    let client = connect(settings).await?.for_transfer();
     if !options.evicts_newer {
         check_eviction(&client, from, to, options.action).await?;
     }
@@ -415,7 +414,7 @@ async fn has_trash(client: &Client, prefix: &[u8]) -> bool {
 }
 
 async fn feature_level(client: &Client) -> u32 {
-    ClusterView::of(&client.survey(SURVEY_TIMEOUT).await).feature_level
+    ClusterView::of(&client.survey_patiently(SURVEY_TIMEOUT, client.options.stall).await).feature_level
 }
 
 /// Reads a key's current metadata and the hash of its value. Returns `None` if the key does not exist.

@@ -22,7 +22,6 @@ use crate::{
         send::FileSender,
         walk::Walk,
         watch::FolderWatch,
-        with_transfer_timeout,
     },
     folders::as_folder,
     interrupt::unless_interrupted,
@@ -82,7 +81,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     let exclude = &Exclude::new(&args.exclude);
 
     if args.watch {
-        let client = with_transfer_timeout(connect_when_available(settings, console).await?);
+        let client = connect_when_available(settings, console).await?.for_transfer();
         let watch = FolderWatch {
             client: &client,
             folder,
@@ -101,7 +100,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     }
 
     let roots = UploadRoots::pin(&[folder.join("")], exclude);
-    let client = with_transfer_timeout(stall_notice::before_bar(console, connect(settings)).await?);
+    let client = stall_notice::before_bar(console, connect(settings)).await?.for_transfer();
     let bar = FilesBar::new(console, stall_notice::CLUSTER);
     if bar.is_shown() {
         count(Walk::within(folder, Vec::new(), exclude), bar.clone());

@@ -21,7 +21,6 @@ use crate::{
         roots::UploadRoots,
         send::FileSender,
         walk::{Walk, WalkEntry},
-        with_transfer_timeout,
     },
     folders::as_folder,
     interrupt::unless_interrupted,
@@ -205,7 +204,7 @@ async fn upload_many(
     let walk = || Walk::through(paths, &exclude);
     let roots = UploadRoots::pin(paths, &exclude);
     let files = walk()?;
-    let client = with_transfer_timeout(before_bar(console, connect(settings)).await?);
+    let client = before_bar(console, connect(settings)).await?.for_transfer();
 
     let is_only_new = args.condition.if_absent;
     if !(is_only_new || args.yes || args.dry_run)

@@ -89,7 +89,7 @@ async fn prefer_own_cluster(settings: Settings) -> Settings {
 /// Polls the members until the cluster is healthy or `deadline` passes. `timeout` is only for the message.
 async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duration) -> Result<(), Error> {
     loop {
-        let survey = client.survey(time_until(deadline).min(SURVEY_TIMEOUT)).await;
+        let survey = client.survey_patiently(SURVEY_TIMEOUT, time_until(deadline)).await;
         let no_answer_error = explain::no_answer(&survey);
         if survey.answers.is_empty() && no_answer_error.kind == Kind::Rejected {
             // Waiting does not help a user who is not admitted.

@@ -29,6 +29,7 @@ use client::{Error, Folder, Item, Kind};
 use transfer::{
     destination::{ExistingFile, PathMapper, existing},
     folder_identity::PinnedFolder,
+    pacer::Pacer,
 };
 
 /// Maximum number of files in flight. The small ones share one connection.
@@ -64,8 +65,9 @@ enum FetchOutcome {
 /// The state that all downloads share.
 struct FetchContext {
     keeps_existing: bool,
-    /// Permits for large files.
-    large: Semaphore,
+    /// The turns of the files up to 64 KiB, and of the larger ones.
+    small: Pacer,
+    large: Pacer,
     /// Permits for files that are read to compare them.
     comparisons: Semaphore,
     /// Tells the user which boards a download waits for. It prints only once, because other files wait for
@@ -100,7 +102,8 @@ impl FolderFetcher<'_> {
         let pinned = PinnedFolder::open(self.path).map_err(|error| folder_error("open", error))?;
         let context = Arc::new(FetchContext {
             keeps_existing: self.keeps_existing,
-            large: Semaphore::new(LARGE_MAX),
+            small: Pacer::new(FILES_MAX),
+            large: Pacer::new(LARGE_MAX),
             comparisons: Semaphore::new(COMPARED_MAX),
             notify: self.notify_once(),
         });
@@ -249,10 +252,12 @@ async fn fetch_file(
         }
     };
 
-    let _permit =
-        if is_large { Some(context.large.acquire().await.expect("nobody closes it")) } else { None };
-    let mut sink = folder.sink(path, item.written).await?.with_mtime();
-    let mut progress = |moved, _| share.moved(moved);
-    let meta = source.download(&item.key, &mut sink, &mut progress, &*context.notify).await?;
+    let pacer = if is_large { &context.large } else { &context.small };
+    let download = async {
+        let mut sink = folder.sink(path, item.written).await?.with_mtime();
+        let mut progress = |moved, _| share.moved(moved);
+        source.download(&item.key, &mut sink, &mut progress, &*context.notify).await
+    };
+    let meta = pacer.run(size, download).await?;
     Ok(if meta.is_some() { outcome } else { FetchOutcome::Gone })
 }

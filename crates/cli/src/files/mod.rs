@@ -32,18 +32,12 @@ use crate::{
     exit::Exit,
     terminal::{console::Console, files_bar::FilesBar},
 };
-use client::{Client, Error};
+use client::Error;
 use report::{TransferAction, TransferReport};
 use walk::{Walk, WalkEntry};
 
 /// Appended to the summary when a command stops early.
 const RESUME_HINT: &str = "run the same command again to resume";
-
-/// Gives every request the timeout of a large transfer, so that an election does not fail them all.
-pub fn with_transfer_timeout(mut client: Client) -> Client {
-    client.options.timeout = client.options.stall;
-    client
-}
 
 /// Counts the files and their bytes in the background, and then sets the progress bar's totals.
 pub fn count(files: Walk, bar: FilesBar) {

@@ -44,6 +44,7 @@ use crate::{
 };
 use client::{Client, Condition, Error, INLINE_VALUE_BYTES, Item, Kind, Ready, Written, view::ClusterView};
 use proto::v1::Reason;
+use transfer::pacer::Pacer;
 
 /// Maximum number of files in flight. The small ones share one connection and one sync of each card's log.
 const FILES_MAX: usize = 128;
@@ -64,7 +65,7 @@ const BUSY_TRIES: u32 = 20;
 /// The number of attempts to send a file to full disks, if its bucket evicts. One attempt lasts two seconds,
 /// and an eviction takes longer.
 const FULL_TRIES: u32 = 8;
-/// Time limit for asking the nodes which values are lost.
+/// Time limit for asking the nodes which values are lost, unless the link is slow.
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Uploads local files to keys below `prefix`.
@@ -98,8 +99,9 @@ struct Uploads {
 
 /// The state that all uploads share.
 struct UploadLimits {
-    /// Permits to send a large file.
-    large: Semaphore,
+    /// The turns of the files up to 64 KiB, and of the larger ones.
+    small: Pacer,
+    large: Pacer,
     /// Permits to have a large file open, from hashing it until it is sent.
     large_ready: Semaphore,
     /// Permits to read a file in order to compare it.
@@ -160,7 +162,8 @@ impl FileSender<'_> {
 
         let mut uploads = Uploads {
             limits: Arc::new(UploadLimits {
-                large: Semaphore::new(LARGE_MAX),
+                small: Pacer::new(FILES_MAX),
+                large: Pacer::new(LARGE_MAX),
                 large_ready: Semaphore::new(LARGE_MAX + LARGE_READY_MAX),
                 comparisons: Semaphore::new(COMPARED_MAX),
                 lost: OnceCell::new(),
@@ -459,7 +462,10 @@ impl SendTask {
             };
 
             share.moved(0);
-            if error.kind == Kind::File && is_gone(&self.file.path) {
+            // A file that hangs would hang again, even when it is only looked for.
+            if (error.kind, error.reason) == (Kind::File, Reason::TimedOut) {
+                return Err(error);
+            } else if error.kind == Kind::File && is_gone(&self.file.path) {
                 return Ok(SendOutcome::Gone);
             } else if error.kind == Kind::File && read_tries < READ_TRIES {
                 read_tries += 1;
@@ -491,17 +497,20 @@ impl SendTask {
         self.limits.check_no_fatal_error()?;
         let value = share.while_reading(Ready::with_mtime(&self.file.path)).await?;
 
-        let _send_permit = if value.is_large() { Some(acquire(&self.limits.large).await) } else { None };
-        self.limits.check_no_fatal_error()?;
-        self.in_flight.begin(&self.key, effect).await;
-        self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
+        let pacer = if value.is_large() { &self.limits.large } else { &self.limits.small };
+        let upload = async {
+            self.limits.check_no_fatal_error()?;
+            self.in_flight.begin(&self.key, effect).await;
+            self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
+        };
+        pacer.run(self.file.size, upload).await
     }
 
     /// Returns whether the cluster has no intact copy of this value. The nodes are asked only on the first
     /// call for any of the files.
     async fn is_lost(&self, existing: &Item) -> bool {
         let lost = self.limits.lost.get_or_init(async || {
-            let survey = self.client.survey(SURVEY_TIMEOUT).await;
+            let survey = self.client.survey_patiently(SURVEY_TIMEOUT, self.client.options.stall).await;
             ClusterView::of(&survey).lost.into_iter().map(|lost| lost.hash).collect()
         });
         let lost = lost.await;

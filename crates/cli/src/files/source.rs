@@ -59,9 +59,9 @@ impl ReadSource {
         Ok(ReadSource::Board(Arc::new(snapshot)))
     }
 
-    pub fn with_transfer_timeout(self) -> ReadSource {
+    pub fn for_transfer(self) -> ReadSource {
         match self {
-            ReadSource::Cluster(client) => ReadSource::Cluster(super::with_transfer_timeout(client)),
+            ReadSource::Cluster(client) => ReadSource::Cluster(client.for_transfer()),
             board => board,
         }
     }

@@ -10,10 +10,10 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use crate::client::Client;
-use crate::connection::retry::attempt;
+use crate::connection::attempt::call_until;
+use crate::connection::liveness::Patience;
 use crate::error::Error;
 use crate::explain;
-use crate::fault::Effect;
 use crate::login::admission::{local, refused, with_local_timeout};
 use crate::survey::Survey;
 
@@ -40,7 +40,8 @@ impl Client {
 
         let mut first_error = None;
         for (peer, _) in members {
-            let attempt_deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT);
+            let round_trip = self.pool.connection(peer, 0).map(|node| node.round_trip()).unwrap_or_default();
+            let attempt_deadline = deadline.min(Instant::now() + ATTEMPT_TIMEOUT + round_trip);
             match self.alerts_at(peer, attempt_deadline).await {
                 Ok(response) => return Ok(Some(response)),
                 Err(error) if error.reason == Reason::ProtocolVersion => {}
@@ -52,7 +53,8 @@ impl Client {
 
     async fn alerts_at(&self, peer: &Peer, deadline: Instant) -> Result<ListAlertsResponse, Error> {
         let node = self.node_at(&[peer.to_string()], deadline).await?;
-        let response = attempt(deadline, Effect::None, node.alerts().list_alerts(ListAlertsRequest {})).await;
+        let call = async { node.alerts().list_alerts(ListAlertsRequest {}).await };
+        let response = call_until(&self.pool, &node, deadline, Patience::LongPoll, call).await;
         response.map_err(|fault| explain::refusal(peer, &fault))
     }
 }

@@ -6,6 +6,7 @@
 use proto::v1::{self, Reason};
 
 use crate::client::Client;
+use crate::connection::liveness::Patience;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
@@ -39,7 +40,7 @@ impl Client {
         // One attempt may use all the time, because listing many folders that are not indexed yet is slow.
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
-            Retry::deadline,
+            Patience::LongPoll,
             v1::ListCamerasRequest {},
             async |node, request| node.cameras().list_cameras(request).await,
         );

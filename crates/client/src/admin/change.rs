@@ -5,7 +5,9 @@ use std::sync::Arc;
 use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::connection::{pool::Node, retry::Retry};
+use crate::connection::attempt::BRIEF;
+use crate::connection::node::Node;
+use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::fault::Effect;
 
@@ -19,6 +21,6 @@ impl Client {
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
         let retry = Retry::for_write(&self.pool, self.options.timeout);
-        retry.send(Effect::Possible, Retry::attempt_deadline, request, call).await.map_err(with_advice)
+        retry.send(Effect::Possible, BRIEF, request, call).await.map_err(with_advice)
     }
 }

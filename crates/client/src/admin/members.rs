@@ -6,19 +6,27 @@
 //!   [`Changed::next`] says what is still to come, and [`crate::ClusterView`] shows the progress.
 //! - Requesting a state that already holds changes nothing and is not an error.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use discovery::Peer;
 use proto::v1::change_member_request::Change as WireChange;
 use proto::v1::{self, ChangeStage};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::client::Client;
-use crate::connection::pool::Node;
-use crate::connection::retry::{Retry, attempt};
+use crate::connection::attempt::call_until;
+use crate::connection::dialing::{DIAL_PATIENCE, Dial};
+use crate::connection::liveness::Patience;
+use crate::connection::node::Node;
+use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::explain;
 use crate::fault::{Effect, Fault};
+
+/// How often `node_at` looks at a dial that is overdue.
+const DIAL_POLL_PERIOD: Duration = Duration::from_millis(50);
 
 /// One change of the membership; nodes are named by their ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +89,8 @@ impl Client {
         loop {
             let node = retry.next_node().await?;
             let call = async { node.admin().change_member(request.clone()).await };
-            match attempt(retry.deadline(), Effect::Possible, call).await.and_then(parse_change) {
+            let answer = retry.attempt(&node, Patience::LongPoll, 0).call(Effect::Possible, call).await;
+            match answer.and_then(parse_change) {
                 Ok(changed) => return Ok(self.remember_leader(&node.peer, changed)),
                 Err(fault) => retry.record_failure(&node, fault).await?,
             }
@@ -105,12 +114,12 @@ impl Client {
 
         let call = async { node.admin().compact(v1::CompactRequest {}).await };
         // Compacting twice has the same effect as compacting once.
-        match attempt(deadline, Effect::None, call).await {
+        match call_until(&self.pool, &node, deadline, Patience::LongPoll, call).await {
             Ok(response) => {
                 Ok(Compacted { mark_index: response.mark_index, freed_entries: response.freed_entries })
             }
             Err(fault) => {
-                self.pool.disconnect(&node).await;
+                self.pool.disconnect(&node);
                 Err(explain::refusal(&node.peer, &fault))
             }
         }
@@ -120,12 +129,21 @@ impl Client {
     pub(crate) async fn node_at(&self, addresses: &[String], deadline: Instant) -> Result<Arc<Node>, Error> {
         let mut last_error =
             Error::new(Kind::NotExecuted, "no address of it is known", "name it with --addr HOST");
-        for peer in addresses.iter().filter_map(|address| address.parse::<Peer>().ok()) {
-            let time_left = deadline.saturating_duration_since(Instant::now());
-            let why = match timeout(time_left, self.pool.dial(&peer, 0)).await {
-                Ok(Ok(node)) => return Ok(node),
-                Ok(Err(failure)) => failure.to_string(),
-                Err(_) => "no answer".into(),
+        let peers = addresses.iter().filter_map(|address| address.parse::<Peer>().ok());
+        let mut queue: VecDeque<(Peer, Option<Dial>)> = peers.map(|peer| (peer, None)).collect();
+
+        while let Some((peer, dial)) = queue.pop_front() {
+            let dial = dial.unwrap_or_else(|| self.pool.dial(&peer, 0));
+            let why = match timeout_at(deadline, dial.result_unless_overdue(DIAL_PATIENCE)).await {
+                Ok(Some(Ok(node))) => return Ok(node),
+                Ok(Some(Err(failure))) => failure,
+                // A slow dial goes on while the other addresses are tried.
+                Ok(None) if Instant::now() < deadline => {
+                    queue.push_back((peer, Some(dial)));
+                    sleep(DIAL_POLL_PERIOD).await;
+                    continue;
+                }
+                Ok(None) | Err(_) => dial.no_answer(),
             };
             let next = "check power and network of that node";
             last_error = Error::new(Kind::NotExecuted, format!("{peer}: {why}"), next);

@@ -9,6 +9,7 @@
 use proto::v1::{self, Reason};
 
 use crate::client::Client;
+use crate::connection::attempt::BRIEF;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
@@ -18,7 +19,7 @@ impl Client {
     pub async fn list_mirrors(&self) -> Result<Vec<v1::Mirror>, Error> {
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
-            Retry::attempt_deadline,
+            BRIEF,
             v1::ListMirrorsRequest {},
             async |node, request| node.mirrors().list_mirrors(request).await,
         );
@@ -47,7 +48,7 @@ impl Client {
     ) -> Result<v1::ListWrittenFilesResponse, Error> {
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
-            Retry::attempt_deadline,
+            BRIEF,
             v1::ListWrittenFilesRequest { prefix: prefix.to_vec().into(), revisions: Some(revisions) },
             async |node, request| node.mirrors().list_written_files(request).await,
         );

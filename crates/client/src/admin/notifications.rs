@@ -8,6 +8,7 @@ use std::time::Duration;
 use proto::v1::{self, Reason, test_receivers_response::Attempt};
 
 use crate::client::Client;
+use crate::connection::liveness::Patience;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
@@ -55,7 +56,7 @@ impl Client {
     pub async fn test_receivers(&self, id: Option<u64>) -> Result<Vec<Attempt>, Error> {
         let response = Retry::for_admin(&self.pool, self.options.timeout + RECEIVER_TIMEOUT).send(
             Effect::None,
-            Retry::deadline,
+            Patience::LongPoll,
             v1::TestReceiversRequest { id: id.unwrap_or(0) },
             async |node, request| node.notifications().test_receivers(request).await,
         );

@@ -11,7 +11,7 @@ use proto::v1::{self, Reason};
 use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::connection::pool::Node;
+use crate::connection::node::Node;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
 

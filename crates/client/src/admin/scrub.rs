@@ -4,7 +4,9 @@ use proto::v1::{Outcome, Reason, ScrubNowRequest, ScrubNowResponse};
 use tokio::time::Instant;
 
 use crate::client::Client;
-use crate::connection::retry::{attempt, next_message};
+use crate::connection::attempt::{Attempt, call_until};
+use crate::connection::liveness::Patience;
+use crate::connection::time_limit::TimeLimit;
 use crate::error::{Error, Kind};
 use crate::explain;
 use crate::fault::{Effect, Fault};
@@ -31,18 +33,21 @@ impl Client {
         };
 
         let mut scrub = node.scrub();
-        let response = attempt(deadline, Effect::None, scrub.scrub_now(ScrubNowRequest {})).await;
+        let response =
+            call_until(&self.pool, &node, deadline, Patience::LongPoll, scrub.scrub_now(ScrubNowRequest {}))
+                .await;
         let mut answers = match response {
             Ok(answers) => answers,
             Err(fault) => {
-                self.pool.disconnect(&node).await;
+                self.pool.disconnect(&node);
                 return Err(to_error(fault));
             }
         };
 
         loop {
-            let deadline = Instant::now() + self.options.stall;
-            let Some(answer) = next_message(deadline, &mut answers).await.map_err(to_error)? else {
+            let mut limit = TimeLimit::hard(Instant::now(), self.options.stall);
+            let mut attempt = Attempt::new(&self.pool, &node, &mut limit, Patience::LongPoll, 0);
+            let Some(answer) = attempt.next_message(&mut answers).await.map_err(to_error)? else {
                 return Err(to_error(Fault::silent(Effect::None, "it stopped before it was done")));
             };
             on_progress(&answer);

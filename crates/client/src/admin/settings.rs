@@ -3,6 +3,7 @@
 use proto::v1::{self, Reason};
 
 use crate::client::Client;
+use crate::connection::liveness::Patience;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
@@ -14,7 +15,7 @@ impl Client {
         // One attempt may use all the time, because the boards' checks outlast the usual attempt timeout.
         let response = Retry::for_write(&self.pool, self.options.timeout).send(
             Effect::Possible,
-            Retry::deadline,
+            Patience::LongPoll,
             request,
             async |node, request| node.settings().set_settings(request).await,
         );

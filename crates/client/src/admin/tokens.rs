@@ -9,7 +9,9 @@ use proto::v1;
 use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::connection::pool::Node;
+use crate::connection::attempt::BRIEF;
+use crate::connection::liveness::Patience;
+use crate::connection::node::Node;
 use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::fault::Effect;
@@ -61,10 +63,10 @@ impl Client {
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
-        let deadline = match effect {
-            Effect::None => Retry::attempt_deadline,
-            Effect::Possible => Retry::deadline,
+        let patience = match effect {
+            Effect::None => BRIEF,
+            Effect::Possible => Patience::LongPoll,
         };
-        Retry::for_admin(&self.pool, self.options.timeout).send(effect, deadline, request, call).await
+        Retry::for_admin(&self.pool, self.options.timeout).send(effect, patience, request, call).await
     }
 }

@@ -6,6 +6,7 @@
 use proto::v1::{self, Reason};
 
 use crate::client::Client;
+use crate::connection::attempt::BRIEF;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
@@ -15,7 +16,7 @@ impl Client {
     pub async fn list_trashes(&self) -> Result<Vec<v1::BucketTrash>, Error> {
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
-            Retry::attempt_deadline,
+            BRIEF,
             v1::ListTrashesRequest {},
             async |node, request| node.trash().list_trashes(request).await,
         );
@@ -43,7 +44,7 @@ impl Client {
 
         let response = Retry::for_admin(&self.pool, self.options.timeout).send(
             Effect::None,
-            Retry::attempt_deadline,
+            BRIEF,
             request,
             async |node, request| node.trash().list_trash_entries(request).await,
         );

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::connection::pool::Node;
-use crate::connection::retry::Retry;
+use crate::connection::liveness::Patience;
+use crate::connection::node::Node;
 use crate::error::Error;
 use crate::fault::Effect;
 
@@ -30,7 +30,7 @@ impl Client {
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
-        let retry = Retry::new(&self.pool, self.options.stall);
-        retry.send(Effect::None, Retry::deadline, request, call).await
+        let retry = self.stall_retry();
+        retry.send(Effect::None, Patience::Full, request, call).await
     }
 }

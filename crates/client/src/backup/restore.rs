@@ -6,22 +6,15 @@ use proto::v1::{
     self, RestoreResult,
     restore_value_request::{Header, Part},
 };
-use tokio::{
-    fs::File,
-    sync::{mpsc, watch},
-    time::sleep_until,
-};
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::fs::File;
 
 use crate::client::Client;
-use crate::connection::retry::Retry;
 use crate::error::Error;
-use crate::fault::{Effect, Fault};
+use crate::fault::Effect;
+use crate::transfer::local_io::{self, off_the_clock};
+use crate::transfer::outgoing::{Outgoing, Stopped, UploadId};
 use crate::transfer::source::read_up_to;
 use crate::{CHUNK_BYTES, Progress};
-
-/// Chunks buffered between the file and the connection.
-const CHUNKS_IN_FLIGHT: usize = 4;
 
 impl Client {
     /// Restores up to 64 keys. Returns one result per record, in the same order.
@@ -69,75 +62,50 @@ impl Client {
         file: &Path,
         progress: Progress<'_>,
     ) -> Result<RestoreResult, Error> {
-        let mut retry = Retry::new(&self.pool, self.options.stall);
-        let mut most_sent_bytes = 0;
+        let name = file.display().to_string();
+        let id = UploadId::new();
+        let mut retry = self.stall_retry();
         loop {
             let node = retry.next_node().await?;
+            let reader = off_the_clock(retry.limit(), read(&name, File::open(file))).await?;
 
-            let reader = File::open(file).await.map_err(|error| unreadable(file, error))?;
-            let (parts, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
-            let (sent_bytes, mut sent_updates) = watch::channel(0);
-            let send_task = tokio::spawn(send_parts(reader, header.clone(), parts, sent_bytes));
-
-            let mut backup = node.backup();
-            let mut call = std::pin::pin!(backup.restore_value(ReceiverStream::new(queue)));
-            let answer = loop {
-                tokio::select! {
-                    answer = &mut call => {
-                        break answer.map_err(|status| Fault::of(&status, Effect::None));
-                    }
-                    () = sleep_until(retry.deadline()) => break Err(Fault::timed_out(Effect::None)),
-                    Ok(()) = sent_updates.changed() => {
-                        let sent_bytes = *sent_updates.borrow_and_update();
-                        // Only bytes that no earlier attempt has sent extend the deadline.
-                        if sent_bytes > most_sent_bytes {
-                            most_sent_bytes = sent_bytes;
-                            retry.extend(self.options.stall);
-                        }
-                        progress(sent_bytes, None);
-                    }
-                }
-            };
-
-            match answer {
-                Ok(answer) => return Ok(answer.into_inner().result()),
-                Err(fault) => {
-                    // After a read error the node complains of too few bytes. Report the cause instead.
-                    if send_task.is_finished()
-                        && let Ok(Err(error)) = send_task.await
-                    {
-                        return Err(unreadable(file, error));
-                    }
-                    retry.record_failure(&node, fault).await?;
-                }
+            let call = |parts| async { node.backup().restore_value(parts).await };
+            let stream = Outgoing::open(&mut retry, &node, id, call);
+            let (Ok(stopped) | Err(stopped)) =
+                send_value(stream, header.clone(), reader, &name, progress).await;
+            match stopped {
+                Stopped::Answer(answer) => return Ok(answer.result()),
+                Stopped::Fault(fault) => retry.record_failure(&node, fault).await?,
+                Stopped::Local(error) => return Err(error),
             }
         }
     }
 }
 
-/// Sends the header and then the file's chunks to `parts`, and counts the bytes in `sent_bytes`. Stops
-/// without an error if the receiver is dropped.
-async fn send_parts(
-    mut file: File,
+/// Sends the header and the file's chunks, and waits for the answer. `Err` means that the stream has stopped
+/// before its end.
+async fn send_value(
+    mut stream: Outgoing<'_, v1::RestoreValueRequest, v1::RestoreValueResponse>,
     header: Header,
-    parts: mpsc::Sender<v1::RestoreValueRequest>,
-    sent_bytes: watch::Sender<u64>,
-) -> io::Result<()> {
-    let part = |part| v1::RestoreValueRequest { part: Some(part) };
-    if parts.send(part(Part::Header(header))).await.is_err() {
-        return Ok(());
-    }
+    mut file: File,
+    name: &str,
+    progress: Progress<'_>,
+) -> Result<Stopped<v1::RestoreValueResponse>, Stopped<v1::RestoreValueResponse>> {
+    let message = |part| v1::RestoreValueRequest { part: Some(part) };
+    stream.send(message(Part::Header(header)), 0).await?;
 
     loop {
-        let chunk = read_up_to(&mut file, CHUNK_BYTES).await?;
-        let bytes = chunk.len() as u64;
-        if chunk.is_empty() || parts.send(part(Part::Chunk(chunk))).await.is_err() {
-            return Ok(());
+        let chunk = stream.read(read(name, read_up_to(&mut file, CHUNK_BYTES))).await?;
+        let bytes = chunk.len();
+        if bytes == 0 {
+            return Ok(stream.finish(Effect::None).await);
         }
-        sent_bytes.send_modify(|sent_bytes| *sent_bytes += bytes);
+        stream.send(message(Part::Chunk(chunk)), bytes).await?;
+        progress(stream.queued_bytes(), None);
     }
 }
 
-fn unreadable(file: &Path, error: io::Error) -> Error {
-    Error::file(format!("cannot read {}", file.display()), error)
+/// Waits for one step of reading the file `name`.
+async fn read<T>(name: &str, step: impl Future<Output = io::Result<T>>) -> Result<T, Error> {
+    local_io::bounded(name, step).await?.map_err(|error| Error::file(format!("cannot read {name}"), error))
 }

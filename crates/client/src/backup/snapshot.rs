@@ -5,12 +5,15 @@ use std::{path::Path, sync::Arc, time::Duration};
 use bytes::Bytes;
 use proto::v1::{self, Reason};
 use tokio::time::{Instant, sleep};
-use tonic::Streaming;
+use tonic::{Response, Status, Streaming};
 
 use crate::client::{Client, Targets, check_key};
 use crate::cluster_id::{ClusterId, matches_cluster};
-use crate::connection::pool::Node;
-use crate::connection::retry::{Retry, attempt, next_message};
+use crate::connection::attempt::Attempt;
+use crate::connection::dialing::DIAL_PATIENCE;
+use crate::connection::liveness::Patience;
+use crate::connection::node::{Node, WINDOW_BYTES};
+use crate::connection::time_limit::TimeLimit;
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::list::Item;
@@ -64,10 +67,11 @@ struct DownloadProgress {
 impl Client {
     /// Takes a snapshot of the current state.
     pub async fn freeze(&self) -> Result<Snapshot, Error> {
-        let mut retry = Retry::new(&self.pool, self.options.stall);
+        let mut retry = self.stall_retry();
         loop {
             let node = retry.next_node().await?;
-            match open_snapshot(&node, retry.deadline()).await {
+            let opened = open_snapshot(retry.attempt(&node, Patience::Full, WINDOW_BYTES)).await;
+            match opened {
                 Ok((head, _stream)) => return Ok(Snapshot { client: self.clone(), node, head, _stream }),
                 Err(fault) => retry.record_failure(&node, fault).await?,
             }
@@ -79,18 +83,29 @@ impl Client {
     pub async fn freeze_avoiding(&self, avoided: &[u64]) -> Result<Snapshot, Error> {
         let candidates = if avoided.is_empty() { Vec::new() } else { self.pool.candidates() };
         for peer in candidates {
-            if let Ok(node) = self.pool.dial(&peer, self.pool.next_lane()).await
+            let dial = self.pool.dial(&peer, self.pool.next_lane());
+            if let Some(Ok(node)) = dial.result_unless_overdue(DIAL_PATIENCE).await
                 && !avoided.contains(&node.identity.node_id)
             {
-                match open_snapshot(&node, Instant::now() + self.options.stall).await {
+                let opened = open_snapshot(self.snapshot_attempt(&node, &mut self.stall_limit())).await;
+                match opened {
                     Ok((head, _stream)) => return Ok(Snapshot { client: self.clone(), node, head, _stream }),
-                    Err(fault) if fault.broken => self.pool.disconnect(&node).await,
+                    Err(fault) if fault.broken => self.pool.disconnect(&node),
                     Err(_) => {}
                 }
             }
         }
 
         self.freeze().await
+    }
+
+    fn stall_limit(&self) -> TimeLimit {
+        TimeLimit::stall(Instant::now(), self.options.stall)
+    }
+
+    /// Begins a read at the node of a snapshot, which no other node can take over.
+    fn snapshot_attempt<'a>(&'a self, node: &'a Arc<Node>, limit: &'a mut TimeLimit) -> Attempt<'a> {
+        Attempt::new(&self.pool, node, limit, Patience::Full, WINDOW_BYTES)
     }
 
     /// Tells the cluster which backups of a directory are protected. Returns false if the cluster's version
@@ -115,20 +130,20 @@ impl Client {
     }
 }
 
-/// Asks `node` to take a snapshot. Returns the snapshot's head, and the stream that keeps it alive.
+/// Asks a node to take a snapshot. Returns the snapshot's head, and the stream that keeps it alive.
 async fn open_snapshot(
-    node: &Node,
-    deadline: Instant,
+    attempt: Attempt<'_>,
 ) -> Result<(v1::FreezeResponse, Streaming<v1::FreezeResponse>), Fault> {
-    let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
-    first_message(deadline, attempt(deadline, Effect::None, backup.freeze(v1::FreezeRequest {})).await?).await
+    let mut backup = attempt.node().backup().max_decoding_message_size(PAGE_MAX_BYTES);
+    first_message(attempt, backup.freeze(v1::FreezeRequest {})).await
 }
 
 async fn first_message(
-    deadline: Instant,
-    mut stream: Streaming<v1::FreezeResponse>,
+    mut attempt: Attempt<'_>,
+    call: impl Future<Output = Result<Response<Streaming<v1::FreezeResponse>>, Status>>,
 ) -> Result<(v1::FreezeResponse, Streaming<v1::FreezeResponse>), Fault> {
-    match next_message(deadline, &mut stream).await? {
+    let mut stream = attempt.call(Effect::None, call).await?;
+    match attempt.next_message(&mut stream).await? {
         Some(head) => Ok((head, stream)),
         None => Err(Fault::silent(Effect::None, "the snapshot stream ended before its first message")),
     }
@@ -155,15 +170,14 @@ impl Snapshot {
             );
         }
 
-        let deadline = Instant::now() + options.stall;
+        // The client needs no addresses, because all reads go to `node`.
+        let client = Client::connect(Targets::Given(Vec::new()), options).await?;
+        let mut limit = client.stall_limit();
         let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
-        let opening = async {
-            first_message(
-                deadline,
-                attempt(deadline, Effect::None, backup.freeze_stale(v1::FreezeRequest {})).await?,
-            )
-            .await
-        };
+        let opening = first_message(
+            client.snapshot_attempt(&node, &mut limit),
+            backup.freeze_stale(v1::FreezeRequest {}),
+        );
         let (head, _stream) = opening.await.map_err(|fault| {
             let error = explain::refusal(&node.peer, &fault);
             match fault.reason {
@@ -177,8 +191,6 @@ impl Snapshot {
             }
         })?;
 
-        // The client needs no addresses, because all reads go to `node`.
-        let client = Client::connect(Targets::Given(Vec::new()), options).await?;
         Ok(Snapshot { client, node, head, _stream })
     }
 
@@ -232,10 +244,12 @@ impl Snapshot {
         };
 
         let mut backup = self.node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
-        match attempt(self.deadline(), Effect::None, backup.read_keys(request)).await {
+        let mut limit = self.client.stall_limit();
+        let mut attempt = self.client.snapshot_attempt(&self.node, &mut limit);
+        match attempt.call(Effect::None, backup.read_keys(request)).await {
             Ok(page) if page.records.first().is_none_or(|first| first.key > *after) => Ok(page.records),
-            Ok(_) => Err(self.classify(Fault::not_understood("keys out of order")).await),
-            Err(fault) => Err(self.classify(fault).await),
+            Ok(_) => Err(self.classify(Fault::not_understood("keys out of order"))),
+            Err(fault) => Err(self.classify(fault)),
         }
     }
 
@@ -266,14 +280,14 @@ impl Snapshot {
             let is_transient =
                 matches!(fault.reason, Reason::TooSlow | Reason::Overloaded | Reason::HashMismatch);
             if !is_transient || interruptions > INTERRUPTIONS_MAX {
-                return Err(self.classify(fault).await);
+                return Err(self.classify(fault));
             }
 
             // Start over. By now the node has noticed the damage, and sends another node's copy.
             if fault.reason == Reason::HashMismatch {
                 state = DownloadProgress { offset: 0, hasher: blake3::Hasher::new() };
                 if !sink.rewind().await.map_err(SnapshotError::Final)? {
-                    return Err(self.classify(fault).await);
+                    return Err(self.classify(fault));
                 }
             }
             sleep(RESUME_PAUSE).await;
@@ -295,11 +309,13 @@ impl Snapshot {
             offset: state.offset,
             local_only: self.head.stale.is_some(),
         };
-        let answer = attempt(self.deadline(), Effect::None, self.node.backup().read_value(request)).await;
+        let mut limit = self.client.stall_limit();
+        let mut attempt = self.client.snapshot_attempt(&self.node, &mut limit);
+        let answer = attempt.call(Effect::None, self.node.backup().read_value(request)).await;
         let mut stream = answer.map_err(AttemptError::Fault)?;
 
         while state.offset < record.size {
-            let part = next_message(self.deadline(), &mut stream).await.map_err(AttemptError::Fault)?;
+            let part = attempt.next_message(&mut stream).await.map_err(AttemptError::Fault)?;
             let Some(v1::ReadValueResponse { chunk }) = part else {
                 return Err(AttemptError::Fault(Fault::silent(Effect::None, "the stream ended early")));
             };
@@ -310,20 +326,17 @@ impl Snapshot {
 
             sink.write(&chunk).await.map_err(AttemptError::Local)?;
             state.hasher.update(&chunk);
+            attempt.limit.advance(Instant::now(), state.offset);
             progress(state.offset, Some(record.size));
         }
         Ok(())
     }
 
-    fn deadline(&self) -> Instant {
-        Instant::now() + self.client.options.stall
-    }
-
     /// Converts a fault to an error that says whether a newer snapshot can help. Also drops the connection if
     /// it is broken.
-    async fn classify(&self, fault: Fault) -> SnapshotError {
+    fn classify(&self, fault: Fault) -> SnapshotError {
         if fault.broken {
-            self.client.pool.disconnect(&self.node).await;
+            self.client.pool.disconnect(&self.node);
         }
 
         let error = explain::refusal(&self.node.peer, &fault);

@@ -10,17 +10,17 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use dial::Channel;
-use proto::v1::trust_client::TrustClient;
-use proto::v1::{RenewRequest, StatusResponse};
+use proto::v1::RenewRequest;
 use tokio::time::timeout;
 use trust::KeyPair;
 
+use crate::connection::node::Node;
 use crate::error::Kind;
 use crate::fault::NodeError;
 use crate::login::admission::log_in_locally;
 use crate::login::file::Login;
 
+/// How long a node may take to issue a login, besides the time on the link.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The login that a pool presents on new connections.
@@ -61,20 +61,20 @@ impl ActiveLogin {
         }
     }
 
-    /// Renews the login over `channel` if the node's status shows that this is due. On any failure, the old
+    /// Renews the login at `node` if its status shows that this is due. On any failure, the old
     /// login stays in use.
-    pub async fn renew_if_due(&self, channel: &Channel, status: &StatusResponse) {
+    pub async fn renew_if_due(&self, node: &Node) {
         let Ok(_guard) = self.renewing.try_lock() else { return };
         let old = self.current();
         // A renewal is a write. Without a leader it would only delay commands that diagnose the outage.
-        if status.leader_id == 0 || !old.needs_renewal(status) {
+        if node.identity.leader_id == 0 || !old.needs_renewal(&node.identity) {
             return;
         }
 
         let Ok(key) = KeyPair::make() else { return };
         let Ok(csr) = key.csr() else { return };
-        let mut node = TrustClient::new(channel.clone());
-        let answer = timeout(RENEWAL_TIMEOUT, node.renew(RenewRequest { csr: csr.into() })).await;
+        let time = RENEWAL_TIMEOUT + 2 * node.round_trip();
+        let answer = timeout(time, node.trust().renew(RenewRequest { csr: csr.into() })).await;
         if let Ok(Ok(answer)) = answer
             && let Ok(new) = old.renewed(answer.into_inner(), &key)
         {

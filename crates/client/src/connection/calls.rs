@@ -20,7 +20,6 @@ use proto::v1::call_response::Answer;
 use proto::v1::kv_client::KvClient;
 use proto::v1::{CallRequest, CallResponse};
 use tokio::sync::{Semaphore, oneshot};
-use tokio::time::{Instant, timeout_at};
 use tokio_stream::Stream;
 use tonic::{Code, Status, Streaming};
 
@@ -84,29 +83,36 @@ impl CallStream {
         self.queue.state.lock().unwrap().end.is_some()
     }
 
-    /// Sends a call and waits for its answer until `deadline`. `effect` matters only once the call was sent:
-    /// a call that fails earlier is known not to have been executed.
-    pub async fn call(&self, call: Call, effect: Effect, deadline: Instant) -> Result<Answer, CallError> {
-        let not_sent = || CallError::Fault(Fault::timed_out(Effect::None));
+    /// Sends a call and waits for its answer, or until `give_up` returns a fault. `effect` matters only once the
+    /// call was sent: a call that fails earlier is known not to have been executed.
+    pub async fn call(
+        &self,
+        call: Call,
+        effect: Effect,
+        mut give_up: Pin<&mut impl Future<Output = Fault>>,
+    ) -> Result<Answer, CallError> {
         let _permit = match self.queue.permits.try_acquire() {
             Ok(permit) => permit,
-            Err(_) => timeout_at(deadline, self.queue.permits.acquire())
-                .await
-                .map_err(|_| not_sent())?
-                .expect("nobody closes it"),
+            Err(_) => tokio::select! {
+                biased;
+                fault = &mut give_up => return Err(CallError::Fault(fault.with_effect(Effect::None))),
+                permit = self.queue.permits.acquire() => permit.expect("nobody closes it"),
+            },
         };
 
         let Some(mut pending) = self.queue.enqueue(call) else {
             return Err(self.queue.error_after_end(false, effect));
         };
-        match timeout_at(deadline, &mut pending.answer).await {
-            Ok(Ok(answer)) => {
-                pending.answered = true;
-                Ok(answer)
+        tokio::select! {
+            biased;
+            answer = &mut pending.answer => {
+                pending.answered = answer.is_ok();
+                answer.map_err(|_| self.queue.error_after_end(pending.withdraw(), effect))
             }
-            Ok(Err(_)) => Err(self.queue.error_after_end(pending.withdraw(), effect)),
-            Err(_) if pending.withdraw() => Err(CallError::Fault(Fault::timed_out(effect))),
-            Err(_) => Err(not_sent()),
+            fault = give_up => {
+                let effect = if pending.withdraw() { effect } else { Effect::None };
+                Err(CallError::Fault(fault.with_effect(effect)))
+            }
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tries one node after another until one executes the request or time runs out.
 //!
-//! A round tries every known address once. A node that is named as the leader is tried next. Between rounds
-//! there is a short random pause.
+//! A round tries every known address once, in the order that `routes` gives at each step. A dial that is overdue
+//! goes on in the background, and a later round takes its result. Between rounds there is a short random pause.
 //!
 //! A request that may have been executed is sent again only if it can be repeated: a read, an idempotent
 //! change, or a write that carries a session. Once the outcome of an attempt is unknown, only an answer
@@ -11,18 +11,24 @@
 //! The last part of the time is reserved for the *diagnosis*, a survey of the nodes, because "timed out" does
 //! not help the user. For the same reason, a timeout does not replace an earlier, more informative failure.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use discovery::Peer;
-use proto::v1::{Outcome, Reason};
-use tokio::time::{Instant, sleep, timeout_at};
-use tonic::{Response, Status, Streaming};
+use proto::v1::{Outcome, Reason, StatusRequest};
+use tokio::time::{Instant, sleep_until, timeout_at};
+use tonic::{Response, Status};
 
+use crate::CHUNK_BYTES;
+use crate::connection::attempt::{Attempt, BRIEF, call_until};
 use crate::connection::backoff::Backoff;
-use crate::connection::pool::{Node, Pool};
+use crate::connection::dialing::{DIAL_PATIENCE, Dial};
+use crate::connection::liveness::Patience;
+use crate::connection::node::Node;
+use crate::connection::pool::Pool;
+use crate::connection::routes::Destination;
+use crate::connection::time_limit::TimeLimit;
 use crate::error::Error;
 use crate::explain::{self, RequestKind};
 use crate::fault::NodeError;
@@ -30,9 +36,8 @@ use crate::fault::{Effect, Fault};
 use crate::random::random;
 use crate::survey::Survey;
 
-/// A repeatable request that one node leaves unanswered this long is sent to another node. A leader that is
-/// cut off from the other nodes does not know it yet.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a round waits for a new dial to an address that is known to be silent.
+const SILENT_DIAL_PATIENCE: Duration = Duration::from_millis(50);
 /// Time reserved for the diagnosis; at most a quarter of the whole time.
 const DIAGNOSIS_TIME: Duration = Duration::from_secs(1);
 /// How long to retry when a node refuses for lack of free space or because it is busy. A newly elected leader
@@ -46,15 +51,20 @@ pub struct Retry {
     pool: Arc<Pool>,
     /// Which of the connections to each node this request uses.
     lane: usize,
-    started_at: Instant,
-    retry_until: Instant,
-    diagnose_until: Instant,
+    /// The time limit of all attempts, and the time for the diagnosis after it.
+    limit: TimeLimit,
+    diagnosis_time: Duration,
     backoff: Backoff,
-    /// Addresses not yet tried in this round. `None` as long as nothing has failed, because most calls need
-    /// only the first node.
-    queue: Option<VecDeque<Peer>>,
     /// Addresses already tried in this round.
     tried: Vec<Peer>,
+    /// The overdue dials, whose results later rounds take.
+    dials: BTreeMap<Peer, Dial>,
+    /// The addresses to which a dial has finished.
+    dialled: BTreeSet<Peer>,
+    /// How long a dial must be overdue before its board counts as off. It grows with the dials that are answered.
+    off_after: Duration,
+    /// The address of each attempt that has timed out.
+    timeouts: Vec<Peer>,
     /// The last failure of each address.
     failures: BTreeMap<Peer, NodeError>,
     /// When a node first refused for a reason to which `REFUSED_TIMEOUT` applies.
@@ -73,16 +83,18 @@ pub struct Retry {
 impl Retry {
     /// Starts the clock for a request that must end within `time`, including the diagnosis.
     pub fn new(pool: &Arc<Pool>, time: Duration) -> Retry {
-        let now = Instant::now();
-        let mut retry = Retry {
+        let diagnosis_time = DIAGNOSIS_TIME.min(time / 4);
+        Retry {
             pool: pool.clone(),
             lane: pool.next_lane(),
-            started_at: now,
-            retry_until: now,
-            diagnose_until: now,
+            limit: TimeLimit::hard(Instant::now(), time - diagnosis_time),
+            diagnosis_time,
             backoff: Backoff::new(),
-            queue: None,
             tried: Vec::new(),
+            dials: BTreeMap::new(),
+            dialled: BTreeSet::new(),
+            off_after: DIAL_PATIENCE,
+            timeouts: Vec::new(),
             failures: BTreeMap::new(),
             refused_since: None,
             request_kind: RequestKind::Data,
@@ -90,9 +102,7 @@ impl Retry {
             in_doubt: None,
             has_reopened_session: false,
             upgrade_error: None,
-        };
-        retry.extend(time);
-        retry
+        }
     }
 
     /// Like `new`, for a write that is retried even if its outcome is unknown. The write must carry a
@@ -106,113 +116,88 @@ impl Retry {
         Retry { request_kind: RequestKind::Operation, ..Retry::new(pool, time) }
     }
 
-    /// Restarts the time limit after the request has made progress. Also resets the backoff, and forgets the
-    /// failures of each address, which no longer explain anything.
-    pub fn extend(&mut self, time: Duration) {
-        self.started_at = Instant::now();
-        self.diagnose_until = self.started_at + time;
-        self.retry_until = self.diagnose_until - DIAGNOSIS_TIME.min(time / 4);
-        self.backoff = Backoff::new();
-        self.failures.clear();
+    /// Makes the time count from the request's last progress, instead of from its start.
+    pub fn until_stalled(self) -> Retry {
+        Retry { limit: TimeLimit::stall(self.limit.since(), self.limit.time()), ..self }
     }
 
-    /// The deadline of all attempts.
-    pub fn deadline(&self) -> Instant {
-        self.retry_until
+    /// Returns the time limit, for a caller that does local I/O between two attempts.
+    pub fn limit(&mut self) -> &mut TimeLimit {
+        &mut self.limit
     }
 
-    /// The deadline of an attempt that another node can take over.
-    pub fn attempt_deadline(&self) -> Instant {
-        self.retry_until.min(Instant::now() + ATTEMPT_TIMEOUT)
+    /// Begins an attempt at `node`, which has at most about `bytes` on their way at a time.
+    pub fn attempt<'a>(
+        &'a mut self,
+        node: &'a Arc<Node>,
+        mut patience: Patience,
+        bytes: usize,
+    ) -> Attempt<'a> {
+        // If no other node could take over, this one may only be slow, and repeating a transfer's calls at the
+        // same pace would make it slower.
+        if let Patience::Brief(time) = &mut patience
+            && !self.limit.is_hard()
+        {
+            *time *= 1 + self.timeouts.iter().filter(|peer| **peer == node.peer).count() as u32;
+        }
+
+        let mut attempt = Attempt::new(&self.pool, node, &mut self.limit, patience, bytes);
+        attempt.follows_leader = self.repeatable;
+        attempt
     }
 
     /// Returns a connection to the next formed node to try, pausing between rounds. Fails when time runs out,
     /// or when a round shows that waiting cannot help.
     pub async fn next_node(&mut self) -> Result<Arc<Node>, Error> {
-        loop {
-            if Instant::now() >= self.retry_until {
-                return Err(self.give_up().await);
-            }
-
-            // Fast path: the first attempt uses an open connection without building the queue.
-            if self.queue.is_none()
-                && let Some(node) = self.pool.preferred_connection(self.lane)
-            {
-                return Ok(node);
-            }
-
-            let Some(peer) = self.queue.get_or_insert_with(|| self.pool.candidates().into()).pop_front()
-            else {
-                self.end_round().await?;
-                continue;
-            };
-
-            self.tried.push(peer.clone());
-            match timeout_at(self.retry_until, self.pool.dial(&peer, self.lane)).await {
-                Ok(Ok(node)) if node.cluster().is_some() => return Ok(node),
-                Ok(Ok(node)) => self.skip(peer, unformed_error(&node)),
-                Ok(Err(failure)) => self.skip(peer, failure),
-                Err(_) => self.skip_silent(peer, NodeError::Unreachable("no answer".into())),
-            }
-        }
+        self.next(Destination::Any).await
     }
 
-    /// Like `next_node`, but returns the leader that this node named when it was connected, if that leader is
-    /// reachable and untried in this round. This saves a redirect, which is expensive for a stream.
+    /// Like `next_node`, but begins with the leader if any node has named it. This saves a redirect, which is
+    /// expensive for a stream.
     pub async fn next_leader(&mut self) -> Result<Arc<Node>, Error> {
-        let node = self.next_node().await?;
-        self.queue_other_nodes(&node.peer);
-
-        let identity = &node.identity;
-        let leader = identity
-            .members
-            .iter()
-            .find(|member| member.node_id == identity.leader_id && member.node_id != identity.node_id);
-        let Some(leader) = leader
-            .and_then(|leader| leader.addresses.first())
-            .and_then(|address| address.parse::<Peer>().ok())
-        else {
-            return Ok(node);
-        };
-        if self.tried.contains(&leader) {
-            return Ok(node);
-        }
-
-        match timeout_at(self.retry_until, self.pool.dial(&leader, self.lane)).await {
-            Ok(Ok(leader_node)) if leader_node.cluster().is_some() => {
-                self.put_first(node.peer.clone());
-                self.tried.push(leader.clone());
-                self.queue.iter_mut().for_each(|queue| queue.retain(|peer| *peer != leader));
-                Ok(leader_node)
-            }
-            _ => Ok(node),
-        }
+        self.next(Destination::Leader).await
     }
 
-    /// Sends a request until a node carries it out, or until `effect` forbids another attempt. `deadline`
-    /// returns the deadline of each attempt.
+    /// Sends a request until a node carries it out, or until `effect` forbids another attempt.
     pub async fn send<Q: Clone, A>(
         mut self,
         effect: Effect,
-        deadline: fn(&Retry) -> Instant,
+        patience: Patience,
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
         loop {
             let node = self.next_node().await?;
-            match attempt(deadline(&self), effect, call(node.clone(), request.clone())).await {
+            let call = call(node.clone(), request.clone());
+            let answer = self.attempt(&node, patience, CHUNK_BYTES).call(effect, call).await;
+            match answer {
                 Ok(answer) => return Ok(answer),
                 Err(fault) => self.record_failure(&node, fault).await?,
             }
         }
     }
 
+    /// Whether every known address has last refused the request for `reason`, or leads to no running member.
+    pub fn do_all_refuse(&self, reason: Reason) -> bool {
+        let refuses = |peer: &Peer| match self.failures.get(peer) {
+            Some(NodeError::Refused(given, _)) if ![reason, Reason::Unformed].contains(given) => false,
+            failure => failure.is_some(),
+        };
+        self.pool.candidates().iter().all(refuses) && !self.may_yet_connect()
+    }
+
     /// Records a failed attempt, and decides which node to try next. Returns the request's final error if it
     /// must not be sent again.
     pub async fn record_failure(&mut self, node: &Arc<Node>, fault: Fault) -> Result<(), Error> {
         if fault.broken {
-            self.pool.disconnect(node).await;
+            self.pool.disconnect(node);
         }
+        // After progress, the earlier failures no longer explain anything.
+        if self.limit.end_attempt(Instant::now(), (!fault.broken).then_some(fault.reason)) {
+            self.backoff = Backoff::new();
+            self.failures.clear();
+        }
+        self.tried.push(node.peer.clone());
 
         match fault.outcome {
             // This attempt was not executed. The earlier one may have been, and the session that recorded it
@@ -226,8 +211,7 @@ impl Retry {
             Outcome::NotExecuted => {}
             // An old node does not know the call. A newer one can say which nodes are to be upgraded.
             Outcome::Rejected if fault.reason == Reason::ProtocolVersion && fault.broken => {
-                self.queue_other_nodes(&node.peer);
-                if self.upgrade_error.is_some() || self.queue.as_ref().is_none_or(VecDeque::is_empty) {
+                if self.upgrade_error.is_some() || self.first_untried(Destination::Any).is_none() {
                     let error =
                         self.upgrade_error.take().unwrap_or_else(|| explain::refusal(&node.peer, &fault));
                     return Err(self.final_error(error).await);
@@ -254,27 +238,24 @@ impl Retry {
             }
         }
 
-        self.queue_other_nodes(&node.peer);
         // Retry at this node at once, with a new session. If that one expires too, the node waits for its
         // turn.
         if fault.expired.is_some() && !std::mem::replace(&mut self.has_reopened_session, true) {
-            self.put_first(node.peer.clone());
+            self.tried.pop();
         }
 
         let failure = NodeError::Refused(fault.reason, fault.message.clone());
         if fault.is_client_timeout() {
+            self.timeouts.push(node.peer.clone());
             self.skip_silent(node.peer.clone(), failure);
         } else {
             self.skip(node.peer.clone(), failure);
         }
 
+        // A leader that was already tried waits for the next round, because two nodes may each take the other for
+        // the leader.
         if let Some(leader) = fault.leader.and_then(|address| address.parse::<Peer>().ok()) {
-            self.pool.prefer(&leader);
-            // An address that was already tried waits for the next round, because two nodes may each take the
-            // other for the leader.
-            if !self.tried.contains(&leader) {
-                self.put_first(leader);
-            }
+            self.pool.routes(|routes| routes.record_leader(&leader));
         }
         Ok(())
     }
@@ -288,20 +269,100 @@ impl Retry {
         }
     }
 
-    /// Starts the first round with all candidates except `first`, which counts as tried. Does nothing if a
-    /// round has already started.
-    fn queue_other_nodes(&mut self, first: &Peer) {
-        if self.queue.is_none() {
-            self.queue = Some(self.pool.candidates().into_iter().filter(|peer| peer != first).collect());
-            self.tried.push(first.clone());
+    async fn next(&mut self, destination: Destination) -> Result<Arc<Node>, Error> {
+        // Most requests need only their first node, and find its connection open.
+        if self.tried.is_empty()
+            && self.failures.is_empty()
+            && Instant::now() < self.limit.deadline()
+            && let Some(node) = self.pool.first_connection(destination, self.lane)
+        {
+            return Ok(node);
+        }
+        Box::pin(self.search(destination)).await
+    }
+
+    async fn search(&mut self, destination: Destination) -> Result<Arc<Node>, Error> {
+        loop {
+            if Instant::now() >= self.limit.deadline() {
+                return Err(self.give_up().await);
+            }
+            let Some(peer) = self.first_untried(destination) else {
+                self.end_round().await?;
+                continue;
+            };
+            let Some(node) = self.connect(&peer).await else {
+                self.tried.push(peer);
+                continue;
+            };
+
+            if destination == Destination::Leader {
+                // A new connection may have named the leader.
+                if self.first_untried(destination).is_some_and(|first| first != peer) {
+                    continue;
+                }
+                if self.would_redirect_again(&node).await {
+                    self.tried.push(peer);
+                    continue;
+                }
+            }
+            return Ok(node);
         }
     }
 
-    fn put_first(&mut self, peer: Peer) {
-        if let Some(queue) = &mut self.queue {
-            queue.retain(|other| *other != peer);
-            queue.push_front(peer);
+    fn first_untried(&self, destination: Destination) -> Option<Peer> {
+        let candidates = self.pool.routes(|routes| routes.candidates(destination));
+        candidates.into_iter().find(|peer| !self.tried.contains(peer))
+    }
+
+    /// Returns the connection to a formed node at `peer`, or records why there is none yet.
+    async fn connect(&mut self, peer: &Peer) -> Option<Arc<Node>> {
+        let dial = self.dials.remove(peer).unwrap_or_else(|| self.pool.dial(peer, self.lane));
+        let is_silent = self.pool.routes(|routes| routes.is_silent(peer));
+        let patience = if is_silent { SILENT_DIAL_PATIENCE } else { DIAL_PATIENCE };
+
+        let Ok(Some(result)) = timeout_at(self.limit.deadline(), dial.result_unless_overdue(patience)).await
+        else {
+            if dial.is_overdue(DIAL_PATIENCE) {
+                self.pool.routes(|routes| routes.record_silence(peer));
+            }
+            self.skip_silent(peer.clone(), dial.no_answer());
+            self.dials.insert(peer.clone(), dial);
+            return None;
+        };
+
+        self.dialled.insert(peer.clone());
+        if !matches!(result, Err(NodeError::Unreachable(_))) {
+            self.off_after = self.off_after.max(dial.started_at.elapsed());
         }
+        match result {
+            Ok(node) if node.cluster().is_some() => {
+                self.off_after = self.off_after.max(2 * node.round_trip());
+                return Some(node);
+            }
+            Ok(node) => self.skip(peer.clone(), unformed_error(&node)),
+            Err(failure) => self.skip(peer.clone(), failure),
+        }
+        None
+    }
+
+    /// Whether a first dial to some address may just be slow, so that it is too early for a conclusion.
+    fn may_yet_connect(&self) -> bool {
+        self.dials.iter().any(|(peer, dial)| !self.dialled.contains(peer) && !dial.is_overdue(self.off_after))
+    }
+
+    /// Asks a node that has redirected this request whether it still follows another one. Sending it a stream
+    /// in each round would fill a slow link, which the dial to the leader needs.
+    async fn would_redirect_again(&mut self, node: &Arc<Node>) -> bool {
+        if !matches!(self.failures.get(&node.peer), Some(NodeError::Refused(Reason::NotLeader, _))) {
+            return false;
+        }
+
+        let call = async { node.admin().status(StatusRequest {}).await };
+        let Ok(status) = call_until(&self.pool, node, self.limit.deadline(), BRIEF, call).await else {
+            return false;
+        };
+        self.pool.routes(|routes| routes.record_status(&node.peer, &status));
+        ![0, status.node_id].contains(&status.leader_id)
     }
 
     /// Records why `peer` did not serve the request.
@@ -342,14 +403,14 @@ impl Retry {
     /// doubt.
     async fn end_round(&mut self) -> Result<(), Error> {
         if self.in_doubt.is_none()
+            && !self.may_yet_connect()
             && let Some(error) = explain::permanent_failure(&self.failures)
         {
             return Err(error);
         }
 
         let pause = self.backoff.pause(random());
-        sleep(pause.min(self.retry_until.saturating_duration_since(Instant::now()))).await;
-        self.queue = Some(self.pool.candidates().into());
+        sleep_until(self.limit.deadline().min(Instant::now() + pause)).await;
         self.tried.clear();
         Ok(())
     }
@@ -358,39 +419,20 @@ impl Retry {
     async fn give_up(&self) -> Error {
         self.pool.report_outage();
         let survey = self.diagnose().await;
-        match &self.in_doubt {
+        let mut error = match &self.in_doubt {
             Some((peer, fault)) => self.unknown_outcome(peer, fault, &survey),
-            None => explain::gave_up(&self.failures, &survey, self.started_at.elapsed()),
+            None => explain::gave_up(&self.failures, &survey, self.limit.since().elapsed()),
+        };
+        if let Some(restarts) = self.limit.excessive_restarts() {
+            error.message += &format!("; the transfer had broken off {restarts} times");
         }
+        error
     }
 
     /// Surveys the nodes within the time that is reserved for the diagnosis.
     async fn diagnose(&self) -> Survey {
-        let time_left = self.diagnose_until.saturating_duration_since(Instant::now());
+        let time_left = self.limit.deadline() + self.diagnosis_time - Instant::now();
         Survey::take(&self.pool, time_left.min(DIAGNOSIS_TIME)).await
-    }
-}
-
-/// Makes one attempt and returns the answer or a fault.
-pub async fn attempt<T>(
-    deadline: Instant,
-    effect: Effect,
-    call: impl Future<Output = Result<Response<T>, Status>>,
-) -> Result<T, Fault> {
-    match timeout_at(deadline, call).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(Fault::of(&status, effect)),
-        Err(_) => Err(Fault::timed_out(effect)),
-    }
-}
-
-/// Waits for the next message of a stream, and returns `None` at its end. The call must be safe to repeat,
-/// because a failure is judged with `Effect::None`.
-pub async fn next_message<T>(deadline: Instant, stream: &mut Streaming<T>) -> Result<Option<T>, Fault> {
-    match timeout_at(deadline, stream.message()).await {
-        Ok(Ok(message)) => Ok(message),
-        Ok(Err(status)) => Err(Fault::of(&status, Effect::None)),
-        Err(_) => Err(Fault::timed_out(Effect::None)),
     }
 }
 

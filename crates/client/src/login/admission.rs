@@ -5,6 +5,7 @@
 //! - As root on a board, through the node's local socket. Helpers for other calls to that socket are here
 //!   too.
 
+use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use proto::v1::admin_client::AdminClient;
 use proto::v1::admit_request::Who;
 use proto::v1::trust_client::TrustClient;
 use proto::v1::{self, Outcome, Reason};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tonic::transport::Endpoint;
 use trust::{KeyPair, Token};
@@ -23,6 +24,7 @@ use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::login::file::Login;
 
+/// How long a round waits for the next connection. Slower dials go on during the later rounds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest wait at the local socket. A node answers its own board at once or not at all.
@@ -32,16 +34,20 @@ const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
 const DIALLED_MAX: usize = 32;
 /// The maximum number of redirects to a leader that one round follows.
 const REDIRECTS_MAX: usize = 4;
-/// The number of rounds of dialling. There are several, so that an election can end in between.
+/// The least number of rounds of dialling. There are several, so that an election can end in between.
 const ROUNDS: usize = 4;
 const ROUND_PAUSE: Duration = Duration::from_millis(700);
 
 /// Exchanges a token for a login, at one of `peers` or at the leader that they name. Ends within `time`. The
 /// login is not stored.
 pub async fn log_in(token: &Token, name: &str, peers: &[Peer], time: Duration) -> Result<Login, Error> {
-    let mut applicant = Applicant::new(token, name)?;
+    let mut applicant = Applicant::new(token, name, peers)?;
     let rounds = async {
-        for round in 0..ROUNDS {
+        for round in 0.. {
+            // Once a member has answered, the link is not the reason why other addresses are silent.
+            if round >= ROUNDS && (applicant.reached_member || applicant.dials.is_empty()) {
+                break;
+            }
             if round > 0 {
                 sleep(ROUND_PAUSE).await;
             }
@@ -68,30 +74,63 @@ struct Applicant<'a> {
     /// Why there is no login yet. A member's answer takes precedence over an address without a member.
     last_error: Error,
     reached_member: bool,
+    dials: JoinSet<(Peer, Result<PinnedConnection, Error>)>,
+    /// The addresses that are being dialled, the oldest first.
+    dialling: VecDeque<(Peer, AbortHandle)>,
 }
 
 /// An error, and the leader's address if the node redirected to it.
 type ErrorWithLeader = (Error, Option<String>);
 /// A connection to a node that has proven that it belongs to the token's cluster.
-type PinnedConnection = (Peer, Channel, Proof);
+type PinnedConnection = (Channel, Proof);
 
 impl<'a> Applicant<'a> {
-    fn new(token: &'a Token, name: &'a str) -> Result<Applicant<'a>, Error> {
+    fn new(token: &'a Token, name: &'a str, peers: &[Peer]) -> Result<Applicant<'a>, Error> {
         let key = KeyPair::make().map_err(key_error)?;
         let csr = key.csr().map_err(key_error)?;
-        let last_error = Error::new(Kind::NotExecuted, "no node answers", "name one with --addr HOST");
-        Ok(Applicant { token, name, key, csr, last_error, reached_member: false })
+        let last_error = match peers {
+            [peer] => unreachable(peer, "no answer"),
+            _ => Error::new(Kind::NotExecuted, "no node answers", "name one with --addr HOST"),
+        };
+        Ok(Applicant {
+            token,
+            name,
+            key,
+            csr,
+            last_error,
+            reached_member: false,
+            dials: JoinSet::new(),
+            dialling: VecDeque::new(),
+        })
+    }
+
+    /// Starts a dial, unless one to `peer` is running. Beyond `DIALLED_MAX`, the oldest is given up.
+    fn dial(&mut self, peer: Peer) {
+        if self.dialling.iter().any(|(dialled, _)| *dialled == peer) {
+            return;
+        }
+        if self.dialling.len() == DIALLED_MAX
+            && let Some((_, oldest)) = self.dialling.pop_front()
+        {
+            oldest.abort();
+        }
+
+        let ca_hash = self.token.ca_hash;
+        let dialled = peer.clone();
+        let task = self.dials.spawn(async move { (dialled.clone(), connect_pinned(dialled, ca_hash).await) });
+        self.dialling.push_back((peer, task));
     }
 
     /// Runs one round: dials `peers` in parallel, and asks them for a login in the order in which they
     /// connect. Returns `None` if another round may succeed. An error is final.
     async fn try_peers(&mut self, peers: impl Iterator<Item = Peer>) -> Result<Option<Login>, Error> {
-        let ca_hash = self.token.ca_hash;
-        let mut dials: JoinSet<Result<PinnedConnection, Error>> =
-            peers.map(|peer| connect_pinned(peer, ca_hash)).collect();
+        peers.for_each(|peer| self.dial(peer));
         let mut redirects = 0;
-        while let Some(connection) = dials.join_next().await {
-            let (peer, channel, proof) = match connection.expect("dialling does not panic") {
+        while let Ok(Some(joined)) = timeout(CONNECT_TIMEOUT, self.dials.join_next()).await {
+            // A dial that was given up has no result.
+            let Ok((peer, connection)) = joined else { continue };
+            self.dialling.retain(|(dialled, _)| *dialled != peer);
+            let (channel, proof) = match connection {
                 Ok(connection) => connection,
                 Err(error) => {
                     if !self.reached_member {
@@ -117,7 +156,7 @@ impl<'a> Applicant<'a> {
                         && redirects < REDIRECTS_MAX
                     {
                         redirects += 1;
-                        dials.spawn(connect_pinned(leader, ca_hash));
+                        self.dial(leader);
                     }
                     self.last_error = error;
                 }
@@ -173,9 +212,11 @@ impl<'a> Applicant<'a> {
 async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<PinnedConnection, Error> {
     let endpoint = Endpoint::from_shared(format!("http://{peer}"))
         .map_err(|why| unreachable(&peer, &why.to_string()))?;
-    let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
 
-    let connection = dial::one_session(endpoint, trust::pinned_config(ca_hash), trust::joining_name()).await;
+    let connection = dial::race(|| {
+        dial::one_session(endpoint.clone(), trust::pinned_config(ca_hash), trust::joining_name())
+    })
+    .await;
     let (channel, proof) = connection.map_err(|error| match dial::cause(&error) {
         Cause::Untrusted(_) => other_cluster_error(&peer),
         Cause::NotTls => {
@@ -185,7 +226,7 @@ async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<PinnedConnectio
         }
         cause => unreachable(&peer, &cause.to_string()),
     })?;
-    Ok((peer, channel, proof))
+    Ok((channel, proof))
 }
 
 fn unreachable(peer: &Peer, why: &str) -> Error {

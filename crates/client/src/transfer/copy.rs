@@ -6,7 +6,8 @@ use bytes::Bytes;
 use proto::v1::{CopyRequest, Outcome, Reason};
 
 use crate::client::{Client, Written, check_key, parse_write_result};
-use crate::connection::retry::{Retry, attempt};
+use crate::connection::liveness::Patience;
+use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::fault::Effect;
 use crate::meta::{Condition, Meta};
@@ -89,7 +90,7 @@ impl Client {
             let call = async { node.kv().copy(request).await };
             // The leader may have to ask the other nodes for the value first, so one attempt may use the
             // whole deadline.
-            let answer = attempt(retry.deadline(), Effect::Possible, call).await;
+            let answer = retry.attempt(&node, Patience::Full, 0).call(Effect::Possible, call).await;
 
             match answer
                 .and_then(|answer| Ok((parse_write_result(answer.result(), answer.meta)?, answer.moved)))

@@ -9,7 +9,6 @@
 //!   them and sends another node's copy.
 //! - Memory: one chunk.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,15 +19,16 @@ use tonic::Streaming;
 
 use crate::Progress;
 use crate::client::{Client, Value};
-use crate::connection::pool::Node;
-use crate::connection::retry::{Retry, attempt, next_message};
+use crate::connection::attempt::Attempt;
+use crate::connection::liveness::Patience;
+use crate::connection::node::WINDOW_BYTES;
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
 use crate::meta::{Meta, mtime_from_wire};
 use crate::transfer::sink::Sink;
 
-/// How long a node may be silent in the middle of a stream before the download moves to another node.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// How long a node may send nothing of a value before the download moves to another node.
+const PATIENCE: Patience = Patience::Brief(Duration::from_secs(10));
 /// How often a download may start over, because the key was written meanwhile or the hash was wrong.
 const RESTARTS_MAX: u32 = 8;
 
@@ -64,7 +64,7 @@ impl Client {
     ) -> Result<Option<Meta>, Error> {
         let mut had_wrong_hash = false;
         for _ in 0..=RESTARTS_MAX {
-            let Some((value, mtime_ns)) = self.get_within(key, self.options.stall).await? else {
+            let Some((value, mtime_ns)) = self.get_with(key, self.stall_retry()).await? else {
                 return Ok(None);
             };
             sink.set_mtime(mtime_ns.map(mtime_from_wire));
@@ -102,7 +102,7 @@ impl Client {
     /// Returns the modification time that was stored with a key's value; `None` if there is no such key, or
     /// no such time.
     pub async fn modified(&self, key: &[u8]) -> Result<Option<std::time::SystemTime>, Error> {
-        let stored = self.get_within(key, self.options.stall).await?;
+        let stored = self.get_with(key, self.stall_retry()).await?;
         Ok(stored.and_then(|(_, mtime_ns)| mtime_ns).map(mtime_from_wire))
     }
 
@@ -125,10 +125,12 @@ impl Client {
             hasher: blake3::Hasher::new(),
         };
 
-        let mut retry = Retry::new(&self.pool, self.options.stall);
+        let mut retry = self.stall_retry();
         loop {
             let node = retry.next_node().await?;
-            match download.stream(&node, &mut retry, self.options.stall, progress).await {
+            let bytes = (meta.size - download.offset).min(WINDOW_BYTES as u64) as usize;
+            let result = download.stream(retry.attempt(&node, PATIENCE, bytes), progress).await;
+            match result {
                 Ok(()) => return download.finish().await.map(|()| true),
                 Err(AttemptError::Fault(fault)) => retry.record_failure(&node, fault).await?,
                 Err(AttemptError::Changed) => return Ok(false),
@@ -140,26 +142,20 @@ impl Client {
 
 impl Download<'_, '_> {
     /// Reads from one node, starting at `offset`. Returns `Ok` when all bytes are here.
-    async fn stream(
-        &mut self,
-        node: &Arc<Node>,
-        retry: &mut Retry,
-        stall: Duration,
-        progress: Progress<'_>,
-    ) -> Result<(), AttemptError> {
+    async fn stream(&mut self, mut attempt: Attempt<'_>, progress: Progress<'_>) -> Result<(), AttemptError> {
         let request = DownloadRequest {
             key: self.key.clone(),
             offset: self.offset,
             length: 0,
             revision: self.meta.modify_revision,
         };
-        let answer = attempt(message_deadline(retry), Effect::None, node.kv().download(request)).await;
+        let answer = attempt.call(Effect::None, attempt.node().kv().download(request)).await;
         let mut stream = answer.map_err(attempt_error)?;
-        let head = next_part(&mut stream, retry).await?;
+        let head = next_part(&mut stream, &mut attempt).await?;
         self.check_head(head)?;
 
         while self.offset < self.meta.size {
-            let Some(Part::Chunk(chunk)) = next_part(&mut stream, retry).await? else {
+            let Some(Part::Chunk(chunk)) = next_part(&mut stream, &mut attempt).await? else {
                 return Err(AttemptError::Fault(Fault::silent(Effect::None, "the stream ended early")));
             };
             let remaining_bytes = self.meta.size - self.offset;
@@ -172,7 +168,7 @@ impl Download<'_, '_> {
             self.offset += chunk.len() as u64;
 
             if !chunk.is_empty() {
-                retry.extend(stall);
+                attempt.limit.advance(Instant::now(), self.offset);
                 progress(self.offset, Some(self.meta.size));
             }
         }
@@ -208,14 +204,10 @@ impl Download<'_, '_> {
 
 async fn next_part(
     stream: &mut Streaming<DownloadResponse>,
-    retry: &Retry,
+    attempt: &mut Attempt<'_>,
 ) -> Result<Option<Part>, AttemptError> {
-    let message = next_message(message_deadline(retry), stream).await.map_err(attempt_error)?;
+    let message = attempt.next_message(stream).await.map_err(attempt_error)?;
     Ok(message.and_then(|message| message.part))
-}
-
-fn message_deadline(retry: &Retry) -> Instant {
-    retry.deadline().min(Instant::now() + SILENCE_MAX)
 }
 
 fn attempt_error(fault: Fault) -> AttemptError {

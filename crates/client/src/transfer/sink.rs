@@ -15,8 +15,8 @@ use tokio::io::{AsyncSeekExt, AsyncWrite, AsyncWriteExt};
 use crate::error::{Error, Kind};
 use crate::transfer::folder::FolderFile;
 use crate::transfer::partial_file::{PartialFile, try_set_mtime};
-use crate::transfer::stdio;
 use crate::transfer::target::TargetFile;
+use crate::transfer::{local_io, stdio};
 
 /// An output that takes a value's bytes in order.
 pub struct Sink<'a> {
@@ -116,8 +116,11 @@ impl<'a> Sink<'a> {
         let is_first = !self.has_written;
         self.has_written |= !bytes.is_empty();
         let result = match &mut self.output {
-            Output::File(pending) => pending.writer.write_all(bytes).await,
-            Output::FolderFile(folder_file) => folder_file.write(bytes).await,
+            Output::File(pending) => local_io::bounded(&self.name, pending.writer.write_all(bytes)).await?,
+            Output::FolderFile(folder_file) => {
+                local_io::bounded(&self.name, folder_file.write(bytes)).await?
+            }
+            // The reader of a pipe, such as a pager, may take any time.
             Output::Direct(direct) => direct.write(bytes, is_first).await,
             Output::Stream(stream) => stream.write_all(bytes).await,
         };

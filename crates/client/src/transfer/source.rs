@@ -5,22 +5,26 @@
 
 use std::fs::Metadata;
 use std::io::Seek as _;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeekExt};
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use crate::error::{Error, Kind};
 use crate::transfer::change_detection::{MonitoredFile, read_stable};
-use crate::transfer::stdio;
+use crate::transfer::{local_io, stdio};
 use crate::{CHUNK_BYTES, INLINE_VALUE_BYTES};
 
 const REPLAY_BYTES: usize = 4 * 1024 * 1024;
 /// Files up to this size, as most pictures are, are read in one go and sent from memory.
 const BUFFERED_MAX_BYTES: u64 = 512 * 1024;
+/// How long to wait for the type of a file that does not open.
+const STAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A value to store.
 pub enum Source {
@@ -100,9 +104,10 @@ impl ChunkReader {
                 let rest = all.slice(self.position as usize..);
                 Ok(rest.slice(..rest.len().min(CHUNK_BYTES)))
             }
-            Input::File(monitored) => read_up_to(&mut monitored.file, CHUNK_BYTES).await,
-            Input::Generated(monitored) => read_up_to(&mut monitored.file, CHUNK_BYTES).await,
-            Input::Pipe(pipe) => pipe.next().await,
+            Input::File(monitored) | Input::Generated(monitored) => {
+                local_io::bounded(&self.name, read_up_to(&mut monitored.file, CHUNK_BYTES)).await?
+            }
+            Input::Pipe(pipe) => local_io::bounded(&self.name, pipe.next()).await?,
         };
         let chunk = read.map_err(|error| Error::file(format!("cannot read {}", self.name), error))?;
 
@@ -117,7 +122,7 @@ impl ChunkReader {
         match &mut self.input {
             Input::Bytes(_) => Ok(true),
             Input::File(monitored) | Input::Generated(monitored) => {
-                let result = monitored.file.rewind().await;
+                let result = local_io::bounded(&self.name, monitored.file.rewind()).await?;
                 result
                     .map(|_| true)
                     .map_err(|error| Error::file(format!("cannot read {} again", self.name), error))
@@ -133,7 +138,7 @@ impl ChunkReader {
     /// single point in time. Bytes from memory or from a pipe always pass.
     pub async fn confirm(&mut self, hash: &blake3::Hash) -> Result<(), Error> {
         let is_consistent = match &mut self.input {
-            Input::File(monitored) => monitored.is_consistent(hash).await,
+            Input::File(monitored) => local_io::bounded(&self.name, monitored.is_consistent(hash)).await?,
             // A file that was empty at first and now has a size is being written.
             Input::Generated(monitored) => monitored.is_generated(self.position).await,
             Input::Bytes(_) | Input::Pipe(_) => Ok(true),
@@ -207,11 +212,27 @@ fn probe(path: &Path) -> std::io::Result<(ProbedFile, Metadata)> {
 /// Opens a file for an upload. Also returns its modification time, if it is a regular file.
 pub(crate) async fn open_file(path: &Path) -> Result<(OpenedSource, Option<SystemTime>), Error> {
     let owned_path = path.to_path_buf();
-    let probed = spawn_blocking(move || probe(&owned_path)).await.expect("reading a file does not panic");
-    let (probed, meta) =
-        probed.map_err(|error| Error::file(format!("cannot read {}", path.display()), error))?;
-    let mtime = if meta.is_file() { meta.modified().ok() } else { None };
-    Ok((open_probed(path, probed, meta).await?, mtime))
+    let name = path.display().to_string();
+    let mut probing = spawn_blocking(move || probe(&owned_path));
+    let probed = match local_io::bounded(&name, &mut probing).await {
+        Err(_) if is_named_pipe(path).await => probing.await,
+        probed => probed?,
+    };
+    let probed = probed.expect("reading a file does not panic");
+    let (probed, meta) = probed.map_err(|error| Error::file(format!("cannot read {name}"), error))?;
+
+    // A pipe may wait any time for its writer, and for its first bytes.
+    if !meta.is_file() {
+        return Ok((open_probed(path, probed, meta).await?, None));
+    }
+    let mtime = meta.modified().ok();
+    Ok((local_io::bounded(&name, open_probed(path, probed, meta)).await??, mtime))
+}
+
+/// Returns false also if the file system does not answer within `STAT_TIMEOUT`.
+async fn is_named_pipe(path: &Path) -> bool {
+    let meta = timeout(STAT_TIMEOUT, tokio::fs::metadata(path)).await;
+    matches!(meta, Ok(Ok(meta)) if meta.file_type().is_fifo())
 }
 
 /// Decides whether a probed file is sent inline or as a stream, and how changes to it are detected.

@@ -6,50 +6,23 @@
 //!   From then on a lost answer leaves the outcome unknown. The upload carries a session, so it is sent again
 //!   in either case if its source can be read again.
 //! - Memory: a few chunks, and for a pipe the bytes kept for a retry.
-//! - An upload ends after [`Options::stall`](crate::Options) without progress, or when a transfer fails late
-//!   after `RESTARTS_MAX` restarts.
+//! - An upload ends after [`Options::stall`](crate::Options) without progress.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use proto::v1;
 use proto::v1::upload_request::{End, Header, Part};
-use tokio::sync::mpsc;
-use tokio::time::sleep_until;
-use tokio_stream::wrappers::ReceiverStream;
+use proto::v1::{UploadRequest, UploadResponse};
 
+use crate::Progress;
 use crate::client::{Client, Written, check_key, parse_write_result};
-use crate::connection::pool::Node;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
-use crate::fault::{Effect, Fault};
+use crate::fault::Effect;
 use crate::meta::{Condition, mtime_to_wire};
+use crate::transfer::local_io::off_the_clock;
+use crate::transfer::outgoing::{Outgoing, Stopped, UploadId};
 use crate::transfer::source::{ChunkReader, OpenedSource, Source, open_file};
-use crate::{CHUNK_BYTES, Progress};
-
-/// Chunks buffered between the reader and the connection.
-const CHUNKS_IN_FLIGHT: usize = 4;
-/// A failed transfer counts as a restart only if it has sent this many bytes. A node that is not the leader
-/// refuses the upload earlier.
-const RESTART_MIN_BYTES: u64 = 8 * 1024 * 1024;
-const RESTARTS_MAX: u32 = 3;
-
-/// The progress of an upload over all attempts.
-struct UploadProgress<'a> {
-    /// The most bytes that any attempt since the last restart has sent. Only more than that is progress.
-    high_water: u64,
-    restarts: u32,
-    progress: Progress<'a>,
-}
-
-/// Why an attempt failed.
-enum AttemptError {
-    /// The node or the connection to it failed.
-    Fault(Fault),
-    /// The source could not be read, or has changed, so a retry would not help.
-    Local(Error),
-}
 
 /// A value that is ready to be sent: enough of it was read to choose between one message and a stream.
 pub struct Ready {
@@ -123,174 +96,78 @@ impl Client {
             mtime_ns,
         };
 
-        let mut state = UploadProgress { high_water: 0, restarts: 0, progress };
-        let mut retry = Retry::for_write(&self.pool, self.options.stall);
+        // The progress does not go back when an attempt starts over.
+        let mut most_bytes = 0;
+        let mut progress = |bytes, size| {
+            if bytes > most_bytes {
+                most_bytes = bytes;
+                progress(bytes, size);
+            }
+        };
+
+        let id = UploadId::new();
+        let mut retry = Retry::for_write(&self.pool, self.options.stall).until_stalled();
         let mut retry_session = None;
         loop {
             let node = retry.next_leader().await?;
             let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             header.session = Some(session.stamp());
 
-            let mut sent = 0;
-            let prepared = match self
-                .transfer(&node, header.clone(), &mut reader, &mut sent, &mut retry, &mut state)
-                .await
-            {
+            let stream =
+                Outgoing::open(&mut retry, &node, id, |parts| async { node.kv().upload(parts).await });
+            let (Ok(stopped) | Err(stopped)) =
+                send_value(stream, header.clone(), &mut reader, &mut progress).await;
+            let result = match stopped {
+                Stopped::Answer(response) => parse_write_result(response.result(), response.meta),
+                Stopped::Fault(fault) => Err(fault),
+                Stopped::Local(error) => return Err(retry.final_error(error).await),
+            };
+            let fault = match result {
                 Ok(written) => {
                     self.pool.sessions.release(session, written.revision());
                     return Ok(self.remember_leader(&node.peer, written));
                 }
-                Err(AttemptError::Local(error)) => Err(error),
-                Err(AttemptError::Fault(fault)) => {
-                    let last_error = fault.message.clone();
-                    let expired = fault.expired;
-                    retry.record_failure(&node, fault).await?;
-                    retry_session = Some(self.pool.sessions.for_retry(session, expired)?);
-                    prepare_retry(&mut state, &mut reader, sent, &last_error).await
-                }
+                Err(fault) => fault,
             };
-            if let Err(error) = prepared {
+
+            retry.record_failure(&node, fault.clone()).await?;
+            retry_session = Some(self.pool.sessions.for_retry(session, fault.expired)?);
+            if let Err(error) = off_the_clock(retry.limit(), rewind(&mut reader, &fault.message)).await {
                 return Err(retry.final_error(error).await);
             }
         }
     }
-
-    /// Makes one attempt at one node: sends the header, the chunks and the end marker, and waits for the
-    /// answer. `sent` counts the bytes taken from `reader`, even if the attempt fails.
-    async fn transfer(
-        &self,
-        node: &Arc<Node>,
-        header: Header,
-        reader: &mut ChunkReader,
-        sent: &mut u64,
-        retry: &mut Retry,
-        state: &mut UploadProgress<'_>,
-    ) -> Result<Written, AttemptError> {
-        let (sender, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
-        let mut kv = node.kv();
-        let mut call = std::pin::pin!(kv.upload(ReceiverStream::new(queue)));
-
-        let mut sender = Some(sender);
-        let mut effect = Effect::None;
-        let mut next_part = Some(Part::Header(header));
-        let known_hash = reader.hash;
-        let mut hasher = blake3::Hasher::new();
-
-        // The node may answer before it has all bytes, for instance to say that it is not the leader.
-        loop {
-            let deadline = retry.deadline();
-            let stepping = next_step(&mut sender, &mut next_part, reader);
-            tokio::select! {
-                biased;
-                answer = &mut call => {
-                    let response = answer.map_err(|status| AttemptError::Fault(Fault::of(&status, effect)))?.into_inner();
-                    return parse_write_result(response.result(), response.meta).map_err(AttemptError::Fault);
-                }
-                () = sleep_until(deadline) => return Err(AttemptError::Fault(Fault::timed_out(effect))),
-                step = stepping => match step.map_err(AttemptError::Local)? {
-                    UploadStep::PartSent => {}
-                    UploadStep::EndSent => effect = Effect::Possible,
-                    UploadStep::Chunk(chunk) => {
-                        if known_hash.is_none() {
-                            hasher.update(&chunk);
-                        }
-                        *sent += chunk.len() as u64;
-                        next_part = Some(Part::Chunk(chunk));
-                        if state.record_sent(*sent, reader.size) {
-                            retry.extend(self.options.stall);
-                        }
-                    }
-                    UploadStep::End => {
-                        let hash = known_hash.unwrap_or_else(|| hasher.finalize());
-                        reader.confirm(&hash).await.map_err(AttemptError::Local)?;
-                        let hash = Bytes::copy_from_slice(hash.as_bytes());
-                        next_part = Some(Part::End(End { hash }));
-                    }
-                },
-            }
-        }
-    }
 }
 
-/// One step of an upload.
-enum UploadStep {
-    /// A chunk was read.
-    Chunk(Bytes),
-    /// The source is at its end; the end marker follows.
-    End,
-    /// The header or a chunk was handed to the connection.
-    PartSent,
-    /// The end marker was handed to the connection, so the upload may take effect.
-    EndSent,
-}
-
-/// Hands the waiting part to the connection or, if none waits, reads the next chunk. Stays pending forever
-/// once everything is handed over or the connection takes no more.
-async fn next_step(
-    open_sender: &mut Option<mpsc::Sender<v1::UploadRequest>>,
-    next_part: &mut Option<Part>,
+/// Sends the header, the chunks and the end marker, and waits for the answer. `Err` means that the stream has
+/// stopped before the marker.
+async fn send_value(
+    mut stream: Outgoing<'_, UploadRequest, UploadResponse>,
+    header: Header,
     reader: &mut ChunkReader,
-) -> Result<UploadStep, Error> {
-    let Some(sender) = open_sender else { return std::future::pending().await };
+    progress: Progress<'_>,
+) -> Result<Stopped<UploadResponse>, Stopped<UploadResponse>> {
+    let message = |part| UploadRequest { part: Some(part) };
+    stream.send(message(Part::Header(header)), 0).await?;
 
-    if next_part.is_some() {
-        let Ok(permit) = sender.reserve().await else { return std::future::pending().await };
-        let part = next_part.take();
-        let is_end = matches!(part, Some(Part::End(_)));
-        permit.send(v1::UploadRequest { part });
-        if is_end {
-            // Dropping the sender ends the request stream.
-            *open_sender = None;
-            return Ok(UploadStep::EndSent);
+    let mut hasher = blake3::Hasher::new();
+    while let Some(chunk) = stream.read(reader.next()).await? {
+        if reader.hash.is_none() {
+            hasher.update(&chunk);
         }
-        return Ok(UploadStep::PartSent);
+        let bytes = chunk.len();
+        stream.send(message(Part::Chunk(chunk)), bytes).await?;
+        progress(stream.queued_bytes(), reader.size);
     }
 
-    Ok(reader.next().await?.map_or(UploadStep::End, UploadStep::Chunk))
+    let hash = reader.hash.unwrap_or_else(|| hasher.finalize());
+    stream.read(reader.confirm(&hash)).await?;
+    stream.send(message(Part::End(End { hash: Bytes::copy_from_slice(hash.as_bytes()) })), 0).await?;
+    Ok(stream.finish(Effect::Possible).await)
 }
 
-impl UploadProgress<'_> {
-    /// Records that this attempt has sent `sent` bytes so far. Returns whether that is progress.
-    fn record_sent(&mut self, sent: u64, size: Option<u64>) -> bool {
-        let is_progress = sent > self.high_water;
-        if is_progress {
-            self.high_water = sent;
-            (self.progress)(sent, size);
-        }
-        is_progress
-    }
-
-    /// Handles an attempt that failed after `sent` bytes. After a long transfer, progress counts from zero
-    /// again, so that sending the same bytes is not a stall. Fails if that has happened too often.
-    fn restart(&mut self, sent: u64, last_error: &str) -> Result<(), Error> {
-        if sent < RESTART_MIN_BYTES {
-            return Ok(());
-        }
-        if self.restarts == RESTARTS_MAX {
-            let message =
-                format!("gave up after {} transfers that failed late: {last_error}", RESTARTS_MAX + 1);
-            return Err(Error::new(
-                Kind::NotExecuted,
-                message,
-                "try again when the cluster is stable; `rusty-kv status` shows its state",
-            ));
-        }
-
-        self.restarts += 1;
-        self.high_water = 0;
-        Ok(())
-    }
-}
-
-/// Rewinds the source for the next attempt. Fails after too many restarts, or if the source cannot be read
-/// again.
-async fn prepare_retry(
-    state: &mut UploadProgress<'_>,
-    reader: &mut ChunkReader,
-    sent: u64,
-    last_error: &str,
-) -> Result<(), Error> {
-    state.restart(sent, last_error)?;
+/// Rewinds the source for the next attempt. Fails if it cannot be read again.
+async fn rewind(reader: &mut ChunkReader, last_error: &str) -> Result<(), Error> {
     if reader.rewind().await? {
         return Ok(());
     }
@@ -300,5 +177,3 @@ async fn prepare_retry(
     let next = "run the command again, or upload from a file, which is retried by itself";
     Err(Error::new(Kind::NotExecuted, message, next))
 }
-
-const _: () = assert!(RESTART_MIN_BYTES > (CHUNKS_IN_FLIGHT * CHUNK_BYTES) as u64);

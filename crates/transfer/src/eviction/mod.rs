@@ -143,7 +143,7 @@ impl<'a> EvictingBuckets<'a> {
 
     /// Estimates how much the fullest member can take before eviction starts: nothing, if no member answers.
     async fn space_of_disks(&self, incoming_bytes: u64) -> Option<SpaceLimit> {
-        let survey = self.client.survey(SURVEY_TIMEOUT).await;
+        let survey = self.client.survey_patiently(SURVEY_TIMEOUT, self.client.options.stall).await;
         let burst_bytes = incoming_bytes.saturating_mul(BURST_FACTOR).min(RESERVE_MAX_BYTES);
         let members =
             survey.answers.iter().map(|(_, status)| status).filter(|status| !status.cluster_id.is_empty());

@@ -70,7 +70,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     }
 
     umask(OWNER_ONLY_UMASK);
-    let source = ReadSource::open(args.stale, settings, console).await?.with_transfer_timeout();
+    let source = ReadSource::open(args.stale, settings, console).await?.for_transfer();
     let authority = match source.cluster() {
         Some(client) if args.authority => Some(fetch_local_authority(client, settings).await?),
         _ => None,

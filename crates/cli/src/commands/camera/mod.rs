@@ -72,7 +72,7 @@ async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<
     })?;
 
     console.message(&setup.notes());
-    let survey = client.survey(SURVEY_TIMEOUT).await;
+    let survey = client.survey_patiently(SURVEY_TIMEOUT, client.options.stall).await;
     if let Some(warning) = crate::failover::no_holder_warning(&client::view::ClusterView::of(&survey)) {
         console.warn(&warning);
     }
@@ -84,7 +84,7 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let v1::ListCamerasResponse { cameras, now } = client.list_cameras().await?;
     let now_ms = now.unwrap_or_default().ms;
-    let survey = client.survey(SURVEY_TIMEOUT).await;
+    let survey = client.survey_patiently(SURVEY_TIMEOUT, client.options.stall).await;
     let response = alerts::fetch(Some(&client), &survey, settings).await.ok().flatten();
     let alerts = response.as_ref().map(|response| &response.alerts[..]);
     let cameras: Vec<_> =

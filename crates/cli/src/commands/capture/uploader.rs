@@ -21,7 +21,7 @@ use super::{
 use crate::{
     bucket_hint,
     connect::connect_with,
-    files::{eviction::max_bytes, with_transfer_timeout},
+    files::eviction::max_bytes,
     json_output,
     refusal::explain_refusal,
     settings::Settings,
@@ -132,7 +132,7 @@ impl<'a> Uploader<'a> {
         // away, because the nodes may have better clocks.
         client.get(self.folder).await?;
 
-        let client = with_transfer_timeout(client);
+        let client = client.for_transfer();
         self.client = Some((client.clone(), Instant::now()));
         self.clocks_asked_at = None;
         Ok(client)

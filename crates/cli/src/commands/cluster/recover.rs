@@ -19,7 +19,7 @@ use crate::{
     json_output,
     local_node::own_node::StoppedNode,
     settings::Settings,
-    survey::{SURVEY_TIMEOUT, time_until},
+    survey::SURVEY_TIMEOUT,
     terminal::{
         console::Console,
         prompt::ask_for_line,
@@ -32,7 +32,6 @@ use client::{
 };
 use proto::v1::Reason;
 use serde::Serialize;
-use tokio::time::Instant;
 
 const PROGRAM: &str = "rusty-kvd";
 /// The names that cargo gives to this program and to `rusty-kvd`.
@@ -139,8 +138,8 @@ fn unconfirmed_error() -> Error {
 /// Asks all reachable nodes for their status, including those that this machine's node remembers. The survey
 /// is empty if no address is known.
 async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Survey, Error> {
-    let survey_timeout = SURVEY_TIMEOUT;
-    let deadline = Instant::now() + settings.timeout.unwrap_or(survey_timeout);
+    // The survey gets its own time, because a search in vain must not make running nodes look silent.
+    let survey_time = settings.timeout.unwrap_or(SURVEY_TIMEOUT);
     let cluster = own.cluster_id.map(|id| id.to_string()).or(settings.cluster.clone());
     let mut settings = Settings { cluster, login: own.login.clone(), ..settings.clone() };
 
@@ -159,7 +158,7 @@ async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Surv
     }
 
     let client = connect(&Settings { peers: Some(peers), ..settings }).await?;
-    Ok(client.survey(time_until(deadline).min(survey_timeout)).await)
+    Ok(client.survey_patiently(SURVEY_TIMEOUT, survey_time).await)
 }
 
 /// Explains why the cluster needs no recovery: it has a leader, and it serves or a quorum answers. Returns

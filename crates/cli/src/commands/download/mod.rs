@@ -71,7 +71,7 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
             let next = format!("to write to this one: {}", download_command(&key, ".", args.no_clobber));
             return Err(Error::new(Kind::Usage, "name the folder to write to", next));
         };
-        let source = ReadSource::open(args.stale, settings, console).await?.with_transfer_timeout();
+        let source = ReadSource::open(args.stale, settings, console).await?.for_transfer();
         return download_prefix(&source, &args.key.0, folder, args.no_clobber, console).await;
     }
 

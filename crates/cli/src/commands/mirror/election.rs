@@ -28,7 +28,6 @@ use super::{
 use crate::{
     connect::connect,
     exit::Exit,
-    files::with_transfer_timeout,
     folders::as_folder,
     interrupt::interrupted,
     settings::Settings,
@@ -62,7 +61,7 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
     let mirror = settings_of(as_folder(prefix), &to, args.name, args.alert_after);
 
     let rclone = Rclone::find(to, args.bwlimit, None, console).await?;
-    let client = with_transfer_timeout(connect(settings).await?);
+    let client = connect(settings).await?.for_transfer();
     let remote = Remote::new(&rclone);
     let audit = Audit { client: &client, remote: &remote, settings: &mirror };
     let candidate = Candidate { audit, console, last_error: RefCell::default() };

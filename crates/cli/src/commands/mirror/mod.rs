@@ -47,7 +47,6 @@ use self::args::MirrorCommand;
 use crate::{
     connect::connect,
     exit::Exit,
-    files::with_transfer_timeout,
     settings::Settings,
     terminal::{console::Console, text::clean},
 };
@@ -61,10 +60,10 @@ pub async fn run(args: Mirror, settings: &Settings, console: &Console) -> Result
         None => election::run(args, settings, console).await,
         Some(MirrorCommand::List) => list::run(&connect(settings).await?, console).await,
         Some(MirrorCommand::Check(args)) => {
-            check::run(args, &with_transfer_timeout(connect(settings).await?), console).await
+            check::run(args, &connect(settings).await?.for_transfer(), console).await
         }
         Some(MirrorCommand::Adopt(args)) => {
-            adopt::run(args, &with_transfer_timeout(connect(settings).await?), console).await
+            adopt::run(args, &connect(settings).await?.for_transfer(), console).await
         }
         Some(MirrorCommand::Remove { name }) => {
             if !connect(settings).await?.remove_mirror(name).await? {

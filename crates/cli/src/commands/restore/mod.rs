@@ -18,7 +18,7 @@ pub use self::args::Restore;
 use crate::{
     connect::connect,
     exit::Exit,
-    files::{report::TransferReport, with_transfer_timeout},
+    files::report::TransferReport,
     interrupt::unless_interrupted,
     settings::Settings,
     terminal::{
@@ -87,7 +87,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         ));
     }
 
-    let client = with_transfer_timeout(connect(settings).await?);
+    let client = connect(settings).await?.for_transfer();
     let result = unless_interrupted(run.write_to_cluster(&client)).await?;
     run.bar.clear();
 

@@ -1,0 +1,153 @@
+//! One attempt of a request at one node. Every wait for a node goes through here.
+//!
+//! An attempt ends when its time limit is over, when `liveness` says so, or when it would be in vain because
+//! another node has been elected.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use proto::v1::call_request::Call;
+use proto::v1::call_response::Answer;
+use tokio::time::{Instant, sleep_until};
+use tonic::{Response, Status, Streaming};
+
+use crate::connection::calls::CallError;
+use crate::connection::inquiry;
+use crate::connection::liveness::{Patience, Verdict, Wait};
+use crate::connection::node::{InFlight, Node};
+use crate::connection::pool::Pool;
+use crate::connection::time_limit::TimeLimit;
+use crate::fault::{Effect, Fault};
+
+/// The patience of a small, repeatable request. A leader that is cut off from the others does not know it yet.
+pub const BRIEF: Patience = Patience::Brief(Duration::from_secs(3));
+/// How often a waiting attempt looks at its connection.
+const CHECK_PERIOD: Duration = Duration::from_millis(100);
+/// The bytes that any request has on their way, for its headers and a short answer.
+const OVERHEAD_BYTES: usize = 1_024;
+
+/// An attempt in progress, which may consist of many waits.
+pub struct Attempt<'a> {
+    pool: &'a Arc<Pool>,
+    node: &'a Arc<Node>,
+    pub limit: &'a mut TimeLimit,
+    patience: Patience,
+    _in_flight: InFlight,
+    /// The newest term that was known when the attempt began.
+    term: u64,
+    /// Whether the request is a write that can be repeated at a new leader.
+    pub follows_leader: bool,
+}
+
+impl<'a> Attempt<'a> {
+    /// Begins an attempt that has at most about `bytes` on their way at a time, in either direction.
+    pub fn new(
+        pool: &'a Arc<Pool>,
+        node: &'a Arc<Node>,
+        limit: &'a mut TimeLimit,
+        patience: Patience,
+        bytes: usize,
+    ) -> Attempt<'a> {
+        let _in_flight = InFlight::new(node.clone(), bytes + OVERHEAD_BYTES);
+        limit.begin_attempt(Instant::now());
+        let term = pool.routes(|routes| routes.term());
+        Attempt { pool, node, limit, patience, _in_flight, term, follows_leader: false }
+    }
+
+    pub fn node(&self) -> &'a Arc<Node> {
+        self.node
+    }
+
+    /// Waits for the answer to a call.
+    pub async fn call<T>(
+        &mut self,
+        effect: Effect,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, Fault> {
+        let answer = self.wait(effect, call).await?;
+        answer.map(Response::into_inner).map_err(|status| Fault::of(&status, effect))
+    }
+
+    /// Waits for the next message of a stream, and returns `None` at its end. The call must be safe to repeat,
+    /// because a failure is judged with `Effect::None`.
+    pub async fn next_message<T>(&mut self, stream: &mut Streaming<T>) -> Result<Option<T>, Fault> {
+        self.wait(Effect::None, stream.message()).await?.map_err(|status| Fault::of(&status, Effect::None))
+    }
+
+    /// Makes a small call over the node's stream of calls, or as a unary call if it does not support the stream.
+    pub async fn small_call(&mut self, effect: Effect, call: Call) -> Result<Answer, Fault> {
+        if let Some(stream) = self.node.call_stream() {
+            let answer = stream.call(call.clone(), effect, pin!(self.until_given_up())).await;
+            match answer {
+                Ok(Answer::Error(detail)) => return Err(Fault::from_detail(detail, effect)),
+                Ok(answer) => return Ok(answer),
+                Err(CallError::Fault(fault)) => return Err(fault),
+                Err(CallError::NoSuchMethod) => self.node.use_unary_calls(),
+            }
+        }
+        // Boxed, so that this rare path does not enlarge the future of every call.
+        Box::pin(self.unary_call(effect, call)).await
+    }
+
+    /// Waits for `step`, which depends on the node. `effect` decides the outcome if the attempt is given up.
+    pub async fn wait<T>(&mut self, effect: Effect, step: impl Future<Output = T>) -> Result<T, Fault> {
+        tokio::select! {
+            biased;
+            output = step => Ok(output),
+            fault = self.until_given_up() => Err(fault.with_effect(effect)),
+        }
+    }
+
+    async fn unary_call(&mut self, effect: Effect, call: Call) -> Result<Answer, Fault> {
+        let mut kv = self.node.kv();
+        match call {
+            Call::Set(request) => self.call(effect, kv.set(request)).await.map(Answer::Set),
+            Call::Get(request) => self.call(effect, kv.get(request)).await.map(Answer::Get),
+            Call::Delete(request) => self.call(effect, kv.delete(request)).await.map(Answer::Delete),
+        }
+    }
+
+    /// Watches the connection during one wait, and returns the fault of a request without an effect once the
+    /// wait has to end.
+    async fn until_given_up(&mut self) -> Fault {
+        let mut now = Instant::now();
+        let mut wait = Wait::new(now, self.patience);
+        loop {
+            sleep_until(self.limit.deadline().min(now + CHECK_PERIOD)).await;
+            let connection = self.node.check_while_waiting();
+            now = Instant::now();
+
+            self.limit.excuse(now, wait.record(now, &connection, self.node.in_flight_bytes()));
+            match wait.verdict(now, &connection, self.limit.deadline()) {
+                Verdict::Stay => {}
+                Verdict::Inquire => inquiry::start(self.pool, self.node),
+                Verdict::Leave => return Fault::timed_out(Effect::None),
+            }
+
+            // Any node can serve a read, so that leaves only if its node is silent too.
+            let is_cheap_to_repeat = matches!(self.patience, Patience::Brief(_));
+            let node_id = self.node.identity.node_id;
+            if (self.follows_leader || is_cheap_to_repeat && connection.inquiry.is_some())
+                && let Some(leader) =
+                    self.pool.routes(|routes| routes.successor_of(node_id, self.term).cloned())
+            {
+                let fault = Fault::silent(Effect::None, "no answer before another node became the leader");
+                return Fault { leader: Some(leader.to_string()), ..fault };
+            }
+        }
+    }
+}
+
+/// Makes one call that is safe to repeat at this node alone, and waits for its answer until `deadline`.
+pub async fn call_until<T>(
+    pool: &Arc<Pool>,
+    node: &Arc<Node>,
+    deadline: Instant,
+    patience: Patience,
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Result<T, Fault> {
+    let now = Instant::now();
+    let mut limit = TimeLimit::hard(now, deadline - now);
+    Attempt::new(pool, node, &mut limit, patience, 0).call(Effect::None, call).await
+}

@@ -1,0 +1,162 @@
+//! Decides when a request has run out of time. It does no I/O.
+//!
+//! A *hard* limit counts from the start of the request. A *stall* limit counts from its last progress, over all
+//! attempts. A *restart* is an attempt that made progress and then failed, so that its bytes are sent again.
+//!
+//! Invariants, by which every request ends:
+//! - The bytes of an attempt that the node refused are no progress.
+//! - After `RESTARTS_MAX` restarts, only an attempt that gets further than all earlier ones makes progress.
+
+use std::time::Duration;
+
+use proto::v1::Reason;
+use tokio::time::Instant;
+
+const RESTARTS_MAX: u32 = 3;
+/// The least time that a failed attempt must have gained to count as a restart.
+const PROGRESS_MIN: Duration = Duration::from_millis(100);
+
+/// The time limit of one request.
+#[derive(Clone, Copy, Debug)]
+pub struct TimeLimit {
+    time: Duration,
+    is_hard: bool,
+    /// The limit counts from here.
+    since: Instant,
+    /// What `since` was when the current attempt began.
+    since_before_attempt: Instant,
+    attempt_started_at: Instant,
+    /// The furthest position in the value that the current attempt has reached, and that any earlier one has.
+    position: u64,
+    earlier_position: u64,
+    restarts: u32,
+}
+
+impl TimeLimit {
+    pub fn hard(now: Instant, time: Duration) -> TimeLimit {
+        TimeLimit { is_hard: true, ..TimeLimit::stall(now, time) }
+    }
+
+    pub fn stall(now: Instant, time: Duration) -> TimeLimit {
+        TimeLimit {
+            time,
+            is_hard: false,
+            since: now,
+            since_before_attempt: now,
+            attempt_started_at: now,
+            position: 0,
+            earlier_position: 0,
+            restarts: 0,
+        }
+    }
+
+    pub fn time(&self) -> Duration {
+        self.time
+    }
+
+    pub fn is_hard(&self) -> bool {
+        self.is_hard
+    }
+
+    /// Returns the time from which the limit counts.
+    pub fn since(&self) -> Instant {
+        self.since
+    }
+
+    pub fn deadline(&self) -> Instant {
+        self.since + self.time
+    }
+
+    /// Returns the number of restarts if there were too many, so that bytes which are sent again do not count.
+    pub fn excessive_restarts(&self) -> Option<u32> {
+        (self.restarts > RESTARTS_MAX).then_some(self.restarts)
+    }
+
+    pub fn begin_attempt(&mut self, now: Instant) {
+        self.attempt_started_at = now;
+        self.since_before_attempt = self.since;
+        self.earlier_position = self.earlier_position.max(std::mem::take(&mut self.position));
+    }
+
+    /// Records that the value has reached the other end up to `position`, which starts the time anew.
+    pub fn advance(&mut self, now: Instant, position: u64) {
+        self.position = position;
+        self.excuse(now, now - self.since);
+    }
+
+    /// Gives back `time`, which was spent on moving bytes or on local I/O. Unused time is not saved up.
+    pub fn excuse(&mut self, now: Instant, time: Duration) {
+        if !self.is_hard && (self.restarts <= RESTARTS_MAX || self.position > self.earlier_position) {
+            self.since = now.min(self.since + time);
+        }
+    }
+
+    /// Ends a failed attempt, and returns whether it has made progress. `response` is the node's reason, or
+    /// `None` if the node has not answered.
+    pub fn end_attempt(&mut self, now: Instant, response: Option<Reason>) -> bool {
+        // A refusal comes before the node reads the value. An error that comes much later, as after an
+        // election, interrupts a transfer that the node had accepted.
+        let is_prompt = now - self.attempt_started_at < self.time / 4;
+        let is_refused = response.is_some_and(|reason| is_prompt || reason == Reason::Overloaded);
+        // A connection that fails at once must not use up a restart for the moment that reading a chunk took.
+        let is_negligible = self.since - self.since_before_attempt < PROGRESS_MIN;
+        if self.position == 0 && (is_refused || is_negligible) {
+            self.since = self.since_before_attempt;
+        }
+
+        let has_progressed = self.since > self.since_before_attempt;
+        self.restarts += u32::from(has_progressed);
+        has_progressed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+    const TIME: Duration = Duration::from_secs(30);
+
+    /// Repeats attempts that move bytes for `seconds`, get to `position(number)`, and fail. Returns the seconds
+    /// until the limit ends them, or `None` if it allows a hundred attempts.
+    fn ends_after(
+        new_limit: fn(Instant, Duration) -> TimeLimit,
+        seconds: u32,
+        position: fn(u64) -> u64,
+        response: Option<Reason>,
+    ) -> Option<u64> {
+        let start = Instant::now();
+        let mut now = start;
+        let mut limit = new_limit(now, TIME);
+        for number in 1..=100 {
+            limit.begin_attempt(now);
+            for _ in 0..seconds {
+                if now >= limit.deadline() {
+                    return Some((now - start).as_secs());
+                }
+                now += SECOND;
+                limit.advance(now, position(number));
+            }
+            limit.end_attempt(now, response);
+        }
+        None
+    }
+
+    #[test]
+    fn progress_does_not_move_a_hard_limit() {
+        assert_eq!(ends_after(TimeLimit::hard, 100, |number| number, None), Some(30));
+    }
+
+    #[test]
+    fn new_bytes_always_count_and_resent_ones_for_three_restarts() {
+        assert_eq!(ends_after(TimeLimit::stall, 100, |number| number, None), None);
+        assert_eq!(ends_after(TimeLimit::stall, 100, |_| 7, None), Some(4 * 100 + 30));
+        assert_eq!(ends_after(TimeLimit::stall, 100, |_| 0, Some(Reason::NotLeader)), Some(4 * 100 + 30));
+    }
+
+    #[test]
+    fn refused_bytes_never_count() {
+        assert_eq!(ends_after(TimeLimit::stall, 2, |_| 0, Some(Reason::NotLeader)), Some(30));
+        assert_eq!(ends_after(TimeLimit::stall, 10, |_| 0, Some(Reason::Overloaded)), Some(30));
+    }
+}
