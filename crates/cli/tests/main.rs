@@ -12,6 +12,7 @@ mod files;
 mod folders;
 mod habits;
 mod hints;
+mod links;
 mod logins;
 mod members;
 mod names;

@@ -647,13 +647,13 @@ impl Kv for Service {
                         blake3::hash(&bytes).as_bytes()[..],
                         "the client's hash is that of its bytes"
                     );
+                    let header = header.expect("the header comes first");
+                    assert!(header.size.is_none_or(|size| size == bytes.len() as u64));
+                    let stamp = self.0.record_stamp(header.session);
                     if matches!(order, Some(Order::HangAtEnd)) {
                         self.0.hang::<()>().await;
                     }
 
-                    let header = header.expect("the header comes first");
-                    assert!(header.size.is_none_or(|size| size == bytes.len() as u64));
-                    let stamp = self.0.record_stamp(header.session);
                     let (result, meta) =
                         self.0.execute_once(stamp, || self.0.put(&header.key, &bytes, &header.condition));
 

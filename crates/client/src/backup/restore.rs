@@ -66,8 +66,8 @@ impl Client {
         let id = UploadId::new();
         let mut retry = self.stall_retry();
         loop {
-            let node = retry.next_node().await?;
             let reader = off_the_clock(retry.limit(), read(&name, File::open(file))).await?;
+            let node = retry.next_node().await?;
 
             let call = |parts| async { node.backup().restore_value(parts).await };
             let stream = Outgoing::open(&mut retry, &node, id, call);

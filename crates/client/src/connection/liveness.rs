@@ -15,6 +15,8 @@ use std::time::Duration;
 use dial::{ByteCounts, PROGRESS_MIN_BYTES};
 use tokio::time::Instant;
 
+use crate::connection::time_limit::PAUSE_MIN;
+
 /// How often a silent connection with an open stream is pinged. A node that loses power closes nothing.
 pub const PING_INTERVAL: Duration = Duration::from_secs(2);
 /// The silence after which an inquiry begins, if an answer is due.
@@ -141,7 +143,7 @@ impl Wait {
     /// Accounts for the time since the last call, and returns how much time the moved bytes excuse.
     /// `in_flight_bytes` is the most that all requests on the connection can have on their way.
     pub fn record(&mut self, now: Instant, connection: &Liveness, in_flight_bytes: u64) -> Duration {
-        let elapsed = now - std::mem::replace(&mut self.checked_at, now);
+        let elapsed = PAUSE_MIN.min(now - std::mem::replace(&mut self.checked_at, now));
         let moved_before = self.moved_bytes.replace(connection.moved_bytes).unwrap_or(connection.moved_bytes);
         let bytes = (connection.moved_bytes - moved_before).min(self.allowance_bytes);
         // The factor leaves room for framing, and for later requests that share the link.

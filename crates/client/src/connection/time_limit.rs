@@ -15,6 +15,9 @@ use tokio::time::Instant;
 const RESTARTS_MAX: u32 = 3;
 /// The least time that a failed attempt must have gained to count as a restart.
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
+/// An attempt that waits for its node reports far more often than this. A longer gap is local: a slow file has
+/// held up the attempt or all threads, or the process was suspended.
+pub const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// The time limit of one request.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +29,8 @@ pub struct TimeLimit {
     /// What `since` was when the current attempt began.
     since_before_attempt: Instant,
     attempt_started_at: Instant,
+    /// When the attempt last reported anything.
+    reported_at: Instant,
     /// The furthest position in the value that the current attempt has reached, and that any earlier one has.
     position: u64,
     earlier_position: u64,
@@ -44,6 +49,7 @@ impl TimeLimit {
             since: now,
             since_before_attempt: now,
             attempt_started_at: now,
+            reported_at: now,
             position: 0,
             earlier_position: 0,
             restarts: 0,
@@ -74,6 +80,7 @@ impl TimeLimit {
 
     pub fn begin_attempt(&mut self, now: Instant) {
         self.attempt_started_at = now;
+        self.reported_at = now;
         self.since_before_attempt = self.since;
         self.earlier_position = self.earlier_position.max(std::mem::take(&mut self.position));
     }
@@ -85,7 +92,10 @@ impl TimeLimit {
     }
 
     /// Gives back `time`, which was spent on moving bytes or on local I/O. Unused time is not saved up.
+    /// A waiting attempt calls this at each check, because a long gap between two calls is given back too.
     pub fn excuse(&mut self, now: Instant, time: Duration) {
+        let gap = now - std::mem::replace(&mut self.reported_at, now);
+        let time = if gap > PAUSE_MIN { time.max(gap) } else { time };
         if !self.is_hard && (self.restarts <= RESTARTS_MAX || self.position > self.earlier_position) {
             self.since = now.min(self.since + time);
         }
@@ -94,6 +104,8 @@ impl TimeLimit {
     /// Ends a failed attempt, and returns whether it has made progress. `response` is the node's reason, or
     /// `None` if the node has not answered.
     pub fn end_attempt(&mut self, now: Instant, response: Option<Reason>) -> bool {
+        self.excuse(now, Duration::ZERO);
+
         // A refusal comes before the node reads the value. An error that comes much later, as after an
         // election, interrupts a transfer that the node had accepted.
         let is_prompt = now - self.attempt_started_at < self.time / 4;

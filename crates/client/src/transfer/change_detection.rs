@@ -18,6 +18,7 @@ use bytes::Bytes;
 use rustix::fs::fstatfs;
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
+use tokio::task::spawn_blocking;
 
 use crate::CHUNK_BYTES;
 
@@ -50,9 +51,13 @@ struct FileStamp {
 
 impl MonitoredFile {
     pub async fn new(file: File) -> io::Result<MonitoredFile> {
-        let meta = file.metadata().await?;
-        let is_settled = is_settled(&file, &meta)?;
-        Ok(MonitoredFile { file, before: FileStamp::of(&meta), is_settled, hash: None })
+        let file = file.into_std().await;
+        let inspect = move || {
+            let meta = file.metadata()?;
+            let is_settled = is_settled(&file, &meta)?;
+            Ok(MonitoredFile { file: file.into(), before: FileStamp::of(&meta), is_settled, hash: None })
+        };
+        spawn_blocking(inspect).await?
     }
 
     /// The size that the file system reported when monitoring began.

@@ -13,10 +13,17 @@ use crate::error::{Error, Kind};
 
 /// The longest wait for one step of local I/O. A phone may fetch a whole video before it returns the first byte.
 const LOCAL_IO_TIMEOUT: Duration = Duration::from_mins(5);
+/// The rate of a share at the edge of the Wi-Fi.
+const PASS_MIN_BYTES_PER_S: u64 = 64 << 10;
 
 /// Waits for one step of I/O on the file `name`, for at most `LOCAL_IO_TIMEOUT`.
 pub async fn bounded<T>(name: &str, step: impl Future<Output = T>) -> Result<T, Error> {
     within(LOCAL_IO_TIMEOUT, name, step).await
+}
+
+/// Like `bounded`, for a step that may read all `size` bytes of the file, and gets more time for that.
+pub async fn bounded_pass<T>(name: &str, size: u64, step: impl Future<Output = T>) -> Result<T, Error> {
+    within(LOCAL_IO_TIMEOUT + Duration::from_secs(size / PASS_MIN_BYTES_PER_S), name, step).await
 }
 
 /// Waits for `step` while the clock of `limit` stands still.

@@ -138,7 +138,9 @@ impl ChunkReader {
     /// single point in time. Bytes from memory or from a pipe always pass.
     pub async fn confirm(&mut self, hash: &blake3::Hash) -> Result<(), Error> {
         let is_consistent = match &mut self.input {
-            Input::File(monitored) => local_io::bounded(&self.name, monitored.is_consistent(hash)).await?,
+            Input::File(monitored) => {
+                local_io::bounded_pass(&self.name, monitored.size(), monitored.is_consistent(hash)).await?
+            }
             // A file that was empty at first and now has a size is being written.
             Input::Generated(monitored) => monitored.is_generated(self.position).await,
             Input::Bytes(_) | Input::Pipe(_) => Ok(true),
@@ -157,6 +159,18 @@ impl ChunkReader {
             return Err(changed_error(&self.name));
         }
         Ok(())
+    }
+}
+
+impl Drop for ChunkReader {
+    fn drop(&mut self) {
+        // Closing a file waits for a busy phone or share, which must not hold up the threads of the connections.
+        if let Input::File(file) | Input::Generated(file) =
+            std::mem::replace(&mut self.input, Input::Bytes(Bytes::new()))
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            runtime.spawn_blocking(move || drop(file));
+        }
     }
 }
 
@@ -226,7 +240,8 @@ pub(crate) async fn open_file(path: &Path) -> Result<(OpenedSource, Option<Syste
         return Ok((open_probed(path, probed, meta).await?, None));
     }
     let mtime = meta.modified().ok();
-    Ok((local_io::bounded(&name, open_probed(path, probed, meta)).await??, mtime))
+    let size = meta.len();
+    Ok((local_io::bounded_pass(&name, size, open_probed(path, probed, meta)).await??, mtime))
 }
 
 /// Returns false also if the file system does not answer within `STAT_TIMEOUT`.
@@ -245,8 +260,9 @@ async fn open_probed(path: &Path, probed: ProbedFile, meta: Metadata) -> Result<
             return Ok(OpenedSource::Inline(bytes));
         }
         ProbedFile::Buffered(bytes, hash) => {
-            let reader = ChunkReader::new(name, Some(bytes.len() as u64), Input::Bytes(bytes));
-            return Ok(OpenedSource::Large(ChunkReader { hash: Some(hash), ..reader }));
+            let mut reader = ChunkReader::new(name, Some(bytes.len() as u64), Input::Bytes(bytes));
+            reader.hash = Some(hash);
+            return Ok(OpenedSource::Large(reader));
         }
         ProbedFile::Other(file) => File::from_std(file),
     };
