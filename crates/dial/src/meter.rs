@@ -59,8 +59,17 @@ impl Meter {
     pub fn counts(&self) -> Option<ByteCounts> {
         let counted = self.0.lock().unwrap().upgrade()?;
         let counted = counted.lock().unwrap();
-        let acknowledged = counted.written_bytes.saturating_sub(unacknowledged_bytes(&counted.stream));
+        let acknowledged =
+            counted.written_bytes.saturating_sub(queued_bytes(&counted.stream, Queue::Unacknowledged));
         Some(ByteCounts { read: counted.read_bytes, written: counted.written_bytes, acknowledged })
+    }
+
+    /// Whether bytes have left, and are not acknowledged yet. After a long silence, this tells a link that is down
+    /// from a frozen process, whose kernel acknowledges all that it has room for.
+    pub fn awaits_acknowledgement(&self) -> bool {
+        let Some(counted) = self.0.lock().unwrap().upgrade() else { return false };
+        let stream = &counted.lock().unwrap().stream;
+        queued_bytes(stream, Queue::Unacknowledged) > queued_bytes(stream, Queue::Unsent)
     }
 
     /// Ends the socket's reads and writes, and discards its unsent bytes when it is dropped. Otherwise the
@@ -74,12 +83,22 @@ impl Meter {
     }
 }
 
-/// The length of the kernel's send queue, or 0 if it is unknown.
+/// The kernel's send queue, or the part of it that has never left.
+enum Queue {
+    Unacknowledged,
+    Unsent,
+}
+
+/// The length of a queue, or 0 if it is unknown.
 #[allow(unsafe_code)]
-fn unacknowledged_bytes(stream: &TcpStream) -> u64 {
+fn queued_bytes(stream: &TcpStream, queue: Queue) -> u64 {
+    let request = match queue {
+        Queue::Unacknowledged => libc::TIOCOUTQ,
+        Queue::Unsent => libc::SIOCOUTQNSD as libc::Ioctl,
+    };
     let mut bytes: libc::c_int = 0;
-    // SAFETY: the descriptor is open, and this request writes one int.
-    unsafe { libc::ioctl(stream.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
+    // SAFETY: the descriptor is open, and both requests write one int.
+    unsafe { libc::ioctl(stream.as_raw_fd(), request, &raw mut bytes) };
     u64::try_from(bytes).unwrap_or(0)
 }
 

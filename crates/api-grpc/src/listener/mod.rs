@@ -63,6 +63,8 @@ const ACCEPT_QUEUE_MAX: usize = 16;
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// A connection ends after this long without a sign of life from its caller; see [`PeerSocket`].
 const SILENCE_MAX: Duration = KEEPALIVE_INTERVAL.saturating_mul(2);
+/// How much longer a caller gets whose link is down, so that both ends keep a transfer for its stall time.
+const DROP_OUT_GRACE: Duration = Duration::from_secs(10);
 /// Time limit from connecting to the end of the TLS handshake, which takes one round trip.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a refused caller has to read the reason.
@@ -213,7 +215,8 @@ async fn accept_tcp(
         let (socket, remote) = net::accept(|| listener.accept()).await;
         let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
         let _ = socket.set_nodelay(true);
-        let socket = PeerSocket::tcp(socket, SILENCE_MAX, Meter::default(), Traffic::default());
+        let socket = PeerSocket::tcp(socket, SILENCE_MAX, Meter::default(), Traffic::default())
+            .with_drop_out_grace(DROP_OUT_GRACE);
 
         let is_still_trusted = node.tls().watch_trust();
         let tls = node.tls().current();

@@ -45,6 +45,8 @@ pub struct PeerSocket<S = MeteredSocket> {
 struct Liveness {
     /// The connection ends after this long without a sign of life.
     silence_max: Duration,
+    /// The additional time for a peer whose link is down.
+    drop_out_grace: Duration,
     /// The time of the last sign of life, moved forward by pauses of this process.
     alive_at: Instant,
     last: Sample,
@@ -62,13 +64,14 @@ impl Liveness {
     fn new(now: Instant, silence_max: Duration) -> Liveness {
         Liveness {
             silence_max,
+            drop_out_grace: Duration::ZERO,
             alive_at: now,
             last: Sample { at: now, written_bytes: 0, acknowledged_bytes: 0 },
         }
     }
 
     /// Records a sample. Returns when to check again, or `None` if the peer is gone.
-    fn check(&mut self, sample: Sample) -> Option<Instant> {
+    fn check(&mut self, sample: Sample, is_link_down: bool) -> Option<Instant> {
         let last = std::mem::replace(&mut self.last, sample);
         let has_advanced = sample.acknowledged_bytes > last.acknowledged_bytes;
         let has_backlog = sample.acknowledged_bytes < last.written_bytes;
@@ -81,7 +84,8 @@ impl Liveness {
         let paused = (sample.at - last.at).saturating_sub(period);
         self.alive_at = sample.at.min(self.alive_at + paused);
 
-        let deadline = self.alive_at + self.silence_max;
+        let grace = if is_link_down { self.drop_out_grace } else { Duration::ZERO };
+        let deadline = self.alive_at + self.silence_max + grace;
         (sample.at < deadline).then(|| deadline.min(sample.at + period))
     }
 }
@@ -90,6 +94,12 @@ impl PeerSocket {
     /// Watches a TCP connection, and attaches `meter` to it.
     pub fn tcp(socket: TcpStream, silence_max: Duration, meter: Meter, traffic: Traffic) -> Self {
         PeerSocket::new(meter.attach(socket), silence_max, meter, traffic)
+    }
+
+    /// Waits longer by `grace` if the link is down, as opposed to the peer being frozen.
+    pub fn with_drop_out_grace(mut self, grace: Duration) -> Self {
+        self.liveness.drop_out_grace = grace;
+        self
     }
 }
 
@@ -126,7 +136,7 @@ impl<S> PeerSocket<S> {
                 written_bytes: counts.written,
                 acknowledged_bytes: counts.acknowledged,
             };
-            let Some(next) = self.liveness.check(sample) else {
+            let Some(next) = self.liveness.check(sample, self.meter.awaits_acknowledgement()) else {
                 self.meter.abort();
                 return Poll::Ready(io::Error::new(io::ErrorKind::TimedOut, "the peer went silent"));
             };
@@ -207,7 +217,8 @@ mod tests {
         let mut at = start;
         while at - start < 10 * SILENCE_MAX {
             let ms = (at - start).as_millis() as u64;
-            match liveness.check(Sample { at, written_bytes: ms, acknowledged_bytes: acknowledged_at_ms(ms) })
+            match liveness
+                .check(Sample { at, written_bytes: ms, acknowledged_bytes: acknowledged_at_ms(ms) }, false)
             {
                 Some(next) => at = next,
                 None => return Some(at - start),
@@ -226,10 +237,23 @@ mod tests {
     }
 
     #[test]
+    fn only_a_link_that_is_down_gets_the_grace() {
+        for (is_link_down, expected) in [(false, SILENCE_MAX), (true, 2 * SILENCE_MAX)] {
+            let start = Instant::now();
+            let mut liveness = Liveness { drop_out_grace: SILENCE_MAX, ..Liveness::new(start, SILENCE_MAX) };
+            let mut at = start;
+            while let Some(next) = liveness.check(Sample { at, ..liveness.last }, is_link_down) {
+                at = next;
+            }
+            assert_eq!(at - start, expected);
+        }
+    }
+
+    #[test]
     fn a_pause_of_this_process_is_not_the_peers_silence() {
         let mut liveness = Liveness::new(Instant::now(), SILENCE_MAX);
         let late = Sample { at: liveness.last.at + 2 * SILENCE_MAX, ..liveness.last };
-        assert!(liveness.check(late).is_some());
+        assert!(liveness.check(late, false).is_some());
     }
 
     #[tokio::test]
