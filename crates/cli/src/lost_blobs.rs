@@ -19,6 +19,8 @@ pub const NEXT: &str = "upload it again, restore it from a backup (`rusty-kv res
                         trash (`rusty-kv trash empty KEY`)";
 /// How long to wait for the first byte before the boards are asked whether they have lost the blob.
 const FIRST_BYTE_WAIT: Duration = Duration::from_secs(2);
+/// If this much moves while the boards are asked, a missing answer may only be waiting behind other files.
+const BUSY_MIN_BYTES: u64 = 32 << 10;
 
 /// Describes a number of lost blobs, as in `2 files have no intact copy`.
 pub fn counted(blobs: usize) -> String {
@@ -73,8 +75,11 @@ async fn wait_until_lost(
             continue;
         }
 
-        let Some(view) = fetch_view(client).await else {
-            if !std::mem::replace(&mut is_reported, true) {
+        let moved_before = client.moved_bytes();
+        let view = fetch_view(client).await;
+        let is_link_busy = client.moved_bytes() >= moved_before + BUSY_MIN_BYTES;
+        let Some(view) = view else {
+            if !is_link_busy && !std::mem::replace(&mut is_reported, true) {
                 notify("no node answers yet; waiting for one");
             }
             continue;
@@ -85,7 +90,7 @@ async fn wait_until_lost(
         }
 
         // The first byte may have come while the boards were asked.
-        if !silent.is_empty() && !is_reported && !has_begun.load(Ordering::Relaxed) {
+        if !silent.is_empty() && !is_reported && !is_link_busy && !has_begun.load(Ordering::Relaxed) {
             is_reported = true;
             let do_not = if silent.len() == 1 { "does not" } else { "do not" };
             notify(&format!(

@@ -91,14 +91,14 @@ impl Client {
         let wanted = options.cluster.as_deref();
         let login = options.login.as_ref();
         let may_search = matches!(targets, Targets::Find);
-        let (Found { peers, cluster }, connection) = match targets {
-            Targets::Given(peers) => (Found { peers, cluster: None }, None),
+        let (Found { peers, cluster }, connections) = match targets {
+            Targets::Given(peers) => (Found { peers, cluster: None }, Vec::new()),
             Targets::Find => find::find_connected(wanted, cache.as_ref(), login, options.timeout).await?,
         };
 
         let pool = Pool::new(peers, options.cluster.clone(), cluster, cache_to_update, options.connections);
         let pool = pool.with_login(options.login.clone());
-        if let Some(node) = connection {
+        for node in connections {
             pool.adopt(&node);
         }
         Ok(Client { pool: start_refresh(pool, may_search), options, is_transfer: false })
@@ -125,6 +125,12 @@ impl Client {
     /// Returns the addresses at which the cluster's nodes may be, the most promising first.
     pub fn addresses(&self) -> Vec<Peer> {
         self.pool.candidates()
+    }
+
+    /// Returns the bytes that have moved over the open connections, without pings. It falls when one is closed.
+    #[doc(hidden)]
+    pub fn moved_bytes(&self) -> u64 {
+        self.pool.connections().iter().map(|node| node.liveness().moved_bytes).sum()
     }
 
     /// Whether both handles share their connections.
@@ -249,7 +255,7 @@ impl Client {
         let mut retry = self.limit_small_call(Retry::for_write(&self.pool, self.options.timeout));
         let mut retry_session = None;
         loop {
-            let node = retry.next_node().await?;
+            let node = retry.next_leader().await?;
             let session = retry_session.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let call = build_call(Some(session.stamp()));
             let answer = retry.attempt(&node, BRIEF, bytes).small_call(Effect::Possible, call).await;

@@ -261,6 +261,7 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
         // This rejection means that a fixed limit is reached, and the node's message names it.
         Reason::Overloaded if kind == Kind::Rejected => "",
         Reason::Overloaded => "try again with fewer requests at a time",
+        Reason::TimedOut if kind == Kind::NotExecuted => "try again; a slow link needs a longer --timeout",
         Reason::TooSlow => "try again over a faster connection",
         Reason::BlobMissing => "start the nodes that are down: one of them may hold the value",
         Reason::Unreadable => "try again, and look at the disk of that node: `sudo rusty-kv doctor` there",
@@ -286,8 +287,8 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
 }
 
 fn no_node_answers(failures: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
-    let next =
-        "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with --addr";
+    let next = "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with --addr; \
+                a slow link needs a longer --timeout";
     Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", describe_failures(failures)), next)
 }
 

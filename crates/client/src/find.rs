@@ -25,6 +25,7 @@ use crate::connection::node::Node;
 use crate::error::{Error, Kind};
 use crate::explain;
 use crate::login::file::Login;
+use crate::options::Options;
 use probes::Probes;
 
 /// Longest time to browse. A node that is up answers within 1.2 s, so two queries fit into this time.
@@ -112,13 +113,13 @@ pub async fn find(
     Ok(find_connected(wanted, cache, login, time).await?.0)
 }
 
-/// Like `find`, but also returns the connection that has proven the cluster, if there is one.
+/// Like `find`, but also returns the connections that have proven the cluster.
 pub(crate) async fn find_connected(
     wanted: Option<&str>,
     cache: Option<&AddressCache>,
     login: Option<&Login>,
     time: Duration,
-) -> Result<(Found, Option<Arc<Node>>), Error> {
+) -> Result<(Found, Vec<Arc<Node>>), Error> {
     let deadline = Instant::now() + time;
     let mut known = cache.map(AddressCache::load).unwrap_or_default();
     if let Some(login) = login {
@@ -132,20 +133,24 @@ pub(crate) async fn find_connected(
         probes.start(cluster, login.cloned());
     }
 
-    // A remembered address that is silent may only be slow, so the search goes on while one is being dialled.
+    // One search waits for remembered addresses that are slow. If all are silent, the boards are probably off,
+    // and only a caller who has allowed extra time waits for them.
+    let is_patient = time > Options::default().timeout;
     let found = loop {
-        match search(wanted, login, &known_ids, &mut probes, deadline).await {
-            Err(error)
-                if error.kind == Kind::NotExecuted
-                    && probes.is_dialling()
-                    && Instant::now() + SETTLE_TIME < deadline => {}
-            found => break found?,
+        let found = search(wanted, login, &known_ids, &mut probes, deadline).await;
+        let is_missing = found.as_ref().is_err_and(|error| error.kind == Kind::NotExecuted);
+        let may_answer = is_patient && probes.is_dialling();
+        if !is_missing || !may_answer || Instant::now() + SETTLE_TIME >= deadline {
+            break found?;
         }
         // This paces a browse that fails at once.
         let _search_again = timeout(QUERY_TIME_MIN, probes.await_proof()).await;
     };
-    let connection = found.cluster.and_then(|id| probes.connection(id));
-    Ok((found, connection))
+    let connections = match found.cluster {
+        Some(id) => probes.connections(id).await,
+        None => Vec::new(),
+    };
+    Ok((found, connections))
 }
 
 /// Chooses among the clusters that the probes and one browse show. `known_ids` are the remembered ones.
@@ -167,7 +172,6 @@ async fn search(
     }
 
     let browse_time = (deadline - Instant::now()).clamp(SETTLE_TIME, BROWSE_TIME_MAX);
-    let browse_end = Instant::now() + browse_time;
     let settle = |node: &Seen| match node.cluster_id {
         Some(id) if known_ids.contains(&id) => SETTLE_TIME,
         _ => UNKNOWN_CLUSTER_SETTLE_TIME,
@@ -176,7 +180,7 @@ async fn search(
         seen = browse(browse_time, settle) => seen,
         true = probes.await_proof(), if is_named => Ok(Vec::new()),
     };
-    probes.settle(browse_end).await;
+    probes.settle(deadline).await;
     let proven = probes.proven();
     let failures = probes.failures();
 

@@ -98,6 +98,7 @@ async fn wait_until_healthy(client: &Client, deadline: Instant, timeout: Duratio
 
         let why = match ClusterView::of(&survey).verdict {
             Verdict::Healthy { .. } => return Ok(()),
+            Verdict::Unavailable { .. } if survey.answers.is_empty() => no_answer_error.message,
             Verdict::Degraded { why, .. } | Verdict::Unavailable { why } => why.join("; "),
         };
         if Instant::now() >= deadline {

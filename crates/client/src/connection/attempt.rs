@@ -122,7 +122,12 @@ impl<'a> Attempt<'a> {
             match wait.verdict(now, &connection, self.limit.deadline()) {
                 Verdict::Stay => {}
                 Verdict::Inquire => inquiry::start(self.pool, self.node),
-                Verdict::Leave => return Fault::timed_out(Effect::None),
+                Verdict::Leave => {
+                    if connection.inquiry.is_none() {
+                        self.limit.record_stuck();
+                    }
+                    return Fault::timed_out(Effect::None);
+                }
             }
 
             // Any node can serve a read, so that leaves only if its node is silent too.

@@ -12,8 +12,11 @@ use tokio::time::{Instant, timeout_at};
 use crate::connection::node::Node;
 use crate::fault::{Effect, Fault, NodeError};
 
-/// How long one stage may take before a dial is overdue. This is what a board without power costs.
+/// How much longer than the earlier ones a stage may take before a dial is overdue. This is what a board without
+/// power costs.
 pub const DIAL_PATIENCE: Duration = Duration::from_secs(1);
+/// The most time that is expected of a stage. A longer one was held up by a drop-out.
+const STAGE_TIME_MAX: Duration = Duration::from_secs(3);
 /// How long a dial goes on without a waiter: longer than an attempt at another node takes.
 const LINGER_TIME: Duration = Duration::from_secs(5);
 
@@ -43,6 +46,8 @@ pub struct Dial {
 struct DialState {
     stage: DialStage,
     stage_reached_at: Instant,
+    /// How long the slowest stage took. On a slow link, the next one takes about as long.
+    stage_time: Duration,
     result: Option<DialResult>,
 }
 
@@ -56,7 +61,12 @@ pub struct DialGuard(pub Dial);
 impl Dial {
     pub fn new() -> Dial {
         let now = Instant::now();
-        let state = DialState { stage: DialStage::Started, stage_reached_at: now, result: None };
+        let state = DialState {
+            stage: DialStage::Started,
+            stage_reached_at: now,
+            stage_time: Duration::ZERO,
+            result: None,
+        };
         Dial {
             started_at: now,
             state: Arc::new(watch::Sender::new(state)),
@@ -79,20 +89,25 @@ impl Dial {
         self.state.borrow().result.is_some()
     }
 
+    /// Whether a machine has answered at the address.
+    pub fn is_connected(&self) -> bool {
+        self.state.borrow().stage >= DialStage::Connected
+    }
+
     /// Whether somebody waits for the result, or has done so lately.
     pub fn is_wanted(&self) -> bool {
         self.state.receiver_count() > 0 || self.wanted_at.lock().unwrap().elapsed() < LINGER_TIME
     }
 
-    /// Whether the dial is unfinished, and has been at its stage for `patience`.
+    /// Whether the dial is unfinished, and its next stage is late by `patience`.
     pub fn is_overdue(&self, patience: Duration) -> bool {
         self.overdue_at(patience).is_some_and(|overdue_at| overdue_at <= Instant::now())
     }
 
     /// Returns the failure to report for a dial that has not finished in time.
     pub fn no_answer(&self) -> NodeError {
-        let is_connected = self.state.borrow().stage >= DialStage::Secured;
-        let why = if is_connected { Fault::timed_out(Effect::None).message } else { "no answer".into() };
+        let is_secured = self.state.borrow().stage >= DialStage::Secured;
+        let why = if is_secured { Fault::timed_out(Effect::None).message } else { "no answer".into() };
         NodeError::Unreachable(why)
     }
 
@@ -104,7 +119,7 @@ impl Dial {
         state.result.clone().expect("it was waited for")
     }
 
-    /// Waits for the result. Returns `None` once the dial has been at one stage for `patience`.
+    /// Waits for the result. Returns `None` once the dial is overdue by `patience`.
     pub async fn result_unless_overdue(&self, patience: Duration) -> Option<DialResult> {
         while let Some(overdue_at) = self.overdue_at(patience) {
             if timeout_at(overdue_at, self.result()).await.is_err() && self.is_overdue(patience) {
@@ -117,7 +132,7 @@ impl Dial {
     fn overdue_at(&self, patience: Duration) -> Option<Instant> {
         let state = self.state.borrow();
         (state.result.is_none() && state.stage < DialStage::Identified)
-            .then(|| state.stage_reached_at + patience)
+            .then(|| state.stage_reached_at + state.stage_time + patience)
     }
 }
 
@@ -128,6 +143,7 @@ impl StageReporter {
         state.send_modify(|state| {
             if stage > state.stage {
                 state.stage = stage;
+                state.stage_time = state.stage_reached_at.elapsed().clamp(state.stage_time, STAGE_TIME_MAX);
                 state.stage_reached_at = Instant::now();
             }
         });

@@ -25,6 +25,8 @@ const INQUIRY_AFTER: Duration = Duration::from_millis(500);
 pub const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// The least time that a silent connection gets to show life after a new one has answered.
 const GRACE_MIN: Duration = Duration::from_secs(2);
+/// The time before the deadline that a request keeps for an attempt over the new connection.
+const NEXT_ATTEMPT_TIME: Duration = Duration::from_secs(2);
 /// The rate at which bytes excuse a wait in full. A trickle of other requests only slows the clock a little.
 const RATE_MIN_BYTES_PER_S: f64 = 4_096.0;
 /// The shortest time between two samples of a connection, however many requests wait on it.
@@ -36,7 +38,7 @@ pub struct Liveness {
     counts: ByteCounts,
     sampled_at: Instant,
     /// The bytes that have moved in either direction, without pings and prompt acknowledgements.
-    moved_bytes: u64,
+    pub moved_bytes: u64,
     /// When life was last noticed.
     pub heard_at: Instant,
     /// When a request last waited on the connection.
@@ -171,10 +173,9 @@ impl Wait {
         };
         let Some(answered_at) = inquiry.answered_at else { return Verdict::Stay };
 
-        // TCP doubles its pauses, so after a drop-out it may take as long again to resume. Half of the
-        // remaining time is kept for the next attempt.
-        let grace = (answered_at - inquiry.started_at + GRACE_MIN).min((deadline - answered_at) / 2);
-        let is_dead = silence >= SILENCE_MAX && now >= answered_at + grace;
+        // TCP doubles its pauses, so after a drop-out it may take as long again to resume.
+        let resumes_by = answered_at + (answered_at - inquiry.started_at) + GRACE_MIN;
+        let is_dead = silence >= SILENCE_MAX && (now >= resumes_by || now + NEXT_ATTEMPT_TIME >= deadline);
         if is_dead || exceeds_patience(self.stalled) { Verdict::Leave } else { Verdict::Stay }
     }
 }

@@ -203,6 +203,10 @@ impl Pool {
         self.slot(peer, lane, |slot| slot.open.clone())
     }
 
+    pub fn connections(&self) -> Vec<Arc<Node>> {
+        self.state.lock().unwrap().slots.values().flatten().filter_map(|slot| slot.open.clone()).collect()
+    }
+
     pub fn running_dial(&self, peer: &Peer, lane: usize) -> Option<Dial> {
         self.slot(peer, lane, |slot| slot.dial.clone())
     }

@@ -28,7 +28,7 @@ use crate::connection::liveness::Patience;
 use crate::connection::node::Node;
 use crate::connection::pool::Pool;
 use crate::connection::routes::Destination;
-use crate::connection::time_limit::TimeLimit;
+use crate::connection::time_limit::{PAUSE_MIN, TimeLimit};
 use crate::error::Error;
 use crate::explain::{self, RequestKind};
 use crate::fault::NodeError;
@@ -410,7 +410,12 @@ impl Retry {
         }
 
         let pause = self.backoff.pause(random());
-        sleep_until(self.limit.deadline().min(Instant::now() + pause)).await;
+        let wake_at = self.limit.deadline().min(Instant::now() + pause);
+        sleep_until(wake_at).await;
+        // The process may have been suspended.
+        if wake_at.elapsed() > PAUSE_MIN {
+            self.limit.excuse(Instant::now(), wake_at.elapsed());
+        }
         self.tried.clear();
         Ok(())
     }

@@ -165,6 +165,8 @@ async fn fetch_status(pool: &Arc<Pool>, peer: &Peer, deadline: Instant) -> Resul
                 pool.routes(|routes| routes.record_status(peer, &status));
                 return Ok(status);
             }
+            // The survey's time is over. The answer may only be waiting behind the data of a transfer.
+            Err(fault) if Instant::now() >= deadline => return Err(NodeError::Unreachable(fault.message)),
             Err(_) => pool.disconnect(&node),
         }
     }

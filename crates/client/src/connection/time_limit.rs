@@ -5,7 +5,8 @@
 //!
 //! Invariants, by which every request ends:
 //! - The bytes of an attempt that the node refused are no progress.
-//! - After `RESTARTS_MAX` restarts, only an attempt that gets further than all earlier ones makes progress.
+//! - After `RESTARTS_MAX` restarts, or once a live node has left the request unanswered, only an attempt that gets
+//!   further than all earlier ones makes progress.
 
 use std::time::Duration;
 
@@ -35,6 +36,8 @@ pub struct TimeLimit {
     position: u64,
     earlier_position: u64,
     restarts: u32,
+    /// Whether a live node has left the request unanswered since it last advanced.
+    is_stuck: bool,
 }
 
 impl TimeLimit {
@@ -53,6 +56,7 @@ impl TimeLimit {
             position: 0,
             earlier_position: 0,
             restarts: 0,
+            is_stuck: false,
         }
     }
 
@@ -88,6 +92,7 @@ impl TimeLimit {
     /// Records that the value has reached the other end up to `position`, which starts the time anew.
     pub fn advance(&mut self, now: Instant, position: u64) {
         self.position = position;
+        self.is_stuck = false;
         self.excuse(now, now - self.since);
     }
 
@@ -96,9 +101,16 @@ impl TimeLimit {
     pub fn excuse(&mut self, now: Instant, time: Duration) {
         let gap = now - std::mem::replace(&mut self.reported_at, now);
         let time = if gap > PAUSE_MIN { time.max(gap) } else { time };
-        if !self.is_hard && (self.restarts <= RESTARTS_MAX || self.position > self.earlier_position) {
+        let counts_resent = self.restarts <= RESTARTS_MAX && !self.is_stuck;
+        if !self.is_hard && (counts_resent || self.position > self.earlier_position) {
             self.since = now.min(self.since + time);
         }
+    }
+
+    /// Records that a live node has left the request unanswered, as it does when its disk hangs. The link is not
+    /// the cause then, so sending the same bytes again is no progress.
+    pub fn record_stuck(&mut self) {
+        self.is_stuck = true;
     }
 
     /// Ends a failed attempt, and returns whether it has made progress. `response` is the node's reason, or
@@ -164,6 +176,16 @@ mod tests {
         assert_eq!(ends_after(TimeLimit::stall, 100, |number| number, None), None);
         assert_eq!(ends_after(TimeLimit::stall, 100, |_| 7, None), Some(4 * 100 + 30));
         assert_eq!(ends_after(TimeLimit::stall, 100, |_| 0, Some(Reason::NotLeader)), Some(4 * 100 + 30));
+    }
+
+    #[test]
+    fn resending_to_a_hung_node_gains_no_time() {
+        let start = Instant::now();
+        let mut limit = TimeLimit::stall(start, TIME);
+        limit.record_stuck();
+        limit.begin_attempt(start + SECOND);
+        limit.excuse(start + 2 * SECOND, TIME);
+        assert_eq!(limit.deadline(), start + TIME);
     }
 
     #[test]

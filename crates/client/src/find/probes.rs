@@ -35,8 +35,8 @@ struct Probe {
     /// The dials whose results are not recorded yet.
     dials: BTreeMap<Peer, Dial>,
     failures: BTreeMap<Peer, NodeError>,
-    /// The first node that has answered for the cluster, which proves it.
-    node: Option<Arc<Node>>,
+    /// The nodes that have answered for the cluster, which proves it.
+    nodes: Vec<Arc<Node>>,
 }
 
 impl Probes {
@@ -56,14 +56,16 @@ impl Probes {
                 (id, peer, result)
             });
         }
-        self.clusters
-            .insert(id, Probe { cluster, login_applies, dials, failures: BTreeMap::new(), node: None });
+        self.clusters.insert(
+            id,
+            Probe { cluster, login_applies, dials, failures: BTreeMap::new(), nodes: Vec::new() },
+        );
     }
 
     /// Waits until each cluster is proven or has only overdue dials, but at most until `deadline`.
     pub async fn settle(&mut self, deadline: Instant) {
         let is_open = |probe: &Probe| {
-            probe.node.is_none() && probe.dials.values().any(|dial| !dial.is_overdue(DIAL_PATIENCE))
+            probe.nodes.is_empty() && probe.dials.values().any(|dial| !dial.is_overdue(DIAL_PATIENCE))
         };
         while self.clusters.values().any(is_open) {
             let check_at = deadline.min(Instant::now() + CHECK_PERIOD);
@@ -85,10 +87,18 @@ impl Probes {
         !self.results.is_empty()
     }
 
+    /// Whether an unfinished dial has reached a machine, and is still getting on.
+    fn is_connecting(&self) -> bool {
+        self.clusters
+            .values()
+            .flat_map(|probe| probe.dials.values())
+            .any(|dial| dial.is_connected() && !dial.is_overdue(DIAL_PATIENCE))
+    }
+
     /// Returns the proven clusters, each with the address that answered first in front.
     pub fn proven(&self) -> Vec<KnownCluster> {
         let proven = |probe: &Probe| {
-            let node = probe.node.as_ref()?;
+            let node = probe.nodes.first()?;
             let mut cluster = probe.cluster.clone();
             cluster.peers.sort_by_key(|peer| *peer != node.peer);
             Some(cluster)
@@ -96,14 +106,20 @@ impl Probes {
         self.clusters.values().filter_map(proven).collect()
     }
 
-    /// Returns the connection that has proven this cluster.
-    pub fn connection(&self, id: ClusterId) -> Option<Arc<Node>> {
-        self.clusters.get(&id)?.node.clone()
+    /// Returns the connections to this cluster's nodes. On a slow link, it waits a moment for the dials that are
+    /// nearly done, because one of them may lead to the leader.
+    pub async fn connections(mut self, id: ClusterId) -> Vec<Arc<Node>> {
+        let Some(first) = self.clusters.get(&id).and_then(|probe| probe.nodes.first()) else {
+            return Vec::new();
+        };
+        let deadline = Instant::now() + first.round_trip() / 2;
+        while self.is_connecting() && timeout_at(deadline, self.record_next()).await.is_ok() {}
+        self.clusters[&id].nodes.clone()
     }
 
     /// Returns the failures at the addresses of the clusters that are not proven.
     pub fn failures(&self) -> BTreeMap<Peer, NodeError> {
-        let unproven = self.clusters.values().filter(|probe| probe.node.is_none() && probe.login_applies);
+        let unproven = self.clusters.values().filter(|probe| probe.nodes.is_empty() && probe.login_applies);
         unproven.flat_map(|probe| probe.failures.clone()).collect()
     }
 
@@ -114,7 +130,7 @@ impl Probes {
 
         probe.dials.remove(&peer);
         match result {
-            Ok(node) if node.cluster().is_some() && probe.node.is_none() => probe.node = Some(node),
+            Ok(node) if node.cluster().is_some() => probe.nodes.push(node),
             Ok(_) => {}
             Err(failure) => drop(probe.failures.insert(peer, failure)),
         }

@@ -127,12 +127,11 @@ impl<'a> Uploader<'a> {
 
         // If the spool is stalled, do not write the address cache: it is usually on the same disk.
         self.spool.flush().await;
-        let client = connect_with(self.settings, !self.spool.is_stalled()).await?;
+        let client = connect_with(self.settings, !self.spool.is_stalled()).await?.for_transfer();
         // Check that the cluster serves reads. No picture's time should become final while the cluster is
         // away, because the nodes may have better clocks.
         client.get(self.folder).await?;
 
-        let client = client.for_transfer();
         self.client = Some((client.clone(), Instant::now()));
         self.clocks_asked_at = None;
         Ok(client)

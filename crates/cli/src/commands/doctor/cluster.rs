@@ -43,7 +43,8 @@ pub async fn examine(settings: &Settings, node: Option<&LocalNode>, time: Durati
         logins.iter().map(|login| format!("\"{}\", {}", login.cluster_name, login.grant())).collect();
     let login = (!logins.is_empty()).then(|| logins.join("; "));
 
-    let settings = Settings { timeout: Some(time), ..settings.clone() };
+    // The survey may use up its time, and must then still be able to say which nodes were silent.
+    let settings = Settings { timeout: Some(time * 2 / 3), ..settings.clone() };
     let settings = node.and_then(|node| settings_from_node(&settings, node)).unwrap_or(settings);
 
     let timeout_message = format!("the nodes do not answer within {:.1} s", time.as_secs_f32());

@@ -67,7 +67,7 @@ fn a_silent_connection_is_kept_through_a_drop_out_and_until_tcp_resumes() {
     assert_eq!(leaves_after(BRIEF, NEVER, silent), 30);
     assert_eq!(leaves_after(BRIEF, 8_000, silent), 8, "a small call is cheap to repeat");
     assert_eq!(leaves_after(Patience::Full, 8_000, silent), 17);
-    assert_eq!(leaves_after(Patience::Full, 20_000, silent), 25, "time is left for another attempt");
+    assert_eq!(leaves_after(Patience::Full, 20_000, silent), 28, "time is left for another attempt");
 }
 
 #[test]
