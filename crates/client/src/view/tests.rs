@@ -158,14 +158,27 @@ fn a_full_disk_degrades_and_says_what_is_refused() {
 }
 
 #[test]
-fn no_deletes_are_promised_while_the_quorum_needs_a_full_voter_without_its_snapshot() {
-    let mut leader = node(2, 3, 2);
-    lose_contact(&mut leader, 1);
-    leader.members[2].snapshot_under_way = true;
+fn cluster_is_unavailable_while_the_quorum_needs_a_voter_without_its_snapshot() {
     let full = StatusResponse { room_low: true, ..node(3, 3, 2) };
+    let mut too_small = node(3, 3, 2);
+    too_small.space.get_or_insert_default().snapshot_does_not_fit = true;
 
-    let verdict = format!("{:?}", ClusterView::of(&survey(vec![leader, full])).verdict);
-    assert!(verdict.contains("writes and deletes fail"), "{verdict}");
+    for (third, reason) in [
+        (full, "pi3 needs a snapshot, but is short of disk space"),
+        (too_small, "pi3 needs a snapshot, but is short of disk space"),
+        (node(3, 3, 2), "pi3 needs a snapshot"),
+    ] {
+        let mut leader = node(2, 3, 2);
+        leader.members[2].snapshot_under_way = true;
+        let all_on = ClusterView::of(&survey(vec![node(1, 3, 2), leader.clone(), third.clone()])).verdict;
+        assert!(!matches!(all_on, Verdict::Unavailable { .. }), "{all_on:?}");
+
+        lose_contact(&mut leader, 1);
+        let verdict = ClusterView::of(&survey(vec![leader, third])).verdict;
+        let Verdict::Unavailable { why } = verdict else { panic!("{verdict:?}") };
+        assert!(why[0].contains("writes and deletes fail"), "{why:?}");
+        assert_eq!(why[1..], ["pi1 does not answer", reason]);
+    }
 }
 
 #[test]

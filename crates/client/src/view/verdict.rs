@@ -54,8 +54,16 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
     if let Some(shortfall) = short_of_quorum(&halves, |voter| is_present(voter, leader)) {
         return unavailable(shortfall, faults);
     }
-    if short_of_quorum(&halves, |voter| is_present(voter, leader) && voter.disk_hangs().is_none()).is_some() {
+    let can_write = |voter: &MemberView| is_present(voter, leader) && voter.disk_hangs().is_none();
+    if short_of_quorum(&halves, can_write).is_some() {
         let why = "nothing can be written: fewer than a quorum of voters have a working disk";
+        return unavailable(why.into(), faults);
+    }
+
+    // A voter that needs a snapshot takes no entries, not even deletions.
+    if short_of_quorum(&halves, |voter| can_write(voter) && !voter.snapshot_under_way).is_some() {
+        faults.extend(faults_where(Condition::MemberBehind, &voters, missing_snapshot));
+        let why = "writes and deletes fail until more boards have caught up, so switch all boards on";
         return unavailable(why.into(), faults);
     }
 
@@ -163,6 +171,12 @@ fn lagging(voter: &MemberView, leader: &MemberView) -> Option<String> {
     is_present(voter, leader).then(|| format!("{} is {entries} entries behind", voter.label))
 }
 
+fn missing_snapshot(voter: &MemberView) -> Option<String> {
+    let does_not_fit = voter.status.as_ref()?.space.as_ref().is_some_and(|space| space.snapshot_does_not_fit);
+    let obstacle = if does_not_fit || voter.is_low_on_space() { ", but is short of disk space" } else { "" };
+    voter.snapshot_under_way.then(|| format!("{} needs a snapshot{obstacle}", voter.label))
+}
+
 fn alarm(member: &MemberView) -> Option<String> {
     let alarm = &member.status.as_ref()?.alarm;
     (!alarm.is_empty()).then(|| format!("{} raises an alarm: {alarm}", member.label))
@@ -200,16 +214,8 @@ fn low_space(voters: &[&MemberView], leader: &MemberView) -> Option<HealthFault>
     let refuses_values = leader.is_low_on_space() || with_space < quorum(voters.len());
     let names = labels.join(", ");
 
-    // A voter that needs a snapshot takes no entries, not even deletions.
-    let taking_entries =
-        voters.iter().filter(|voter| is_present(voter, leader) && !voter.snapshot_under_way).count();
-    let effect = if !refuses_values {
-        ""
-    } else if taking_entries < quorum(voters.len()) {
-        "; writes and deletes fail until more boards have caught up, so switch all boards on"
-    } else {
-        "; new values are refused until space is freed (deletes work)"
-    };
+    let effect =
+        if refuses_values { "; new values are refused until space is freed (deletes work)" } else { "" };
     Some(HealthFault {
         condition: Condition::DiskFull,
         node_ids,
