@@ -70,7 +70,7 @@ impl BackgroundScrub {
             if let Err(error) = self.verify_part(part, next_at).await {
                 log::warn!(error:%; "cannot read from the state which blobs to verify; trying again in an hour");
             } else {
-                if let Err(error) = self.verify_state(part == 0).await {
+                if let Err(error) = verify_state(&self.state, &self.damage, &self.data_dir, part == 0).await {
                     log::warn!(error:%; "the state could not be verified; trying again in an hour");
                 }
 
@@ -106,26 +106,37 @@ impl BackgroundScrub {
             }
         }
     }
+}
 
-    /// Reads records of the state for up to `STATE_TIME_MAX`, and saves where to resume. A new round starts
-    /// at the first record.
-    async fn verify_state(&self, is_new_round: bool) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-        let path = self.data_dir.join("scrub-state");
-        let saved = tokio::fs::read(&path).await.unwrap_or_default();
-        let mut start = if is_new_round { Vec::new() } else { saved.clone() };
+/// Reads records of the state for up to `STATE_TIME_MAX`, and saves where to resume. A new round starts at
+/// the first record. After a failure, the next call resumes at the step that failed.
+async fn verify_state(
+    state: &ActiveState,
+    damage: &Damage,
+    data_dir: &Path,
+    is_new_round: bool,
+) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let path = data_dir.join("scrub-state");
+    let saved = tokio::fs::read(&path).await.unwrap_or_default();
+    let mut start = if is_new_round { Vec::new() } else { saved.clone() };
 
-        let deadline = Instant::now() + STATE_TIME_MAX;
-        while start != STATE_END && Instant::now() < deadline {
-            let step = database::step(&self.state, &self.damage, start).await?;
-            start = step.next.unwrap_or(STATE_END.to_vec());
-            sleep(pause_after(step.bytes)).await;
+    let deadline = Instant::now() + STATE_TIME_MAX;
+    let mut result = Ok(());
+    while result.is_ok() && start != STATE_END && Instant::now() < deadline {
+        match database::step(state, damage, start.clone()).await {
+            Ok(step) => {
+                start = step.next.unwrap_or(STATE_END.to_vec());
+                sleep(pause_after(step.bytes)).await;
+            }
+            Err(error) => result = Err(error.into()),
         }
-
-        if start != saved {
-            tokio::fs::write(&path, start).await?;
-        }
-        Ok(())
     }
+
+    // Save after a failure too, because the file may still hold the previous round's `STATE_END`.
+    if start != saved {
+        result = result.and(tokio::fs::write(&path, start).await.map_err(Into::into));
+    }
+    result
 }
 
 /// Returns the last hash before those that begin with the byte `part`; `None` for the first part.
@@ -155,7 +166,26 @@ fn write_position(path: &Path, part: u8) -> std::io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use storage::MemState;
+
     use super::*;
+    use crate::integrity::scrub::unreadable_state::UnreadableState;
+
+    #[tokio::test]
+    async fn a_round_reads_the_state_until_that_succeeds() {
+        let dir = tempfile::tempdir().unwrap();
+        let intact = ActiveState::new(Arc::new(MemState::default()));
+        let unreadable = ActiveState::new(Arc::new(UnreadableState));
+        let damage = Damage::default();
+        let verify = |state, is_new_round| verify_state(state, &damage, dir.path(), is_new_round);
+        verify(&intact, true).await.unwrap();
+
+        verify(&unreadable, true).await.unwrap_err();
+        verify(&unreadable, false).await.expect_err("the state is read again");
+
+        verify(&intact, false).await.unwrap();
+        verify(&unreadable, false).await.expect("this round has nothing left to read");
+    }
 
     #[test]
     fn a_board_that_is_off_for_half_of_each_day_reads_everything_within_a_month() {

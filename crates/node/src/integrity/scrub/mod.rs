@@ -11,6 +11,8 @@ mod check;
 mod database;
 mod on_demand;
 mod progress;
+#[cfg(test)]
+pub(super) mod unreadable_state;
 
 pub use background::BackgroundScrub;
 pub use check::BlobChecker;

@@ -9,27 +9,24 @@
 //! restart.
 
 mod fetch;
+mod lost_files;
 mod owners;
 
 use std::{collections::BTreeSet, fs, path::Path, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use replica::state::ValueRecord;
-use storage::{Error, Scan};
+use storage::Error;
 use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{Node, events};
 
 pub use fetch::{PeerFallback, serve_copy};
+pub use lost_files::watch_for_lost_files;
 
 const FILE: &str = "damaged-values";
 /// Pause before peers are asked again for values that none of them had.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// Pause between two checks that all files of the database exist.
-const FILE_CHECK_PAUSE: Duration = Duration::from_secs(60);
-/// The limits of one page in the scan for the values of lost files.
-const SEARCH_ITEMS: usize = 1_024;
-const SEARCH_BYTES: usize = 1 << 20;
 
 /// Repairs damaged values as they are recorded, and retries those without a copy. Runs as long as the node.
 pub async fn repair_damaged_values(node: Arc<Node>) {
@@ -46,47 +43,6 @@ pub async fn repair_damaged_values(node: Arc<Node>) {
         // The blob fetcher reports this node as complete only while no repair is pending.
         node.blobs.inventory.wakes_fetcher.notify_one();
     }
-}
-
-/// Reads all records when a file with values has vanished, which records those values for repair. Runs as
-/// long as the node.
-pub async fn watch_for_lost_files(node: Arc<Node>) {
-    while !node.is_stopping() {
-        let search_node = node.clone();
-        let _ = spawn_blocking(move || search_lost_files(&search_node)).await;
-        let _ = timeout(FILE_CHECK_PAUSE, node.damage.found_lost_file.notified()).await;
-    }
-}
-
-/// Records the values of newly lost files as damaged, and marks the files as searched, even if the scan
-/// fails.
-fn search_lost_files(node: &Node) {
-    node.damage.record_lost_files(node.state.get().lost_files());
-    let files = node.damage.unsearched_files();
-    if files.is_empty() {
-        return;
-    }
-
-    log::warn!(message_id = events::VALUES_DAMAGED, files = files.len(); "files of the database are lost");
-    if let Err(error) = read_all(node) {
-        log::warn!(error:%; "cannot find out which values were in the lost files");
-    }
-    node.damage.lost_files.lock().unwrap().extend(files.into_iter().map(|file| (file, true)));
-}
-
-/// Reads every record, only so that the state's fallback records the damaged ones.
-fn read_all(node: &Node) -> Result<(), Error> {
-    let mut start = Vec::new();
-    while !node.is_stopping() {
-        let scan = Scan { start, end: None, max_items: SEARCH_ITEMS, max_bytes: SEARCH_BYTES };
-        let last = match node.state.get().scan(&scan) {
-            Err(Error::DamagedValue { key, .. }) => Some(key),
-            page => page?.pop().map(|(key, _)| key),
-        };
-        let Some(last) = last else { break };
-        start = [&last[..], &[0]].concat();
-    }
-    Ok(())
 }
 
 /// Tries once to repair each value that is known to be damaged.
