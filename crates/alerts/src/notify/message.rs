@@ -35,6 +35,14 @@ pub fn past_outage_text(board: &str, resolved: &str) -> String {
     )
 }
 
+/// Returns the text of an alert that its sender would forget in a restart.
+pub fn unrecorded_text(message: &str) -> String {
+    format!(
+        "{message} The board cannot record this alert on its disk, so no `resolved` may follow: check with \
+         `sudo rusty-kv alerts`."
+    )
+}
+
 pub fn reminder_text(message: &str) -> String {
     format!("Still not resolved: {message}")
 }

@@ -16,6 +16,7 @@ mod http;
 mod message;
 mod past_outage;
 mod plan;
+mod progress_file;
 mod progress_store;
 #[cfg(test)]
 mod properties;

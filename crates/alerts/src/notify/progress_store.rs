@@ -1,14 +1,8 @@
 //! Where a receiver's [`Progress`] is kept: in the replicated state, or, for alerts that are sent while the
 //! log does not work, in a file on the board that sends them.
 
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
-use atomic_file::{FileSync, MODE_DEFAULT, Options, replace_file, sync_parent};
 use node::{
     Error, Node,
     membership::features::leader_changed,
@@ -16,15 +10,15 @@ use node::{
 };
 use raft::Term;
 use replica::{
-    Command, Operation, WallTime,
-    state::{self, NotifyChange, ObjectOutcome, Outcome, Progress, Receiver},
+    Command, Operation,
+    state::{self, Notification, NotifyChange, ObjectOutcome, Outcome, Progress, Receiver, ReceiverFormat},
 };
 use tokio::{
     task::{JoinHandle, spawn_blocking},
     time::timeout,
 };
 
-use super::plan::is_announced;
+use super::{plan::is_announced, progress_file::ProgressFile};
 
 /// How long a notification waits for the file to be written. After that, it is sent anyway.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,6 +30,9 @@ pub trait ProgressStore {
 
     /// Replaces the progress of `loaded`, which is the result of the last `load`.
     async fn store(&mut self, loaded: &Receiver, progress: Progress) -> Result<(), Error>;
+
+    /// Whether a notification of the outbox would be remembered after a power cut.
+    fn is_durable(&self, notification: &Notification) -> bool;
 }
 
 /// The progress of the receiver `id` in the replicated state. Loading succeeds only while this node leads in
@@ -64,33 +61,45 @@ impl ProgressStore for ReplicatedProgress<'_> {
             _ => Err(receiver_changed()),
         }
     }
+
+    fn is_durable(&self, _: &Notification) -> bool {
+        true
+    }
 }
 
 /// The progress of the notifications that this board sends by itself, kept in memory and in a file.
 ///
-/// The file exists only from an announcement until its end is delivered. If the disk fails or hangs, the
-/// memory suffices until the next restart.
+/// If the disk fails or hangs, the memory suffices until the next restart. A failed write is repeated in every
+/// round.
 pub struct LocalProgress {
-    path: PathBuf,
+    file: ProgressFile,
     /// The receiver, with the local progress in place of the replicated one.
     receiver: Receiver,
-    /// False while the progress has a change whose write has not been started.
-    is_saved: bool,
-    /// The latest write to the file. Only one runs at a time, so that they stay in order.
-    saving: Option<JoinHandle<()>>,
+    /// The progress that the file is known to hold.
+    durable: Progress,
+    file_state: FileState,
+    /// The running write, which returns the progress that the file then holds. Only one runs at a time, so
+    /// that they stay in order.
+    saving: Option<JoinHandle<io::Result<Progress>>>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum FileState {
+    /// The file may not be allocated yet.
+    Unchecked,
+    Ready,
+    /// The last attempt to allocate or write the file has failed.
+    Failing,
 }
 
 impl LocalProgress {
     /// Loads the receiver's file. The progress starts empty if the file is missing or damaged.
-    pub async fn open(node: &Node, receiver: Receiver) -> LocalProgress {
-        let path = node.config().data_dir.join(format!("no-quorum-{}", receiver.id));
-        let file = path.clone();
-        let bytes = spawn_blocking(move || fs::read(file).ok()).await.ok().flatten();
-        let saved = bytes.and_then(|bytes| serde_json::from_slice::<(WallTime, Progress)>(&bytes).ok());
-        // The board may have belonged to another cluster, which had a receiver with the same id.
-        let progress =
-            saved.filter(|saved| saved.0 == receiver.added).map(|saved| saved.1).unwrap_or_default();
-        LocalProgress { path, receiver: Receiver { progress, ..receiver }, is_saved: true, saving: None }
+    pub async fn open(data_dir: &Path, receiver: Receiver) -> LocalProgress {
+        let file = ProgressFile::new(data_dir, receiver.id, receiver.added);
+        let reader = file.clone();
+        let durable = spawn_blocking(move || reader.read()).await.ok().flatten().unwrap_or_default();
+        let receiver = Receiver { progress: durable.clone(), ..receiver };
+        LocalProgress { file, receiver, durable, file_state: FileState::Unchecked, saving: None }
     }
 
     pub fn progress(&self) -> &Progress {
@@ -106,27 +115,65 @@ impl LocalProgress {
         self.save(progress).await;
     }
 
-    /// Sets the progress, and writes it to the file if it has changed, waiting at most `SAVE_TIMEOUT`. While
+    /// Deletes the file of a receiver that was removed.
+    pub async fn remove(self) {
+        if let Some(saving) = self.saving {
+            let _ = saving.await;
+        }
+        if let Ok(Err(error)) = spawn_blocking(move || self.file.remove()).await {
+            log::warn!(receiver = self.receiver.id, error:%; "cannot delete the file of a removed receiver");
+        }
+    }
+
+    /// Sets the progress, and allocates or writes the file as needed, waiting at most `SAVE_TIMEOUT`. While
     /// an earlier write is still running, the change is left for a later call.
-    pub async fn save(&mut self, progress: Progress) {
-        self.is_saved &= progress == self.receiver.progress;
-        self.receiver.progress = progress;
-        if self.is_saved || self.saving.as_ref().is_some_and(|saving| !saving.is_finished()) {
+    async fn save(&mut self, progress: Progress) {
+        self.receiver.progress = progress.clone();
+        if self.saving.as_ref().is_some_and(|saving| !saving.is_finished()) {
+            return;
+        }
+        self.await_write().await;
+
+        let has_changed = progress != self.durable;
+        let gets_alerts = self.receiver.settings.format != ReceiverFormat::Heartbeat;
+        let needs_allocation = gets_alerts && self.file_state != FileState::Ready;
+        if !has_changed && !needs_allocation {
             return;
         }
 
-        let Receiver { id, added, ref progress, .. } = self.receiver;
-        let is_idle = progress.announced.is_empty() && progress.outbox.is_empty();
-        let bytes = (!is_idle).then(|| serde_json::to_vec(&(added, progress)).expect("it is plain data"));
-        let path = self.path.clone();
-
-        self.is_saved = true;
-        let saving = self.saving.insert(spawn_blocking(move || {
-            if let Err(error) = replace_or_remove(&path, bytes) {
-                log::warn!(receiver = id, error:%; "cannot record a notification that this board sends by itself");
+        let file = self.file.clone();
+        self.saving = Some(spawn_blocking(move || {
+            if has_changed {
+                file.write(&progress)?;
+            } else {
+                file.allocate()?;
             }
+            Ok(progress)
         }));
-        let _ = timeout(SAVE_TIMEOUT, saving).await;
+        self.await_write().await;
+    }
+
+    /// Waits at most `SAVE_TIMEOUT` for the running write, if any, and records its result.
+    async fn await_write(&mut self) {
+        let Some(saving) = &mut self.saving else { return };
+        let Ok(result) = timeout(SAVE_TIMEOUT, saving).await else { return };
+        self.saving = None;
+
+        match result.unwrap_or_else(|error| Err(error.into())) {
+            Ok(progress) => {
+                self.durable = progress;
+                self.file_state = FileState::Ready;
+            }
+            Err(error) => {
+                if self.file_state != FileState::Failing {
+                    log::warn!(
+                        receiver = self.receiver.id, error:%;
+                        "cannot record the notifications that this board sends by itself; retrying"
+                    );
+                }
+                self.file_state = FileState::Failing;
+            }
+        }
     }
 }
 
@@ -139,31 +186,56 @@ impl ProgressStore for LocalProgress {
         self.save(progress).await;
         Ok(())
     }
+
+    fn is_durable(&self, notification: &Notification) -> bool {
+        notification.number <= self.durable.enqueued
+    }
 }
 
 fn receiver_changed() -> Error {
     node::error::not_executed(proto::v1::Reason::Changed, "the receiver was changed or removed")
 }
 
-/// Replaces the file atomically, or removes it if `bytes` is `None`. Both are synced, because the next event
-/// may well be a power cut.
-fn replace_or_remove(path: &Path, bytes: Option<Vec<u8>>) -> io::Result<()> {
-    match bytes {
-        None if !path.exists() => Ok(()),
-        None => {
-            fs::remove_file(path)?;
-            sync_parent(path)
+#[cfg(test)]
+mod tests {
+    use replica::state::ReceiverSettings;
+    use storage::testing::Scratch;
+
+    use super::*;
+    use crate::notify::message::test_notification;
+
+    /// Runs the part of a round that saves the progress, and waits for the disk however slow it is.
+    async fn run_round(local: &mut LocalProgress, receiver: &Receiver) {
+        local.follow(receiver).await;
+        while local.saving.is_some() {
+            local.await_write().await;
         }
-        Some(bytes) => {
-            let temporary = path.with_extension("new");
-            let options = Options {
-                temporary: &temporary,
-                mode: MODE_DEFAULT,
-                owner: None,
-                sync_file: FileSync::All,
-                sync_directory: true,
-            };
-            Ok(replace_file(path, &bytes, options)?)
-        }
+    }
+
+    #[tokio::test]
+    async fn notification_becomes_durable_once_the_disk_works_again() {
+        let scratch = Scratch::create();
+        let data_dir = scratch.join("missing");
+        let settings =
+            ReceiverSettings { url: "http://localhost/".into(), format: ReceiverFormat::Json, after_s: 0 };
+        let receiver = Receiver {
+            id: 1,
+            version: 1,
+            added: node::clock::now(),
+            settings,
+            progress: Progress::default(),
+        };
+        let alarm = Notification { number: 1, ..test_notification("home", 0) };
+        let progress = Progress { outbox: vec![alarm.clone()], enqueued: 1, ..Progress::default() };
+
+        let mut local = LocalProgress::open(&data_dir, receiver.clone()).await;
+        local.save(progress.clone()).await;
+        run_round(&mut local, &receiver).await;
+        assert!(!local.is_durable(&alarm));
+
+        std::fs::create_dir(&data_dir).unwrap();
+        run_round(&mut local, &receiver).await;
+        assert!(local.is_durable(&alarm));
+        assert_eq!(LocalProgress::open(&data_dir, receiver).await.progress(), &progress);
     }
 }

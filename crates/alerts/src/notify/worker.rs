@@ -14,7 +14,7 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     http::{is_reachable, send},
-    message::{absent_board_text, is_for_people, payload},
+    message::{absent_board_text, is_for_people, payload, unrecorded_text},
     past_outage::{self, Connectivity},
     plan::{ActiveAlert, NotificationPlanner, Observation, enqueue, is_announced},
     progress_store::{LocalProgress, ProgressStore, ReplicatedProgress},
@@ -52,8 +52,8 @@ pub struct NotifyRound {
     pub reports_lost_quorum: bool,
 }
 
-/// Handles the rounds for one receiver until the channel closes, which means that the receiver was removed.
-/// `started_at` is when the node started.
+/// Handles the rounds for one receiver until the channel closes, because the receiver was removed or the
+/// node stops. `started_at` is when the node started.
 pub async fn work(
     node: Arc<Node>,
     receiver: Receiver,
@@ -61,7 +61,7 @@ pub async fn work(
     mut rounds: watch::Receiver<Option<(NotifyRound, Receiver)>>,
 ) {
     let id = receiver.id;
-    let mut local = LocalProgress::open(&node, receiver).await;
+    let mut local = LocalProgress::open(&node.config().data_dir, receiver).await;
     let new_sender = || OutboxSender {
         node: node.clone(),
         started_at,
@@ -121,8 +121,9 @@ pub async fn work(
         }
     }
 
-    // Saving an empty progress deletes the removed receiver's file.
-    local.save(Progress::default()).await;
+    if !node.is_stopping() {
+        local.remove().await;
+    }
 }
 
 /// Feeds and drains one outbox.
@@ -241,7 +242,12 @@ impl OutboxSender {
             if past_outage::is_alarm(next) && !self.may_send_alarm(&settings.url, round).await {
                 return Ok(());
             }
-            let content = payload(settings, self.node.config().cluster_name.as_str(), next);
+
+            let mut next = next.clone();
+            if next.is_firing && !progress_store.is_durable(&next) {
+                next.message = unrecorded_text(&next.message);
+            }
+            let content = payload(settings, self.node.config().cluster_name.as_str(), &next);
             let result = send(&settings.url, content).await;
             self.attempts.record_result(next.number, result, self.started_at.elapsed(), clock::now());
         }

@@ -7,7 +7,7 @@ mod refusals;
 
 use std::future::ready;
 
-use e2e::{Cluster, Discovery, client_command, eventually, expect_exit};
+use e2e::{Cluster, Discovery, Node, client_command, eventually, expect_exit};
 use serde_json::Value;
 
 use receivers::{Ntfy, SECRET, Webhook};
@@ -53,6 +53,18 @@ async fn expect(hook: &Webhook, seen: &mut usize, messages: &[&str]) {
         "{messages:?}: {all:?}"
     );
     *seen = end;
+}
+
+/// Returns the file in which the node records what it has sent to a receiver by itself; empty if it is missing.
+fn sent_alerts(node: &Node, receiver: u64) -> String {
+    std::fs::read_to_string(node.data_dir().join(format!("sent-alerts-{receiver}"))).unwrap_or_default()
+}
+
+/// Waits until the node has recorded that its own message was delivered. If it is killed earlier, the message
+/// may be repeated.
+async fn delivery_recorded(node: &Node, receiver: u64) {
+    let record = || ready(sent_alerts(node, receiver).split(['\n', '\0']).next().unwrap().to_owned());
+    eventually(20, "the delivery is recorded", record, |record| record.contains(r#""outbox":[]"#)).await;
 }
 
 fn assert_clean_logs(cluster: &Cluster) {
@@ -105,10 +117,9 @@ async fn ntfy_and_webhook_get_the_expected_messages() {
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
     expect(&hook, seen, &[&format!("firing no-quorum {name}")]).await;
-    let read = |id: u64| std::fs::read_to_string(cluster.nodes[0].data_dir().join(format!("no-quorum-{id}")));
-    let files = || ready([1, 2].map(|id| read(id).unwrap_or_default()));
-    let are_delivered = |files: &[String; 2]| files.iter().all(|text| text.contains(r#""outbox":[]"#));
-    eventually(20, "both deliveries are recorded", files, are_delivered).await;
+    for receiver in [1, 2] {
+        delivery_recorded(&cluster.nodes[0], receiver).await;
+    }
     cluster.nodes[0].kill();
     cluster.start();
     expect(&hook, seen, &[&format!("resolved no-quorum {name}")]).await;

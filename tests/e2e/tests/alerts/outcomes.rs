@@ -5,7 +5,11 @@ use std::{future::ready, time::Duration};
 
 use e2e::{Cluster, Discovery, SmallDisk, eventually, web::Request};
 
-use super::{AFTER, drained, expect, formed, receivers::Webhook, summaries};
+use super::{
+    AFTER, delivery_recorded, drained, expect, formed,
+    receivers::{Webhook, is_unrecorded},
+    sent_alerts, summaries,
+};
 
 /// Starts a cluster of one board on a small disk, which reports to the webhook.
 async fn single_board(test: &str, hook: &Webhook) -> (Cluster, SmallDisk) {
@@ -79,6 +83,9 @@ async fn board_whose_disk_hangs_sends_that_alert() {
     let frozen = disk.freeze();
     cluster.cli(&["--timeout", "2s", "set", "key", "x"], 4);
     wait_for(&hook, "firing disk-slow").await;
+    let bodies = hook.accepted();
+    assert!(!is_unrecorded(&bodies[0]), "{bodies:?}");
+    assert!(bodies.iter().any(|body| body["alert"] == "disk-slow" && is_unrecorded(body)), "{bodies:?}");
 
     drop(frozen);
     wait_for(&hook, "resolved disk-slow").await;
@@ -103,6 +110,45 @@ async fn lost_quorum_is_resolved_although_its_sender_has_died() {
     cluster.nodes[2].start();
     let down = format!("firing board-down {}", cluster.nodes[0].name);
     expect(&hook, seen, &[&format!("resolved no-quorum {name}"), &down]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn lost_quorum_that_was_sent_from_a_full_disk_is_resolved_after_a_restart() {
+    let mut cluster = Cluster::new("alerts-full", 3, Discovery::Peers);
+    let disk = SmallDisk::mount(cluster.path(), "disk", 320 << 20);
+    cluster.nodes[0].set_data_dir(&disk.path().join("data"));
+    let mut cluster = formed(cluster).await;
+    let hook = Webhook::start(Some(200));
+    cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
+    let file_bytes = || ready(sent_alerts(&cluster.nodes[0], 1).len());
+    eventually(60, "the record is allocated", file_bytes, |bytes| *bytes == 128 << 10).await;
+
+    cluster.converged().await;
+    cluster.nodes[1].kill();
+    cluster.nodes[2].kill();
+    // Keep filling, because the node releases its reserve.
+    let other_program = async {
+        loop {
+            disk.fill_but(1 << 20);
+            disk.fill();
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let alarm = async {
+        wait_for(&hook, "firing no-quorum").await;
+        delivery_recorded(&cluster.nodes[0], 1).await;
+    };
+    tokio::select! {
+        () = other_program => {}
+        () = alarm => {}
+    }
+    assert_eq!(cluster.nodes[0].count_logged("cannot record the notifications"), 0);
+
+    cluster.nodes[0].kill();
+    disk.free_up();
+    cluster.start();
+    wait_for(&hook, "resolved no-quorum").await;
 }
 
 #[test]

@@ -172,3 +172,8 @@ impl Drop for Ntfy {
         let _ = self.process.wait();
     }
 }
+
+/// Whether a webhook's message warns that its sender could not record the alert, and may never resolve it.
+pub fn is_unrecorded(body: &Value) -> bool {
+    body["message"].as_str().unwrap().contains("no `resolved` may follow")
+}

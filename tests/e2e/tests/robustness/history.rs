@@ -98,6 +98,8 @@ pub struct Notification {
     pub subject: String,
     pub is_firing: bool,
     pub is_critical: bool,
+    /// Whether the message says that no `resolved` may follow, because its sender could not record it.
+    pub is_unrecorded: bool,
 }
 
 impl Span {

@@ -15,7 +15,7 @@ use super::board::Board;
 use super::history::{Notification, Recorder};
 use super::plan::BOARDS;
 use super::workload::CAMERAS;
-use crate::alerts::receivers::Webhook;
+use crate::alerts::receivers::{Webhook, is_unrecorded};
 
 pub const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
 pub const LOW_MARK_BYTES: u64 = 16 << 20;
@@ -142,7 +142,15 @@ impl Site {
         for body in self.webhook.accepted().split_off(history.notifications.len()) {
             let [alert, subject] = ["alert", "subject"].map(|field| body[field].as_str().unwrap().to_owned());
             let (is_firing, is_critical) = (body["state"] == "firing", body["severity"] == "critical");
-            history.notifications.push(Notification { at, alert, subject, is_firing, is_critical });
+            let is_unrecorded = is_unrecorded(&body);
+            history.notifications.push(Notification {
+                at,
+                alert,
+                subject,
+                is_firing,
+                is_critical,
+                is_unrecorded,
+            });
         }
     }
 }

@@ -16,7 +16,8 @@ pub fn timeline(history: &History, began: SystemTime) -> String {
     events.extend(history.heartbeats.iter().map(|at| (*at, "heartbeat".into())));
     for sent in &history.notifications {
         let state = if sent.is_firing { "firing" } else { "resolved" };
-        events.push((sent.at, format!("webhook: {} {} {state}", sent.alert, sent.subject)));
+        let remark = if sent.is_unrecorded { " (unrecorded)" } else { "" };
+        events.push((sent.at, format!("webhook: {} {} {state}{remark}", sent.alert, sent.subject)));
     }
 
     for camera in CAMERAS {

@@ -59,6 +59,6 @@ mod examples {
 
     pub fn notification(at: u64, alert: &str, is_firing: bool, is_critical: bool) -> Notification {
         let (at, alert, subject) = (Time::from_secs(at), alert.into(), "node1".into());
-        Notification { at, alert, subject, is_firing, is_critical }
+        Notification { at, alert, subject, is_firing, is_critical, is_unrecorded: false }
     }
 }

@@ -33,7 +33,7 @@ pub fn outstanding(history: &History) -> Vec<String> {
     }
 
     let is_open = |span: &Span| (span.from..span.to).contains(&history.observed.to);
-    for (sent, span) in history.announced().filter(|(_, span)| is_open(span)) {
+    for (sent, span) in history.announced().filter(|(sent, span)| is_open(span) && !sent.is_unrecorded) {
         if !status.alerts.contains(&(sent.alert.clone(), sent.subject.clone())) {
             let at = span.from.as_secs();
             wrong.push(format!("{} {}, sent at {at} s, was never resolved", sent.alert, sent.subject));
@@ -57,6 +57,7 @@ pub fn unequal_states(status: &Status) -> Option<String> {
 mod tests {
     use super::super::examples::{notification, with_outage};
     use super::*;
+    use crate::robustness::history::Notification;
     use crate::robustness::status::Member;
 
     fn violations(change: impl FnOnce(&mut History)) -> usize {
@@ -93,5 +94,13 @@ mod tests {
         assert_eq!(violations(|h| h.notifications = vec![sent(1, true), sent(2, true), sent(3, false)]), 0);
         assert_eq!(violations(|h| h.notifications = vec![sent(1, true), sent(2, false), sent(3, true)]), 1);
         assert_eq!(violations(|h| h.notifications = vec![sent(601, true)]), 0, "the final reads find damage");
+    }
+
+    #[test]
+    fn only_a_message_that_says_so_may_stay_unresolved() {
+        let recorded = |at| notification(at, "no-quorum", true, true);
+        let unrecorded = |at| Notification { is_unrecorded: true, ..recorded(at) };
+        assert_eq!(violations(|h| h.notifications = vec![unrecorded(1)]), 0);
+        assert_eq!(violations(|h| h.notifications = vec![recorded(1), unrecorded(2), recorded(3)]), 2);
     }
 }
