@@ -35,6 +35,8 @@ fn survivor() -> Fake {
     let survivor = leader();
     let mut identity = survivor.state.identity.lock().unwrap();
     identity.set_role(Role::Candidate);
+    identity.node_id = 0xaa;
+    identity.members[0].node_id = 0xaa;
     identity.leader_id = 0;
     identity.last_index = 40;
     identity.applied_index = 42;
@@ -68,7 +70,7 @@ fn create_data_dir(user: &User, last_index: u64, address: &str) -> String {
     let cluster = "ab".repeat(16);
     format!(
         "data_dir = '{dir}'\nnode_name = 'pi2'\nnode_id = '{PI2:016x}'\ncluster_name = 'attic'\ncluster_id = \
-         '{cluster}'\nlast_index = {last_index}"
+         '{cluster}'\nlast_index = {last_index}\nreach_term = 3\nreach_index = {last_index}"
     )
 }
 
@@ -93,7 +95,7 @@ fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
 
     let (stdout, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), 0);
     assert_eq!(String::from_utf8(stdout).unwrap(), "did: --recover-accept-loss attic --data-dir my data\n");
-    assert!(stderr.contains("42, this machine (stopped)"), "{stderr}");
+    assert!(stderr.contains("42@3, this machine (stopped)"), "{stderr}");
     assert!(stderr.contains("only these nodes hold is lost, acknowledged or not: pi3\n"), "{stderr}");
     assert!(stderr.contains("No reachable node holds more"), "{stderr}");
     assert!(stderr.contains("Revocations that this node has missed are lost"), "{stderr}");
@@ -109,7 +111,7 @@ fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
     assert!(stderr.contains("that is not the cluster's name (it is called attic)"), "{stderr}");
 
     let (_, stderr) = expect(run_recover(&program, &user, &survivor.addr, &[]), 2);
-    assert!(stderr.contains("LAST INDEX") && stderr.contains("add --yes"), "{stderr}");
+    assert!(stderr.contains("REACH") && stderr.contains("add --yes"), "{stderr}");
 }
 
 #[test]
@@ -118,10 +120,78 @@ fn a_node_that_holds_less_than_another_is_recovered_only_on_demand() {
     let program = install_with_description(&user, &create_data_dir(&user, 41, "127.0.0.1:1"));
     let (stdout, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), 5);
     assert!(
-        stdout.is_empty() && stderr.contains("pi1 has a longer log (42) than the node of this machine (41)"),
+        stdout.is_empty()
+            && stderr.contains("pi1 has a longer log (42) than the node of this machine (41@3)"),
         "{stderr}"
     );
     expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic", "--even-if-behind"]), 0);
+}
+
+#[test]
+fn the_term_counts_before_the_index() {
+    let (user, survivor) = (User::new("term"), survivor());
+    let program = install_with_description(&user, &create_data_dir(&user, 42, "127.0.0.1:1"));
+    for (term, index, code) in [(2, 900, 0), (4, 7, 5), (3, 43, 5), (3, 42, 0)] {
+        let mut identity = survivor.state.identity.lock().unwrap();
+        identity.reach_term = Some(term);
+        identity.reach_index = Some(index);
+        drop(identity);
+        expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), code);
+    }
+}
+
+#[test]
+fn an_unknown_reach_is_never_taken_for_enough() {
+    let (user, survivor) = (User::new("unknown"), survivor());
+    let intact = create_data_dir(&user, 42, "127.0.0.1:1");
+    let assert_refused = |reach: &str, message: &str, code_if_forced| {
+        let program = install_with_description(&user, &intact.replace("reach_index = 42", reach));
+        let (stdout, stderr) = expect(run_recover(&program, &user, &survivor.addr, &["--yes", "attic"]), 5);
+        assert!(
+            stdout.is_empty() && stderr.contains(message) && !stderr.contains("No reachable"),
+            "{stderr}"
+        );
+        expect(
+            run_recover(&program, &user, &survivor.addr, &["--yes", "attic", "--even-if-behind"]),
+            code_if_forced,
+        );
+    };
+
+    assert_refused("", "recover on pi1; or add --even-if-behind", 0);
+    assert_refused("reaches_nowhere = true", "reaches nowhere", 0);
+    assert_refused("reach_index = 42\nrecovery_lost_values = 2", "lacks 2 values that pi1 may have", 0);
+    assert_refused("recovery_obstacle = 'no database'", "my data/blobs/", 5);
+    survivor.state.identity.lock().unwrap().database_damaged = true;
+    assert_refused("reach_index = 42", "unknown how far the data of pi1 reaches", 0);
+}
+
+#[test]
+fn a_member_that_turns_us_away_blocks_but_a_blank_card_does_not() {
+    let (user, other) = (User::new("away"), another_cluster("attic"));
+    let program = install_with_description(&user, &create_data_dir(&user, 42, &other.addr));
+    let (_, stderr) =
+        expect(run_recover(&program, &user, "127.0.0.1:1", &["--yes", "attic", "--even-if-behind"]), 5);
+    assert!(stderr.contains("recover there, or switch it off"), "{stderr}");
+
+    let mut identity = other.state.identity.lock().unwrap();
+    identity.node_id += 1;
+    identity.cluster_id.clear();
+    identity.cluster_name = "rusty-kv".into();
+    identity.members.clear();
+    drop(identity);
+    expect(run_recover(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 0);
+}
+
+#[test]
+fn a_member_that_hangs_up_is_not_taken_for_dead() {
+    let user = User::new("hangs-up");
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+
+    let program = install_with_description(&user, &create_data_dir(&user, 42, &address));
+    let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 5);
+    assert!(stderr.contains("recover there, or switch it off"), "{stderr}");
 }
 
 #[test]
@@ -142,13 +212,13 @@ fn running_node_and_missing_directory_fail_first() {
     let user = User::new("runs");
     let program = install_with_description(&user, "data_dir = '/d'\ntrouble = 'in_use'\nmessage = 'locked'");
     let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 7);
-    assert!(stderr.contains("there is no directory my data") && !stderr.contains("LAST INDEX"), "{stderr}");
+    assert!(stderr.contains("there is no directory my data") && !stderr.contains("REACH"), "{stderr}");
     let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &[]), 2);
     assert!(stderr.contains("there is no directory my data") && stderr.contains("--data-dir"), "{stderr}");
 
     std::fs::create_dir(user.home.join("my data")).unwrap();
     let (_, stderr) = expect(run_recover(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 3);
-    assert!(stderr.contains("/d is in use") && !stderr.contains("LAST INDEX"), "{stderr}");
+    assert!(stderr.contains("/d is in use") && !stderr.contains("REACH"), "{stderr}");
 }
 
 #[test]
@@ -176,6 +246,7 @@ fn a_recovery_shows_what_is_left_and_hands_over_to_the_node() {
             "cluster",
             "recover",
             "--accept-loss",
+            "--even-if-behind",
             "--yes",
             name,
             "--data-dir",
@@ -201,8 +272,8 @@ fn a_recovery_shows_what_is_left_and_hands_over_to_the_node() {
         "42",
         "does not answer",
         "only these nodes hold is lost, acknowledged or not: pi2, pi3 (one of them may be the node of this machine",
-        "this machine (stopped)",
-        "is unknown: compare it yourself",
+        "unknown, this machine (stopped)",
+        "Do this on the node that reaches furthest: pi1",
     ] {
         assert!(stderr.contains(part), "{part}: {stderr}");
     }

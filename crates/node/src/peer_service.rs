@@ -117,7 +117,9 @@ impl RaftService {
             }
             return Err(rejected(
                 Reason::Removed,
-                format!("node {from} was removed from this cluster; wipe the board: it then has a new id"),
+                format!(
+                    "node {from} was removed from this cluster; move its data directory away: it then has a new id"
+                ),
             ));
         }
         Ok(())

@@ -187,6 +187,11 @@ fn in_memory_status(node: &Node) -> wire::StatusResponse {
         response.term = status.term.0;
         response.leader_id = status.leader.map_or(0, |id| id.0);
         response.last_index = status.last.index;
+        // The log of a running member always continues its database.
+        if !response.database_damaged {
+            response.reach_term = Some(status.last.term.0);
+            response.reach_index = Some(status.last.index);
+        }
         response.durable_index = status.durable;
         response.commit_index = status.commit;
         response.applied_index = status.applied;

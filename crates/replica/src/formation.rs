@@ -249,8 +249,9 @@ impl Formation {
         }
 
         "pending: this board has lost what a node held here, and a new cluster would be an \
-         empty one; start the other boards of the old one. If all of them have forgotten, see \
-         \"All boards lost data at once\" in docs/recovery.md"
+         empty one; start the other boards of the old one. If one of them was recovered, join that one. If there \
+         are none, or all have forgotten, stop this node and run `sudo rusty-kv cluster recover --accept-loss`; see \
+         \"The only board is damaged\" or \"All boards lost data at once\" in docs/recovery.md"
             .into()
     }
 

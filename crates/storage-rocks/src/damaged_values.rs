@@ -18,6 +18,15 @@ use crate::{APPLIED_KEY, KEY_MAX_BYTES, engine_error};
 /// can reach its peers.
 pub(super) type SharedFallback = Arc<OnceLock<Arc<dyn Fallback>>>;
 
+/// The fallback of a stopped node. With it, a damaged value does not count as damage of the whole state.
+pub(super) struct NoCopies;
+
+impl Fallback for NoCopies {
+    fn fetch(&self, _key: &[u8], _applied: raft::Index) -> FallbackResult {
+        FallbackResult::NoCopy
+    }
+}
+
 /// One consistent view of the database in `path`. All keys here include `DATA_PREFIX`.
 pub(super) struct SnapshotView<'a> {
     pub snapshot: Snapshot<'a>,

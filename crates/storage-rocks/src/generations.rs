@@ -30,11 +30,10 @@ use storage::{
     engine::{self, STATE_PREFIX, is_state, missing_generation, state_path},
 };
 
-use crate::{RocksState, RocksTuning, damaged_values::SharedFallback};
+use crate::{DAMAGED, RocksState, RocksTuning, damaged_values::SharedFallback, database_exists};
 
 const CHECKPOINT_INFIX: &str = ".checkpoint.";
-/// Names of the marker files. RocksDB uses neither name, so it leaves these files alone.
-const DAMAGED: &str = "DAMAGED";
+/// The name of a marker file. RocksDB does not use it, so it leaves the file alone.
 const DISCARDED: &str = "DISCARDED";
 
 /// The [`StateGenerations`] in a node's data directory. All clones share the open generations.
@@ -103,8 +102,7 @@ impl RocksGenerations {
         if path.join(DISCARDED).exists() {
             // Finish the deletion, in case a crash interrupted `discard`.
             remove_database_files(&path)?;
-            let detail = "it was deleted to make space for a new copy".into();
-            return Err(Error::DamagedTables { path, detail });
+            return Err(discarded_error(path));
         }
         if generation > 0 && !has_database(&path) {
             return Err(missing_generation(&directory.path, generation));
@@ -184,6 +182,17 @@ impl StateGenerations for RocksGenerations {
         Ok(self.open_state(generation)?)
     }
 
+    fn open_to_read(&self, generation: u64) -> Result<Option<Arc<dyn StateStore>>, Error> {
+        let path = state_path(&self.0.path, generation);
+        if path.join(DISCARDED).exists() {
+            return Err(discarded_error(path));
+        }
+        if !database_exists(&path)? {
+            return Ok(None);
+        }
+        Ok(Some(Arc::new(RocksState::open_to_read(&path, &self.0.tuning)?)))
+    }
+
     fn checkpoint(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error> {
         self.open_state(generation)?.freeze()
     }
@@ -236,6 +245,10 @@ impl StateGenerations for RocksGenerations {
     fn set_fallback(&self, fallback: Arc<dyn Fallback>) {
         assert!(self.0.fallback.set(fallback).is_ok(), "a home has one fallback");
     }
+}
+
+fn discarded_error(path: PathBuf) -> Error {
+    Error::DamagedTables { path, detail: "it was deleted to make space for a new copy".into() }
 }
 
 /// Returns whether `path` holds a database, or the marker of a discarded one. Trying to open it would not
@@ -355,9 +368,7 @@ impl StateStore for OpenGeneration {
     }
 
     fn damage(&self) -> Option<String> {
-        fs::read(state_path(&self.directory.path, self.generation).join(DAMAGED))
-            .ok()
-            .map(|detail| String::from_utf8_lossy(&detail).into_owned())
+        self.state().damage()
     }
 
     fn mark_damaged(&self, detail: &str) {

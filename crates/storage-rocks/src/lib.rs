@@ -61,6 +61,8 @@ use xxhash_rust::xxh3::xxh3_64;
 pub use generations::RocksGenerations;
 pub use state::RocksState;
 
+/// The marker file in the directory of a damaged database; see `generations`.
+const DAMAGED: &str = "DAMAGED";
 /// The key of the applied position; see `state` for the others.
 const APPLIED_KEY: &[u8] = b"a";
 /// The first byte of every key that holds a caller's value.
@@ -394,6 +396,29 @@ impl Database {
             }
         }
     }
+}
+
+/// Returns whether `dir` holds a database. Tables without the file `CURRENT` are damage: RocksDB would create an
+/// empty database there, and then delete them as leftovers.
+fn database_exists(dir: &Path) -> Result<bool, Error> {
+    let items = match fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        result => result.map_err(Error::io("cannot read", dir))?,
+    };
+
+    let mut has_tables = false;
+    for item in items {
+        let path = item.map_err(Error::io("cannot read", dir))?.path();
+        if path.ends_with("CURRENT") {
+            return Ok(true);
+        }
+        has_tables |= path.extension().is_some_and(|kind| kind == "sst" || kind == "blob");
+    }
+
+    if has_tables {
+        return Err(Error::DamagedTables { path: dir.into(), detail: "its file CURRENT is missing".into() });
+    }
+    Ok(false)
 }
 
 /// Syncs every file in `dir` and then `dir` itself, because a killed process may have left data only in the

@@ -12,6 +12,7 @@
 
 use std::{
     collections::BTreeSet,
+    fs,
     path::Path,
     sync::{Arc, Mutex, PoisonError},
 };
@@ -24,9 +25,10 @@ use rocksdb::{
 use storage::{Error, JoinKeyFn, Pair, Scan, SpaceMonitor, SpaceReport, StateStore, Write, engine};
 
 use crate::{
-    APPLIED_KEY, DATA_PREFIX, Database, DatabaseSizes, KeyHash, RocksTuning,
+    APPLIED_KEY, DAMAGED, DATA_PREFIX, Database, DatabaseSizes, KeyHash, RocksTuning,
     cursor::{Cursor, Direction},
-    damaged_values::{SharedFallback, SnapshotView, is_value_damage, narrow_to_value},
+    damaged_values::{NoCopies, SharedFallback, SnapshotView, is_value_damage, narrow_to_value},
+    database_exists,
     dead_bytes::{DeadBytes, StoredTotals},
     key_filter::KeyFilter,
     separate::{self, SEPARATE_MIN_BYTES, ValueFile},
@@ -68,7 +70,7 @@ pub struct RocksState {
 }
 
 impl RocksState {
-    /// Opens the database in `dir` and creates it if missing: the log is then applied from its beginning.
+    /// Opens the database in `dir` or, if there are no tables, creates one: the log is then applied from its start.
     pub fn open(dir: &Path, tuning: &RocksTuning) -> Result<RocksState, Error> {
         RocksState::open_with(dir, tuning, true)
     }
@@ -83,7 +85,7 @@ impl RocksState {
         engine::create_dirs(dir)?;
         let mut options = tuning.options()?;
         options.set_disable_auto_compactions(!may_compact);
-        options.create_if_missing(true);
+        options.create_if_missing(!database_exists(dir)?);
         let database = Arc::new(Database::open(&options, dir)?);
         let key_filter = Some(KeyFilter::start(database.clone()));
 
@@ -96,6 +98,13 @@ impl RocksState {
             ..RocksState::new(database, tuning)
         };
         state.dead_bytes.resume(totals, &[DATA_PREFIX], DATA_END);
+        Ok(state)
+    }
+
+    /// Opens the database in `dir` without changing any of its files.
+    pub(super) fn open_to_read(dir: &Path, tuning: &RocksTuning) -> Result<RocksState, Error> {
+        let state = RocksState::new(Arc::new(Database::open_to_read(&tuning.options()?, dir)?), tuning);
+        state.fallback.get_or_init(|| Arc::new(NoCopies));
         Ok(state)
     }
 
@@ -369,6 +378,11 @@ impl StateStore for RocksState {
 
     fn check(&self) -> Result<(), Error> {
         self.database.check()
+    }
+
+    fn damage(&self) -> Option<String> {
+        let detail = fs::read(self.database.db.path().join(DAMAGED)).ok()?;
+        Some(String::from_utf8_lossy(&detail).into_owned())
     }
 
     fn lost_files(&self) -> Vec<u64> {

@@ -3,6 +3,7 @@
 mod any_damage;
 mod full_disk;
 mod recover;
+mod recover_damaged;
 mod scale;
 mod sparse;
 

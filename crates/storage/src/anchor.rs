@@ -55,7 +55,16 @@ impl Anchor {
         // A process that was killed before its sync may have left a slot that exists only in the page cache.
         // That slot must be durable before the next write overwrites the other one.
         durable::sync_and_evict(&file).map_err(Error::io("cannot sync", path))?;
+        Anchor::from_file(path, file)
+    }
 
+    /// Reads the newest valid record like `open`, but needs no permission to write.
+    pub(crate) fn read_from(path: &Path) -> Result<AnchorRecord, Error> {
+        let file = File::open(path).map_err(Error::io("cannot open", path))?;
+        Ok(Anchor::from_file(path, file)?.newest)
+    }
+
+    fn from_file(path: &Path, file: File) -> Result<Anchor, Error> {
         let mut newest: Option<(usize, u64, AnchorRecord)> = None;
         let mut fault = codec::corrupt(path, "anchor", "both slots are empty");
         for number in 0..SLOTS {

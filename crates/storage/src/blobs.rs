@@ -204,8 +204,7 @@ impl BlobDirectory {
     }
 
     fn path_of(&self, hash: &BlobHash) -> PathBuf {
-        let name = hash.to_string();
-        self.dir.join(&name[..2]).join(name)
+        path_in(&self.dir, hash)
     }
 
     fn folder_path(&self, folder: u8) -> PathBuf {
@@ -222,6 +221,17 @@ fn folder_names_in(dir: &Path) -> Result<Vec<String>, Error> {
     let mut names = names_in(dir)?;
     names.retain(|name| name.len() == 2);
     Ok(names)
+}
+
+fn path_in(dir: &Path, hash: &BlobHash) -> PathBuf {
+    let name = hash.to_string();
+    dir.join(&name[..2]).join(name)
+}
+
+/// Returns whether a blob in `dir` is missing, has another size, or is marked as damaged. Reads none of its bytes.
+pub(crate) fn is_lost_in(dir: &Path, hash: &BlobHash, size: u64) -> bool {
+    len_of(&path_in(dir, hash)).ok().flatten() != Some(size)
+        || dir.join(damage::DAMAGED).join(hash.to_string()).exists()
 }
 
 /// Returns the file's length in bytes, or `None` if there is no regular file at `path`.

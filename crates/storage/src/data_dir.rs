@@ -16,6 +16,8 @@
 //! | `suspect` | why the node must not start under its id again |
 //! | `aside.<n>/` | the files of an earlier node that had to give up its id |
 //! | `aside.<n>.unfinished` | the identity of the node that replaces it, until the replacement is complete |
+//! | `recovering` | the plan of a recovery, until it is complete |
+//! | `replaced.<n>/` | the files that a recovery has replaced |
 //!
 //! A new node's directory is created in this order, each step durable before the next:
 //!
@@ -43,7 +45,11 @@
 //! in between leaves a used log without its anchor. Running the same command again completes it, but only
 //! before the next start, which sets the directory aside as above.
 
+mod examine;
+mod node_files;
+mod reach;
 mod recover;
+mod recovery_plan;
 mod set_aside;
 
 use std::{
@@ -56,9 +62,13 @@ use std::{
 use raft::{HardState, LogId, NodeId};
 
 use crate::{
-    Anchor, AnchorRecord, Error, Formation, SegmentLog, StateGenerations, durable,
+    Anchor, AnchorRecord, DAMAGE_ADVICE, Error, Formation, SegmentLog, StateGenerations, durable,
     generations::{is_state, state_path},
 };
+pub use examine::{CurrentNode, DatabaseCheck, Examination};
+pub use node_files::{GenerationsIn, SUSPECT_FOR_LOST_ENTRIES};
+pub use recover::RecoveryRequest;
+use recovery_plan::RecoveryPlan;
 use set_aside::{CUT_SHORT, unfinished_aside};
 
 /// The directory of one node, locked against other processes as long as this value lives.
@@ -84,6 +94,8 @@ const RAFT: &str = "raft";
 const RAFT_TEMP: &str = "raft.new";
 const ANCHOR: &str = "anchor";
 const SUSPECT: &str = "suspect";
+const PEERS: &str = "peers.toml";
+const CREDENTIALS: &str = "papers.toml";
 const UNVERIFIED: &str = "unverified";
 const BLOBS: &str = "blobs";
 const RESERVE: &str = "reserve";
@@ -221,15 +233,16 @@ impl DataDir {
 
 const LOST_ANCHOR: &str = "raft/ holds this node's promises, but the file `anchor` beside it is missing. \
      If `sudo rusty-kvd --forget-formation` was interrupted, run it again; if this is a partial copy, \
-     bring back the whole directory; \
-     otherwise move the directory away and start again: the board then is a new node";
-const LOST_LOG: &str = "raft/ is missing, but other parts of a node are there. \
-     If the data lies on a disk of its own, mount it first; if this is a partial copy, bring back the whole \
-                        directory; \
-     otherwise move the directory away and start again: the board then is a new node";
+     bring back the whole directory";
+const LOST_LOG: &str = "raft/ is missing, but other parts of a node are there. If the data lies on a disk of its own, \
+     mount it first; if this is a partial copy, bring back the whole directory";
 
-/// Returns an error if the node was marked as suspect or is being set aside.
+/// Returns an error if the node was marked as suspect, or is being set aside or recovered.
 fn refuse_suspect(path: &Path) -> Result<(), Error> {
+    if RecoveryPlan::exists_in(path) {
+        return Err(RecoveryPlan::interrupted_error(path));
+    }
+
     let suspect = |reason: String| Error::Suspect { path: path.into(), reason };
     if unfinished_aside(path)?.is_some() {
         return Err(suspect(CUT_SHORT.into()));
@@ -275,7 +288,11 @@ fn is_blank(path: &Path) -> Result<bool, Error> {
     if path.join(RAFT).is_dir() {
         return Ok(false);
     }
-    if path.join(ANCHOR).exists() || has_later_parts(path)? { Err(foreign(path, LOST_LOG)) } else { Ok(true) }
+    if path.join(ANCHOR).exists() || has_later_parts(path)? {
+        Err(foreign(path, &format!("{LOST_LOG}. {DAMAGE_ADVICE}")))
+    } else {
+        Ok(true)
+    }
 }
 
 /// Returns whether the directory holds blobs, a reserve or a state, which are created only after the anchor.

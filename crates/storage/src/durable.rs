@@ -17,6 +17,7 @@ use crate::Error;
 
 /// Only the user that runs the node may read its data directory.
 const DIR_MODE: u32 = 0o700;
+const PRIVATE_FILE_MODE: u32 = 0o600;
 
 /// Makes the file names in `dir` durable. A failure is never [`Error::NoSpace`]: it leaves unknown which
 /// names are durable, and freeing space does not change that.
@@ -68,14 +69,18 @@ pub(crate) fn create_dir_unsynced(dir: &Path) -> Result<(), Error> {
 /// Writes a file with these bytes to `path`, replacing any other. After a crash, either the old file or the
 /// new one is there, complete.
 pub fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    replace_file_with_mode(path, bytes, MODE_DEFAULT)
+}
+
+/// Like [`replace_file`], for a file that only its owner may read.
+pub(crate) fn replace_private_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    replace_file_with_mode(path, bytes, PRIVATE_FILE_MODE)
+}
+
+fn replace_file_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Error> {
     let temporary = path.with_extension("new");
-    let options = Options {
-        temporary: &temporary,
-        mode: MODE_DEFAULT,
-        owner: None,
-        sync_file: FileSync::Data,
-        sync_directory: true,
-    };
+    let options =
+        Options { temporary: &temporary, mode, owner: None, sync_file: FileSync::Data, sync_directory: true };
 
     atomic_file::replace_file(path, bytes, options).map_err(|error| match error {
         atomic_file::Error::Write(source) => Error::io("cannot write", &temporary)(source),

@@ -5,6 +5,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use rustix::io::Errno;
+
+/// The next step for a node that does not start because its files are damaged.
+pub const DAMAGE_ADVICE: &str = "Keep the data directory, which may hold the only copy. If the other boards serve \
+    without this one, move it away and join as a new node; otherwise run `sudo rusty-kv cluster recover --accept-loss`";
+
 /// A fault of the disk, the file system or the data found there. None of these is a bug in this program.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -62,6 +68,13 @@ pub enum Error {
     #[error("the node in {} must not come up under its id again: {reason}", path.display())]
     Suspect { path: PathBuf, reason: String },
 
+    /// A recovery would keep no keys, and the new cluster would then delete the blobs.
+    #[error(
+        "the node in {dir} cannot be recovered: {why}; recover on another board, or restore a backup. Keep this \
+         directory: large files lie in {dir}/blobs/", dir = path.display()
+    )]
+    Unrecoverable { path: PathBuf, why: String },
+
     /// The disk is full, or a quota is used up.
     #[error("no space left for {what} {}", path.display())]
     NoSpace { what: &'static str, path: PathBuf },
@@ -84,6 +97,16 @@ impl Error {
     pub fn is_amnesia(&self) -> bool {
         use Error::{Corrupt, DamagedTables, Foreign, Suspect};
         matches!(self, Corrupt { .. } | DamagedTables { .. } | Suspect { .. } | Foreign { forgot: true, .. })
+    }
+
+    /// Returns whether a read has failed because the data is missing or damaged, and not for a reason that says
+    /// nothing about the data, such as a missing permission.
+    pub(crate) fn is_damage(&self) -> bool {
+        if let Error::Io { source, .. } = self {
+            let errno = Errno::from_io_error(source);
+            return matches!(errno, Some(Errno::NOENT | Errno::IO | Errno::BADMSG | Errno::UCLEAN));
+        }
+        matches!(self, Error::Corrupt { .. } | Error::DamagedTables { .. })
     }
 
     /// Returns a closure for `map_err` that converts the error of a failed call on `path`. `what` says what

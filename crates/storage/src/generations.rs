@@ -31,6 +31,10 @@ pub trait StateGenerations: Send + Sync + 'static {
     /// Opens the state of this generation.
     fn open(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error>;
 
+    /// Opens a generation that is not in use, only for reading and without changing any file. Returns `None` if it
+    /// does not exist. A damaged value is [`Error::DamagedValue`].
+    fn open_to_read(&self, generation: u64) -> Result<Option<Arc<dyn StateStore>>, Error>;
+
     /// Returns a frozen copy of the generation's current state, which is deleted when its last reader drops
     /// it. Writing to the copy panics. Earlier checkpoints stay available to their readers.
     fn checkpoint(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error>;

@@ -63,8 +63,11 @@ pub use blobs::{
 };
 pub use cache_file::{CacheFile, CacheKey};
 pub use codec::{MembershipRecord, entry_crc};
-pub use data_dir::{DataDir, OpenedDataDir};
-pub use error::Error;
+pub use data_dir::{
+    CurrentNode, DataDir, DatabaseCheck, Examination, GenerationsIn, OpenedDataDir, RecoveryRequest,
+    SUSPECT_FOR_LOST_ENTRIES,
+};
+pub use error::{DAMAGE_ADVICE, Error};
 pub use fallback::{Fallback, FallbackResult};
 pub use generations::StateGenerations;
 pub use log_store::{Formation, LogImage, LogStore, Started};

@@ -77,6 +77,10 @@ impl StateGenerations for MemGenerations {
         generations.get_mut(&generation).map(Generation::share).ok_or_else(|| missing(generation))
     }
 
+    fn open_to_read(&self, generation: u64) -> Result<Option<Arc<dyn StateStore>>, Error> {
+        Ok(self.state(generation).map(|state| Arc::new(state.frozen()) as Arc<dyn StateStore>))
+    }
+
     fn checkpoint(&self, generation: u64) -> Result<Arc<dyn StateStore>, Error> {
         let generations = self.generations();
         let original = generations.get(&generation).ok_or_else(|| missing(generation))?;

@@ -49,6 +49,7 @@
 
 mod frame;
 mod positions;
+mod remains;
 mod segment;
 mod spares;
 #[cfg(test)]
@@ -63,6 +64,7 @@ use std::{
 
 use raft::{Batch, Entry, HardState, Index, LogId, Membership, Payload, Terms};
 
+pub(crate) use self::remains::LogRemains;
 use self::{
     frame::{BatchGroup, FrameBody, SegmentHead},
     positions::{EntryRange, Position, Positions},
@@ -82,7 +84,7 @@ use crate::{
 /// With the default settings the log is cut every 32 MiB, and each cut ends a segment. So three segments are
 /// filled between two cuts, none of them much shorter than the others, and their files are worth reusing.
 const SEGMENT_BYTES: u64 = 12 << 20;
-const FORMATION: &str = "formation";
+pub(crate) const FORMATION: &str = "formation";
 /// The largest frame that counts as small. Syncing into a new block costs a transaction of the file system's
 /// journal, which writing zeros ahead avoids. For larger frames the zeros would cost more than they save,
 /// because each byte would be written twice.
@@ -157,18 +159,14 @@ impl SegmentLog {
         SegmentLog::open_with(dir, SEGMENT_BYTES)
     }
 
+    /// Like `create`, for a log that continues a state: it begins after the mark in `meta`.
+    pub(crate) fn create_at(dir: &Path, formation: &Formation, meta: LogMeta) -> Result<SegmentLog, Error> {
+        create_files(dir, formation, meta)?;
+        SegmentLog::open(dir)
+    }
+
     fn create_with(dir: &Path, formation: &Formation, segment_bytes: u64) -> Result<SegmentLog, Error> {
-        durable::create_dirs(dir)?;
-        durable::replace_file(&dir.join(FORMATION), &codec::seal(formation))?;
-
-        let head = SegmentHead {
-            meta: LogMeta { generation: 0, mark: LogId::ZERO },
-            hard: HardState::default(),
-            last: 0,
-            oldest: 0,
-        };
-        Segment::create(dir, None, 0, &head, None)?;
-
+        create_files(dir, formation, LogMeta { generation: 0, mark: LogId::ZERO })?;
         SegmentLog::open_with(dir, segment_bytes)
     }
 
@@ -206,6 +204,10 @@ impl SegmentLog {
     /// Returns the generation of the state that belongs to this log.
     pub fn generation(&self) -> u64 {
         self.map().meta.generation
+    }
+
+    pub(crate) fn mark(&self) -> LogId {
+        self.map().meta.mark
     }
 
     /// Reads the formation record from the disk.
@@ -394,23 +396,8 @@ impl SegmentLog {
             };
             let segment = open_segment.insert(segment);
 
-            let mut frames = FrameReader::new(segment, range.position.offset, range.position.sequence);
-            while next <= range.last {
-                let damaged = || codec::corrupt(&self.dir, "log", &format!("entry {next} cannot be read"));
-                let body = frames.next()?.ok_or_else(damaged)?;
-                let FrameBody::Group(group) = FrameBody::decode(&self.dir, body)? else {
-                    return Err(damaged());
-                };
-                for (index, bytes) in group.entries(&self.dir) {
-                    let bytes = bytes?;
-                    if index < next || index > range.last {
-                        continue;
-                    }
-                    next = index + 1;
-                    if !visit(codec::decode_entry(&self.dir, index, bytes)?)? {
-                        return Ok(());
-                    }
-                }
+            if !read_range(&self.dir, segment, range, &mut next, &mut visit)? {
+                break;
             }
         }
         Ok(())
@@ -460,6 +447,44 @@ impl SegmentLog {
     fn map(&self) -> MutexGuard<'_, LogMap> {
         self.map.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Writes the formation record and the first segment of a log without entries.
+fn create_files(dir: &Path, formation: &Formation, meta: LogMeta) -> Result<(), Error> {
+    durable::create_dirs(dir)?;
+    durable::replace_file(&dir.join(FORMATION), &codec::seal(formation))?;
+
+    let head = SegmentHead { meta, hard: HardState::default(), last: meta.mark.index, oldest: 0 };
+    Segment::create(dir, None, 0, &head, None).map(drop)
+}
+
+/// Passes the entries of `range` from index `next` on to `visit`, and advances `next`. Returns false as soon as
+/// `visit` does.
+fn read_range(
+    dir: &Path,
+    segment: &Segment,
+    range: EntryRange,
+    next: &mut Index,
+    visit: &mut impl FnMut(Entry) -> Result<bool, Error>,
+) -> Result<bool, Error> {
+    let mut frames = FrameReader::new(segment, range.position.offset, range.position.sequence);
+    while *next <= range.last {
+        let damaged = || codec::corrupt(dir, "log", &format!("entry {next} cannot be read"));
+        let body = frames.next()?.ok_or_else(damaged)?;
+        let FrameBody::Group(group) = FrameBody::decode(dir, body)? else { return Err(damaged()) };
+
+        for (index, bytes) in group.entries(dir) {
+            let bytes = bytes?;
+            if index < *next || index > range.last {
+                continue;
+            }
+            *next = index + 1;
+            if !visit(codec::decode_entry(dir, index, bytes)?)? {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
 }
 
 impl LogMap {
@@ -646,7 +671,7 @@ impl<'a> ScanReader<'a> {
         let end = self.read_frames(&segment, start)?;
 
         // Only the last write can be torn, so a later frame proves damage.
-        if segment.has_frame_after(end, self.sequence)? {
+        if segment.find_frame_after(end, self.sequence)?.is_some() {
             return Err(self.damaged(&format!(
                 "{segment}: frame {} cannot be read, but a later one can",
                 self.sequence

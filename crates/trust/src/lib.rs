@@ -29,6 +29,7 @@ mod ciphers;
 mod client_config;
 mod clock;
 mod credentials;
+pub mod credentials_file;
 mod custom;
 mod error;
 mod grant;

@@ -85,6 +85,11 @@ pub struct SelfReport {
     /// Whether the tables of its database are damaged.
     pub database_damaged: bool,
     pub last_index: u64,
+    /// The last entry that a recovery from this node would keep; absent if the node does not report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reach_term: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reach_index: Option<u64>,
     pub durable_index: u64,
     pub commit_index: u64,
     pub applied_index: u64,
@@ -198,6 +203,8 @@ impl From<&proto::v1::StatusResponse> for SelfReport {
             values_damaged: status.values_damaged,
             database_damaged: status.database_damaged,
             last_index: status.last_index,
+            reach_term: status.reach_term,
+            reach_index: status.reach_index,
             durable_index: status.durable_index,
             commit_index: status.commit_index,
             applied_index: status.applied_index,

@@ -1,4 +1,5 @@
 //! The node that runs on this machine.
 
 pub mod own_node;
+pub mod reach;
 pub mod socket;

@@ -16,6 +16,8 @@ use serde::Deserialize;
 
 use client::{ClusterId, Error, Kind, Login};
 
+use super::reach::Reach;
+
 /// The size above which a file is ignored, because the node cannot have written it.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 const PEERS_FILE: &str = "peers.toml";
@@ -28,8 +30,16 @@ pub struct StoppedNode {
     pub name: String,
     pub cluster_name: Option<String>,
     pub cluster_id: Option<ClusterId>,
-    /// The index of the last entry in the node's log.
-    pub last_index: Option<u64>,
+    pub data_dir: PathBuf,
+    pub reach: Reach,
+    /// Why no recovery is possible from this node.
+    pub obstacle: Option<String>,
+    /// What a recovery would repair and lose, as sentences for the user.
+    pub findings: Vec<String>,
+    /// How many values are damaged or missing.
+    pub lost_values: u64,
+    /// The ids of all members, from the log or the database.
+    pub members: Vec<u64>,
     /// The other members, from `peers.toml`.
     pub others: Vec<OtherMember>,
     /// The login for asking the other members, in a closed cluster.
@@ -58,7 +68,23 @@ struct Description {
     node_id: Option<String>,
     cluster_name: Option<String>,
     cluster_id: Option<String>,
-    last_index: Option<u64>,
+    reach_term: Option<u64>,
+    reach_index: Option<u64>,
+    #[serde(default)]
+    reaches_nowhere: bool,
+    recovery_obstacle: Option<String>,
+    #[serde(default)]
+    recovery_findings: Vec<String>,
+    #[serde(default)]
+    recovery_lost_values: u64,
+    recovery_node_id: Option<String>,
+    recovery_node_name: Option<String>,
+    recovery_cluster_name: Option<String>,
+    recovery_cluster_id: Option<String>,
+    #[serde(default)]
+    recovery_members: Vec<String>,
+    recovery_peers_file: Option<PathBuf>,
+    recovery_credentials_file: Option<PathBuf>,
 }
 
 /// An entry of `peers.toml`, whose key is the node id in hex.
@@ -85,12 +111,21 @@ impl StoppedNode {
         }
 
         let task = tokio::task::spawn_blocking(move || {
-            let description = program.and_then(|program| describe(&program, data_dir.as_deref()));
-            let dir = description.as_ref().map(|description| description.data_dir.clone()).or(data_dir);
-            let own = description.map(StoppedNode::from).unwrap_or_default();
+            // An older `rusty-kvd` does not know the second option.
+            let description = program.and_then(|program| {
+                describe(&program, &["--describe-data", "--read-database"], data_dir.as_deref())
+                    .or_else(|| describe(&program, &["--describe-data"], data_dir.as_deref()))
+            });
+            let without_program = data_dir.map(|data_dir| Description { data_dir, ..Description::default() });
+            let Some(description) = description.or(without_program) else { return StoppedNode::default() };
 
-            let Some(dir) = dir else { return own };
-            let (others, login) = read_cached_members(&dir, own.cluster_name.as_deref().unwrap_or_default());
+            let dir = &description.data_dir;
+            let peers_file = description.recovery_peers_file.clone().unwrap_or(dir.join(PEERS_FILE));
+            let credentials_file =
+                description.recovery_credentials_file.clone().unwrap_or(dir.join(CREDENTIALS_FILE));
+            let own = StoppedNode::from(description);
+            let (others, login) =
+                read_members(&peers_file, &credentials_file, own.cluster_name.as_deref().unwrap_or_default());
             StoppedNode { others, login, ..own }
         });
         task.await.expect("looking at files does not panic")
@@ -121,12 +156,30 @@ impl From<Description> for StoppedNode {
             _ => None,
         };
 
+        let reach = match description.reach_index {
+            Some(index) => Reach::To { term: description.reach_term, index },
+            None if description.reaches_nowhere => Reach::Nowhere,
+            None => Reach::Unknown,
+        };
+        let parse_id = |id: String| u64::from_str_radix(&id, 16).ok();
+
         StoppedNode {
-            node_id: description.node_id.and_then(|id| u64::from_str_radix(&id, 16).ok()),
-            name: description.node_name,
-            cluster_name: description.cluster_name,
-            cluster_id: description.cluster_id.and_then(|id| ClusterId::from_hex(&id)),
-            last_index: description.last_index,
+            node_id: description.recovery_node_id.or(description.node_id).and_then(parse_id),
+            name: description.recovery_node_name.unwrap_or(description.node_name),
+            cluster_name: description
+                .recovery_cluster_name
+                .or(description.cluster_name)
+                .filter(|name| !name.is_empty()),
+            cluster_id: description
+                .recovery_cluster_id
+                .or(description.cluster_id)
+                .and_then(|id| ClusterId::from_hex(&id)),
+            data_dir: description.data_dir,
+            reach,
+            obstacle: description.recovery_obstacle,
+            findings: description.recovery_findings,
+            lost_values: description.recovery_lost_values,
+            members: description.recovery_members.into_iter().filter_map(parse_id).collect(),
             others: Vec::new(),
             login: None,
             trouble,
@@ -135,10 +188,10 @@ impl From<Description> for StoppedNode {
     }
 }
 
-/// Runs `rusty-kvd --describe-data`; `None` if it cannot be run, or prints no description.
-fn describe(program: &Path, data_dir: Option<&Path>) -> Option<Description> {
+/// Runs `rusty-kvd` with these options; `None` if it cannot be run, or prints no description.
+fn describe(program: &Path, options: &[&str], data_dir: Option<&Path>) -> Option<Description> {
     let mut command = Command::new(program);
-    command.arg("--describe-data").stdin(Stdio::null()).stderr(Stdio::null());
+    command.args(options).stdin(Stdio::null()).stderr(Stdio::null());
     if let Some(dir) = data_dir {
         command.arg("--data-dir").arg(dir);
     }
@@ -148,9 +201,18 @@ fn describe(program: &Path, data_dir: Option<&Path>) -> Option<Description> {
 
 /// Reads the other members from a node's data directory, and the login for asking them.
 pub fn read_cached_members(data_dir: &Path, cluster_name: &str) -> (Vec<OtherMember>, Option<Login>) {
-    let others = parse(&read(&data_dir.join(PEERS_FILE)));
+    read_members(&data_dir.join(PEERS_FILE), &data_dir.join(CREDENTIALS_FILE), cluster_name)
+}
+
+fn read_members(
+    peers_file: &Path,
+    credentials_file: &Path,
+    cluster_name: &str,
+) -> (Vec<OtherMember>, Option<Login>) {
+    let others = parse(&read(peers_file));
     let peers = others.iter().flat_map(|other| &other.addresses).cloned().collect();
-    let login = Login::of_node(&read(&data_dir.join(CREDENTIALS_FILE)), cluster_name, peers);
+    let login =
+        Login::of_node(&trust::credentials_file::contents(&read(credentials_file)), cluster_name, peers);
     (others, login)
 }
 
@@ -159,7 +221,7 @@ fn read(path: &Path) -> String {
     if std::fs::metadata(path).map_or(true, |meta| meta.len() > FILE_BYTES_MAX) {
         return String::new();
     }
-    std::fs::read_to_string(path).unwrap_or_default()
+    String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
 }
 
 /// Parses `peers.toml`. Invalid ids and addresses are skipped, and an invalid file gives no members.
@@ -196,10 +258,10 @@ mod tests {
         let id = "0a".repeat(16);
         let own = parse(&format!(
             "data_dir = '/d'\nnode_name = 'pi1'\nnode_id = '00000000000000ff'\ncluster_name = \
-             'attic'\ncluster_id = '{id}'\nlast_index = 7\nnew = 1"
+             'attic'\ncluster_id = '{id}'\nreach_index = 7\nnew = 1"
         ));
         assert_eq!(
-            (own.node_id, own.last_index, own.cluster_id),
+            (own.node_id, own.reach.index(), own.cluster_id),
             (Some(0xff), Some(7), Some(ClusterId([0x0a; 16])))
         );
         assert!(own.trouble.is_none());

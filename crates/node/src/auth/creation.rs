@@ -89,7 +89,8 @@ pub async fn create(
             Reason::OtherCluster,
             format!(
                 "this board's disk has lost the state of its previous node, and a new cluster would delete \
-                 the remaining files. Join the old cluster with `sudo rusty-kv cluster join TOKEN`; to start \
+                 the remaining files. Join the old cluster with `sudo rusty-kv cluster join TOKEN`, or stop the \
+                 node and run `sudo rusty-kv cluster recover --accept-loss`; to start \
                  over anyway, stop the node and move {} away",
                 node.config.data_dir.display()
             ),

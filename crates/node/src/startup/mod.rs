@@ -5,16 +5,21 @@
 //! 3. [`PreparedNode::start`] spawns the background tasks. They form a cluster (`forming`), and then run this node's
 //!    part in it (`member`);
 //! 4. [`RunningNode::stop`] ends the node within a bounded time.
+//!
+//! [`Survivor`] recovers a cluster from a stopped node.
 
 mod board_hint;
 mod forming;
 mod member;
+mod node_name;
 mod periodic;
 mod prepared;
 mod running;
 mod stores;
+mod survivor;
 
 pub use member::ServiceState;
 pub use prepared::PreparedNode;
 pub use running::RunningNode;
 pub use stores::{GenerationsFactory, Stores, random};
+pub use survivor::Survivor;

@@ -3,16 +3,17 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use config::{Config, Formation, InMemory};
-use storage::{Blobs, DataDir, Reserve, SpaceMonitor};
+use storage::{Blobs, DAMAGE_ADVICE, DataDir, Reserve, SpaceMonitor};
 use tokio::{sync::mpsc::UnboundedReceiver, task::spawn_blocking};
 
 use super::{
     board_hint,
     forming::form,
     member::{MemberParts, ServiceState},
-    periodic,
+    node_name, periodic,
     running::RunningNode,
     stores::{self, GenerationsFactory, OpenError, Stores, random, with_advice},
+    survivor::trust_founded_by,
 };
 #[cfg(feature = "planted")]
 use crate::planted::Planted;
@@ -70,6 +71,7 @@ impl PreparedNode {
         check_cluster_name(&config, &mut stores)?;
         let Stores { dir, anchor, log, image, generations, state } = stores;
         let id = image.formation.node;
+        node_name::save(dir.path(), config.node_name.as_str());
 
         let blobs = open_blobs(&dir)?;
         let space = SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes);
@@ -85,13 +87,14 @@ impl PreparedNode {
         let address_cache = AddressCache::load(dir.path(), &book);
 
         let tls = Tls::open(dir.path(), id).map_err(|error| error.to_string())?;
-        // Without its credentials the node would admit everybody, and no other node would admit it.
+        // Without its credentials the node would admit everybody, and no other node would admit it. After a
+        // power cut, the authority may be only in the log.
         if tls.current().is_none()
-            && replica::state::trust(&*state).map_err(|error| error.to_string())?.is_some()
+            && (replica::state::trust(&*state).map_err(|error| error.to_string())?.is_some()
+                || image.tail.iter().any(|entry| trust_founded_by(entry).is_some()))
         {
             return Err(format!(
-                "{} is gone, and this node belongs to a closed cluster; put it back, or wipe the data \
-                 directory and join again with a token",
+                "{} is gone, and this node belongs to a closed cluster. {DAMAGE_ADVICE}",
                 dir.path().join("papers.toml").display()
             ));
         }
@@ -169,14 +172,14 @@ fn report_data_in_memory(node: &Node) {
 }
 
 /// Checks that the data directory has the configured cluster name. A node that has neither promised nor
-/// started a cluster adopts the configured name instead.
+/// started a cluster adopts the configured name instead, and so does one that was recovered without its name.
 fn check_cluster_name(config: &Config, stores: &mut Stores) -> Result<(), String> {
     let formation = &mut stores.image.formation;
     if formation.cluster_name == config.cluster_name.as_str() {
         return Ok(());
     }
 
-    if formation.promised.is_none() && formation.started.is_none() {
+    if formation.cluster_name.is_empty() || (formation.promised.is_none() && formation.started.is_none()) {
         // No other node relies on this name yet. A service may have been started before its cluster's name
         // was configured.
         formation.cluster_name = config.cluster_name.to_string();

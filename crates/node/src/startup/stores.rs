@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use config::{Config, InMemory};
-use raft::NodeId;
+use raft::{LogId, NodeId};
 use storage::{
-    Anchor, DataDir, DataLoss, LogImage, LogStore, OpenedDataDir, Reserve, SpaceMonitor, SpaceState,
-    StateGenerations, StateStore, detect_loss,
+    Anchor, DAMAGE_ADVICE, DataDir, DataLoss, LogImage, LogStore, OpenedDataDir, Reserve, SpaceMonitor,
+    SpaceState, StateGenerations, StateStore, detect_loss,
 };
 
 use crate::{events, integrity::state_repair::DamagedMember};
@@ -16,8 +16,6 @@ const TAIL_BYTES: usize = 8 << 20;
 /// How many data directories are set aside at one start. A new node's directory cannot be suspect; if it is,
 /// an operator has to look at it.
 const SET_ASIDE_MAX: u32 = 1;
-const DAMAGE_ADVICE: &str = "If files were moved or copied, bring back the whole directory as it was; \
-                             otherwise move the data directory away and start again: the board then is a new node";
 
 /// Chooses the storage engine for the states in the configured data directory, which is locked when this is called.
 pub type GenerationsFactory = fn(&Config) -> Arc<dyn StateGenerations>;
@@ -85,13 +83,14 @@ pub(super) fn open(
         set_aside_count += 1;
         let new = NodeId(random()?);
         let aside = DataDir::set_aside(&config.data_dir, new).map_err(with_advice)?;
-        let old = suspect.map_or("its old id".to_owned(), |id| id.to_string());
+        let old = suspect.map_or("unknown".to_owned(), |id| id.to_string());
         log::error!(
             message_id = events::DISK_FORGOT, reason = reason.as_str(), files:% = aside.display(),
             old = old.as_str(), new:% = new;
             "the disk has lost data that this node may have acknowledged: its old id is retired and the \
              board starts as a new node; its blobs are kept. Replace the old node with `sudo rusty-kv member \
-             replace OLD NEW`; in a closed cluster, first run `sudo rusty-kv cluster join TOKEN` on this board"
+             replace OLD NEW`; in a closed cluster, first run `sudo rusty-kv cluster join TOKEN` on this board. \
+             If no majority is left, stop the node and run `sudo rusty-kv cluster recover --accept-loss`"
         );
     }
 }
@@ -126,8 +125,18 @@ fn try_open(
     }
 
     let generations = generations(config);
-    generations.keep_only(dir.generation())?;
     let image = log.load(TAIL_BYTES)?;
+
+    // Look before anything is deleted. A database that has lost the end of its list of files opens as an older
+    // one, and deletes the newer tables. If it does not open, only the log is checked here.
+    let applied = generations
+        .open_to_read(dir.generation())
+        .and_then(|state| state.map_or(Ok(LogId::ZERO), |state| state.applied()));
+    if let Some(suspicion) = detect_loss(anchor.read(), &image, applied.unwrap_or(image.mark)) {
+        return Ok(DataDirState::Suspect(formation.node, suspicion));
+    }
+
+    generations.keep_only(dir.generation())?;
     let state = generations.open(dir.generation()).and_then(|state| Ok((state.applied()?, state)));
 
     // A damaged state can be repaired if the node belongs to a cluster and its log has lost nothing.
@@ -138,8 +147,6 @@ fn try_open(
     };
     if let Some((detail, opens)) = damage
         && formation.started.is_some()
-        // Check only the log, as if the state matched it.
-        && detect_loss(anchor.read(), &image, image.mark).is_none()
     {
         drop(state);
         let reached = anchor.read().reached;

@@ -15,6 +15,7 @@ use api_http::thumbnails::decoder;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use discovery::Scope;
 use node::peers::lan::WITHOUT_MDNS;
+use storage::DatabaseCheck;
 
 use crate::process::{describe_config, describe_data, logging, manual, offline, owner, run};
 use config::{Config, ConfigError, GivenFlag, HostEnv, KEYS, Key, Kind, Request};
@@ -28,7 +29,7 @@ enum Verb {
     Run,
     CheckConfig,
     ForgetFormation,
-    DescribeData,
+    DescribeData(DatabaseCheck),
     DescribeConfig,
     /// Run keepalived, with its files in this directory.
     HoldAddress(PathBuf),
@@ -85,7 +86,7 @@ pub fn main() -> ExitCode {
             logging::init(config.log_level);
             offline::forget_formation(&config)
         }
-        (Ok(config), Verb::DescribeData) => describe_data::describe(&config),
+        (Ok(config), Verb::DescribeData(check)) => describe_data::describe(&config, check),
         (Ok(config), Verb::DescribeConfig) => describe_config::describe(&config),
         (Ok(config), Verb::HoldAddress(dir)) => hold_address(&config, &dir),
         (Ok(config), Verb::Recover(name)) => {
@@ -156,7 +157,8 @@ fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<(Verb, Request), cl
     } else if matches.get_flag("forget-formation") {
         Verb::ForgetFormation
     } else if matches.get_flag("describe-data") {
-        Verb::DescribeData
+        let reads_all = matches.get_flag("read-database");
+        Verb::DescribeData(if reads_all { DatabaseCheck::AllRecords } else { DatabaseCheck::Position })
     } else if matches.get_flag("describe-config") {
         Verb::DescribeConfig
     } else if let Some(dir) = matches.get_one::<PathBuf>("hold-address") {
@@ -220,6 +222,11 @@ pub fn command() -> Command {
             switch("describe-data")
                 .conflicts_with_all(["check-config", "forget-formation"])
                 .help("Print the metadata of this stopped node's data directory as TOML, and exit"),
+        )
+        .arg(
+            switch("read-database")
+                .requires("describe-data")
+                .help("With --describe-data: read the whole database to find damage, as a recovery does"),
         )
         .arg(
             switch("describe-config")

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use config::Config;
-use node::startup::random;
+use node::startup::{Survivor, random};
 use raft::NodeId;
-use storage::DataDir;
+use storage::{DataDir, DatabaseCheck};
 
 use crate::wiring::rocks_generations;
 
@@ -24,12 +24,19 @@ pub fn forget_formation(config: &Config) -> ExitCode {
 /// Makes this node the only voter of a new cluster.
 pub fn recover(config: &Config, cluster_name: &str) -> ExitCode {
     exit_code(|| {
-        let cluster_id = (u128::from(random()?) << 64 | u128::from(random()?)).to_be_bytes();
-        let last = DataDir::recover(&config.data_dir, cluster_name, cluster_id, &*rocks_generations(config))?;
+        let survivor = Survivor::examine(config, rocks_generations, DatabaseCheck::AllRecords)?;
+        survivor.data.findings.iter().for_each(|finding| log::warn!("{finding}"));
+
+        let last = survivor.recover(cluster_name).map_err(|error| match error.downcast_ref() {
+            Some(storage::Error::NoSpace { .. }) => {
+                format!("{error}; free some space, and run the command again. Of the data directory, delete only thumbnails/").into()
+            }
+            _ => error,
+        })?;
         log::info!(
             data_dir:% = config.data_dir.display(), last:% = last;
             "recovered: this node is a new cluster of one, with everything up to this entry. Start it, then \
-             add other nodes (empty the data directories of former members first): run the command that \
+             add other nodes (if one is still an old member, move its data away first): run the command that \
              `sudo rusty-kv token new` prints or, in an open cluster, `rusty-kv member add`"
         );
         Ok(())

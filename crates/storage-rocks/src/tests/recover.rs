@@ -1,20 +1,21 @@
-//! Tests of [`DataDir::recover`], which renames the directories of a state and therefore needs a real one.
+//! Tests of [`Examination::recover`], which renames the directories of a state and therefore needs a real one.
 
 use std::{fs, path::Path, sync::Arc};
 
 use raft::{Batch, Entry, HardState, LogId, Membership, NodeId, Payload, Term};
 use storage::{
-    AnchorRecord, DataDir, Error, Formation, LogStore as _, OpenedDataDir, Started, StateGenerations as _,
-    Write, testing::Scratch,
+    AnchorRecord, DataDir, DatabaseCheck, Error, Examination, Formation, LogStore as _, OpenedDataDir,
+    RecoveryRequest, Started, StateGenerations, Write, testing::Scratch,
 };
 
 use crate::{RocksGenerations, RocksTuning};
 
-const ME: NodeId = NodeId(11);
-const OTHER: NodeId = NodeId(12);
+pub(super) const ME: NodeId = NodeId(11);
+pub(super) const OTHER: NodeId = NodeId(12);
+pub(super) const CREDENTIALS: &[u8] = b"papers";
 const ANCHOR: &str = "anchor";
 
-fn open(path: &Path, node_if_new: NodeId) -> Result<OpenedDataDir, Error> {
+pub(super) fn open(path: &Path, node_if_new: NodeId) -> Result<OpenedDataDir, Error> {
     DataDir::open(path, node_if_new, "home")
 }
 
@@ -25,7 +26,7 @@ fn assert_foreign(result: Result<OpenedDataDir, Error>, hint: &str) {
 }
 
 /// Creates the data directory of a member of a three-node cluster, with one entry in its log.
-fn create_member(path: &Path) -> OpenedDataDir {
+pub(super) fn create_member(path: &Path) -> OpenedDataDir {
     let opened = open(path, ME).unwrap();
     let started = Started { cluster_id: [1; 16], membership: Membership::of_voters([ME, OTHER, NodeId(13)]) };
     opened
@@ -79,12 +80,31 @@ fn new_cluster_gets_its_own_id_if_the_anchor_names_none() {
 }
 
 /// Recovers the directory as a cluster of one node, whose cluster id repeats the byte `id`.
-fn recover(path: &Path, name: &str, id: u8) -> Result<LogId, Error> {
-    DataDir::recover(path, name, [id; 16], &RocksGenerations::new(path, RocksTuning::default()))
+pub(super) fn recover(path: &Path, name: &str, id: u8) -> Result<LogId, Error> {
+    recover_with(path, name, id, &|| {})
+}
+
+pub(super) fn recover_with(path: &Path, name: &str, id: u8, after_step: &dyn Fn()) -> Result<LogId, Error> {
+    examine(path)?.recover(&RecoveryRequest {
+        cluster_name: name,
+        new_cluster_id: [id; 16],
+        node_if_lost: OTHER,
+        credentials: Some(CREDENTIALS),
+        generations: &*states(path),
+        after_step,
+    })
+}
+
+pub(super) fn examine(path: &Path) -> Result<Examination, Error> {
+    DataDir::examine(path, &states, DatabaseCheck::AllRecords)
+}
+
+pub(super) fn states(path: &Path) -> Arc<dyn StateGenerations> {
+    Arc::new(RocksGenerations::new(path, RocksTuning::default()))
 }
 
 /// Returns the data loss that a starting node would detect, if any.
-fn loss_at_start(path: &Path) -> Option<storage::DataLoss> {
+pub(super) fn loss_at_start(path: &Path) -> Option<storage::DataLoss> {
     let opened = open(path, OTHER).unwrap();
     let applied = RocksGenerations::new(path, RocksTuning::default())
         .open(opened.dir.generation())
@@ -145,21 +165,7 @@ fn state_ahead_of_log_becomes_the_mark() {
 }
 
 #[test]
-fn outdated_state_continues_at_the_mark() {
-    let scratch = Scratch::create();
-    let mut opened = create_member(&scratch);
-    opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
-    let mark = LogId::new(Term(1), 1);
-    opened.log.persist(&[Batch { cut: Some(mark), ..Batch::default() }]).unwrap();
-    drop(opened);
-
-    assert!(matches!(loss_at_start(&scratch), Some(storage::DataLoss::StateTooOld { .. })));
-    assert_eq!(recover(&scratch, "home", 2).unwrap(), mark);
-    assert!(loss_at_start(&scratch).is_none());
-}
-
-#[test]
-fn interrupted_recovery_is_completed() {
+fn interrupted_recovery_of_an_older_version_is_completed() {
     let scratch = Scratch::create();
     let mut opened = create_member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
@@ -175,18 +181,15 @@ fn interrupted_recovery_is_completed() {
     drop(opened);
 
     assert_foreign(open(&scratch, ME), "run it again");
+    assert_eq!(examine(&scratch).unwrap().cluster_id, Some([1; 16]), "the old cluster is asked");
     recover(&scratch, "home", 3).unwrap();
-    assert_eq!(
-        open(&scratch, ME).unwrap().formation.started.unwrap().cluster_id,
-        [2; 16],
-        "the id of the first call stays"
-    );
+    assert_eq!(open(&scratch, ME).unwrap().formation.started.unwrap().cluster_id, [3; 16]);
 }
 
 #[test]
 fn recovery_needs_a_member() {
     let scratch = Scratch::create();
     drop(open(&scratch, ME).unwrap());
-    assert_foreign(recover(&scratch, "home", 2).map(|_| unreachable!()), "nothing to recover");
+    assert!(recover(&scratch, "home", 2).unwrap_err().to_string().contains("nothing to recover"));
     assert!(matches!(recover(&scratch.join("mistyped"), "home", 2), Err(Error::Uninhabited { .. })));
 }

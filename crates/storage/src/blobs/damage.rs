@@ -9,7 +9,7 @@ use std::{
 use super::{BlobDirectory, BlobHash, Blobs, names_in};
 use crate::{Error, durable};
 
-const DAMAGED: &str = "damaged";
+pub(super) const DAMAGED: &str = "damaged";
 
 impl Blobs {
     /// Marks a blob as damaged, so that it counts as missing until it is written again or passes

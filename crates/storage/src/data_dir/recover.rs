@@ -1,151 +1,264 @@
 //! Forms a new cluster from one surviving node when the majority of the old cluster is lost for good.
 //!
-//! Each step is durable before the next. If a crash interrupts them, a start is refused, and running the same
-//! command again completes them:
+//! `examine` finds the data, and `reach` decides how much of it is kept. No file with data is deleted. Each
+//! step is durable before the next:
 //!
-//! 1. the formation record names the new cluster, with this node as its only voter: from here on, nodes of
-//!    the old cluster are refused;
-//! 2. a configuration entry that says the same is appended to the log, in a new term;
-//! 3. the anchor names the new cluster and the current end of the log;
-//! 4. the mark that this node is suspect is removed: the data that its disk lost is part of the accepted
-//!    loss.
-//!
-//! If the log lost its end and the state is ahead of it, the state's position becomes the log's mark. If the
-//! state lost more than the log can replay, it continues at the log's mark, and the entries in between are
-//! lost.
+//! 1. on a full disk, the reserve is released;
+//! 2. new credentials, and a new log in place of a damaged one, are written under temporary names;
+//! 3. the plan is saved: from here on a start is refused, and the same command completes the recovery;
+//! 4. damaged files, and those of a node that never received data, move to `replaced.<n>/`. The new files, and
+//!    those that were set aside, take their places;
+//! 5. a database that is behind the log's mark skips to it;
+//! 6. the formation record names the new cluster, with this node as its only voter;
+//! 7. a configuration entry that says the same is appended to the log, in a new term;
+//! 8. the anchor names the new cluster and the end of the kept entries;
+//! 9. the plan is removed.
 
-use std::{fs, path::Path};
+use std::{
+    ffi::OsStr,
+    fs, mem,
+    path::{Path, PathBuf},
+};
 
-use raft::{Batch, Entry, HardState, Install, LogId, Membership, Payload};
+use raft::{Batch, Entry, HardState, LogId, Membership, NodeId, Payload, Term};
 
 use super::{
-    ANCHOR, DataDir, RAFT, SUSPECT, foreign, is_blank, lock,
-    set_aside::{CUT_SHORT, unfinished_aside},
+    ANCHOR, CREDENTIALS, PEERS, RAFT, RAFT_TEMP, RESERVE, SUSPECT,
+    examine::{Examination, Work},
+    lock, names_in,
+    node_files::{NodeFiles, numbers_in},
+    reach::Salvage,
+    recovery_plan::{Move, RecoveryPlan},
 };
 use crate::{
-    Anchor, AnchorRecord, Error, LogStore as _, SegmentLog, Started, StateGenerations, durable,
-    generations::state_path,
+    Anchor, AnchorRecord, Error, Formation, LogStore as _, Reserve, SegmentLog, Started, StateGenerations,
+    codec::LogMeta,
+    durable,
+    generations::{STATE_PREFIX, is_state},
+    segment_log::FORMATION,
+    space,
 };
 
-impl DataDir {
-    /// Makes this member the only voter of a new cluster that keeps everything in its log, committed or not.
-    /// `cluster_name` must be the name of the old cluster, and `generations` holds the states in `path`.
+const REPLACED_PREFIX: &str = "replaced.";
+const CREDENTIALS_TEMP: &str = "papers.recovered";
+/// Entries are copied to a new log in batches of about this size, which bounds the memory.
+const COPY_BATCH_BYTES: usize = 1 << 20;
+
+/// The caller's part of a recovery. An interrupted recovery keeps the ids and the credentials that it began with.
+pub struct RecoveryRequest<'a> {
+    /// The name of the old cluster, as confirmation.
+    pub cluster_name: &'a str,
+    pub new_cluster_id: [u8; 16],
+    /// The node's id, in case its files no longer have it.
+    pub node_if_lost: NodeId,
+    /// The contents of `papers.toml` after the recovery; `None` in an open cluster.
+    pub credentials: Option<&'a [u8]>,
+    /// The states in the data directory itself.
+    pub generations: &'a dyn StateGenerations,
+    /// Called after each durable step, so that tests can see what an interruption would leave.
+    pub after_step: &'a dyn Fn(),
+}
+
+impl Examination {
+    /// Makes the node the only voter of a new cluster that keeps all data up to its reach, committed or not.
     /// Returns the last entry kept.
     ///
     /// Any later entries that only the lost majority had are lost, so a person must decide this.
-    pub fn recover(
-        path: &Path,
-        cluster_name: &str,
-        new_cluster_id: [u8; 16],
-        generations: &dyn StateGenerations,
-    ) -> Result<LogId, Error> {
-        if !path.exists() {
-            return Err(Error::Uninhabited { path: path.into() });
+    pub fn recover(mut self, request: &RecoveryRequest<'_>) -> Result<LogId, Error> {
+        let path = self.path.clone();
+        if let Some(name) = self.cluster_name.clone().filter(|name| name != request.cluster_name) {
+            return Err(Error::OtherName { path, name });
         }
-        let _lock = lock(path)?;
-        if unfinished_aside(path)?.is_some() {
-            return Err(Error::Suspect { path: path.into(), reason: CUT_SHORT.into() });
-        }
-        if is_blank(path)? {
-            return Err(Error::Uninhabited { path: path.into() });
-        }
+        let _lock = self.lock.take().map_or_else(|| lock(&path), Ok)?;
 
-        let log = SegmentLog::open(&path.join(RAFT))?;
-        let mut formation = log.formation()?;
-        if formation.cluster_name != cluster_name {
-            return Err(Error::OtherName { path: path.into(), name: formation.cluster_name });
-        }
-        let never_a_member =
-            || foreign(path, "this node never belonged to a cluster, so there is nothing to recover");
-        let started = formation.started.clone().ok_or_else(never_a_member)?;
-
-        // The data that this disk lost is part of the accepted loss, so neither a missing anchor nor one that
-        // is ahead of the log stops the recovery.
-        let anchor = path.join(ANCHOR).exists().then(|| Anchor::open(&path.join(ANCHOR))).transpose();
-        let mut old_anchor = match anchor {
-            Ok(Some(anchor)) => anchor.read().clone(),
-            Err(error) if !matches!(error, Error::Corrupt { .. }) => return Err(error),
-            _ => AnchorRecord::blank(formation.node),
+        let plan = match &self.work {
+            Work::Refuse(_, why) => return Err(Error::Unrecoverable { path, why: why.clone() }),
+            Work::Resume(plan) => {
+                release_reserve_if_full(&path)?;
+                plan.clone()
+            }
+            Work::Begin(files, salvage) => {
+                release_reserve_if_full(&path)?;
+                (request.after_step)();
+                self.prepare(files, salvage, request)?
+            }
         };
+        // Close the database before its directory moves.
+        drop(self);
 
-        // The anchor must name the old cluster before step 1, so that an interruption can be recognized.
-        if old_anchor.cluster_id.is_none() {
-            old_anchor.cluster_id = Some(started.cluster_id);
-            Anchor::create(&path.join(ANCHOR), old_anchor.clone())?;
+        plan.save(&path)?;
+        (request.after_step)();
+        for step in &plan.moves {
+            step.carry_out(&path)?;
+            (request.after_step)();
         }
 
-        // If the ids differ, an earlier call was interrupted after step 1, and its new id is kept.
-        let cluster_id = if old_anchor.cluster_id == Some(started.cluster_id) {
-            new_cluster_id
-        } else {
-            started.cluster_id
-        };
-
-        let image = log.load(0)?;
-        let (generation, applied) = find_state(path, log.generation(), generations)?;
-
-        // Step 1: from here on, nodes of the old cluster are refused.
-        let membership = Membership::of_voters([formation.node]);
-        formation.started = Some(Started { cluster_id, membership: membership.clone() });
-        log.save_formation(&formation)?;
-
-        // The log cannot replay entries up to its mark, so a state that is behind the mark skips to it.
-        if applied.index < image.mark.index {
-            log::warn!(after:% = applied, through:% = image.mark; "the disk has lost the entries between; \
-                                                                   the new cluster goes on without them");
-            let state = generations.open(generation)?;
-            state.write(&[], image.mark)?;
-            state.flush()?;
-        }
-
-        // The state may be ahead of a log that lost its end. It is then treated as a snapshot.
-        let is_state_ahead = applied.index > image.last.index;
-        let last = if is_state_ahead { applied } else { image.last };
-        if is_state_ahead && generation == log.generation() {
-            move_to_next_generation(path, generation)?;
-        }
-        let install = is_state_ahead.then_some(Install { mark: applied, generation: log.generation() + 1 });
-
-        // Step 2: the new term must exceed every term that the log, the state or the anchor knows.
-        let term = image.hard.term.max(last.term).max(old_anchor.hard.term).next();
-        let hard = HardState { term, vote: None };
-        let entry = Entry { id: LogId::new(term, last.index + 1), payload: Payload::Membership(membership) };
-        log.persist(&[Batch { hard: Some(hard), install, entries: vec![entry], ..Batch::default() }])?;
-
-        // Steps 3 and 4. The anchor is created anew, because the position in an existing one never decreases.
-        Anchor::create(
-            &path.join(ANCHOR),
-            AnchorRecord { cluster_id: Some(cluster_id), node: formation.node, hard, reached: last },
-        )?;
-        clear_suspect_mark(path)?;
+        let last = start_new_cluster(&path, &plan, request)?;
+        RecoveryPlan::remove(&path)?;
         Ok(last)
     }
+
+    /// Writes the new files (step 2), and returns the plan that puts them in place.
+    fn prepare(
+        &self,
+        files: &NodeFiles,
+        salvage: &Salvage,
+        request: &RecoveryRequest<'_>,
+    ) -> Result<RecoveryPlan, Error> {
+        let path = &self.path;
+        let source = self.source.strip_prefix(path).expect("the source is in the data directory");
+        let node = self.node.unwrap_or(request.node_if_lost);
+        let incoming_file = |from: PathBuf, name: &str| Move { from, to: name.into() };
+
+        // List the parts of the recovered node. Some may be in place already.
+        let mut parts = Vec::new();
+        if let Some(credentials) = request.credentials {
+            let is_in_place = fs::read(path.join(CREDENTIALS)).is_ok_and(|stored| stored == credentials);
+            if is_in_place {
+                parts.push(incoming_file(CREDENTIALS.into(), CREDENTIALS));
+            } else {
+                durable::replace_private_file(&path.join(CREDENTIALS_TEMP), credentials)?;
+                (request.after_step)();
+                parts.push(incoming_file(CREDENTIALS_TEMP.into(), CREDENTIALS));
+            }
+        }
+        if let Some(generation) = salvage.generation {
+            let name = format!("{STATE_PREFIX}{generation}");
+            parts.push(incoming_file(source.join(&name), &name));
+        }
+        if salvage.keeps_log {
+            parts.push(incoming_file(source.join(RAFT), RAFT));
+        } else {
+            copy_log(files, salvage, node, &path.join(RAFT_TEMP))?;
+            (request.after_step)();
+            parts.push(incoming_file(RAFT_TEMP.into(), RAFT));
+        }
+        if self.source.join(PEERS).exists() {
+            parts.push(incoming_file(source.join(PEERS), PEERS));
+        }
+
+        // The new term must exceed every term that the log, the state or the anchor knows.
+        let anchor_term = files.anchor.as_ref().map(|anchor| anchor.hard.term).unwrap_or_default();
+        let term = files.log.term().max(salvage.last.term).max(anchor_term).next();
+        Ok(RecoveryPlan {
+            source: source.into(),
+            node: node.0,
+            cluster_name: self.cluster_name.clone(),
+            old_cluster_id: self.cluster_id,
+            new_cluster_id: request.new_cluster_id,
+            term: term.0,
+            reach: self.reach.map(|reach| (reach.term.0, reach.index)),
+            findings: self.findings.clone(),
+            moves: plan_moves(path, source, files, parts)?,
+        })
+    }
 }
 
-/// Returns the state's generation and applied position. The generation is the active one, or the next one if
-/// an interrupted recovery has already moved the state there.
-fn find_state(path: &Path, active: u64, generations: &dyn StateGenerations) -> Result<(u64, LogId), Error> {
-    let was_moved = !state_path(path, active).exists() && state_path(path, active + 1).exists();
-    let generation = if was_moved { active + 1 } else { active };
-    Ok((generation, generations.open(generation)?.applied()?))
+fn release_reserve_if_full(path: &Path) -> Result<(), Error> {
+    let reserve = Reserve::new(&path.join(RESERVE))?;
+    let (free_bytes, _) = space::free_and_total_bytes(path)?;
+    if free_bytes < reserve.bytes() { reserve.release() } else { Ok(()) }
 }
 
-/// Renames the state to the next generation, because a log accepts a snapshot only under a new generation.
-/// The state must not be open.
-fn move_to_next_generation(path: &Path, generation: u64) -> Result<(), Error> {
-    let from = state_path(path, generation);
-    let to = state_path(path, generation + 1);
-    if to.exists() {
-        // Left over from a snapshot that was never activated.
-        fs::remove_dir_all(&to).map_err(Error::io("cannot remove", &to))?;
+/// Creates a log in `dir` that begins where the database ends, and has the entries that are kept.
+fn copy_log(files: &NodeFiles, salvage: &Salvage, node: NodeId, dir: &Path) -> Result<(), Error> {
+    if dir.exists() {
+        fs::remove_dir_all(dir).map_err(Error::io("cannot remove", dir))?;
+    }
+    let formation = Formation { node, cluster_name: String::new(), promised: None, started: None };
+    let meta = LogMeta { generation: salvage.generation.unwrap_or(0), mark: salvage.base };
+    let log = SegmentLog::create_at(dir, &formation, meta)?;
+
+    let mut batch = Batch::default();
+    let mut bytes = 0;
+    files.log.read_after(salvage.base, |entry| {
+        bytes += entry.size_bytes();
+        batch.entries.push(entry);
+        if bytes < COPY_BATCH_BYTES {
+            return Ok(());
+        }
+        bytes = 0;
+        log.persist(&[mem::take(&mut batch)])
+    })?;
+    log.persist(&[batch])
+}
+
+/// Returns the moves (step 4) after which `parts` are the only files of a node in the data directory `path`.
+/// `source` is the name of an `aside.<n>`, or empty.
+fn plan_moves(path: &Path, source: &Path, files: &NodeFiles, parts: Vec<Move>) -> Result<Vec<Move>, Error> {
+    let number = numbers_in(path, REPLACED_PREFIX)?.last().map_or(1, |last| last + 1);
+    let replaced = PathBuf::from(format!("{REPLACED_PREFIX}{number}"));
+    let out_of_the_way = |name: &Path| Move { from: name.into(), to: replaced.join(name) };
+    let (in_place, incoming): (Vec<Move>, Vec<Move>) =
+        parts.into_iter().partition(|part| part.from == part.to);
+
+    let mut moves = Vec::new();
+    let formation = source.join(RAFT).join(FORMATION);
+    if files.formation.is_none() && path.join(&formation).exists() {
+        moves.push(Move { from: formation, to: replaced.join(FORMATION) });
     }
 
-    fs::rename(&from, &to).map_err(Error::io("cannot move", &from))?;
-    durable::sync_dir(path)
+    // Other states move too, because the next start would delete them.
+    for name in names_in(path)? {
+        let is_part =
+            [RAFT, SUSPECT, PEERS, CREDENTIALS].contains(&name.as_str()) || is_state(OsStr::new(&name));
+        if is_part && in_place.iter().all(|part| part.to != Path::new(&name)) {
+            moves.push(out_of_the_way(Path::new(&name)));
+        }
+    }
+
+    moves.extend(incoming);
+    if !source.as_os_str().is_empty() {
+        moves.push(out_of_the_way(source));
+    }
+    Ok(moves)
 }
 
-/// Removes the mark that the node must not start again, if there is one.
-fn clear_suspect_mark(path: &Path) -> Result<(), Error> {
-    let marker = path.join(SUSPECT);
-    if marker.exists() { durable::unlink(&marker) } else { Ok(()) }
+/// Runs steps 5 to 8, each of which can be repeated. Returns the last entry of the old cluster.
+fn start_new_cluster(
+    path: &Path,
+    plan: &RecoveryPlan,
+    request: &RecoveryRequest<'_>,
+) -> Result<LogId, Error> {
+    let node = NodeId(plan.node);
+    let log = SegmentLog::open(&path.join(RAFT))?;
+
+    let state = request.generations.open_to_read(log.generation())?;
+    let applied = state.map_or(Ok(LogId::ZERO), |state| state.applied())?;
+    if applied.index < log.mark().index {
+        if applied == LogId::ZERO {
+            let why = "its database was lost during the recovery".into();
+            return Err(Error::Unrecoverable { path: path.into(), why });
+        }
+        let state = request.generations.open(log.generation())?;
+        state.write(&[], log.mark())?;
+        state.flush()?;
+        drop(state);
+        (request.after_step)();
+    }
+
+    let membership = Membership::of_voters([node]);
+    log.save_formation(&Formation {
+        node,
+        cluster_name: plan.cluster_name.clone().unwrap_or_default(),
+        promised: None,
+        started: Some(Started { cluster_id: plan.new_cluster_id, membership: membership.clone() }),
+    })?;
+    (request.after_step)();
+
+    let image = log.load(0)?;
+    let hard = HardState { term: Term(plan.term), vote: None };
+    let last = image.terms().last_possible_match(image.last.index, Term(plan.term - 1));
+    if last == image.last {
+        let entry =
+            Entry { id: LogId::new(hard.term, last.index + 1), payload: Payload::Membership(membership) };
+        log.persist(&[Batch { hard: Some(hard), entries: vec![entry], ..Batch::default() }])?;
+    }
+    (request.after_step)();
+
+    // The anchor is created anew, because the position in an existing one never decreases.
+    let record = AnchorRecord { cluster_id: Some(plan.new_cluster_id), node, hard, reached: last };
+    Anchor::create(&path.join(ANCHOR), record)?;
+    (request.after_step)();
+    Ok(last)
 }

@@ -1,7 +1,7 @@
 //! Sets aside a node that may have lost data that other nodes rely on.
 //!
-//! Such a suspect node never starts under its id again. Its log, anchor, states and peer list are set aside,
-//! and a new node is created for the same cluster, each step durable before the next:
+//! Such a suspect node never starts under its id again. Its log, anchor, states, peer list and credentials are
+//! set aside, and a new node is created for the same cluster, each step durable before the next:
 //!
 //! 1. `aside.<n>/`, empty;
 //! 2. `aside.<n>.unfinished`: from here on a start is refused, and calling [`DataDir::set_aside`] again
@@ -19,18 +19,18 @@ use std::{
 
 use raft::NodeId;
 
-use super::{ANCHOR, DataDir, RAFT, SUSPECT, UNVERIFIED, create_log, is_blank, lock, names_in};
+use super::{
+    ANCHOR, CREDENTIALS, DataDir, PEERS, RAFT, SUSPECT, UNVERIFIED, create_log, is_blank, lock, names_in,
+};
 use crate::{Anchor, AnchorRecord, Error, Formation, SegmentLog, codec, durable, generations::is_state};
 
-const PEERS: &str = "peers.toml";
-const ASIDE_PREFIX: &str = "aside.";
+pub(super) const ASIDE_PREFIX: &str = "aside.";
 const UNFINISHED_SUFFIX: &str = ".unfinished";
 
 /// The reason given when a start is refused between steps 2 and 6.
 pub(super) const CUT_SHORT: &str =
     "its files were being set aside for a new node, which was cut short and has to be finished";
-const LOST_NAME: &str = "the cluster's name is lost with it; move the directory away and start again: the \
-                         board then is a new node";
+const LOST_NAME: &str = "the cluster's name is lost with it";
 
 impl DataDir {
     /// Returns whether the data directory at `path` holds an `aside.<n>` of an earlier node.
@@ -61,7 +61,7 @@ impl DataDir {
         Ok(has_cleared)
     }
 
-    /// Moves the files of this directory's node out of the way, except blobs, reserve and credentials, and
+    /// Moves the files of this directory's node out of the way, except blobs and reserve, and
     /// creates a new node for the cluster of the same name. Returns the directory with the old node's files.
     /// If a crash interrupts this, another call completes it and keeps the new id of the first call.
     pub fn set_aside(path: &Path, new_node: NodeId) -> Result<PathBuf, Error> {
@@ -140,7 +140,8 @@ fn begin_aside(path: &Path, new_node: NodeId) -> Result<(PathBuf, Formation), Er
 /// Moves the old node's files into `aside` (step 3), or those that are still left after a crash.
 fn move_parts(path: &Path, aside: &Path) -> Result<(), Error> {
     for name in names_in(path)? {
-        if [RAFT, ANCHOR, SUSPECT, PEERS].contains(&name.as_str()) || is_state(OsStr::new(&name)) {
+        if [RAFT, ANCHOR, SUSPECT, PEERS, CREDENTIALS].contains(&name.as_str()) || is_state(OsStr::new(&name))
+        {
             let part = path.join(&name);
             fs::rename(&part, aside.join(&name)).map_err(Error::io("cannot move", &part))?;
         }

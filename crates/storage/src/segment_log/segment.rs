@@ -184,6 +184,15 @@ impl Segment {
     pub fn open(path: &Path, sequence: u64) -> Result<(Segment, SegmentHead, u64), Error> {
         let file =
             File::options().read(true).write(true).open(path).map_err(Error::io("cannot open", path))?;
+        Segment::read_head(path, file, sequence)
+    }
+
+    /// Like `open`, for reading only.
+    pub fn open_to_read(path: &Path, sequence: u64) -> Result<(Segment, SegmentHead, u64), Error> {
+        Segment::read_head(path, File::open(path).map_err(Error::io("cannot open", path))?, sequence)
+    }
+
+    fn read_head(path: &Path, file: File, sequence: u64) -> Result<(Segment, SegmentHead, u64), Error> {
         let mut segment = Segment::new(path.into(), file, sequence, NO_SALT);
 
         let damaged = || codec::corrupt(path, "log segment", "its head cannot be read");
@@ -302,9 +311,9 @@ impl Segment {
         self.file.set_len(end).map_err(Error::io("cannot shorten", &self.path))
     }
 
-    /// Returns whether a frame with a sequence number above `sequence` begins at or after `offset`, even an
-    /// incomplete one. If so, frame `sequence` was once synced.
-    pub fn has_frame_after(&self, offset: u64, sequence: u64) -> Result<bool, Error> {
+    /// Returns the offset and the sequence number of the first frame after frame `sequence` that begins at or
+    /// after `offset`, even an incomplete one. If there is one, frame `sequence` was once synced.
+    pub fn find_frame_after(&self, offset: u64, sequence: u64) -> Result<Option<(u64, u64)>, Error> {
         let mut bytes = Vec::new();
         let mut chunk_offset = offset;
         loop {
@@ -313,16 +322,16 @@ impl Segment {
             let read = read_at(&self.file, &mut bytes, chunk_offset)
                 .map_err(Error::io("cannot read", &self.path))?;
 
-            let has_later_header_at = |start: usize| {
-                FrameHeader::decode(self.salt, &bytes[start..read])
-                    .is_some_and(|header| header.sequence > sequence)
-            };
-            if (0..read.min(READ_STEP_BYTES)).step_by(ALIGNMENT_BYTES).any(has_later_header_at) {
-                return Ok(true);
+            for start in (0..read.min(READ_STEP_BYTES)).step_by(ALIGNMENT_BYTES) {
+                if let Some(header) = FrameHeader::decode(self.salt, &bytes[start..read])
+                    && header.sequence > sequence
+                {
+                    return Ok(Some((chunk_offset + start as u64, header.sequence)));
+                }
             }
 
             if read <= READ_STEP_BYTES {
-                return Ok(false);
+                return Ok(None);
             }
             chunk_offset += READ_STEP_BYTES as u64;
         }

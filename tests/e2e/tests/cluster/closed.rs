@@ -436,7 +436,7 @@ async fn local_status_without_quorum() {
     let damaged = format!("{} is damaged", files[2].display());
     assert!(
         boards.nodes[2].log_text().contains(&damaged)
-            && boards.nodes[2].log_text().contains("join again with a token")
+            && boards.nodes[2].log_text().contains("join as a new node; otherwise run")
     );
     boards.nodes[1].start();
     expect_exit(&boards.by_root(&["wait", "--ready"]), 0);
@@ -459,6 +459,9 @@ async fn removed_board_must_be_wiped() {
     // Anybody who has the board's card can use its credentials to ask the other nodes, without a login.
     boards.nodes[2].stop(Signal::TERM);
     let data_dir = boards.nodes[2].data_dir().to_str().unwrap().to_owned();
+    let papers = boards.nodes[2].data_dir().join("papers.toml");
+    let mut damaged = fs::read(&papers).unwrap();
+    damaged[0] = 0xff;
     let recover = [
         "--timeout",
         "5s",
@@ -470,7 +473,13 @@ async fn removed_board_must_be_wiped() {
         "--data-dir",
         &data_dir,
     ];
+    fs::write(&papers, "").unwrap();
     let refused = expect_exit(&client(&boards.home("root"), &recover), 5);
+    assert!(refused.contains("recover there, or switch it off"), "{refused}");
+
+    fs::write(&papers, &damaged).unwrap();
+    let refused = expect_exit(&client(&boards.home("root"), &recover), 5);
+    assert!(fs::read(&papers).unwrap() == damaged, "the copy in the file is used, and nothing is written");
     assert!(
         refused.contains("the cluster has a leader") && refused.contains("2 of 3 voters answer"),
         "{refused}"

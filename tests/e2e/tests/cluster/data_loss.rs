@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use e2e::{Cluster, Discovery, Load, Noise, Plan, copy_dir, eventually};
@@ -177,10 +176,8 @@ async fn total_loss_forms_no_empty_cluster() {
     assert!(says_why(&kv.status().await));
     assert_eq!(cluster.nodes[0].blobs(), blobs, "what is left stays");
 
-    // Move the old files back and recover, as `docs/recovery.md` describes.
+    // The recovery takes the old files back.
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
-    let back = "rm -r raft anchor state* && mv aside.1/* . && rmdir aside.1";
-    assert!(Command::new("sh").args(["-c", back]).current_dir(&data).status().unwrap().success());
     let data = data.to_str().unwrap();
     cluster.cli(
         &[

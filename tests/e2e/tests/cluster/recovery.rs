@@ -4,11 +4,11 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::Path;
-use std::process::Output;
+use std::process::{Command, Output};
 use std::time::Duration;
 
 use client::Source;
-use e2e::{Cluster, Discovery, Node, client_command, eventually, output_text, require_root};
+use e2e::{Cluster, Discovery, Node, client_command, eventually, in_sandbox, output_text, require_root};
 use rustix::process::Signal;
 
 const BLOB_BYTES: usize = 300_000;
@@ -66,7 +66,7 @@ async fn recover_from_one_survivor() {
     let running = recover(&cluster, &cluster.nodes[survivor]);
     assert_eq!(running.status.code(), Some(3), "it still runs: {}", output_text(&running));
     assert!(
-        output_text(&running).contains("is in use") && !output_text(&running).contains("LAST INDEX"),
+        output_text(&running).contains("is in use") && !output_text(&running).contains("REACH"),
         "{}",
         output_text(&running)
     );
@@ -148,6 +148,61 @@ async fn recovery_keeps_file_owner() {
     each_below(&data, &mut |path| {
         assert_eq!(path.symlink_metadata().unwrap().uid(), NOBODY, "{}", path.display())
     });
+}
+
+#[test]
+#[ignore = "end-to-end"]
+fn recovery_on_a_full_disk() {
+    in_sandbox(async || {
+        let mut cluster = Cluster::new("recover-full", 1, Discovery::Alone);
+        let data = cluster.nodes[0].data_dir().to_owned();
+        fs::create_dir_all(&data).unwrap();
+        let mount =
+            Command::new("mount").args(["-t", "tmpfs", "-o", "size=128m", "tmpfs"]).arg(&data).status();
+        assert!(mount.unwrap().success());
+
+        cluster.start();
+        cluster.cli(&["--timeout", "60s", "set", "door", "open"], 0);
+        eventually(30, "it has its reserve", async || data.join("reserve").exists(), |exists| *exists).await;
+        cluster.nodes[0].stop(Signal::TERM);
+        fs::write(data.join("filler"), vec![0; 128 << 20]).unwrap_err();
+
+        let recovered = recover(&cluster, &cluster.nodes[0]);
+        assert_eq!(recovered.status.code(), Some(0), "{}", output_text(&recovered));
+        cluster.nodes[0].start();
+        cluster.cli(&["--timeout", "60s", "get", "door"], 0);
+
+        cluster.nodes[0].kill();
+        assert!(Command::new("umount").arg(&data).status().unwrap().success());
+    });
+}
+
+/// RocksDB takes the tables that its manifest no longer lists for leftovers.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn start_keeps_the_tables_of_an_outdated_manifest() {
+    let mut cluster = Cluster::new("old-manifest", 1, Discovery::Alone);
+    cluster.start();
+    cluster.settled().await;
+    let data = cluster.nodes[0].data_dir().to_owned();
+    let manifest =
+        data.join("state.0").join(fs::read_to_string(data.join("state.0/CURRENT")).unwrap().trim());
+    let outdated = fs::read(&manifest).unwrap();
+
+    cluster.cli(&["set", "door", "open"], 0);
+    cluster.cli(&["compact"], 0);
+    cluster.nodes[0].stop(Signal::TERM);
+    fs::write(manifest, outdated).unwrap();
+    let count_tables = || {
+        let mut count = 0;
+        each_below(&data, &mut |path| count += usize::from(path.extension() == Some("sst".as_ref())));
+        count
+    };
+    let before = count_tables();
+
+    cluster.nodes[0].start();
+    cluster.nodes[0].logged("the disk has lost data", 60).await;
+    assert!(before > 0 && count_tables() == before);
 }
 
 fn each_below(path: &Path, work: &mut dyn FnMut(&Path)) {

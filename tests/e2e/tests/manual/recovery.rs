@@ -1,4 +1,5 @@
-//! docs/recovery.md: three boards lose a file, then their majority, and then the survivor loses synced data.
+//! docs/recovery.md: three boards lose a file, then their majority, and then the survivor loses synced data,
+//! and at last its log and its credentials.
 
 use std::fs;
 use std::path::Path;
@@ -17,8 +18,7 @@ fn one_board_gives_the_pictures_back() {
     in_sandbox(async || {
         let mut cluster = super::cluster("manual-recovery", 3).await;
         let page = Page::read("recovery.md");
-        let mut board = Terminal::on_board(&page, &cluster.nodes[0]);
-        board.substitute("journalctl -u rusty-kv", &format!("cat {}", cluster.nodes[0].log_path().display()));
+        let board = Terminal::on_board(&page, &cluster.nodes[0]);
 
         board.run("rusty-kv camera add front");
         let pictures = board.store("cams/", 0);
@@ -37,18 +37,22 @@ fn one_board_gives_the_pictures_back() {
         board.follow("download --stale");
         assert_eq!(pictures::read(Path::new("/run/usb/pictures")), pictures);
         board.follow("backup --stale");
-        assert!(board.attempt("status -o json").out.contains("last_index"));
         stop(&mut cluster, &page);
         recover(&mut cluster, &board, &pictures).await;
 
         lose_end_of_log(&mut cluster, &board).await;
-        board.follow("journalctl");
-        assert!(board.follow("--describe-data").contains("last_index"));
         stop(&mut cluster, &page);
-        board.follow("rm -r");
-        board.follow("papers.old");
-        assert!(!board.attempt("rm -r").status.success(), "a repetition must not delete what was moved back");
+        let unconfirmed = board.attempt("cluster recover").err;
+        for part in ["REACH", "aside.1 are taken back", &cluster.nodes[0].name] {
+            assert!(unconfirmed.contains(part), "{part}: {unconfirmed}");
+        }
+        assert!(cluster.nodes[0].data_dir().join("aside.1/raft").is_dir());
         recover(&mut cluster, &board, &pictures).await;
+
+        stop(&mut cluster, &page);
+        board.run("cd /var/lib/rusty-kv; truncate -s 0 papers.toml raft/*");
+        recover(&mut cluster, &board, &pictures).await;
+        assert!(board.run("rusty-kv token new").contains("rkv1"), "the cluster is still closed");
         page.assert_all_used_but(&["systemctl status"]);
     });
 }

@@ -6,8 +6,10 @@
 //!   node's own directory names the cluster and the last addresses of its members, so addresses given by
 //!   hand, or none, do not bypass this check.
 //! - The node of this machine is stopped meanwhile, so it is normal if no node answers.
-//! - If a node in reach holds more, it is better to recover from that one. This is known only if `rusty-kvd`
-//!   reports how far the data of this machine's node reaches; otherwise the user has to compare.
+//! - If a node that answers holds more, it is better to recover from that one. What is unknown never counts as
+//!   less: neither unreadable data, nor a node that turns this machine away.
+
+mod comparison;
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -17,7 +19,7 @@ use crate::{
     connect::connect,
     exit::{Exit, rejected},
     json_output,
-    local_node::own_node::StoppedNode,
+    local_node::{own_node::StoppedNode, reach::Reach},
     settings::Settings,
     survey::SURVEY_TIMEOUT,
     terminal::{
@@ -28,10 +30,15 @@ use crate::{
 };
 use client::{
     Error, Kind, NodeError, Survey,
-    view::{ClusterView, MemberView, Verdict, quorum, short_id},
+    view::{ClusterView, Verdict, quorum, short_id},
+};
+use comparison::{
+    DataExtent, OldMember, better_node, better_node_error, lost_values_error, obstacle_error, old_members,
+    turned_away_error, unknown_reach_error,
 };
 use proto::v1::Reason;
 use serde::Serialize;
+use tokio::{net::TcpStream, task::JoinSet, time::timeout};
 
 const PROGRAM: &str = "rusty-kvd";
 /// The names that cargo gives to this program and to `rusty-kvd`.
@@ -46,7 +53,7 @@ pub struct Recover {
     /// Confirm with the cluster's name instead of being asked for it
     #[arg(short, long, value_name = "NAME")]
     pub yes: Option<String>,
-    /// Recover even if another reachable node has more data than this machine's node; the difference is lost
+    /// Recover even if another reachable node has, or may have, more data than this machine's; the difference is lost
     #[arg(long)]
     pub even_if_behind: bool,
     /// The data directory of this machine's node [default: as configured for rusty-kvd]
@@ -59,6 +66,8 @@ pub struct Recover {
 pub struct Recovery {
     pub cluster_name: String,
     pub nodes: Vec<Survivor>,
+    /// What the recovery repairs and loses in the files of this machine's node, as sentences.
+    pub findings: Vec<String>,
 }
 
 /// A node of the old cluster in the JSON report, whether or not it still answers.
@@ -69,9 +78,12 @@ pub struct Survivor {
     pub reachable: bool,
     /// Whether this is the node of this machine, which is stopped.
     pub here: bool,
-    /// The end of its log or the last entry it applied, whichever is later; absent if unknown.
+    /// The index of the last entry that a recovery there would keep; absent if unknown or nowhere.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reaches: Option<u64>,
+    /// The term of that entry; also absent for an older node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reach_term: Option<u64>,
 }
 
 /// Shows what may be lost, asks for the cluster's name as confirmation, and lets `rusty-kvd` recover.
@@ -94,34 +106,43 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
             "nothing is lost: start or replace the nodes that are down (rusty-kv member replace OLD NEW)",
         ));
     }
+
+    // Without a terminal and --yes, released versions exit with the code of a usage error.
+    let refuse = |error: Error| Err(if can_confirm { error } else { usage(&error.message, &error.next) });
     if let Some(trouble) = &own.trouble {
-        // Without a terminal and --yes, released versions exit with the code of a usage error.
-        return Err(if can_confirm { trouble.clone() } else { usage(&trouble.message, &trouble.next) });
+        return refuse(trouble.clone());
+    }
+    let nodes = old_members(&survey, &view, &own);
+    if let Some(error) = obstacle_error(&nodes, &own).or_else(|| turned_away_error(&survey, &nodes, &own)) {
+        return refuse(error);
     }
 
-    let nodes = old_members(&view, &own);
     if console.is_json() {
         console.object(&recovery(&nodes, &view, &own))?;
     } else {
         console.warn(&report(&nodes, &view, &own));
     }
-    if !args.even_if_behind
-        && let Some(error) = better_node_error(&nodes, &own)
-    {
-        return Err(error);
+    if !args.even_if_behind {
+        if let Some(error) = better_node_error(&nodes, &own) {
+            return Err(error);
+        }
+        if let Some(error) = unknown_reach_error(&nodes, &own).or_else(|| lost_values_error(&nodes, &own)) {
+            return refuse(error);
+        }
     }
 
+    let real_name = own.cluster_name.as_deref().or(Some(view.name.as_str()).filter(|name| !name.is_empty()));
+    let called = real_name.map(|real_name| format!(" (it is called {real_name})")).unwrap_or_default();
     let name = match args.yes {
         Some(name) => name,
         None if !can_confirm => return Err(unconfirmed_error()),
-        None => {
-            ask_for_line("To start a new cluster from the node of this machine, type the cluster's name:")
-                .await?
-        }
+        None => ask_for_line(&format!(
+            "To start a new cluster from the node of this machine, type the cluster's name{called}, or press \
+                 Enter to change nothing:"
+        ))
+        .await?,
     };
-    let real_name = own.cluster_name.as_deref().or(Some(view.name.as_str()).filter(|name| !name.is_empty()));
     if real_name.map_or(name.is_empty(), |real_name| real_name != name) {
-        let called = real_name.map(|real_name| format!(" (it is called {real_name})")).unwrap_or_default();
         return Err(usage(&format!("that is not the cluster's name{called}"), "nothing was changed"));
     }
 
@@ -158,7 +179,32 @@ async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Surv
     }
 
     let client = connect(&Settings { peers: Some(peers), ..settings }).await?;
-    Ok(client.survey_patiently(SURVEY_TIMEOUT, survey_time).await)
+    let mut survey = client.survey_patiently(SURVEY_TIMEOUT, survey_time).await;
+    if mark_listening_addresses(&mut survey).await {
+        // Ask once more, because a blank card may hang up in the same way.
+        survey = client.survey_patiently(SURVEY_TIMEOUT, survey_time).await;
+        mark_listening_addresses(&mut survey).await;
+    }
+    Ok(survey)
+}
+
+/// Marks the unreachable addresses that do accept connections as locking this machine out, and returns whether
+/// there are any. A node that hangs up on a caller without credentials can look like one that is off.
+async fn mark_listening_addresses(survey: &mut Survey) -> bool {
+    let mut probes = JoinSet::new();
+    for (position, (peer, why)) in survey.silent.iter().enumerate() {
+        if matches!(why, NodeError::Unreachable(_)) {
+            let connection = timeout(SURVEY_TIMEOUT, TcpStream::connect(peer.to_string()));
+            probes.spawn(async move { matches!(connection.await, Ok(Ok(_))).then_some(position) });
+        }
+    }
+
+    let listening: Vec<usize> = probes.join_all().await.into_iter().flatten().collect();
+    for &position in &listening {
+        survey.silent[position].1 =
+            NodeError::LockedOut("it accepts connections, but gives no status".into());
+    }
+    !listening.is_empty()
 }
 
 /// Explains why the cluster needs no recovery: it has a leader, and it serves or a quorum answers. Returns
@@ -179,113 +225,17 @@ fn count_voters(view: &ClusterView) -> (usize, usize) {
     (view.voters().count(), view.voters().filter(|voter| voter.status.is_some()).count())
 }
 
-/// A node of the old cluster.
-struct OldMember {
-    node_id: u64,
-    name: String,
-    label: String,
-    /// Whether the node is a voter; `None` if no reachable node knows.
-    voter: Option<bool>,
-    extent: DataExtent,
-}
-
-/// How far a node's data reaches.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum DataExtent {
-    /// The node answers, and its data reaches this log index.
-    To(u64),
-    /// The node of this machine, which is stopped, with its last log index if that is known.
-    Here(Option<u64>),
-    /// The node does not answer.
-    Silent,
-}
-
-impl DataExtent {
-    fn is_here(self) -> bool {
-        matches!(self, DataExtent::Here(_))
-    }
-
-    fn index(self) -> Option<u64> {
-        match self {
-            DataExtent::To(index) | DataExtent::Here(Some(index)) => Some(index),
-            DataExtent::Here(None) | DataExtent::Silent => None,
-        }
-    }
-}
-
-/// Lists the members as the reachable nodes know them, or else as this machine's node remembers them.
-fn old_members(view: &ClusterView, own: &StoppedNode) -> Vec<OldMember> {
-    let extent = |member: &MemberView| {
-        if own.node_id == Some(member.node_id) {
-            return DataExtent::Here(own.last_index);
-        }
-        match &member.status {
-            Some(status) => DataExtent::To(status.last_index.max(status.applied_index)),
-            None => DataExtent::Silent,
-        }
-    };
-    let member = |member: &MemberView| OldMember {
-        node_id: member.node_id,
-        name: member.name.clone(),
-        label: member.label.clone(),
-        voter: Some(member.voter),
-        extent: extent(member),
-    };
-    let mut nodes: Vec<OldMember> = view.members.iter().map(member).collect();
-
-    let remembered_member = |node_id: u64, name: &str, extent: DataExtent| OldMember {
-        node_id,
-        name: name.into(),
-        label: name_or_id(name, node_id),
-        voter: None,
-        extent,
-    };
-    if view.members.is_empty() {
-        nodes.extend(
-            own.others.iter().map(|other| remembered_member(other.node_id, &other.name, DataExtent::Silent)),
-        );
-    }
-    if let Some(node_id) = own.node_id.filter(|own| nodes.iter().all(|node| node.node_id != *own)) {
-        nodes.push(remembered_member(node_id, &own.name, DataExtent::Here(own.last_index)));
-    }
-
-    nodes.sort_by_key(|node| node.node_id);
-    nodes
-}
-
-/// Returns an error if another node is known to have a longer log than this machine's node.
-fn better_node_error(nodes: &[OldMember], own: &StoppedNode) -> Option<Error> {
-    let here = own.last_index?;
-    let (other, index) = longest_log(nodes).filter(|(_, index)| *index > here)?;
-    let message = format!(
-        "{} has a longer log ({index}) than the node of this machine ({here}): the difference would be lost",
-        other.label
-    );
-    Some(Error::new(
-        Kind::Rejected,
-        message,
-        "do this on its machine; or add --even-if-behind if that is not possible",
-    ))
-}
-
-/// Returns the node whose data is known to reach furthest, and that index. This machine's node wins a tie.
-fn longest_log(nodes: &[OldMember]) -> Option<(&OldMember, u64)> {
-    nodes
-        .iter()
-        .filter_map(|node| Some((node, node.extent.index()?)))
-        .max_by_key(|(node, index)| (*index, node.extent.is_here()))
-}
-
 fn recovery(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> Recovery {
     let survivor = |node: &OldMember| Survivor {
         node_id: json_output::node_id(node.node_id),
         name: node.name.clone(),
-        reachable: matches!(node.extent, DataExtent::To(_)),
+        reachable: matches!(node.extent, DataExtent::Answers(_)),
         here: node.extent.is_here(),
-        reaches: node.extent.index(),
+        reaches: node.extent.reach().index(),
+        reach_term: node.extent.reach().term(),
     };
     let cluster_name = own.cluster_name.clone().unwrap_or_else(|| view.name.clone());
-    Recovery { cluster_name, nodes: nodes.iter().map(survivor).collect() }
+    Recovery { cluster_name, nodes: nodes.iter().map(survivor).collect(), findings: own.findings.clone() }
 }
 
 /// Formats a table of the nodes, followed by warnings about what a recovery would lose.
@@ -293,9 +243,8 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
     let row = |node: &OldMember| {
         let kind = node.voter.map_or("-", |voter| if voter { "voter" } else { "learner" });
         let reaches = match node.extent {
-            DataExtent::To(index) => index.to_string(),
-            DataExtent::Here(Some(index)) => format!("{index}, this machine (stopped)"),
-            DataExtent::Here(None) => "this machine (stopped)".into(),
+            DataExtent::Answers(reach) => reach.to_string(),
+            DataExtent::Here(reach) => format!("{reach}, this machine (stopped)"),
             DataExtent::Silent => "does not answer".into(),
         };
         [name_or_id(&node.name, node.node_id), short_id(node.node_id), kind.to_string(), reaches]
@@ -303,11 +252,14 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
     let mut rows: Vec<[String; 4]> = nodes.iter().map(row).collect();
     let is_own_id_unknown = own.node_id.is_none();
     if is_own_id_unknown {
-        rows.push(["-", "-", "-", "this machine (stopped)"].map(String::from));
+        rows.push(["-", "-", "-", &format!("{}, this machine (stopped)", own.reach)].map(String::from));
     }
-    let mut text = table(["NAME", "ID", "KIND", "LAST INDEX"], rows);
+    let mut text = table(["NAME", "ID", "KIND", "REACH"], rows);
+    for finding in &own.findings {
+        text += &format!("{}\n", clean(finding));
+    }
 
-    let any_answers = nodes.iter().any(|node| matches!(node.extent, DataExtent::To(_)));
+    let any_answers = nodes.iter().any(|node| matches!(node.extent, DataExtent::Answers(_)));
     if !any_answers {
         text += "No other node answers. Everything that the node of this machine does not hold is lost.\n";
     }
@@ -326,31 +278,21 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
             "Data that only these nodes hold is lost, acknowledged or not: {}{caveat}\n",
             silent.join(", ")
         );
+        text += "If such a board still works, run this command there without confirming, and recover where the reach \
+                 (INDEX@TERM) has the highest term, and then the highest index.\n";
     }
 
-    match longest_log(nodes) {
-        Some((node, index)) if node.extent.is_here() && any_answers => {
-            text += &format!("No reachable node holds more than the one of this machine ({index}).\n");
-        }
-        Some((node, index)) if !node.extent.is_here() => {
-            let label = clean(&node.label);
-            text += &format!(
-                "Do this on the node with the longest log: {label} ({index}). Any later entries are lost, \
-                 too.\n"
-            );
-        }
-        _ => {}
-    }
-    if own.last_index.is_none() {
-        let why = if own.why_unknown.is_empty() {
-            String::new()
-        } else {
-            format!(" ({})", clean(&own.why_unknown))
-        };
+    if let Some(node) = better_node(nodes, own.reach) {
         text += &format!(
-            "The last log index of this machine's node is unknown{why}: compare it yourself before you \
-             continue.\n"
+            "Do this on the node that reaches furthest: {} ({}). Any later entries are lost, too.\n",
+            clean(&node.label),
+            node.extent.reach()
         );
+    } else if any_answers && own.lost_values == 0 && unknown_reach_error(nodes, own).is_none() {
+        text += &format!("No reachable node holds more than the one of this machine ({}).\n", own.reach);
+    }
+    if own.reach == Reach::Unknown && !own.why_unknown.is_empty() {
+        text += &format!("The data of this machine's node cannot be read: {}\n", clean(&own.why_unknown));
     }
 
     let (voters, up) = count_voters(view);
@@ -363,7 +305,9 @@ fn report(nodes: &[OldMember], view: &ClusterView, own: &StoppedNode) -> String 
 
     text += "Revocations that this node has missed are lost too. Afterwards, see `rusty-kv login list` and `rusty-kv \
              key list`, and repeat them: logins and access keys do not expire.\n";
-    text + "All other nodes must then be restarted with empty data directories."
+    text + "Stop any other nodes before you start this one; they must then join as new ones. \
+            Keep their old data directories until `rusty-kv scrub` \
+            finds everything intact."
 }
 
 /// Runs `rusty-kvd --recover-accept-loss` for the cluster called `name`, and passes its exit code on.
@@ -392,7 +336,7 @@ async fn run_recovery(name: &str, data_dir: Option<&Path>, console: &Console) ->
         return Ok(Exit::Unknown);
     };
     match code {
-        0 => console.message("rusty-kvd finished the recovery; start the node on this machine now"),
+        0 => console.message("rusty-kvd finished the recovery; start the node on this machine now (sudo systemctl start rusty-kv)"),
         code => console.warn(&format!("rusty-kv: rusty-kvd exited with code {code}")),
     }
     Ok(Exit::Passed(u8::try_from(code).unwrap_or(u8::MAX)))

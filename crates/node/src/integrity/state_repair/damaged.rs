@@ -169,8 +169,8 @@ impl DamagedMember {
                 log::warn!(
                     reason = reason.as_str();
                     "the database is damaged, and no leader with a majority gives the state yet; waiting. \
-                     Nothing is deleted. Start the other boards; if all are damaged, see \"A damaged \
-                     database\" in the manual"
+                     Nothing is deleted. Start the other boards; if no majority is left, stop this node and run \
+                     `sudo rusty-kv cluster recover --accept-loss`. See \"A damaged database\" in the manual"
                 );
             }
 

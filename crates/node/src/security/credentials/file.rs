@@ -6,8 +6,7 @@
 //! - only the user that the node runs as can read the file. If others can, for example because it was copied,
 //!   it is made private again and the log reports it. The node does not refuse to start, because nobody may
 //!   be near the board to fix it;
-//! - the last line is a comment with a copy of the contents and its hash. A damaged bit in either part therefore does
-//!   not lock the node out, and older versions read the file as before;
+//! - a damaged bit does not lock the node out, see [`trust::credentials_file`];
 //! - `Debug` shows no key.
 
 use std::{fmt, fs, io, os::unix::fs::PermissionsExt as _, path::Path};
@@ -15,7 +14,10 @@ use std::{fmt, fs, io, os::unix::fs::PermissionsExt as _, path::Path};
 use atomic_file::{FileSync, Options, replace_file};
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use serde::{Deserialize, Serialize};
-use trust::Credentials;
+use trust::{
+    Credentials,
+    credentials_file::{contents, intact_copy, with_copy},
+};
 
 /// The size limit for reading. This program never writes a larger file.
 const FILE_MAX_BYTES: u64 = 64 << 10;
@@ -24,9 +26,6 @@ const MODE: u32 = 0o600;
 const GROUP_AND_OTHERS: u32 = 0o077;
 const PREAMBLE: &str =
     "# This node's key and certificate. They never leave the board; whoever copies them is this node.\n";
-
-/// The start of the last line, which holds the copy.
-const COPY_PREFIX: &str = "# Copy:";
 
 /// The credentials that prove this node's identity.
 #[derive(Clone)]
@@ -52,11 +51,7 @@ pub struct FounderKeys {
 pub enum CredentialsError {
     #[error("{path}: {error}")]
     File { path: String, error: io::Error },
-    #[error(
-        "{path} is damaged: {why}. Put it back as it was; or move the data directory away, start the node \
-         and join again with a token: the board then \
-         is a new node"
-    )]
+    #[error("{path} is damaged: {why}. {advice}", advice = storage::DAMAGE_ADVICE)]
     Damaged { path: String, why: String },
     #[error(transparent)]
     Trust(#[from] trust::Error),
@@ -86,16 +81,11 @@ struct FoundingOnDisk {
 const FORMAT: u32 = 1;
 
 impl NodeCredentials {
-    /// Reads the credentials; `None` if there is no such file.
+    /// Reads the credentials, and repairs the file and its permissions; `None` if there is no such file.
     pub fn read(path: &Path) -> Result<Option<NodeCredentials>, CredentialsError> {
-        let meta = match fs::metadata(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            result => result.map_err(|error| file_error(path, error))?,
-        };
-        if meta.len() > FILE_MAX_BYTES {
-            return Err(damaged(path, "it is far too large"));
-        }
+        let Some(stored) = read_text(path)? else { return Ok(None) };
 
+        let meta = fs::metadata(path).map_err(|error| file_error(path, error))?;
         if meta.permissions().mode() & GROUP_AND_OTHERS != 0 {
             fs::set_permissions(path, fs::Permissions::from_mode(MODE))
                 .map_err(|error| file_error(path, error))?;
@@ -106,9 +96,23 @@ impl NodeCredentials {
             );
         }
 
-        let stored = fs::read(path).map_err(|error| file_error(path, error))?;
-        let text = recover_contents(&String::from_utf8_lossy(&stored), path);
-        let disk: OnDisk = toml::from_str(&text).map_err(|error| damaged(path, error.message()))?;
+        if let Some(intact) = intact_copy(&stored).map(|text| with_copy(&text))
+            && stored != intact
+        {
+            let is_repaired = replace(path, intact.as_bytes()).is_ok();
+            log::warn!(path:% = path.display(), is_repaired; "the credentials were changed or damaged; using their copy");
+        }
+        NodeCredentials::parse(&stored, path).map(Some)
+    }
+
+    /// Like `read`, but repairs nothing.
+    pub fn read_only(path: &Path) -> Result<Option<NodeCredentials>, CredentialsError> {
+        read_text(path)?.map(|stored| NodeCredentials::parse(&stored, path)).transpose()
+    }
+
+    fn parse(stored: &str, path: &Path) -> Result<NodeCredentials, CredentialsError> {
+        let disk: OnDisk =
+            toml::from_str(&contents(stored)).map_err(|error| damaged(path, error.message()))?;
         if disk.format != FORMAT {
             return Err(damaged(path, "it is of a later version of this program"));
         }
@@ -120,7 +124,7 @@ impl NodeCredentials {
                 voters: founding.voters,
             })
         });
-        Ok(Some(NodeCredentials {
+        Ok(NodeCredentials {
             tls: Credentials {
                 leaf: decode(&disk.leaf)?,
                 key: decode(&disk.key)?,
@@ -131,11 +135,16 @@ impl NodeCredentials {
                 .map_err(|_| damaged(path, "its cluster id is invalid"))?,
             time_s: disk.time_s,
             founding: founding.transpose()?,
-        }))
+        })
     }
 
     /// Replaces the file atomically and durably.
     pub fn write(&self, path: &Path) -> Result<(), CredentialsError> {
+        replace(path, self.to_text().as_bytes()).map_err(|error| file_error(path, error))
+    }
+
+    /// Returns the contents of the file.
+    pub fn to_text(&self) -> String {
         let encode = |bytes: &Vec<u8>| BASE64.encode(bytes);
         let disk = OnDisk {
             format: FORMAT,
@@ -151,8 +160,7 @@ impl NodeCredentials {
         };
 
         let body = toml::to_string(&disk).expect("credentials always serialize");
-        replace(path, with_copy(&format!("{PREAMBLE}{body}")).as_bytes())
-            .map_err(|error| file_error(path, error))
+        with_copy(&format!("{PREAMBLE}{body}"))
     }
 }
 
@@ -165,28 +173,18 @@ impl fmt::Debug for NodeCredentials {
     }
 }
 
-/// Appends a comment line with the hash of `text` and a copy of it, in Base64.
-fn with_copy(text: &str) -> String {
-    let copy = [blake3::hash(text.as_bytes()).as_bytes(), text.as_bytes()].concat();
-    format!("{text}{COPY_PREFIX} {}\n", BASE64.encode(copy))
-}
-
-/// Returns the TOML text of the stored file: the copy if that is intact, or else the text before the copy. A
-/// file that differs from its intact copy is rewritten.
-fn recover_contents(stored: &str, path: &Path) -> String {
-    let copy = stored.split_whitespace().next_back().and_then(|copy| {
-        let copy = BASE64.decode(copy).ok()?;
-        let (hash, text) = copy.split_first_chunk::<{ blake3::OUT_LEN }>()?;
-        if blake3::hash(text) == *hash { String::from_utf8(text.to_vec()).ok() } else { None }
-    });
-    let Some(text) = copy else { return stored.split(COPY_PREFIX).next().unwrap_or(stored).to_owned() };
-
-    let intact = with_copy(&text);
-    if stored != intact {
-        let is_repaired = replace(path, intact.as_bytes()).is_ok();
-        log::warn!(path:% = path.display(), is_repaired; "the credentials were changed or damaged; using their copy");
+/// Reads the file, whatever bytes it has; `None` if it is missing.
+fn read_text(path: &Path) -> Result<Option<String>, CredentialsError> {
+    let meta = match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        result => result.map_err(|error| file_error(path, error))?,
+    };
+    if meta.len() > FILE_MAX_BYTES {
+        return Err(damaged(path, "it is far too large"));
     }
-    text
+
+    let stored = fs::read(path).map_err(|error| file_error(path, error))?;
+    Ok(Some(String::from_utf8_lossy(&stored).into_owned()))
 }
 
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
