@@ -28,9 +28,11 @@ pub fn recover(config: &Config, cluster_name: &str) -> ExitCode {
         survivor.data.findings.iter().for_each(|finding| log::warn!("{finding}"));
 
         let last = survivor.recover(cluster_name).map_err(|error| match error.downcast_ref() {
-            Some(storage::Error::NoSpace { .. }) => {
-                format!("{error}; free some space, and run the command again. Of the data directory, delete only thumbnails/").into()
-            }
+            Some(storage::Error::NoSpace { .. }) => format!(
+                "{error}; free some space, and run the command again. Of the data directory, \
+                 delete only thumbnails/"
+            )
+            .into(),
             _ => error,
         })?;
         log::info!(

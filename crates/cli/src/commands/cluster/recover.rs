@@ -336,7 +336,10 @@ async fn run_recovery(name: &str, data_dir: Option<&Path>, console: &Console) ->
         return Ok(Exit::Unknown);
     };
     match code {
-        0 => console.message("rusty-kvd finished the recovery; start the node on this machine now (sudo systemctl start rusty-kv)"),
+        0 => console.message(
+            "rusty-kvd finished the recovery; start the node on this machine now \
+             (sudo systemctl start rusty-kv)",
+        ),
         code => console.warn(&format!("rusty-kv: rusty-kvd exited with code {code}")),
     }
     Ok(Exit::Passed(u8::try_from(code).unwrap_or(u8::MAX)))
