@@ -8,14 +8,14 @@
 //!
 //! A file is *settled* if its timestamps will show every further change, so that one reading is enough.
 
-use std::fs::Metadata;
+use std::fs::{Metadata, read_link};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, AsRawFd as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use rustix::fs::fstatfs;
+use rustix::fs::{AtFlags, StatxFlags, fstatfs, statx};
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 use tokio::task::spawn_blocking;
@@ -27,6 +27,8 @@ use crate::CHUNK_BYTES;
 const SETTLED_AGE: Duration = Duration::from_secs(60);
 /// The magic numbers of tmpfs and ramfs. They never write pages to a disk, so their files never settle.
 const IN_MEMORY_FS_TYPES: [u32; 2] = [0x0102_1994, 0x8584_58f6];
+/// The magic numbers of procfs, sysfs and configfs, whose files may be shorter than their reported size.
+const KERNEL_FS_TYPES: [u32; 3] = [0x9fa0, 0x6265_6572, 0x6265_6570];
 
 /// An open file that can tell whether it changed while it was read.
 pub struct MonitoredFile {
@@ -53,7 +55,7 @@ impl MonitoredFile {
     pub async fn new(file: File) -> io::Result<MonitoredFile> {
         let file = file.into_std().await;
         let inspect = move || {
-            let meta = file.metadata()?;
+            let meta = uncached_metadata(&file)?;
             let is_settled = is_settled(&file, &meta)?;
             Ok(MonitoredFile { file: file.into(), before: FileStamp::of(&meta), is_settled, hash: None })
         };
@@ -89,12 +91,25 @@ impl MonitoredFile {
         Ok(self.hash.is_none_or(|known| known == *hash))
     }
 
-    /// Returns whether the system generates the content on each read, as in /proc and /sys. Such a file
-    /// yields another number of bytes than its size, although nobody has written to it.
+    /// Returns whether the system generates the content on each read, as in /proc and /sys, or on a phone that
+    /// reports a size of 0. Such a file yields another number of bytes than its size, although nobody has
+    /// written to it.
     pub async fn is_generated(&self, bytes_read: u64) -> io::Result<bool> {
+        // sshfs turns a bad sector into an early end of the file.
+        if bytes_read < self.before.size {
+            let file = self.file.as_fd().try_clone_to_owned()?.into();
+            if !spawn_blocking(move || is_kernel_file(&file)).await? {
+                return Ok(false);
+            }
+        }
+
         let now = self.stamp().await?;
         let is_untouched = now == self.before || now.size == 0 && self.before.size == 0;
         Ok(bytes_read != self.before.size && is_untouched)
+    }
+
+    pub async fn has_new_mtime(&self) -> io::Result<bool> {
+        Ok(self.stamp().await?.mtime != self.before.mtime)
     }
 
     async fn stamp(&self) -> io::Result<FileStamp> {
@@ -119,7 +134,7 @@ impl MonitoredFile {
 /// Reads a whole file into memory, and returns its bytes and their hash. Returns `None` if the file changed
 /// meanwhile, or if the number of bytes differs from its reported size.
 pub fn read_stable(file: &mut std::fs::File) -> io::Result<Option<(Bytes, blake3::Hash)>> {
-    let meta = file.metadata()?;
+    let meta = uncached_metadata(file)?;
     let before = FileStamp::of(&meta);
     let is_settled = is_settled(&*file, &meta)?;
 
@@ -142,6 +157,22 @@ fn read_at_most(file: &mut std::fs::File, size: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(size as usize + 1);
     file.take(size + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
+}
+
+/// Returns the attributes that the file system itself reports. After a read that has ended early, FUSE caches
+/// that position as the size, so the next reading would look complete.
+fn uncached_metadata(file: &std::fs::File) -> io::Result<Metadata> {
+    let _best_effort = statx(file, "", AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC, StatxFlags::SIZE);
+    file.metadata()
+}
+
+/// Whether the file belongs to /proc or /sys. In a container, these may be mounted elsewhere, or have files of
+/// another file system mounted into them.
+fn is_kernel_file(file: &std::fs::File) -> bool {
+    let path = read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).unwrap_or_default();
+    path.starts_with("/proc")
+        || path.starts_with("/sys")
+        || fstatfs(file).is_ok_and(|system| KERNEL_FS_TYPES.contains(&(system.f_type as u32)))
 }
 
 /// Whether the file's times will show every change from now on.

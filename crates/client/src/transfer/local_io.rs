@@ -21,7 +21,7 @@ pub async fn bounded<T>(name: &str, step: impl Future<Output = T>) -> Result<T, 
     within(LOCAL_IO_TIMEOUT, name, step).await
 }
 
-/// Like `bounded`, for a step that may read all `size` bytes of the file, and gets more time for that.
+/// Like `bounded`, for a step that may read or send all `size` bytes of the file, and gets more time for that.
 pub async fn bounded_pass<T>(name: &str, size: u64, step: impl Future<Output = T>) -> Result<T, Error> {
     within(LOCAL_IO_TIMEOUT + Duration::from_secs(size / PASS_MIN_BYTES_PER_S), name, step).await
 }
@@ -32,6 +32,14 @@ pub async fn off_the_clock<T>(limit: &mut TimeLimit, step: impl Future<Output = 
     let output = step.await;
     limit.excuse(Instant::now(), started_at.elapsed());
     output
+}
+
+/// Drops open files on a blocking thread. Closing a file waits for a busy phone or share, which must not hold up
+/// the threads of the connections.
+pub fn drop_in_background(files: impl Send + 'static) {
+    if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+        runtime.spawn_blocking(move || drop(files));
+    }
 }
 
 async fn within<T>(time: Duration, name: &str, step: impl Future<Output = T>) -> Result<T, Error> {

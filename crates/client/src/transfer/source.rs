@@ -112,7 +112,14 @@ impl ChunkReader {
         let chunk = read.map_err(|error| Error::file(format!("cannot read {}", self.name), error))?;
 
         self.position += chunk.len() as u64;
-        self.check_size(chunk.is_empty())?;
+        if let Input::File(monitored) = &self.input {
+            if self.position > monitored.size() {
+                return Err(changed_error(&self.name));
+            }
+            if chunk.is_empty() && self.position < monitored.size() {
+                return Err(early_end_error(&self.name, monitored, self.position).await);
+            }
+        }
         Ok(Some(chunk).filter(|chunk| !chunk.is_empty()))
     }
 
@@ -151,25 +158,14 @@ impl ChunkReader {
             Err(error) => Err(Error::file(format!("cannot read {} again", self.name), error)),
         }
     }
-
-    /// Fails as soon as the number of bytes read shows that the file has grown or shrunk.
-    fn check_size(&self, at_end: bool) -> Result<(), Error> {
-        let Some(size) = self.size else { return Ok(()) };
-        if self.position > size || at_end && self.position < size {
-            return Err(changed_error(&self.name));
-        }
-        Ok(())
-    }
 }
 
 impl Drop for ChunkReader {
     fn drop(&mut self) {
-        // Closing a file waits for a busy phone or share, which must not hold up the threads of the connections.
         if let Input::File(file) | Input::Generated(file) =
             std::mem::replace(&mut self.input, Input::Bytes(Bytes::new()))
-            && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
-            runtime.spawn_blocking(move || drop(file));
+            local_io::drop_in_background(file);
         }
     }
 }
@@ -282,7 +278,12 @@ async fn open_probed(path: &Path, probed: ProbedFile, meta: Metadata) -> Result<
     let mut monitored = MonitoredFile::new(file).await.map_err(read_error)?;
     let first_bytes = read_up_to(&mut monitored.file, INLINE_VALUE_BYTES + 1).await.map_err(read_error)?;
     if first_bytes.len() <= INLINE_VALUE_BYTES {
-        let is_generated = monitored.is_generated(first_bytes.len() as u64).await.map_err(read_error)?;
+        let bytes_read = first_bytes.len() as u64;
+        let is_generated = monitored.is_generated(bytes_read).await.map_err(read_error)?;
+        if !is_generated && bytes_read < monitored.size() {
+            return Err(early_end_error(&name, &monitored, bytes_read).await);
+        }
+
         let is_consistent =
             is_generated || monitored.is_consistent(&blake3::hash(&first_bytes)).await.map_err(read_error)?;
         return if is_consistent { Ok(OpenedSource::Inline(first_bytes)) } else { Err(changed_error(&name)) };
@@ -305,6 +306,15 @@ async fn open_probed(path: &Path, probed: ProbedFile, meta: Metadata) -> Result<
 
 fn changed_error(name: &str) -> Error {
     Error::new(Kind::File, format!("{name} changed while it was read"), "upload it when nobody writes to it")
+}
+
+/// Explains why a file has ended before its size: it has shrunk, or its rest is unreadable.
+async fn early_end_error(name: &str, monitored: &MonitoredFile, bytes_read: u64) -> Error {
+    if let Ok(Ok(true)) = local_io::bounded(name, monitored.has_new_mtime()).await {
+        return changed_error(name);
+    }
+    let message = format!("cannot read {name}: it ends after {bytes_read} of its {} bytes", monitored.size());
+    Error::new(Kind::File, message, "check the disk or share that holds it")
 }
 
 /// Reads enough of a pipe to decide whether its value is sent inline or as a stream.
@@ -452,6 +462,22 @@ mod tests {
             }
         };
         assert_eq!(error.kind, Kind::File);
+    }
+
+    #[tokio::test]
+    async fn only_a_new_mtime_shows_that_a_file_has_shrunk() {
+        for (mtime_s, expected) in [(1, "ends after 0 of its 1000000 bytes"), (2, "changed while")] {
+            let temp = tempfile::NamedTempFile::new().unwrap();
+            let resize = |size, mtime_s| {
+                temp.as_file().set_len(size).unwrap();
+                temp.as_file().set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(mtime_s)).unwrap();
+            };
+            resize(1_000_000, 1);
+            let mut reader = large(Source::File(temp.path().into())).await;
+            resize(0, mtime_s);
+            let error = reader.next().await.unwrap_err();
+            assert!(error.message.contains(expected), "{error}");
+        }
     }
 
     /// Reads a file that was written an hour ago or just now, while `meanwhile` happens to it. Returns
