@@ -3,7 +3,10 @@
 //! The bytes are written to a temporary file, which is then renamed. That file has its mode from the moment
 //! that it exists, so a secret is never readable by others. What survives a power cut depends on the syncs
 //! that the caller asks for. A failed sync is reported, and never repeated.
+//!
+//! Code that writes a file in another way ends with [`close`], where a share may report a failed write.
 
+mod closing;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +16,8 @@ use std::{
     os::unix::fs::{OpenOptionsExt as _, fchown},
     path::Path,
 };
+
+pub use closing::{close, close_duplicate, write};
 
 /// The mode of a file that only its owner may read.
 pub const MODE_PRIVATE: u32 = 0o600;
@@ -115,7 +120,7 @@ fn write_temporary(bytes: &[u8], options: Options<'_>) -> io::Result<()> {
     if let Some(Owner { uid, gid }) = options.owner {
         fchown(&file, Some(uid), Some(gid))?;
     }
-    Ok(())
+    close(file)
 }
 
 /// Creates a new file with `mode`. A file that a crash has left at `path` is removed instead of reused,

@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("client", "atomic-file rules proto discovery trust dial"),
     ("transfer", "client proto rules"),
     ("backup", "atomic-file client proto rules transfer trust"),
-    ("rusty-kv", "rules proto discovery trust dial client transfer backup"),
+    ("rusty-kv", "atomic-file rules proto discovery trust dial client transfer backup"),
     ("config", "discovery"),
     ("thumbnails", "rules"),
     ("node", "atomic-file raft storage replica rules proto discovery trust dial config thumbnails"),

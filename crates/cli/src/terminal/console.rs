@@ -49,7 +49,11 @@ impl Console {
     /// Writes data to stdout. A broken pipe is not an error, because the effect of a command must not depend
     /// on whether its output is read.
     pub fn data(&self, bytes: &[u8]) -> Result<(), Error> {
-        match standard::stdout().and_then(|mut out| out.write_all(bytes)) {
+        let result = standard::stdout().and_then(|mut duplicate| {
+            duplicate.write_all(bytes)?;
+            atomic_file::close(duplicate)
+        });
+        match result {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
                 self.reader_gone.store(true, Ordering::Relaxed);
                 Ok(())

@@ -3,7 +3,8 @@
 //! Promises:
 //! - Nothing is written outside of the folder, whatever the paths are: no link below it is followed, and none
 //!   is replaced. A link to the folder itself is followed once, when it is opened.
-//! - A file appears under its name only after its bytes were verified. An existing one keeps its mode.
+//! - A file appears under its name only after its bytes were verified, and a close has reported no failed
+//!   write. An existing one keeps its mode, if the file system has modes.
 //! - Files are durable after [`Folder::sync`], and not before: syncing each of thousands takes very long on a
 //!   slow card. After a power cut in between, a file may be empty or missing, and its hash shows that.
 
@@ -21,7 +22,6 @@ use rustix::fs::{
     AtFlags, CWD, FileType, Mode, OFlags, Stat, fsync, mkdirat, openat, statat, syncfs, unlinkat,
 };
 use rustix::io::Errno;
-use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 
 use crate::CHUNK_BYTES;
@@ -30,6 +30,7 @@ use crate::meta::WallTime;
 use crate::random::random;
 use crate::transfer::file_name::explain;
 use crate::transfer::partial_file::{PartialFile, try_set_mtime};
+use crate::transfer::partial_writer::PartialWriter;
 use crate::transfer::sink::Sink;
 
 /// The bits for reading, writing and executing.
@@ -60,11 +61,10 @@ pub enum Found {
 
 /// A file of the folder that is being downloaded. It gets its name on `commit`.
 pub(crate) struct FolderFile {
-    pub writer: tokio::fs::File,
-    /// The temporary file; `None` after `commit`. It is declared before `directory` so that it is dropped
-    /// first, because its path leads through that descriptor.
-    partial: Option<PartialFile>,
-    directory: OwnedFd,
+    /// Declared before `directory` so that it is dropped first, because the path of its temporary file leads
+    /// through that descriptor.
+    pub writer: PartialWriter,
+    directory: Arc<OwnedFd>,
     /// The final path, as `/proc/self/fd/DIRECTORY/NAME`.
     name: PathBuf,
     /// When the value was written to the cluster, if that is known.
@@ -153,8 +153,8 @@ impl Folder {
 
         let exists = statat(&directory, name_of(path)?, AtFlags::SYMLINK_NOFOLLOW).is_ok();
         let partial = PartialFile::beside(&name, exists).inspect_err(|error| self.record_if_full(error))?;
-        let writer = tokio::fs::File::from_std(partial.file.try_clone()?);
-        Ok(FolderFile { writer, partial: Some(partial), directory, name, written_at, folder: self.clone() })
+        let writer = PartialWriter::new(partial)?;
+        Ok(FolderFile { writer, directory: Arc::new(directory), name, written_at, folder: self.clone() })
     }
 
     fn stat(&self, path: &Path) -> io::Result<Stat> {
@@ -200,36 +200,61 @@ impl Folder {
 
 impl FolderFile {
     pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.writer.write_all(bytes).await.inspect_err(|error| self.folder.record_if_full(error))
+        self.writer.write(bytes).await.inspect_err(|error| self.folder.record_if_full(error))
     }
 
     /// Gives the file its final name, without syncing it. Only a regular file is replaced, and its mode is
     /// kept. Without `mtime`, the file gets the time at which its value was written, if that is plausible.
     pub async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
-        self.writer.flush().await.inspect_err(|error| self.folder.record_if_full(error))?;
-        let mut partial = self.partial.take().ok_or(ErrorKind::NotFound)?;
-
-        match statat(&self.directory, name_of(&self.name)?, AtFlags::SYMLINK_NOFOLLOW) {
-            Ok(old) => match FileType::from_raw_mode(old.st_mode) {
-                FileType::RegularFile => {
-                    partial.file.set_permissions(Permissions::from_mode(old.st_mode & PERMISSIONS))?;
-                }
-                FileType::Directory => return Err(ErrorKind::IsADirectory.into()),
-                _ => {
-                    return Err(io::Error::new(
-                        ErrorKind::AlreadyExists,
-                        "there is a link or a device with this name",
-                    ));
-                }
-            },
-            Err(Errno::NOENT) => {}
-            Err(error) => return Err(error.into()),
-        }
-
         let written_ms = self.written_at.and_then(|written_at| written_at.plausible_ms());
         let written_at = written_ms.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
-        try_set_mtime(&partial.file, mtime.or(written_at));
-        partial.rename(&self.name)
+
+        let directory = self.directory.clone();
+        let name = self.name.clone();
+        let finish = move |partial| move_into_place(partial, &directory, &name, mtime.or(written_at));
+        self.writer.close_then(finish).await.inspect_err(|error| self.folder.record_if_full(error))
+    }
+}
+
+/// Renames a complete file to `name`, which lies in `directory`.
+fn move_into_place(
+    mut partial: PartialFile,
+    directory: &OwnedFd,
+    name: &Path,
+    mtime: Option<SystemTime>,
+) -> io::Result<()> {
+    match statat(directory, name_of(name)?, AtFlags::SYMLINK_NOFOLLOW) {
+        Ok(old) => match FileType::from_raw_mode(old.st_mode) {
+            FileType::RegularFile => set_mode_if_supported(&partial.file, old.st_mode & PERMISSIONS)?,
+            FileType::Directory => return Err(ErrorKind::IsADirectory.into()),
+            _ => {
+                return Err(io::Error::new(
+                    ErrorKind::AlreadyExists,
+                    "there is a link or a device with this name",
+                ));
+            }
+        },
+        Err(Errno::NOENT) => {}
+        Err(error) => return Err(error.into()),
+    }
+
+    try_set_mtime(&partial.file, mtime);
+    partial.rename(name)?;
+    partial.close()
+}
+
+/// Sets a file's mode, unless the file system refuses that, as a share without modes does. A refusal exposes
+/// nothing, because the replacement of a file is created private.
+fn set_mode_if_supported(file: &File, mode: u32) -> io::Result<()> {
+    let Err(error) = file.set_permissions(Permissions::from_mode(mode)) else { return Ok(()) };
+    let is_refused = matches!(
+        Errno::from_io_error(&error),
+        Some(Errno::NOTSUP | Errno::NOSYS | Errno::PERM | Errno::ACCESS)
+    );
+    if is_refused || file.metadata()?.permissions().mode() & PERMISSIONS == mode {
+        Ok(())
+    } else {
+        Err(error)
     }
 }
 

@@ -28,10 +28,13 @@ const PRIVATE_MODE: u32 = 0o600;
 
 /// The temporary file of a download. It is removed when dropped, unless it was renamed.
 pub struct PartialFile {
+    /// Declared before `file`, so that the name is removed while the file is still locked.
+    name: TemporaryName,
     pub file: File,
-    /// The temporary name; `None` after `rename`, and for an unnamed file.
-    path: Option<PathBuf>,
 }
+
+/// A path that is removed when dropped; `None` after a rename, and for an unnamed file.
+struct TemporaryName(Option<PathBuf>);
 
 impl PartialFile {
     /// Creates a partial file in the directory of `destination`, and removes the leftovers of killed
@@ -64,24 +67,35 @@ impl PartialFile {
         let file =
             OpenOptions::new().read(true).write(true).create_new(true).mode(PRIVATE_MODE).open(&path)?;
         remove_file(&path)?;
-        Ok(PartialFile { file, path: None })
+        Ok(PartialFile { file, name: TemporaryName(None) })
     }
 
     pub fn has_name(&self) -> bool {
-        self.path.is_some()
+        self.name.0.is_some()
     }
 
     /// Gives the file its final name. Fails for an unnamed file.
     pub fn rename(&mut self, to: &Path) -> io::Result<()> {
-        rename(self.path.as_ref().ok_or(ErrorKind::NotFound)?, to).map_err(|error| explain(to, error))?;
-        self.path = None;
+        rename(self.name.0.as_ref().ok_or(ErrorKind::NotFound)?, to).map_err(|error| explain(to, error))?;
+        self.name.0 = None;
         Ok(())
+    }
+
+    /// Removes the temporary name, and leaves the file open.
+    pub fn remove(&mut self) {
+        drop(TemporaryName(self.name.0.take()));
+    }
+
+    /// Like dropping the file, but checks the close.
+    pub fn close(mut self) -> io::Result<()> {
+        self.remove();
+        atomic_file::close(self.file)
     }
 }
 
-impl Drop for PartialFile {
+impl Drop for TemporaryName {
     fn drop(&mut self) {
-        if let Some(path) = &self.path {
+        if let Some(path) = &self.0 {
             let _best_effort = remove_file(path);
         }
     }
@@ -113,7 +127,7 @@ fn create(path: PathBuf, mode: u32) -> io::Result<Option<PartialFile>> {
     // Another download that looks for leftovers may have taken this file for one before it was locked. On a
     // file system without locks, a leftover looks like a running download, so nothing is removed there.
     let is_taken = flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK);
-    Ok((!is_taken && is_at(&file, &path)).then(|| PartialFile { file, path: Some(path) }))
+    Ok((!is_taken && is_at(&file, &path)).then(|| PartialFile { file, name: TemporaryName(Some(path)) }))
 }
 
 /// Removes the file at `path`, unless a running download holds its lock.
@@ -145,14 +159,14 @@ mod tests {
         let running = PartialFile::beside(&photo, false).unwrap();
         let killed = PartialFile::beside(&photo, false).unwrap();
         // The lock ends with the process, but nothing removes the file.
-        let left = killed.path.clone().unwrap();
+        let left = killed.name.0.clone().unwrap();
         drop(killed);
         std::fs::write(&left, "half").unwrap();
         assert_eq!(names(dir).len(), 2);
 
         let next = PartialFile::beside(&photo, false).unwrap();
         assert_eq!(next.file.metadata().unwrap().len(), 0);
-        assert!(is_at(&running.file, running.path.as_ref().unwrap()), "it still runs");
+        assert!(is_at(&running.file, running.name.0.as_ref().unwrap()), "it still runs");
         assert_eq!(names(dir).len(), 2);
         drop((running, next));
         assert!(names(dir).is_empty());

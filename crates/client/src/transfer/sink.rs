@@ -6,15 +6,18 @@
 //! or with a wrong hash, and the caller reports that.
 
 use std::io::{self, ErrorKind};
+use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::time::SystemTime;
 
 use tokio::fs::File;
 use tokio::io::{AsyncSeekExt, AsyncWrite, AsyncWriteExt};
+use tokio::task::spawn_blocking;
 
 use crate::error::{Error, Kind};
 use crate::transfer::folder::FolderFile;
-use crate::transfer::partial_file::{PartialFile, try_set_mtime};
+use crate::transfer::partial_file::try_set_mtime;
+use crate::transfer::partial_writer::PartialWriter;
 use crate::transfer::target::TargetFile;
 use crate::transfer::{local_io, stdio};
 
@@ -35,14 +38,14 @@ enum Output<'a> {
     File(Box<PendingOutput>),
     FolderFile(Box<FolderFile>),
     Direct(DirectOutput),
+    /// A duplicate of stdout or stderr: a stream that may be redirected to a file.
+    Standard(File),
     Stream(Box<dyn AsyncWrite + Send + Unpin + 'a>),
 }
 
 /// A download to a regular file, whose bytes wait in a partial file until they are verified.
 struct PendingOutput {
-    writer: File,
-    /// The file that `writer` writes to; `None` after `commit`.
-    partial: Option<PartialFile>,
+    writer: PartialWriter,
     target: TargetFile,
 }
 
@@ -59,7 +62,7 @@ impl<'a> Sink<'a> {
         let name = path.display().to_string();
         let stream = |stream: io::Result<std::fs::File>| {
             let stream = stream.map_err(|error| Error::file(format!("cannot write {name}"), error))?;
-            Ok(Sink::stream(&name, File::from_std(stream)))
+            Ok(Sink::standard(&name, stream))
         };
         let path = path.to_path_buf();
 
@@ -68,7 +71,7 @@ impl<'a> Sink<'a> {
             Some(1) => stream(stdio::stdout()),
             Some(2) => stream(stdio::stderr()),
             descriptor => {
-                let output = tokio::task::spawn_blocking(move || open_output(&path, descriptor.is_some()));
+                let output = spawn_blocking(move || open_output(&path, descriptor.is_some()));
                 match output.await.expect("opening a file does not panic") {
                     Ok(output) => Ok(Sink::new(name, output)),
                     Err(error) if error.kind() == ErrorKind::IsADirectory => {
@@ -84,6 +87,13 @@ impl<'a> Sink<'a> {
     /// Writes to a stream, such as stdout. `name` identifies the stream in error messages.
     pub fn stream(name: &str, stream: impl AsyncWrite + Send + Unpin + 'a) -> Sink<'a> {
         Sink::new(name.into(), Output::Stream(Box::new(stream)))
+    }
+
+    /// Like [`Sink::stream`] for a duplicate of stdout or stderr, but also notices the failed writes that a
+    /// share reports only at a close.
+    #[doc(hidden)]
+    pub fn standard(name: &str, stream: std::fs::File) -> Sink<'static> {
+        Sink::new(name.into(), Output::Standard(File::from_std(stream)))
     }
 
     /// Writes to a file of a [`Folder`](crate::Folder).
@@ -116,12 +126,13 @@ impl<'a> Sink<'a> {
         let is_first = !self.has_written;
         self.has_written |= !bytes.is_empty();
         let result = match &mut self.output {
-            Output::File(pending) => local_io::bounded(&self.name, pending.writer.write_all(bytes)).await?,
+            Output::File(pending) => local_io::bounded(&self.name, pending.writer.write(bytes)).await?,
             Output::FolderFile(folder_file) => {
                 local_io::bounded(&self.name, folder_file.write(bytes)).await?
             }
             // The reader of a pipe, such as a pager, may take any time.
             Output::Direct(direct) => direct.write(bytes, is_first).await,
+            Output::Standard(file) => file.write_all(bytes).await,
             Output::Stream(stream) => stream.write_all(bytes).await,
         };
         result.map_err(|error| self.record_failure(error))
@@ -130,17 +141,18 @@ impl<'a> Sink<'a> {
     /// Starts again at the first byte. Returns false if bytes cannot be taken back.
     pub(crate) async fn rewind(&mut self) -> Result<bool, Error> {
         let file = match &mut self.output {
-            Output::File(pending) => &mut pending.writer,
-            Output::FolderFile(folder_file) => &mut folder_file.writer,
-            Output::Direct(direct) if direct.is_regular => &mut direct.file,
-            Output::Direct(_) | Output::Stream(_) => return Ok(!self.has_written),
+            Output::File(pending) => pending.writer.file().await,
+            Output::FolderFile(folder_file) => folder_file.writer.file().await,
+            Output::Direct(direct) if direct.is_regular => Ok(&mut direct.file),
+            Output::Direct(_) | Output::Standard(_) | Output::Stream(_) => return Ok(!self.has_written),
         };
 
-        let result = match file.rewind().await {
-            Ok(_) => file.set_len(0).await,
-            Err(error) => Err(error),
+        let truncate = async {
+            let file = file?;
+            file.rewind().await?;
+            file.set_len(0).await
         };
-        result.map(|()| true).map_err(|error| self.record_failure(error))
+        truncate.await.map(|()| true).map_err(|error| self.record_failure(error))
     }
 
     /// Completes the output once all bytes are written and verified. A single file is made durable, then
@@ -148,8 +160,12 @@ impl<'a> Sink<'a> {
     pub(crate) async fn commit(&mut self) -> Result<(), Error> {
         let result = match &mut self.output {
             Output::File(pending) => pending.commit(self.mtime).await,
-            Output::FolderFile(folder_file) => folder_file.commit(self.mtime).await,
+            Output::FolderFile(folder_file) => {
+                let size = folder_file.writer.bytes_written;
+                local_io::bounded_pass(&self.name, size, folder_file.commit(self.mtime)).await?
+            }
             Output::Direct(direct) => direct.commit(!self.has_written).await,
+            Output::Standard(file) => close_duplicate(file).await,
             Output::Stream(stream) => stream.flush().await,
         };
         result.map_err(|error| self.record_failure(error))
@@ -161,7 +177,11 @@ impl<'a> Sink<'a> {
         let error = Error::file(format!("cannot write {}", self.name), error);
         // A named pipe must receive all bytes. Only a stream may end early without an error message, as in
         // `get k | head`.
-        if matches!(self.output, Output::Stream(_)) { error } else { Error { kind: Kind::File, ..error } }
+        if matches!(self.output, Output::Standard(_) | Output::Stream(_)) {
+            error
+        } else {
+            Error { kind: Kind::File, ..error }
+        }
     }
 }
 
@@ -182,24 +202,34 @@ fn open_output(path: &Path, is_descriptor: bool) -> io::Result<Output<'static>> 
     let target = TargetFile::find(path)?;
     Ok(match target.create_partial()? {
         Some(partial) => {
-            let writer = File::from_std(partial.file.try_clone()?);
-            Output::File(Box::new(PendingOutput { writer, partial: Some(partial), target }))
+            let writer = PartialWriter::new(partial)?;
+            Output::File(Box::new(PendingOutput { writer, target }))
         }
         None => Output::Direct(DirectOutput { file: File::from_std(target.open()?), is_regular }),
     })
 }
 
+/// Reports the failed writes to a file that stays open, by closing a duplicate on a blocking thread.
+async fn close_duplicate(file: &mut File) -> io::Result<()> {
+    file.flush().await?;
+    let duplicate = file.as_fd().try_clone_to_owned()?;
+    spawn_blocking(move || atomic_file::close(duplicate.into())).await?
+}
+
 impl PendingOutput {
     async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
-        self.writer.flush().await?;
-        let partial = self.partial.take().ok_or(ErrorKind::NotFound)?;
-        try_set_mtime(&partial.file, mtime);
-
-        let is_replaceable = self.target.is_replaceable_by(&partial);
+        self.writer.file().await?.flush().await?;
+        let is_replaceable = self.writer.with_partial(|partial| {
+            try_set_mtime(&partial.file, mtime);
+            self.target.is_replaceable_by(partial)
+        })?;
         if is_replaceable {
-            self.writer.sync_all().await?;
+            self.writer.file().await?.sync_all().await?;
         }
-        self.target.commit(partial, is_replaceable, mtime)
+
+        let mut partial = self.writer.close_then(Ok).await?;
+        let result = self.target.commit(&mut partial, is_replaceable, mtime);
+        result.and(spawn_blocking(move || partial.close()).await?)
     }
 }
 
@@ -220,9 +250,10 @@ impl DirectOutput {
 
         match self.file.sync_all().await {
             // Pipes and most devices store nothing that could be synced.
-            Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
-            synced => synced,
+            Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {}
+            synced => synced?,
         }
+        close_duplicate(&mut self.file).await
     }
 }
 

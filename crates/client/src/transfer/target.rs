@@ -110,7 +110,7 @@ impl TargetFile {
     /// the disk, so that only the end of the process can interrupt it and leave a copy half done.
     pub fn commit(
         &self,
-        mut partial: PartialFile,
+        partial: &mut PartialFile,
         is_replaceable: bool,
         mtime: Option<SystemTime>,
     ) -> io::Result<()> {
@@ -153,7 +153,8 @@ impl TargetFile {
         io::copy(partial, &mut file)?;
         file.set_len(size)?;
         try_set_mtime(&file, mtime);
-        file.sync_all()
+        file.sync_all()?;
+        atomic_file::close(file)
     }
 }
 

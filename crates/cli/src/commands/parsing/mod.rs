@@ -65,7 +65,11 @@ pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
             return Exit::Usage;
         }
 
-        let printed = standard::stdout().and_then(|_| error.print()).and_then(|()| stdout().flush());
+        let printed = standard::stdout().and_then(|duplicate| {
+            error.print()?;
+            stdout().flush()?;
+            atomic_file::close(duplicate)
+        });
         let console = Console::new(Format::Text, false);
         printed
             .map_or_else(|error| console.fail(&Error::file("cannot write to stdout", error)), |()| Exit::Done)

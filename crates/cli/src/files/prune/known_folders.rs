@@ -64,6 +64,7 @@ pub fn update(dir: &Path, top: &Path) -> io::Result<BTreeSet<PathBuf>> {
         // Overwrite in place, because a full disk must not preserve a stale record.
         file.set_len(0)?;
         file.write_all_at(&new, 0).and(file.sync_data())?;
+        atomic_file::close_duplicate(&file)?;
     }
     forget_oldest(dir, &path)?;
     Ok(scan.emptied.iter().filter_map(|folder| Some(folder.strip_prefix(&top).ok()?.into())).collect())
@@ -96,6 +97,7 @@ fn exclude<'a>(path: &Path, folders: impl Iterator<Item = &'a Path>) -> io::Resu
     if !new.is_empty() {
         // Append after the last whole hash, in case an earlier write was cut short.
         file.write_all_at(&new, (old.len() - old.len() % HASH_BYTES) as u64).and(file.sync_data())?;
+        atomic_file::close(file)?;
     }
     Ok(all)
 }
