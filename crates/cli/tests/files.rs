@@ -154,3 +154,25 @@ fn condition_result_needs_no_stdout() {
     let (_, stderr) = expect(user.shell(&node.addr, "rusty-kv -o json set other me >/dev/full"), 7);
     assert!(stderr.contains("other is stored"), "{stderr}");
 }
+
+#[test]
+fn no_clobber_compares_with_the_medium() {
+    const SIZE: usize = 1_000_000;
+    let (user, node) = (User::new("medium"), Fake::start());
+    // The home may be on a tmpfs, which has no medium.
+    let card = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    fs::write(card.path().join("photo"), vec![7; SIZE]).unwrap();
+    let reads_medium = |line: &str| {
+        // The counters of a shell include its finished children.
+        let line =
+            format!("set -e; cd '{}'; {line}; grep ^read_bytes /proc/$$/io || true", card.path().display());
+        let counter = String::from_utf8(expect(user.shell(&node.addr, &line), 0).0).unwrap();
+        counter.split_whitespace().nth(1).is_some_and(|bytes| bytes.parse::<usize>().unwrap() >= SIZE)
+    };
+
+    let upload = "rusty-kv upload -n photo --to card/";
+    if !reads_medium(&format!("sync photo; dd if=photo iflag=nocache count=0; {upload}")) {
+        return crate::common::report_skipped("the reads from this disk are not counted");
+    }
+    assert!(reads_medium(upload));
+}

@@ -29,7 +29,7 @@ use crate::{
         by_age::{AgeSorter, Candidate},
         in_flight::{WriteEffect, WritesInFlight},
         prune::Inventory,
-        remote_lookup::{RemoteLookup, has_bytes_of},
+        remote_lookup::{RemoteLookup, has_bytes_of, has_hash, hash_from_medium},
         report::{TransferReport, is_fatal},
         roots::UploadRoots,
         unstored::UnstoredFiles,
@@ -72,7 +72,7 @@ const SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct FileSender<'a> {
     pub client: &'a Client,
     pub prefix: &'a [u8],
-    /// Whether to leave existing keys with other bytes alone.
+    /// Whether to leave existing keys with other bytes alone. Files are then compared without the page cache.
     pub is_only_new: bool,
     /// Whether to store old files even if a bucket then deletes newer ones.
     pub evicts_newer: bool,
@@ -433,7 +433,13 @@ impl SendTask {
         let mut condition = self.is_only_new.then_some(Condition::Absent);
         let mut outcome = SendOutcome::Stored;
         if let Some(existing) = &self.existing {
-            if existing.meta.size == self.file.size && self.has_bytes_of(existing, share).await? {
+            let is_same = match self.has_bytes_of(existing, share).await {
+                Err(error) if error.kind == Kind::File && is_gone(&self.file.path) => {
+                    return Ok(SendOutcome::Gone);
+                }
+                result => result?,
+            };
+            if is_same {
                 if !self.is_lost(existing).await {
                     return Ok(SendOutcome::Unchanged);
                 }
@@ -518,9 +524,21 @@ impl SendTask {
     }
 
     async fn has_bytes_of(&self, existing: &Item, share: &FileShare) -> Result<bool, Error> {
+        if existing.meta.size != self.file.size {
+            return Ok(false);
+        }
+
         let _permit = acquire(&self.limits.comparisons).await;
         self.limits.check_no_fatal_error()?;
-        share.while_reading(has_bytes_of(&self.client, &self.file, existing)).await
+        if !self.is_only_new {
+            return share.while_reading(has_bytes_of(&self.client, &self.file, existing)).await;
+        }
+
+        // This is the check before a card is formatted. No upload follows that would report an unreadable file.
+        let path = &self.file.path;
+        let hash = share.while_reading(hash_from_medium(path)).await;
+        let hash = hash.map_err(|error| Error::file(format!("cannot read {}", path.display()), error))?;
+        has_hash(&self.client, existing, hash).await
     }
 }
 
