@@ -77,7 +77,7 @@ pub use raw::{Raw, call_raw};
 pub use sandbox::in_sandbox;
 pub use scratch::Scratch;
 pub use service_manager::ServiceManager;
-pub use shim::{FakeClock, HungSync, SlowSync, failing_reads, no_sync};
+pub use shim::{FakeClock, HungSync, SlowSync, failing_reads, faulty_share, no_sync};
 pub use small_disk::SmallDisk;
 pub use tls::TlsClient;
 pub use transactions::{is_overloaded, large_transactions};

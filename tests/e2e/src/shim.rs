@@ -107,6 +107,16 @@ pub fn failing_reads(state: &Path, dir: &Path) -> [(String, String); 2] {
     ]
 }
 
+/// The environment of a command for which `share` has one of the faults that `shim/faulty_share.c` lists.
+/// Compiles the library into `dir`.
+pub fn faulty_share(share: &Path, fault: &str, dir: &Path) -> [(String, String); 3] {
+    [
+        ("LD_PRELOAD".into(), path_text(&compile("faulty_share", dir))),
+        ("SHARE_PATH".into(), path_text(share)),
+        ("SHARE_FAULT".into(), fault.into()),
+    ]
+}
+
 /// The environment variable of a node that never waits for its disk. Compiles the library into `dir`.
 pub fn no_sync(dir: &Path) -> (String, String) {
     // Benchmarks are not run by cargo, so they do not know where the sources are.

@@ -1,5 +1,6 @@
-//! The command line on other computers, over months, and with disks that are unplugged.
+//! The command line on other computers, over months, on faulty shares, and with disks that are unplugged.
 
 mod exported_login;
 mod long_running;
+mod shares;
 mod unplugged;
