@@ -57,6 +57,7 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
     let mut peers = settings.peers.clone();
     let wanted = settings.cluster.as_deref();
     let mut fallback_login = None;
+    let mut candidate_ids = Vec::new();
 
     // A user who names the socket of a node means that node, even if there are logins to other clusters.
     let is_node_named = peers.is_none() && settings.cluster.is_none() && socket::is_named();
@@ -68,6 +69,7 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
             {
                 candidates = logins.matching(Some(&name))?;
             }
+            candidate_ids.extend(candidates.iter().map(|login| login.cluster_id));
             match candidates.len() {
                 0 | 1 => candidates.pop(),
                 _ => {
@@ -85,11 +87,14 @@ async fn connect_unchecked_with(settings: &Settings, may_remember: bool) -> Resu
         (given, _) => given.clone(),
     };
 
-    // Where the socket is preferred, a stored login still selects the cluster. Otherwise a board that backs up
-    // another cluster would back up its own.
+    // Where the socket is preferred, stored logins still select the cluster, even if none is in reach.
+    // Otherwise a board that backs up another cluster would back up its own.
     let stored_id = options.login.as_ref().map(|login| login.cluster_id);
     let is_wanted = |login: &Login| match stored_id {
         Some(id) => login.cluster_id == id,
+        None if socket::is_preferred() && !candidate_ids.is_empty() => {
+            candidate_ids.contains(&login.cluster_id)
+        }
         None => matches_cluster(wanted, &login.cluster_name, Some(login.cluster_id)),
     };
 

@@ -327,10 +327,17 @@ async fn refusals_on_a_board_name_their_cause() {
 #[ignore = "end-to-end"]
 async fn unit_on_a_member_keeps_its_login_to_another_cluster() {
     let own = closed_cluster("unit-own").await;
-    let other = closed_cluster("unit-other").await;
+    let mut other = closed_cluster("unit-other").await;
     other.cli(&["set", "place", "elsewhere"], 0);
     let (root, _) = User::logged_in(&other, "root", "admin");
     root.link_socket(&own.nodes[0]);
 
     assert!(expect_exit(&root.run_in_unit(&["get", "place"]), 0).contains("elsewhere"));
+
+    // With several logins and none of their clusters in reach, the board's own is no substitute.
+    let mut former = closed_cluster("unit-former").await;
+    let token = token_in(&former.cli(&["token", "new", "--client"], 0));
+    expect_exit(&root.run_at(&former.addresses(), &["login", &token]), 0);
+    other.nodes.iter_mut().chain(&mut former.nodes).for_each(e2e::Node::kill);
+    expect_exit(&root.run_in_unit(&["--timeout", "2s", "list"]), 3);
 }
