@@ -15,7 +15,7 @@ pub struct AccessKey {
     pub id: String,
     pub secret: String,
     pub name: String,
-    /// `read`, `add` or `write`.
+    /// `read`, `add` or `write`; `unknown` if the node had a role that the saving program did not know.
     pub role: String,
     /// The prefix that the key is limited to. It is in `prefix_b64` instead if it is not valid UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -30,19 +30,21 @@ pub struct AccessKey {
 }
 
 impl AccessKey {
-    pub fn to_wire(&self) -> v1::SecretAccessKey {
-        let role = match self.role.as_str() {
+    /// Returns the role; `Unspecified` if this version does not know it.
+    fn wire_role(&self) -> v1::AccessRole {
+        match self.role.as_str() {
             "read" => v1::AccessRole::Read,
             "add" => v1::AccessRole::Add,
             "write" => v1::AccessRole::Write,
-            // The node refuses it.
             _ => v1::AccessRole::Unspecified,
-        };
+        }
+    }
 
+    pub fn to_wire(&self) -> v1::SecretAccessKey {
         let key = v1::AccessKey {
             id: self.id.clone(),
             name: self.name.clone(),
-            role: role.into(),
+            role: self.wire_role().into(),
             prefix: bytes_of(self.prefix.clone(), self.prefix_b64.clone()).unwrap_or_default(),
             allow_http: self.allow_http,
             created: Some(v1::WallTime { ms: self.made_ms, certain: self.clock_certain }),
@@ -60,7 +62,8 @@ impl TableRecord for AccessKey {
             let role = match key.role() {
                 v1::AccessRole::Read => "read",
                 v1::AccessRole::Add => "add",
-                v1::AccessRole::Write | v1::AccessRole::Unspecified => "write",
+                v1::AccessRole::Write => "write",
+                v1::AccessRole::Unspecified => "unknown",
             };
 
             AccessKey {
@@ -97,6 +100,14 @@ impl TableRecord for AccessKey {
 
         let mut restored_count = 0;
         for key in &table.records {
+            if key.wire_role() == v1::AccessRole::Unspecified {
+                target.progress.warn(&format!(
+                    "the access key {} has an unknown role, and is skipped; `rusty-kv key new` creates a new one",
+                    key.id
+                ));
+                continue;
+            }
+
             let is_present = present.iter().any(|known| known.id == key.id);
             // Below feature level 5, the cluster itself does not remember revoked ids.
             let is_refused = !is_present && table.is_removed(key, target)
