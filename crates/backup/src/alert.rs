@@ -15,14 +15,17 @@ use crate::{
 /// Raises or ends the alerts `backup-protected` and `backup-damaged` for this directory. A failure is only a
 /// warning, because every run reports again.
 pub async fn report(client: &Client, repository: &Repository, pruned: &PruneReport, progress: &dyn Progress) {
-    // Without the policy, an empty list does not mean that nothing is protected.
-    if pruned.blocker == Some(PruneBlocker::DamagedPolicy) {
-        return;
-    }
+    let verified_damage = repository.damaged_files();
+    let damaged_files = match &pruned.blocker {
+        Some(PruneBlocker::Bookkeeping(faults)) => verified_damage + faults.descriptions.len() as u64,
+        // The last `--verify` may have counted the same file.
+        Some(PruneBlocker::DamagedBackup) => verified_damage.max(1),
+        Some(PruneBlocker::UnknownKeep) | None => verified_damage,
+    };
 
     let mut request = ReportProtectedRequest {
         directory: clean(&resolve(repository.dir()).to_string_lossy()),
-        damaged_files: repository.damaged_files(),
+        damaged_files: damaged_files + u64::from(pruned.is_policy_unsaved),
         ..Default::default()
     };
     for protected in

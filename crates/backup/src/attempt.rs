@@ -28,8 +28,8 @@ use transfer::{escape::escape, pacer::Pacer};
 
 /// Limit on concurrent blob downloads: enough to saturate Wi-Fi, and few enough for a slow disk.
 const BLOBS_MAX: usize = 8;
-/// Disk blocks that the estimate of space adds for the retention policy, and for folders that grow.
-const SPARE_BLOCKS: u64 = 4;
+/// Disk blocks that the estimate of space adds for the retention policy, its copy, and folders that grow.
+const SPARE_BLOCKS: u64 = 5;
 
 /// The state of an attempt, and in the end its result. Writing the manifest is left to the caller.
 pub struct BackupAttempt {

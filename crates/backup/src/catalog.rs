@@ -1,39 +1,49 @@
-//! Lists the backups in a directory, and loads and saves its retention policy in `retention.json`.
+//! Lists the backups in a directory, and brings its retention policy up to date with them.
 //!
 //! The modules `retention` and `loss` do no I/O. This one reads the keys for them, to compare each backup
 //! (`old`) with its successor (`next`).
 
-use std::{
-    collections::{BTreeMap, HashSet},
-    path::Path,
-};
+use std::collections::{BTreeMap, HashSet};
 
 use proto::v1::BackupRecord;
 
 use crate::{
+    blob_filter::BlobFilter,
     loss::{arrivals, folder_of, losses},
     manifest::{Bucket, Manifest},
+    policy_file::{POLICY_COPY, POLICY_FILE, Unusable, read_policy},
+    record::content_hash,
     repository::{ManifestName, Repository},
     retention::{BackupSummary, Policy, SuccessorDiff, UnderRules},
 };
 use client::Error;
 use transfer::bucket_rules::can_delete;
 
-pub const POLICY_FILE: &str = "retention.json";
-
 pub struct Catalog {
     /// The readable backups, oldest first.
     pub backups: Vec<BackupSummary>,
     /// Backups that cannot be read, with the reasons.
     pub damaged: Vec<(ManifestName, String)>,
+    /// The manifests whose absence is no damage.
+    pub dismissed: Vec<ManifestName>,
+    /// Whether the newest readable backup is from a version that writes the policy.
+    expects_policy: bool,
 }
 
 impl Catalog {
     pub fn read(repository: &Repository) -> Result<Catalog, Error> {
-        let mut catalog = Catalog { backups: Vec::new(), damaged: Vec::new() };
+        let mut catalog = Catalog {
+            backups: Vec::new(),
+            damaged: Vec::new(),
+            dismissed: repository.dismissed()?,
+            expects_policy: false,
+        };
         for name in repository.manifests()? {
             match repository.manifest(&name)? {
-                Ok(manifest) => catalog.backups.push(BackupSummary::of(name, &manifest)),
+                Ok(manifest) => {
+                    catalog.expects_policy = manifest.implies_policy();
+                    catalog.backups.push(BackupSummary::of(name, &manifest));
+                }
                 Err(why) => catalog.damaged.push((name, why)),
             }
         }
@@ -46,30 +56,87 @@ impl Catalog {
         readable.chain(self.damaged.iter().map(|(name, _)| name)).cloned().collect()
     }
 
-    /// Returns the stored policy, updated to protect the backups that need it; `None` if its file is damaged.
-    pub fn policy(&self, repository: &Repository) -> Result<Option<Policy>, Error> {
+    /// Returns the cluster of the newest readable backup, which commands without a cluster take for the own.
+    pub fn newest_cluster(&self) -> Option<&str> {
+        self.backups.last().map(|backup| backup.cluster_id.as_str())
+    }
+
+    pub fn is_damaged(&self, name: &ManifestName) -> bool {
+        self.damaged.iter().any(|(damaged, _)| damaged == name)
+    }
+
+    /// Returns the backups of the policy's inventory whose manifests have vanished, oldest first.
+    pub fn missing<'a>(&self, policy: &'a Policy) -> impl Iterator<Item = &'a BackupSummary> {
+        let accounted_for = [self.names(), self.dismissed.clone()].concat();
+        policy.inventory.iter().filter(move |backup| !accounted_for.contains(&backup.name))
+    }
+
+    /// Lets the user delete the damaged manifests by hand, except for protected ones, which need a release.
+    pub fn dismiss_damaged(&self, repository: &Repository, policy: &Policy) -> Result<(), Error> {
+        let mut unprotected = self.damaged.iter().filter(|(name, _)| !policy.protects(name));
+        unprotected.try_for_each(|(name, _)| repository.dismiss(name))
+    }
+
+    /// Returns the stored policy, updated to protect the backups that need it.
+    pub fn policy(&self, repository: &Repository) -> Result<Policy, Error> {
         let mut policy = self.stored_policy(repository)?;
-        if let Some(policy) = &mut policy {
-            self.update(repository, policy);
-        }
+        self.update(repository, &mut policy);
         Ok(policy)
     }
 
-    /// Returns the policy as it was last written, or the initial one if there is no file; `None` if the file
-    /// is damaged.
-    pub fn stored_policy(&self, repository: &Repository) -> Result<Option<Policy>, Error> {
-        Ok(match repository.read(Path::new(POLICY_FILE))? {
-            Some(bytes) => {
-                serde_json::from_slice(&bytes).ok().filter(|policy: &Policy| policy.keep != Some(0))
+    /// Returns the policy as it was last written, the initial one if the directory never had one, or else a
+    /// recovered one.
+    pub fn stored_policy(&self, repository: &Repository) -> Result<Policy, Error> {
+        let unusable = match read_policy(repository, POLICY_FILE)? {
+            Ok(mut policy) => {
+                // The earliest versions prune without touching the file.
+                let is_outdated =
+                    self.backups.last().is_some_and(|newest| !policy.inventory.contains(newest));
+                if is_outdated && !self.expects_policy {
+                    policy.inventory.clear();
+                }
+                return Ok(policy);
             }
-            None => Some(Policy::initial(&self.backups)),
-        })
+            Err(unusable) => unusable,
+        };
+
+        let copy = read_policy(repository, POLICY_COPY)?;
+        if unusable == Unusable::Missing && copy == Err(Unusable::Missing) && !self.expects_policy {
+            return Ok(Policy::initial(&self.backups));
+        }
+        Ok(Policy::recover(copy.ok(), &self.backups, |old, next| {
+            count_lost(repository, old, next).unwrap_or(0)
+        }))
     }
 
-    /// Updates which backups the policy protects. This reads the keys of those that it has not compared yet.
+    /// Updates the policy's inventory, and which backups it protects. This reads the keys of those that it
+    /// has not compared yet.
     pub fn update(&self, repository: &Repository, policy: &mut Policy) {
-        policy.update(&self.backups, &self.names(), |old, next| compare(repository, old, next));
+        self.update_inventory(policy);
+        let mut names = self.names();
+        names.extend(self.missing(policy).map(|backup| backup.name.clone()));
+        policy.update(&self.backups, &names, |old, next| compare(repository, old, next));
     }
+
+    /// Adds the new backups to the inventory, and removes those that were deleted on purpose.
+    pub fn update_inventory(&self, policy: &mut Policy) {
+        let damaged = policy.inventory.iter().filter(|backup| self.is_damaged(&backup.name));
+        policy.inventory = self.backups.iter().chain(damaged).chain(self.missing(policy)).cloned().collect();
+        policy.inventory.sort_by(|one, other| one.name.cmp(&other.name));
+    }
+}
+
+/// Counts the files of `old` whose contents `next` lacks, whatever the reason; `None` if a manifest is damaged.
+fn count_lost(repository: &Repository, old: &ManifestName, next: &ManifestName) -> Option<u64> {
+    let old = repository.manifest(old).ok()?.ok()?;
+    let next = repository.manifest(next).ok()?.ok()?;
+
+    let mut remaining = BlobFilter::default();
+    for record in unshared_records(repository, &next, &old) {
+        remaining.insert(&content_hash(&record));
+    }
+    let old_records = unshared_records(repository, &old, &next);
+    Some(old_records.filter(|record| !remaining.may_contain(&content_hash(record))).count() as u64)
 }
 
 /// Returns what was lost between `old` and `next`; `None` if either manifest, or a key file of `next`, is
@@ -170,23 +237,16 @@ fn unshared_records(
         .flatten()
 }
 
-/// Writes the policy, unless the directory has it already.
-pub fn save_policy(repository: &Repository, policy: &Policy) -> Result<(), Error> {
-    let mut bytes = serde_json::to_vec_pretty(policy).expect("our own types are JSON");
-    bytes.push(b'\n');
-    if repository.read(Path::new(POLICY_FILE))?.as_ref() != Some(&bytes) {
-        repository.replace(Path::new(POLICY_FILE), &bytes)?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use proto::v1::{Bucket, BucketRules, FreezeResponse, WhenFull};
     use tempfile::tempdir;
 
     use super::*;
-    use crate::repository::{FileKind, OpenMode};
+    use crate::{
+        policy_file::save_policy,
+        repository::{FileKind, OpenMode},
+    };
 
     /// Saves a backup with `key` and one key that never changes. Returns the hash of the file that has `key`.
     fn save(repository: &Repository, key: &str, rules: BucketRules) -> blake3::Hash {
@@ -204,9 +264,28 @@ mod tests {
     /// Updates and saves the policy, and returns the numbers of the protected backups.
     fn protected(repository: &Repository) -> Vec<u64> {
         let catalog = Catalog::read(repository).unwrap();
-        let policy = catalog.policy(repository).unwrap().unwrap();
+        let mut policy = catalog.policy(repository).unwrap();
+        policy.is_recovered = false;
         save_policy(repository, &policy).unwrap();
         catalog.names().iter().filter(|name| policy.protects(name)).map(|name| name.number).collect()
+    }
+
+    #[test]
+    fn a_version_without_a_policy_leaves_no_damage() {
+        let folder = tempdir().unwrap();
+        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
+        let mut manifest = Manifest::begin(&FreezeResponse::default(), "own".into(), b"");
+        manifest.cameras = None;
+        let first = repository.complete(&manifest).unwrap();
+        let policy = Catalog::read(&repository).unwrap().policy(&repository).unwrap();
+        assert!(!policy.is_recovered);
+        save_policy(&repository, &policy).unwrap();
+
+        // That version makes another backup, and prunes the first.
+        repository.complete(&manifest).unwrap();
+        std::fs::remove_file(repository.manifest_path(&first)).unwrap();
+        let catalog = Catalog::read(&repository).unwrap();
+        assert_eq!(catalog.missing(&catalog.policy(&repository).unwrap()).count(), 0);
     }
 
     #[test]

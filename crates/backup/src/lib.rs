@@ -7,12 +7,14 @@
 //! | `keys/cd/cd…` | a *key file*: about 128 keys in order, one JSON object a line ([`record`]); the name is the hash of the file |
 //! | `moments/000012-DATE-HASH.json` | the [`manifest`] of a backup: buckets, access keys, cameras, receivers, logins, and the hashes of its key files |
 //! | `authorities/ID.json` | only with `--authority`: the private keys of the cluster's authorities ([`authority`]) |
-//! | `retention.json` | how many backups stay, which ones are protected, and why ([`retention`]) |
+//! | `retention.json` | which backups exist, how many stay, which ones are protected, and why ([`retention`]) |
+//! | `retention-copy.json` | the same again, in case that file is damaged ([`policy_file`]) |
+//! | `.dismissed-MANIFEST` | an empty file, which says that the absence of this manifest is no damage |
 //! | `damaged` | what the last `--verify` has found, if anything |
 //! | `new/` | files that are not durable yet; the next backup reuses the intact blobs of an interrupted one |
 //!
 //! Promises:
-//! - Files never change, except damaged ones, `retention.json` and those in `authorities`, and what has not
+//! - Files never change, except damaged ones, `retention*.json` and those in `authorities`, and what has not
 //!   changed in the cluster has the same files. So the next backup writes only what is new, and `rsync` and
 //!   `restic` copy only that. A backup that is trimmed on a full disk gets a new manifest with the same
 //!   number.
@@ -33,11 +35,13 @@ mod cors;
 pub mod disk;
 mod dry_run;
 pub mod export;
+pub mod faults;
 pub mod fence;
 pub mod history;
 pub mod logins;
 pub mod loss;
 pub mod manifest;
+pub mod policy_file;
 pub mod progress;
 pub mod prune;
 mod receivers;

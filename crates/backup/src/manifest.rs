@@ -151,6 +151,11 @@ impl Manifest {
         self.lost.is_empty() && self.unsaved.is_empty()
     }
 
+    /// Whether the version that made this backup is known to write `retention.json`. All that save cameras do.
+    pub fn implies_policy(&self) -> bool {
+        self.cameras.is_some()
+    }
+
     /// Whether this value was left out.
     pub fn lacks(&self, hash: &blake3::Hash) -> bool {
         let hash = hash.to_hex();

@@ -2,17 +2,19 @@
 //! needs. On a full disk it also trims protected backups, the oldest first, and no more than the new backup
 //! requires. To *trim* a backup is to remove its buckets with deletion rules.
 //!
-//! Nothing is deleted while a backup or the policy cannot be read, because nobody knows then what has to
-//! stay.
+//! Nothing is deleted while the bookkeeping has [faults](crate::faults), or the keys of a backup cannot be
+//! read, because nobody knows then what has to stay.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::{
-    catalog::{Catalog, save_policy},
+    catalog::Catalog,
+    faults::Faults,
     loss::FolderLoss,
     manifest::Manifest,
+    policy_file::{POLICY_FILE, read_policy, save_policy},
     referenced::ReferencedFiles,
-    repository::{ManifestName, Repository, is_disk_full},
+    repository::{ManifestName, Repository, ignore_disk_full, is_disk_full},
     retention::{BackupSummary, Policy},
     trim::TrimPlan,
 };
@@ -22,11 +24,14 @@ use client::{Error, Kind};
 #[derive(Clone)]
 pub struct Pruner {
     repository: Arc<Repository>,
-    /// This command's `--keep`, with its prefix. A smaller number is remembered only with a new backup, so
-    /// that a failed run does not make the next one delete backups.
-    requested_keep: Option<(u32, Vec<u8>)>,
-    /// The directory's retention policy; `None` if its file is damaged.
-    policy: Option<Arc<Mutex<Policy>>>,
+    /// This command's `--keep`. A smaller number is remembered only with a new backup, so that a failed run
+    /// does not make the next one delete backups.
+    requested_keep: Option<u32>,
+    /// This command's `--prefix`.
+    prefix: Vec<u8>,
+    policy: Arc<Mutex<Policy>>,
+    /// Whether this command's `--keep` has confirmed a recovered policy.
+    pub repairs_policy: bool,
 }
 
 /// A backup that does not fit on the disk.
@@ -49,6 +54,8 @@ pub struct PruneReport {
     /// How many backups are of other clusters.
     pub others: u64,
     pub blocker: Option<PruneBlocker>,
+    /// Whether the policy's file is still damaged after its repair, as on a disk without a free block.
+    pub is_policy_unsaved: bool,
 }
 
 /// A protected backup, with what its successor has lost.
@@ -56,13 +63,18 @@ pub struct ProtectedBackup {
     pub backup: BackupSummary,
     pub losses: Vec<FolderLoss>,
     pub lost_files: u64,
+    /// See [`Policy::is_precautionary`].
+    pub is_precautionary: bool,
+    /// False if the backup's manifest is damaged or missing.
+    pub is_readable: bool,
 }
 
 /// Why no backup is deleted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PruneBlocker {
+    /// A key file of a backup that stays is damaged or missing.
     DamagedBackup,
-    DamagedPolicy,
+    Bookkeeping(Faults),
     /// The directory does not record how many backups to keep; see `Policy::initial`.
     UnknownKeep,
 }
@@ -94,36 +106,27 @@ impl Pruner {
     ) -> Result<Pruner, Error> {
         let catalog = Catalog::read(&repository)?;
         let mut policy = catalog.policy(&repository)?;
-        let names = catalog.names();
 
-        if let Some(policy) = &mut policy {
-            if let Some(keep) = keep
-                && policy.keep_for(prefix).is_some_and(|before| before < keep)
-            {
+        let repairs_policy = policy.is_recovered && keep.is_some();
+        if let Some(keep) = keep {
+            policy.is_recovered = false;
+            if policy.keep_for(prefix).is_some_and(|before| before < keep) {
                 policy.set_keep(keep, prefix);
             }
-
-            for number in release {
-                // An interrupted trim leaves two manifests with one number.
-                let mut is_released = false;
-                for name in names.iter().filter(|name| name.number == *number) {
-                    is_released |= policy.release(name);
-                }
-                if !is_released {
-                    let message = format!("there is no protected backup {number}");
-                    return Err(Error::new(
-                        Kind::Usage,
-                        message,
-                        "`rusty-kv backup --list DIR` shows the protected ones",
-                    ));
-                }
-            }
-
-            ignore_disk_full(save_policy(&repository, policy))?;
         }
+        release_backups(&repository, &catalog, &mut policy, release)?;
+        ignore_disk_full(save_policy(&repository, &policy))?;
 
-        let requested_keep = keep.map(|keep| (keep, prefix.to_vec()));
-        Ok(Pruner { repository, requested_keep, policy: policy.map(|policy| Arc::new(Mutex::new(policy))) })
+        let policy = Arc::new(Mutex::new(policy));
+        Ok(Pruner { repository, requested_keep: keep, prefix: prefix.to_vec(), policy, repairs_policy })
+    }
+
+    /// Returns the number for a new backup. That of a missing one is not used again, because `--release` still
+    /// has to name it.
+    pub fn next_number(&self) -> Result<u64, Error> {
+        let last_present = self.repository.manifests()?.last().map_or(0, |name| name.number);
+        let last_known = self.policy().inventory.last().map_or(0, |backup| backup.name.number);
+        Ok(last_present.max(last_known) + 1)
     }
 
     /// Deletes this cluster's expired backups. Call it after a new backup has been written.
@@ -139,10 +142,7 @@ impl Pruner {
 
     /// Works out what the user could do to make the pending backup fit. Deletes nothing.
     pub fn remedy(&self, pending: &PendingBackup) -> Result<SpaceRemedy, Error> {
-        let Some(policy) = &self.policy else {
-            return Ok(SpaceRemedy { keep: None, bytes: pending.missing_bytes });
-        };
-        let mut policy = self.with_requested_keep(&policy.lock().expect("pruning does not panic"));
+        let mut policy = self.with_requested_keep(&self.policy());
         let catalog = Catalog::read(&self.repository)?;
         let bytes = self.shortage(&PrunePlan::without_trims(&policy, &catalog, pending), pending)?;
 
@@ -169,12 +169,10 @@ impl Pruner {
     /// Implements `free_space` if there is a pending backup, and `prune` otherwise.
     fn run(&self, cluster_id: &str, pending: Option<&PendingBackup>) -> Result<PruneReport, Error> {
         let repository = &*self.repository;
-        let Some(policy) = &self.policy else {
-            return Ok(PruneReport { blocker: Some(PruneBlocker::DamagedPolicy), ..PruneReport::default() });
-        };
-
-        let mut policy = policy.lock().expect("pruning does not panic");
+        let mut policy = self.policy();
         let catalog = Catalog::read(repository)?;
+        // Users delete the manifests of other clusters by hand.
+        policy.inventory.retain(|backup| backup.cluster_id == cluster_id);
         catalog.update(repository, &mut policy);
         if pending.is_none() {
             *policy = self.with_requested_keep(&policy);
@@ -182,47 +180,82 @@ impl Pruner {
         // If the disk is full, the policy is written after the deletions instead.
         ignore_disk_full(save_policy(repository, &policy))?;
 
-        let PrunePlan { expired, trims } = match pending {
-            Some(pending) => self.plan(&self.with_requested_keep(&policy), &catalog, pending)?,
-            None => PrunePlan {
-                expired: policy.expired(&catalog.backups, cluster_id, None),
-                ..PrunePlan::default()
-            },
+        let mut pruned = match Faults::find(repository, &catalog, &policy, Some(cluster_id)) {
+            Some(faults) => {
+                ignore_disk_full(catalog.dismiss_damaged(repository, &policy))?;
+                PruneReport { blocker: Some(PruneBlocker::Bookkeeping(faults)), ..PruneReport::default() }
+            }
+            None => self.delete_and_trim(catalog, &mut policy, cluster_id, pending)?,
         };
 
-        let mut pruned = PruneReport::default();
-        if self.delete(&expired, pending)? {
-            pruned.deleted =
-                catalog.backups.into_iter().filter(|backup| expired.contains(&backup.name)).collect();
-            pruned.blocker =
-                self.with_requested_keep(&policy).keep.is_none().then_some(PruneBlocker::UnknownKeep);
-            for trim in trims {
-                pruned.trimmed.extend(self.trim(&trim, &mut policy, pending)?);
-            }
-            ignore_disk_full(save_policy(repository, &policy))?;
-        } else {
-            pruned.blocker = Some(PruneBlocker::DamagedBackup);
-        }
+        let catalog = Catalog::read(repository)?;
+        ignore_disk_full(self.save_inventory(&catalog, &mut policy))?;
+        pruned.is_policy_unsaved = self.repairs_policy && read_policy(repository, POLICY_FILE)?.is_err();
 
-        for backup in Catalog::read(repository)?.backups {
+        for backup in &policy.inventory {
             if backup.cluster_id != cluster_id {
                 pruned.others += 1;
             } else if policy.protects(&backup.name) {
-                let losses = policy.losses(&backup.name).to_vec();
                 pruned.protected.push(ProtectedBackup {
-                    lost_files: policy.lost_files(&backup),
-                    backup,
-                    losses,
+                    backup: backup.clone(),
+                    losses: policy.losses(&backup.name).to_vec(),
+                    lost_files: policy.lost_files(backup),
+                    is_precautionary: policy.is_precautionary(&backup.name),
+                    is_readable: catalog.backups.contains(backup),
                 });
             }
         }
         Ok(pruned)
     }
 
+    /// Deletes the expired backups, and trims others if the pending one needs that.
+    fn delete_and_trim(
+        &self,
+        catalog: Catalog,
+        policy: &mut Policy,
+        cluster_id: &str,
+        pending: Option<&PendingBackup>,
+    ) -> Result<PruneReport, Error> {
+        let requested = self.with_requested_keep(policy);
+        let PrunePlan { expired, trims } = match pending {
+            Some(pending) => self.plan(&requested, &catalog, pending)?,
+            None => PrunePlan {
+                expired: policy.expired(&catalog.backups, cluster_id, None),
+                ..PrunePlan::default()
+            },
+        };
+        if !self.delete(&expired, pending)? {
+            return Ok(PruneReport { blocker: Some(PruneBlocker::DamagedBackup), ..PruneReport::default() });
+        }
+
+        let mut pruned = PruneReport {
+            deleted: catalog.backups.into_iter().filter(|backup| expired.contains(&backup.name)).collect(),
+            blocker: requested.keep_for(&self.prefix).is_none().then_some(PruneBlocker::UnknownKeep),
+            ..PruneReport::default()
+        };
+        policy.inventory.retain(|backup| !expired.contains(&backup.name));
+        for trim in trims {
+            pruned.trimmed.extend(self.trim(&trim, policy, pending)?);
+        }
+        Ok(pruned)
+    }
+
+    /// Saves the policy with the backups that are left. The deleted ones then need their dismissals no more.
+    fn save_inventory(&self, catalog: &Catalog, policy: &mut Policy) -> Result<(), Error> {
+        catalog.update_inventory(policy);
+        save_policy(&self.repository, policy)?;
+        let mut obsolete = catalog.dismissed.iter().filter(|name| !catalog.is_damaged(name));
+        obsolete.try_for_each(|name| self.repository.remove_dismissal(name))
+    }
+
+    fn policy(&self) -> MutexGuard<'_, Policy> {
+        self.policy.lock().expect("pruning does not panic")
+    }
+
     fn with_requested_keep(&self, policy: &Policy) -> Policy {
         let mut policy = policy.clone();
-        if let Some((keep, prefix)) = &self.requested_keep {
-            policy.set_keep(*keep, prefix);
+        if let Some(keep) = self.requested_keep {
+            policy.set_keep(keep, &self.prefix);
         }
         policy
     }
@@ -348,8 +381,43 @@ impl PruneReport {
     }
 }
 
-fn ignore_disk_full(written: Result<(), Error>) -> Result<(), Error> {
-    written.or_else(|error| if is_disk_full(&error) { Ok(()) } else { Err(error) })
+/// Ends the protection of the backups with these numbers, and gives up those whose manifests are damaged or
+/// missing. Writes nothing if a number names no such backup.
+fn release_backups(
+    repository: &Repository,
+    catalog: &Catalog,
+    policy: &mut Policy,
+    numbers: &[u64],
+) -> Result<(), Error> {
+    let is_named = |name: &&ManifestName| numbers.contains(&name.number);
+    let damaged: Vec<_> = catalog.damaged.iter().map(|(name, _)| name).filter(is_named).cloned().collect();
+    let missing: Vec<_> =
+        catalog.missing(policy).map(|backup| &backup.name).filter(is_named).cloned().collect();
+
+    for number in numbers {
+        let mut is_released = damaged.iter().chain(&missing).any(|name| name.number == *number);
+        // An interrupted trim leaves two manifests with one number. If one is damaged, only that one is meant.
+        if !is_released {
+            for backup in catalog.backups.iter().filter(|backup| backup.name.number == *number) {
+                is_released |= policy.release(&backup.name);
+            }
+        }
+        if !is_released {
+            let message = format!("there is no protected backup {number}");
+            return Err(Error::new(
+                Kind::Usage,
+                message,
+                "`rusty-kv backup --list DIR` shows the protected ones",
+            ));
+        }
+    }
+
+    missing.iter().try_for_each(|name| ignore_disk_full(repository.dismiss(name)))?;
+    if !damaged.is_empty() {
+        repository.delete_manifests(&damaged)?;
+    }
+    policy.inventory.retain(|backup| !damaged.contains(&backup.name) && !missing.contains(&backup.name));
+    Ok(())
 }
 
 #[cfg(test)]
@@ -393,6 +461,7 @@ mod tests {
         let folder = tempdir().unwrap();
         let repository = Arc::new(Repository::open(folder.path(), OpenMode::Write).unwrap());
         let manifest = Manifest::begin(&FreezeResponse::default(), "own".into(), b"");
+        save_policy(&repository, &Policy::initial(&[])).unwrap();
         let (first, _) = (repository.complete(&manifest).unwrap(), repository.complete(&manifest).unwrap());
         let fetched = repository.add_key_file(b"fetched").unwrap();
         let orphan = repository.add_key_file(b"orphan").unwrap();
@@ -408,7 +477,7 @@ mod tests {
         assert_eq!(free_space(3, 0), []);
         assert_eq!(free_space(2, u64::MAX), []);
         assert_eq!(free_space(1, u64::MAX), []);
-        assert_eq!(Catalog::read(&repository).unwrap().policy(&repository).unwrap().unwrap().keep, Some(7));
+        assert_eq!(Catalog::read(&repository).unwrap().policy(&repository).unwrap().keep, Some(7));
         assert_eq!(free_space(2, 0), [first]);
         assert_eq!(free_space(1, 0), [], "the last complete backup stays");
 

@@ -9,12 +9,14 @@ use std::{path::Path, sync::Arc};
 use crate::{
     access_keys::AccessKey,
     cameras::Camera,
+    catalog::Catalog,
     cors::SavedCors,
     history::{self, OlderBackup},
     logins::Login,
     manifest::Manifest,
     receivers::Receiver,
     repository::{ManifestName, OpenMode, Repository},
+    retention::BackupSummary,
     table::RecordTable,
 };
 use client::{Error, Kind};
@@ -29,6 +31,8 @@ pub struct RestorePlan {
     pub older: Vec<OlderBackup>,
     /// The numbers of newer backups that cannot be read, and so cannot show what was revoked.
     pub unreadable: Vec<u64>,
+    /// The newer backups whose manifests have vanished.
+    pub missing: Vec<BackupSummary>,
     /// The number of the last stale backup that was made after the chosen one.
     pub later_stale: Option<u64>,
     /// The time of the newest backup that the tables below draw on. Later revocations are unknown.
@@ -45,7 +49,10 @@ impl RestorePlan {
     /// it chooses the newest regular backup that covers the prefix.
     pub fn read(dir: &Path, number: Option<u64>, prefix: &[u8]) -> Result<RestorePlan, Error> {
         let repository = Repository::open(dir, OpenMode::Read)?;
-        let (name, manifest) = choose(&repository, number, prefix)?;
+        // A restore must work without the bookkeeping.
+        let mut missing = missing_backups(&repository).unwrap_or_default();
+        let (name, manifest) = choose(&repository, number, prefix, &missing)?;
+        missing.retain(|backup| backup.name > name);
 
         // Find the newer backups. A stale backup's board may have lagged, so an earlier regular backup also
         // counts as newer if it goes beyond that board's committed revision.
@@ -74,6 +81,7 @@ impl RestorePlan {
         Ok(RestorePlan {
             number: name.number,
             unreadable,
+            missing,
             later_stale: stale.first().map(|(name, _)| name.number),
             older: history::find_older_backups(&repository, &name, &manifest, prefix)?,
             known_until: newer.first().map_or(&manifest, |(_, newest)| newest).time.clone(),
@@ -88,6 +96,12 @@ impl RestorePlan {
     }
 }
 
+fn missing_backups(repository: &Repository) -> Result<Vec<BackupSummary>, Error> {
+    let catalog = Catalog::read(repository)?;
+    let policy = catalog.stored_policy(repository)?;
+    Ok(catalog.missing(&policy).cloned().collect())
+}
+
 /// Returns the backup with this number, or else the newest regular one that covers the prefix. If there are
 /// several clusters, the user has to choose: the newest backup may be that of a new cluster that is still
 /// empty.
@@ -95,6 +109,7 @@ fn choose(
     repository: &Repository,
     number: Option<u64>,
     prefix: &[u8],
+    missing: &[BackupSummary],
 ) -> Result<(ManifestName, Manifest), Error> {
     let mut narrower = None;
     let mut stale = None;
@@ -136,6 +151,13 @@ fn choose(
     }
 
     // No backup is suitable, so tell the user why.
+    let is_wanted = |backup: &&BackupSummary| {
+        number.is_none_or(|number| number == backup.name.number) && prefix.starts_with(&backup.prefix)
+    };
+    if let Some(backup) = missing.iter().rfind(is_wanted) {
+        let message = format!("backup {} is gone: its file in moments is missing", backup.name.number);
+        return Err(Error::new(Kind::File, message, offer_readable(repository, "available")?));
+    }
     if let Some(stale) = stale {
         let message = format!("backup {stale} is stale: it has only what one board had");
         return Err(Error::new(Kind::Usage, message, format!("to restore it, add --number {stale}")));

@@ -18,7 +18,7 @@ use crate::{
     attempt::{BackupAttempt, UnsavedKey, UnsavedReason},
     manifest::Manifest,
     progress::Progress,
-    prune::{PendingBackup, PruneReport, Pruner, SpaceRemedy},
+    prune::{PendingBackup, PruneBlocker, PruneReport, Pruner, SpaceRemedy},
     repository::{ManifestName, Repository, WriteStats, is_disk_full},
 };
 use client::{Client, Error, Kind, Snapshot, SnapshotError};
@@ -110,17 +110,20 @@ impl Saver<'_> {
             let (pruned, pending) = pruned.expect("deleting files does not panic")?;
 
             let is_hopeless = is_retry && pruned.trimmed.is_empty();
+            let has_faults = matches!(pruned.blocker, Some(PruneBlocker::Bookkeeping(_)));
             *freed = Some(pruned.after(freed.take().unwrap_or_default()));
+            if has_faults {
+                let next =
+                    "no space is freed while files are damaged; run the command above, or delete other files";
+                return Err(disk_full_error(&full, missing_bytes, next.into()));
+            }
             if is_hopeless {
                 let pruner = self.pruner.clone();
                 let remedy =
                     spawn_blocking(move || pruner.remedy(&PendingBackup { is_retry: false, ..pending }))
                         .await;
-                return Err(self.disk_full_error(
-                    &full,
-                    missing_bytes,
-                    &remedy.expect("reading files does not panic")?,
-                ));
+                let remedy = remedy.expect("reading files does not panic")?;
+                return Err(disk_full_error(&full, missing_bytes, self.space_advice(&remedy)));
             }
         }
     }
@@ -170,7 +173,10 @@ impl Saver<'_> {
     /// Writes the manifest. Tells the cluster of the backup, unless it is incomplete, stale or has a prefix.
     async fn complete(&self, manifest: Manifest, gaps: Vec<UnsavedKey>) -> Result<SavedBackup, Error> {
         let repository = self.repository.clone();
-        let completed = spawn_blocking(move || repository.complete(&manifest).map(|name| (name, manifest)));
+        let pruner = self.pruner.clone();
+        let completed = spawn_blocking(move || {
+            repository.complete_as(pruner.next_number()?, &manifest).map(|name| (name, manifest))
+        });
         let (name, manifest) = completed.await.expect("writing a file does not panic")?;
 
         if manifest.is_complete()
@@ -192,8 +198,7 @@ impl Saver<'_> {
         Ok(SavedBackup { name, manifest, written: self.repository.written(), gaps })
     }
 
-    fn disk_full_error(&self, error: &Error, missing_bytes: u64, remedy: &SpaceRemedy) -> Error {
-        let rest = size(missing_bytes);
+    fn space_advice(&self, remedy: &SpaceRemedy) -> String {
         let dir = self.repository.quoted();
         let fewer = match remedy.keep {
             Some(keep) => {
@@ -206,17 +211,21 @@ impl Saver<'_> {
             }
         };
 
-        let next = format!(
+        format!(
             "with this --keep, it needs at least {} more: delete other files on it, or use a larger disk. {fewer}; \
              `rusty-kv backup --list {dir}` shows them",
             size(remedy.bytes.max(self.repository.block_bytes))
-        );
-        Error::new(
-            Kind::File,
-            format!("the backup's disk is full, with {rest} left to save: {}", error.message),
-            next,
         )
     }
+}
+
+fn disk_full_error(error: &Error, missing_bytes: u64, next: String) -> Error {
+    let rest = size(missing_bytes);
+    Error::new(
+        Kind::File,
+        format!("the backup's disk is full, with {rest} left to save: {}", error.message),
+        next,
+    )
 }
 
 impl RetryState {

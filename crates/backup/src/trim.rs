@@ -9,9 +9,9 @@ use client::Error;
 use proto::v1::BackupRecord;
 
 use crate::{
-    catalog::save_policy,
     loss::{FolderLoss, folder_of},
     manifest::Manifest,
+    policy_file::save_policy,
     record::{hash_of, line_of, size_of},
     referenced::ReferencedFiles,
     repository::{FileKind, ManifestName, Repository},
@@ -95,6 +95,7 @@ impl TrimPlan {
         save_policy(repository, policy)?;
         let name = repository.complete_as(self.name.number, &manifest)?;
         repository.delete_manifests(std::slice::from_ref(&self.name))?;
+        policy.inventory.retain(|backup| backup.name != self.name);
         Ok(BackupSummary::of(name, &manifest))
     }
 
@@ -142,9 +143,10 @@ mod tests {
     fn an_interrupted_trim_keeps_the_loss_protected() {
         let folder = tempfile::tempdir().unwrap();
         let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
+        save_policy(&repository, &Policy::initial(&[])).unwrap();
         let old = save(&repository, &["cams/1", "cams2/1", "lost/1"], &["cams", "lost"]);
         save(&repository, &["cams/2", "cams2/1"], &["cams"]);
-        let policy = || Catalog::read(&repository).unwrap().policy(&repository).unwrap().unwrap();
+        let policy = || Catalog::read(&repository).unwrap().policy(&repository).unwrap();
         let trim = TrimPlan::plan(&repository, &old, policy().losses(&old)).unwrap();
 
         // The new manifest was written, but the old one was not deleted.

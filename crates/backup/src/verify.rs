@@ -12,9 +12,11 @@ use proto::v1::BackupRecord;
 
 use crate::{
     authority,
-    catalog::{Catalog, POLICY_FILE},
+    catalog::Catalog,
     disk::open_uncached,
+    faults::Faults,
     manifest::Manifest,
+    policy_file::{POLICY_COPY, Unusable, read_policy},
     progress::Progress,
     record::{hash_of, records_of},
     repository::{FileKind, ManifestName, Repository},
@@ -47,6 +49,10 @@ pub struct VerifyReport {
     pub bytes: u64,
     /// One sentence for each file that is damaged or missing.
     pub damage: Vec<String>,
+    /// The part of `damage` that is in the policy and the manifests.
+    pub faults: Option<Faults>,
+    /// The manifests that could not be read, so that their files were not checked.
+    skipped_manifests: Vec<ManifestName>,
     damaged_blobs: Vec<blake3::Hash>,
     /// The error, if the file `damaged` could not be updated. The next backup then does not learn of this
     /// result.
@@ -86,15 +92,24 @@ fn verify_in_rounds(
             report.damage.push(format!("{} is damaged; {again}", file.display()));
         }
     }
-    if Catalog::read(repository)?.stored_policy(repository)?.is_none() {
-        report.damage.push(format!(
-            "{POLICY_FILE} is damaged, so no backup is deleted; delete it, and pass --keep again"
-        ));
+    if read_policy(repository, POLICY_COPY)? == Err(Unusable::Damaged) {
+        report.damage.push(format!("{} is damaged", repository.dir().join(POLICY_COPY).display()));
+    }
+
+    let catalog = Catalog::read(repository)?;
+    for name in report.skipped_manifests.iter().filter(|name| !catalog.is_damaged(name)) {
+        report.damage.push(format!("{} cannot be read every time", repository.manifest_path(name).display()));
     }
 
     report.damage.sort();
     report.damage.dedup();
-    report.unrecorded = repository.record_damage(report.damage.len() as u64, &report.damaged_blobs).err();
+    let recorded = repository.record_damage(report.damage.len() as u64, &report.damaged_blobs);
+
+    // Every backup finds these faults by itself. They are not recorded, so that their alert ends with them.
+    let policy = catalog.stored_policy(repository)?;
+    report.faults = Faults::find(repository, &catalog, &policy, catalog.newest_cluster());
+    report.damage.extend(report.faults.iter().flat_map(|faults| faults.descriptions.clone()));
+    report.unrecorded = recorded.and(catalog.dismiss_damaged(repository, &policy)).err();
     Ok(report)
 }
 
@@ -106,15 +121,9 @@ impl VerifyReport {
         for name in repository.manifests()?.into_iter().rev() {
             self.backups += 1;
             let path = repository.manifest_path(&name);
-            let manifest = match repository.manifest(&name)? {
-                Ok(manifest) => manifest,
-                Err(why) => {
-                    self.damage.push(format!(
-                        "{} cannot be used: {why}; no backup expires until you delete this file",
-                        path.display()
-                    ));
-                    continue;
-                }
+            let Ok(manifest) = repository.manifest(&name)? else {
+                self.skipped_manifests.push(name);
+                continue;
             };
 
             let incomplete = (!manifest.is_complete()).then(|| Rc::new(manifest.clone()));
@@ -238,12 +247,16 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::{progress::NoProgress, record::line_of, repository::OpenMode};
+    use crate::{
+        policy_file::save_policy, progress::NoProgress, record::line_of, repository::OpenMode,
+        retention::Policy,
+    };
 
     #[test]
     fn a_key_in_several_backups_is_named_once() {
         let folder = tempfile::tempdir().unwrap();
         let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
+        save_policy(&repository, &Policy::initial(&[])).unwrap();
         let mut lines = Vec::new();
         for (key, end) in [("a", ": a"), ("b", ": a, b"), ("c", ": a, b, c"), ("d", ": a, b, c and more")] {
             let hash = blake3::hash(b"missing").as_bytes().to_vec().into();
@@ -261,6 +274,7 @@ mod tests {
     fn rounds_read_every_blob_once() {
         let folder = tempfile::tempdir().unwrap();
         let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
+        save_policy(&repository, &Policy::initial(&[])).unwrap();
 
         let mut lines = Vec::new();
         // Two keys for each blob. Every tenth blob is damaged.

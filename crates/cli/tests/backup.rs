@@ -10,12 +10,12 @@ use crate::common::{User, expect, object};
 
 /// Runs a command on the backup directory `b`, and asserts its exit code. Returns stdout and stderr.
 #[track_caller]
-fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (Vec<u8>, String) {
+pub fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (Vec<u8>, String) {
     expect(user.run(&[words, &["b", "--addr", &node.addr]].concat()), code)
 }
 
 /// Returns an array with this field of each backup that `backup --list` shows.
-fn listed(user: &User, field: &str) -> Value {
+pub fn listed(user: &User, field: &str) -> Value {
     let (stdout, _) = expect(user.run(&["backup", "--list", "b", "-o", "json"]), 0);
     let lines = String::from_utf8(stdout).unwrap();
     lines.lines().map(|line| object(line.into())[field].clone()).collect()
@@ -47,12 +47,13 @@ fn keep_is_remembered() {
     assert!(said.contains("deleted backup 2 from"), "{said}");
     assert_eq!(listed(&user, "number"), json!([3, 4, 5, 6, 7, 8, 9, 10, 11]));
 
-    // A damaged policy, and then a directory as an earlier version leaves it.
+    // A damaged policy, and then none at all.
     let policy = user.home.join("b/retention.json");
     fs::write(&policy, "").unwrap();
     assert!(run(&user, &node, &["-q", "backup"], 0).1.contains("retention.json"));
     run(&user, &node, &["backup", "--verify"], 6);
     fs::remove_file(&policy).unwrap();
+    fs::remove_file(user.home.join("b/retention-copy.json")).unwrap();
     assert!(run(&user, &node, &["-q", "backup"], 0).1.contains("--keep N"));
     let made = object(run(&user, &node, &["backup", "--keep", "2", "-o", "json"], 0).0);
     assert_eq!(made["pruned"], json!([3, 4, 5, 6, 7, 8, 9, 10, 11, 12]));
@@ -300,6 +301,21 @@ fn old_backup_restores_the_newest_secret() {
 
     run(&user, &new, &["restore", "--access-keys", "--number", "1"], 0);
     assert_eq!(new.state.objects.lock().unwrap().secret, "current");
+}
+
+#[test]
+fn a_key_with_an_unknown_role_is_not_restored() {
+    let (user, old, new) = (User::new("role"), Fake::start(), Fake::start());
+    new.state.identity.lock().unwrap().cluster_id = vec![0xcd; 16].into();
+    let key = |id: &str, role| v1::AccessKey { id: id.into(), role, ..Default::default() };
+    old.state.objects.lock().unwrap().keys =
+        vec![key("RKLATER", 99), key("RKREAD", v1::AccessRole::Read.into())];
+    run(&user, &old, &["backup"], 0);
+
+    let (_, said) = run(&user, &new, &["restore", "--access-keys"], 0);
+    assert!(said.contains("RKLATER has an unknown role"), "{said}");
+    let restored = new.state.objects.lock().unwrap().keys.clone();
+    assert!(matches!(&restored[..], [only] if only.id == "RKREAD"), "{restored:?}");
 }
 
 #[test]

@@ -19,7 +19,7 @@ const FILE: &str = "damaged";
 const TEMPORARY: &str = ".damaged.new";
 
 pub struct DamageRecord {
-    /// The number of damaged files of any kind.
+    /// The number of damaged files, apart from the [faults](crate::faults) that a backup finds by itself.
     pub files: u64,
     /// The suspect blobs. `None` makes every blob suspect: the record itself is damaged, or a file that lists
     /// blobs may be.
@@ -39,7 +39,8 @@ impl DamageRecord {
 
     fn parse(file: File) -> Option<DamageRecord> {
         let mut lines = BufReader::new(file).lines();
-        let files = lines.next()?.ok()?.parse().ok()?;
+        // A record of no files is never written.
+        let files = lines.next()?.ok()?.parse().ok().filter(|files| *files > 0)?;
         let mut blobs = BlobFilter::default();
         let mut blob_files = 0;
         for line in lines {

@@ -7,6 +7,7 @@
 //! still comes first, because it writes everything in one go where it works. A failed sync is never repeated.
 
 mod damage;
+mod dismissed;
 mod prepare;
 
 use std::{
@@ -24,6 +25,7 @@ use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::{
     disk::{self, open_uncached, sync_folder},
@@ -90,7 +92,7 @@ pub enum FileKind {
 }
 
 /// The name of a manifest.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ManifestName {
     /// Grows with each backup in this folder, whatever the clocks say.
     pub number: u64,
@@ -289,14 +291,15 @@ impl Repository {
         Ok(())
     }
 
-    /// Completes a backup by durably writing its manifest under the next number. Every file that the backup
-    /// needs must be stored or queued.
+    /// Completes a backup under the number after the last manifest's.
+    #[cfg(test)]
     pub fn complete(&self, manifest: &Manifest) -> Result<ManifestName, Error> {
         let number = self.manifests()?.last().map_or(1, |last| last.number + 1);
         self.complete_as(number, manifest)
     }
 
-    /// Like `complete`, but with a given number. Another manifest with that number stays.
+    /// Completes a backup by durably writing its manifest. Every file that the backup needs must be stored or
+    /// queued. Another manifest with this number stays.
     pub fn complete_as(&self, number: u64, manifest: &Manifest) -> Result<ManifestName, Error> {
         self.flush()?;
 
@@ -329,11 +332,18 @@ impl Repository {
         Ok(path)
     }
 
-    /// Reads a file by its path relative to the folder; `None` if it does not exist.
-    pub fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, Error> {
-        match self.contents(&self.dir.join(path)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(|error| self.io_error("read", error)),
+    /// Reads a file by its path relative to the folder. The inner error says that this file is missing, or
+    /// that the disk cannot return it; the outer one is any other failure.
+    pub fn read(&self, path: &Path) -> Result<io::Result<Vec<u8>>, Error> {
+        let error = match self.contents(&self.dir.join(path)) {
+            Ok(bytes) => return Ok(Ok(bytes)),
+            Err(error) => error,
+        };
+        match Errno::from_io_error(&error) {
+            Some(Errno::NOENT | Errno::IO | Errno::BADMSG | Errno::UCLEAN) => {
+                self.pinned.check().map(|()| Err(error))
+            }
+            _ => Err(self.io_error("read", error)),
         }
     }
 
@@ -378,11 +388,13 @@ impl Repository {
         Ok(manifests)
     }
 
-    /// Reads a manifest. The outer error is an I/O failure; the inner one says why the contents cannot be
-    /// used.
+    /// Reads a manifest. The inner error says why this file cannot be used; the outer one is any other
+    /// failure.
     pub fn manifest(&self, name: &ManifestName) -> Result<Result<Manifest, String>, Error> {
-        let bytes = self.contents(&self.manifest_path(name));
-        let bytes = bytes.map_err(|error| self.io_error("read", error))?;
+        let bytes = match self.read(&Path::new(MANIFESTS).join(&name.file))? {
+            Ok(bytes) => bytes,
+            Err(error) => return Ok(Err(error.to_string())),
+        };
         Ok(if name.file.contains(&blake3::hash(&bytes).to_hex()[..CHECK_DIGITS]) {
             Manifest::decode(&bytes)
         } else {
@@ -412,8 +424,9 @@ impl Repository {
         Error::new(Kind::Verification, message, format!("`rusty-kv backup --verify {dir}` lists all damage"))
     }
 
-    /// Durably deletes manifests, but not the files they refer to.
+    /// Dismisses and durably deletes manifests, but not the files they refer to.
     pub fn delete_manifests(&self, names: &[ManifestName]) -> Result<(), Error> {
+        names.iter().try_for_each(|name| ignore_disk_full(self.dismiss(name)))?;
         let removed = names.iter().try_for_each(|name| fs::remove_file(self.manifest_path(name)));
         removed
             .and_then(|()| sync_folder(&self.dir.join(MANIFESTS)))
@@ -509,7 +522,9 @@ impl Repository {
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         fs::create_dir_all(path.parent().expect("it has a folder"))?;
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-        file.write_all(bytes).inspect_err(|_| drop(fs::remove_file(path)))
+        file.write_all(bytes)
+            .and_then(|()| atomic_file::close(file))
+            .inspect_err(|_| drop(fs::remove_file(path)))
     }
 
     fn contents(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -547,6 +562,10 @@ fn has_hash(path: &Path, hash: &blake3::Hash) -> bool {
 /// Whether an error of a [`Repository`] means that its disk is full.
 pub fn is_disk_full(error: &Error) -> bool {
     (error.kind, error.reason) == (Kind::File, Reason::NoRoom)
+}
+
+pub(crate) fn ignore_disk_full(written: Result<(), Error>) -> Result<(), Error> {
+    written.or_else(|error| if is_disk_full(&error) { Ok(()) } else { Err(error) })
 }
 
 impl FileKind {
@@ -603,106 +622,4 @@ fn check_is_backup(dir: &Path) -> Result<(), Error> {
 }
 
 #[cfg(test)]
-mod tests {
-    use tempfile::tempdir;
-
-    use super::*;
-
-    const BLOB: &[u8] = b"an image";
-    const KEYS: &[u8] = b"{\"key\":\"a\",\"value\":\"\"}\n";
-
-    /// Writes `BLOB` to `new` as a download would, without queuing it.
-    fn receive(repository: &Repository) -> blake3::Hash {
-        let hash = blake3::hash(BLOB);
-        repository.write(&repository.new_path(FileKind::Blob, &hash), BLOB).unwrap();
-        hash
-    }
-
-    #[test]
-    fn files_of_another_user_get_a_next_step() {
-        let folder = tempdir().unwrap();
-        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
-        assert!(repository.io_error("read", ErrorKind::PermissionDenied.into()).next.contains("sudo"));
-        assert_eq!(repository.io_error("read", ErrorKind::UnexpectedEof.into()).next, "");
-    }
-
-    #[test]
-    fn resumes_an_interrupted_backup() {
-        let folder = tempdir().unwrap();
-        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
-        let blob = receive(&repository);
-        repository.add_file(FileKind::Blob, blob, BLOB.len() as u64).unwrap();
-        repository.add_key_file(KEYS).unwrap();
-        drop(repository);
-        fs::write(folder.path().join(NEW).join(".0a1b2c3d-image.part"), "half").unwrap();
-
-        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
-        assert!(repository.has_blob(&blob, BLOB.len() as u64), "it is not fetched again");
-        let keys = repository.add_key_file(KEYS).unwrap();
-        repository.flush().unwrap();
-        assert!(repository.is_blob_intact(&blob));
-        assert_eq!(repository.keys(&keys).as_deref(), Some(KEYS));
-    }
-
-    #[test]
-    fn a_file_that_is_damaged_is_written_again_if_the_next_backup_needs_it() {
-        let folder = tempdir().unwrap();
-        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
-        let blob = receive(&repository);
-        let keys = repository.add_key_file(KEYS).unwrap();
-        repository.add_file(FileKind::Blob, blob, BLOB.len() as u64).unwrap();
-        repository.flush().unwrap();
-
-        fs::write(repository.path_of(FileKind::Blob, &blob), "short").unwrap();
-        fs::write(repository.path_of(FileKind::Keys, &keys), KEYS.to_ascii_uppercase()).unwrap();
-        assert!(!repository.has_blob(&blob, BLOB.len() as u64));
-
-        repository.add_key_file(KEYS).unwrap();
-        repository.flush().unwrap();
-        assert_eq!(repository.keys(&keys).as_deref(), Some(KEYS));
-    }
-
-    #[test]
-    fn a_file_that_cannot_be_synced_gets_no_name() {
-        let folder = tempdir().unwrap();
-        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
-        let keys = repository.add_key_file(KEYS).unwrap();
-
-        // `fsync` fails for this device; `syncfs` would not notice.
-        fs::remove_file(repository.new_path(FileKind::Keys, &keys)).unwrap();
-        std::os::unix::fs::symlink("/dev/null", repository.new_path(FileKind::Keys, &keys)).unwrap();
-
-        assert!(repository.flush().is_err());
-        assert!(fs::symlink_metadata(repository.path_of(FileKind::Keys, &keys)).is_err());
-        assert!(repository.complete(&Manifest::begin(&Default::default(), String::new(), b"")).is_err());
-    }
-
-    #[test]
-    fn blob_counts_only_once_kept() {
-        let folder = tempdir().unwrap();
-        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
-        let blob = receive(&repository);
-        assert!(!repository.has_blob(&blob, BLOB.len() as u64), "it would never get its name");
-        repository.add_file(FileKind::Blob, blob, BLOB.len() as u64).unwrap();
-        assert!(repository.has_blob(&blob, BLOB.len() as u64));
-    }
-
-    #[test]
-    fn a_suspect_blob_is_replaced_only_by_a_copy_that_reads_back() {
-        let folder = tempfile::tempdir().unwrap();
-        let hash = blake3::hash(b"right");
-        Repository::open(folder.path(), OpenMode::Write).unwrap().record_damage(1, &[hash]).unwrap();
-        let repository = Repository::open(folder.path(), OpenMode::Write).unwrap();
-        let path = repository.path_of(FileKind::Blob, &hash);
-        repository.write(&path, b"wrong").unwrap();
-        assert!(!repository.has_blob(&hash, 5));
-
-        repository.write(&repository.new_path(FileKind::Blob, &hash), b"worse").unwrap();
-        assert_eq!(repository.add_file(FileKind::Blob, hash, 5).unwrap_err().kind, Kind::Verification);
-        assert_eq!(fs::read(&path).unwrap(), b"wrong");
-
-        repository.write(&repository.new_path(FileKind::Blob, &hash), b"right").unwrap();
-        repository.add_file(FileKind::Blob, hash, 5).unwrap();
-        assert!(repository.has_blob(&hash, 5) && repository.is_blob_intact(&hash));
-    }
-}
+mod tests;

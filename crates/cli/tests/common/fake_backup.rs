@@ -67,11 +67,12 @@ impl backup_server::Backup for Service {
         Ok(Response::new(v1::CompleteBackupResponse {}))
     }
 
-    /// Is unimplemented, as on a node of version 0.4.
+    /// Notes the report for the test, but answers that it is unimplemented, like a node of version 0.4.
     async fn report_protected(
         &self,
-        _: Request<v1::ReportProtectedRequest>,
+        request: Request<v1::ReportProtectedRequest>,
     ) -> Reply<v1::ReportProtectedResponse> {
+        self.0.objects.lock().unwrap().backup_report = Some(request.into_inner());
         Err(tonic::Status::unimplemented(""))
     }
 

@@ -23,6 +23,8 @@ pub struct Objects {
     pub secret: String,
     /// The request id of each `RotateAccessKey` call that was executed.
     pub rotation_requests: Vec<u64>,
+    /// What the last backup has reported for the alerts.
+    pub backup_report: Option<v1::ReportProtectedRequest>,
     /// The addresses at which the node claims to serve HTTP.
     pub addresses: Vec<String>,
 }

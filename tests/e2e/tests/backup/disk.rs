@@ -246,5 +246,17 @@ fn damage_is_noted_on_a_full_disk_and_repaired_in_the_space_of_one_file() {
         shell("rm /run/usb/filler");
         cluster.cli(&["backup", "/run/usb/home"], 0);
         cluster.cli(&["backup", "--verify", "/run/usb/home"], 0);
+
+        // Damaged bookkeeping, on a disk without a free block. The command that `backup` names makes space.
+        for number in [8, 9] {
+            cluster.cli(&["backup", "/run/usb/home", "--keep", "2"], 0);
+            Noise::new(number, 1_000_000).store(&client, "photos/0").await;
+        }
+        cluster.cli(&["backup", "/run/usb/home", "--keep", "3"], 0);
+        shell("cd /run/usb; rm home/retention.json home/moments/000003-*; ! cp /dev/urandom filler");
+        let printed = e2e::expect_exit(&cluster.command(&["backup", "/run/usb/home"]), 7);
+        assert!(printed.contains("backup /run/usb/home --keep 3 --release 3`"), "{printed}");
+        cluster.cli(&["backup", "/run/usb/home", "--keep", "3", "--release", "3"], 0);
+        cluster.cli(&["backup", "--verify", "/run/usb/home"], 0);
     });
 }

@@ -19,7 +19,7 @@ pub struct Backup {
     /// time, at first 7]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = ["verify", "list"])]
     pub keep: Option<u32>,
-    /// Make a backup, and release backup N, which is protected because the next one had lost many of its files
+    /// Make a backup, and release backup N, which is protected because the next one had lost many of its files, or whose file in `moments` is damaged or missing
     #[arg(long, value_name = "N", conflicts_with_all = ["verify", "list"])]
     pub release: Vec<u64>,
     /// Also save the private keys of a closed cluster's certificate authorities, so that a new cluster can

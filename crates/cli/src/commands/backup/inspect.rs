@@ -12,6 +12,7 @@ use crate::{
         console::Console,
         escape::escape,
         files_bar::FilesBar,
+        program::program,
         stall_notice,
         text::{clean, counted, size, table},
     },
@@ -36,7 +37,7 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     });
     let (catalog, policy) = read.await.expect("reading files does not panic")?;
 
-    let protects = |name: &ManifestName| policy.as_ref().is_some_and(|policy| policy.protects(name));
+    let protects = |name: &ManifestName| policy.protects(name);
     let mut backups: Vec<_> =
         catalog.backups.iter().map(|backup| listed_json(backup, protects(&backup.name))).collect();
     for (name, why) in &catalog.damaged {
@@ -47,6 +48,9 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
             protected: protects(name),
             contents: None,
         });
+    }
+    for backup in catalog.missing(&policy) {
+        console.warn(&format!("backup {} is gone: its file in moments is missing", backup.name.number));
     }
     backups.sort_by_key(|backup| backup.number);
 
@@ -59,7 +63,9 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
 
     let message = if backups.is_empty() {
         "there is no backup yet; `rusty-kv backup DIR` creates one".to_owned()
-    } else if let Some(keep) = policy.and_then(|policy| policy.keep) {
+    } else if let Some(keep) = policy.keep
+        && !policy.is_recovered
+    {
         format!("the directory keeps {}, and protected ones", counted(keep.into(), "complete backup"))
     } else {
         "the directory keeps all backups; the next backup says why".to_owned()
@@ -110,6 +116,10 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
             Some(_) => format!("{} damaged or missing", counted(report.damage.len() as u64, "file")),
             None => "there is no usable backup".into(),
         };
+        if let Some(faults) = &report.faults {
+            return Err(Error::new(Kind::Verification, message, faults.advice(&program())));
+        }
+
         let next = if report.damage.is_empty() {
             "`rusty-kv backup DIR` creates one"
         } else if report.unrecorded.is_some() {

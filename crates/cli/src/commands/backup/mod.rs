@@ -33,6 +33,7 @@ use crate::{
         escape::escape,
         files_bar::FilesBar,
         program::program,
+        quote::quote,
         stall_notice,
         text::{counted, rate, size},
     },
@@ -41,8 +42,8 @@ use backup::{
     alert,
     attempt::UnsavedReason,
     authority,
-    catalog::POLICY_FILE,
     loss::FolderLoss,
+    policy_file::POLICY_FILE,
     prune::{ProtectedBackup, PruneBlocker, PruneReport, Pruner},
     repository::{OpenMode, Repository},
     retention::BackupSummary,
@@ -86,6 +87,12 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             .map(|pruner| (repository, pruner))
     });
     let (repository, pruner) = opened.await.expect("reading files does not panic")?;
+    if pruner.repairs_policy {
+        console.warn(&format!(
+            "{POLICY_FILE} in {} was damaged or missing, and is rebuilt; protected backups stay protected",
+            repository.quoted()
+        ));
+    }
 
     let bar = FilesBar::new(console, stall_notice::CLUSTER_OR_DISK);
     let saver = Saver {
@@ -130,7 +137,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             .warn("rusty-kv: interrupted; run the same command again to resume; earlier backups are intact");
         return Ok(Exit::Interrupted);
     };
-    let saved = saved.inspect_err(|_| report_kept(&freed, &repository, console))?;
+    let saved = saved.inspect_err(|_| report_kept(&freed, &repository, &prefix, console))?;
     let elapsed = started_at.elapsed();
 
     if authority.is_none()
@@ -166,7 +173,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     if !pruned.deleted.is_empty() {
         console.message(&format!("deleted {}", describe_backups(&pruned.deleted)));
     }
-    report_kept(&pruned, &repository, console);
+    report_kept(&pruned, &repository, &prefix, console);
     if repository.damaged_files() > 0 {
         console.warn(&format!(
             "the last --verify found damaged or missing files; those that this backup needs are intact now. Check the \
@@ -227,7 +234,7 @@ fn describe_backups(backups: &[BackupSummary]) -> String {
 }
 
 /// Says which backups stay beyond `--keep`, and why.
-fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console) {
+fn report_kept(pruned: &PruneReport, repository: &Repository, prefix: &[u8], console: &Console) {
     let program = program();
     let dir = repository.quoted();
     if pruned.others > 0 {
@@ -235,7 +242,8 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
         console.message(&format!("{others} of another cluster in {dir} will not be deleted by --keep"));
     }
 
-    for ProtectedBackup { backup, losses, .. } in &pruned.protected {
+    for protected in pruned.protected.iter().filter(|protected| protected.is_readable) {
+        let ProtectedBackup { backup, losses, .. } = protected;
         // Overwritten files are still there, and a plain restore would keep them.
         let overwrite = if losses.iter().any(|loss| loss.changed > 0) {
             " (to replace changed files too, add --prefix FOLDER/ --overwrite, at first with --dry-run)"
@@ -248,31 +256,44 @@ fn report_kept(pruned: &PruneReport, repository: &Repository, console: &Console)
              to release it: `{program} backup {dir} --release {number}`",
             backup.time,
             counted(backup.keys, "key"),
-            why_protected(losses),
+            why_protected(protected),
             number = backup.name.number,
         ));
     }
 
-    let Some(blocker) = pruned.blocker else { return };
+    if pruned.is_policy_unsaved {
+        console
+            .warn(&format!("{POLICY_FILE} in {dir} could not be written; make space, and pass --keep again"));
+    }
+
+    let Some(blocker) = &pruned.blocker else { return };
+    let prefix =
+        if prefix.is_empty() { String::new() } else { format!(" --prefix {}", quote(&escape(prefix))) };
     console.warn(&match blocker {
         PruneBlocker::DamagedBackup => format!(
             "an older backup in {dir} is damaged, so nothing is deleted there; `{program} backup --verify \
              {dir}` lists the damage"
         ),
-        PruneBlocker::DamagedPolicy => format!(
-            "{POLICY_FILE} in {dir} is damaged, so nothing is deleted there; delete that file, and pass \
-             --keep again"
-        ),
+        PruneBlocker::Bookkeeping(faults) => {
+            format!("{}\n  {}", faults.descriptions.join("\n"), faults.advice(&program))
+        }
         PruneBlocker::UnknownKeep => format!(
-            "{dir} has more backups than the default and does not remember how many to keep, so all are \
-             kept; set the number once: `{program} backup {dir} --keep N`"
+            "{dir} does not remember how many backups to keep, so all are kept; set the number once: \
+             `{program} backup {dir}{prefix} --keep N`"
         ),
     });
 }
 
-/// Describes the losses in a protected backup's successor. If `losses` is empty, the reason is a fall in the
+/// Describes the losses in a protected backup's successor. If no folder has one, the reason is a fall in the
 /// total number of keys.
-fn why_protected(losses: &[FolderLoss]) -> String {
+fn why_protected(protected: &ProtectedBackup) -> String {
+    let losses = &protected.losses;
+    if protected.is_precautionary {
+        let files = counted(protected.lost_files, "file");
+        return format!(
+            "it may have been protected when {POLICY_FILE} was lost, and had {files} that the next one lacked"
+        );
+    }
     if losses.is_empty() {
         return "the next one had less than half as many".into();
     }

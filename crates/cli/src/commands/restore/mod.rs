@@ -81,7 +81,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         return run.conclude(result);
     }
 
-    for newer in &plan.unreadable {
+    for newer in plan.unreadable.iter().chain(plan.missing.iter().map(|backup| &backup.name.number)) {
         console.warn(&format!(
             "backup {newer} cannot be read, so keys, logins and cameras that were revoked or removed before it may come back"
         ));
@@ -135,6 +135,12 @@ impl RestoreRun<'_> {
 /// Warns of each way in which the chosen backup may lack data.
 fn warn_of_gaps(plan: &RestorePlan, console: &Console) {
     let RestorePlan { number, manifest, .. } = plan;
+    for newer in &plan.missing {
+        console.warn(&format!(
+            "the newer backup {} from {} is gone: its file in moments is missing",
+            newer.name.number, newer.time
+        ));
+    }
     if let Some(stale) = &manifest.stale {
         console.warn(&format!(
             "backup {number} is stale: it has only what {} had",
