@@ -187,7 +187,7 @@ async fn every_picture_arrives_whatever_the_disk_does() {
         site.stop(running).await;
         assert_eq!(user.count(&prefix), numbers(&user, &site, &prefix).len(), "none is stored twice");
         let hidden = fs::read_dir(site.mount_point.join("spool")).unwrap();
-        assert_eq!(hidden.count(), 1, "only the prefix is below the mount point");
+        assert_eq!(hidden.count(), 2, "only the prefix and its copy are below the mount point");
     }
     cluster.assert_no_panics();
 }

@@ -31,12 +31,17 @@ impl<'a> DiskWatch<'a> {
         }
     }
 
-    /// Reports it if the spool's directory was replaced, or if its disk fails or has recovered.
+    /// Reports it if the spool's directory was replaced or damaged, or if its disk fails or has recovered.
     pub fn report(&mut self) {
         let dir = self.spool.dir.display();
         if self.spool.take_replacement() {
             self.console.warn(&format!(
                 "rusty-kv: the spool {dir} is another directory now: a disk was mounted or unmounted, or it was deleted"
+            ));
+        }
+        if self.spool.take_owner_damage() {
+            self.console.warn(&format!(
+                "rusty-kv: the prefix file of the spool {dir} was damaged; its pictures go to this capture's prefix"
             ));
         }
 

@@ -14,15 +14,16 @@ use std::{
 use bytes::Bytes;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstatvfs, openat, renameat, statat, unlinkat};
 
-use super::name::{SpoolFileName, checksum};
+use super::{
+    name::{SpoolFileName, checksum},
+    owner::{OWNER, OWNER_COPY, Owner},
+};
 use crate::{files::mounts, terminal::escape::escape};
 use backup::disk::sync_folder;
 use client::{Error, Kind, home};
 
 /// The spool leaves a twentieth of its disk to the system, but no more than this.
 const RESERVE_MAX_BYTES: u64 = 256 << 20;
-/// The file with the prefix that the pictures are for.
-const OWNER: &str = "rusty-kv-prefix";
 /// The name of a file while it is being written.
 pub const TEMPORARY: &str = ".rusty-kv-new";
 
@@ -40,10 +41,13 @@ pub struct Directory {
     pub id: DirectoryId,
     /// How many directories are above its mount point. It grows when a disk is mounted on the way to it.
     pub mount_depth: usize,
+    /// Whether pictures were waiting beside a damaged file [`OWNER`] when the directory was opened.
+    pub had_damaged_owner: bool,
     /// The open directory, which holds the exclusive lock.
     handle: File,
-    /// The prefix, until it has been written to the file [`OWNER`].
-    unwritten_owner: Option<Vec<u8>>,
+    prefix: Vec<u8>,
+    /// Those of [`OWNER`] and [`OWNER_COPY`] that do not have the prefix yet.
+    outdated_owner_files: Vec<&'static str>,
     /// Whether the names of the files are known to be durable.
     is_synced: bool,
 }
@@ -71,21 +75,37 @@ impl Directory {
         })?;
 
         let mount_depth = mounts::depth(path, id.0).map_err(spool_error)?;
-        let mut directory =
-            Directory { id, mount_depth, handle, unwritten_owner: Some(prefix.into()), is_synced: false };
+        let mut directory = Directory {
+            id,
+            mount_depth,
+            had_damaged_owner: false,
+            handle,
+            prefix: prefix.into(),
+            outdated_owner_files: Vec::new(),
+            is_synced: false,
+        };
         let pictures = directory.scan().map_err(spool_error)?;
 
-        match directory.read_file(OWNER) {
-            Ok(owner) if owner == prefix => directory.unwritten_owner = None,
-            Ok(owner) if !pictures.is_empty() => {
+        let owner_file = directory.read_file(OWNER);
+        let owner_copy = directory.read_file(OWNER_COPY);
+        for (name, contents) in [(OWNER, &owner_file), (OWNER_COPY, &owner_copy)] {
+            if contents.as_deref().ok() != Some(prefix) {
+                directory.outdated_owner_files.push(name);
+            }
+        }
+
+        if !pictures.is_empty() {
+            let owner = Owner::of(owner_file, owner_copy.as_deref().ok(), prefix).map_err(spool_error)?;
+            if let Some(other) = owner.prefix
+                && other != prefix
+            {
                 let next = format!(
                     "give another --spool; or, to store them below {}, delete the file {OWNER} there",
                     escape(prefix)
                 );
-                return Err(in_use_error(format!("has pictures for {}", escape(&owner)), next));
+                return Err(in_use_error(format!("has pictures for {}", escape(&other)), next));
             }
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(spool_error(error)),
-            _ => {}
+            directory.had_damaged_owner = owner.is_file_damaged;
         }
 
         // Sync the ancestors, which may be new. One that cannot be opened was not created here.
@@ -127,11 +147,11 @@ impl Directory {
         Ok(openat(&self.handle, name, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o666))?.into())
     }
 
-    /// Writes the prefix to the file `OWNER`, unless it is there. This must precede the first picture.
+    /// Writes the prefix to `OWNER` and its copy, unless it is there. This must precede the first picture.
     pub fn claim(&mut self) -> io::Result<()> {
-        if let Some(prefix) = self.unwritten_owner.clone() {
-            self.write_file(OWNER, &prefix)?;
-            self.unwritten_owner = None;
+        while let Some(&name) = self.outdated_owner_files.last() {
+            self.write_file(name, &self.prefix.clone())?;
+            self.outdated_owner_files.pop();
         }
         Ok(())
     }
@@ -160,7 +180,11 @@ impl Directory {
         self.is_synced = false;
         let result = self
             .open_file(TEMPORARY, OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)
-            .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
+            .and_then(|mut file| {
+                file.write_all(bytes)?;
+                file.sync_all()?;
+                atomic_file::close(file)
+            })
             .and_then(|()| Ok(renameat(&self.handle, TEMPORARY, &self.handle, name)?))
             .and_then(|()| self.sync());
 

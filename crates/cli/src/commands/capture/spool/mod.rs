@@ -10,6 +10,7 @@
 mod backlog;
 mod directory;
 mod name;
+mod owner;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -154,6 +155,11 @@ impl Spool {
     /// Returns whether another directory has appeared at the spool's path since the last call.
     pub fn take_replacement(&self) -> bool {
         std::mem::take(&mut self.shared.lock().is_replaced)
+    }
+
+    /// Returns whether pictures were adopted despite a damaged prefix file since the last call.
+    pub fn take_owner_damage(&self) -> bool {
+        std::mem::take(&mut self.shared.lock().had_damaged_owner)
     }
 
     pub fn count(&self) -> u64 {

@@ -40,6 +40,8 @@ pub struct SpoolState {
     pub current: Option<DirectoryId>,
     /// Whether another directory has appeared at the spool's path, and that has not been reported yet.
     pub is_replaced: bool,
+    /// Whether pictures were adopted despite a damaged prefix file, and that has not been reported yet.
+    pub had_damaged_owner: bool,
     /// The last failure, until a picture is written again.
     pub failure: Option<Error>,
     /// Tells the worker to exit after one more round.
@@ -60,6 +62,7 @@ impl SharedSpoolState {
             busy_since: None,
             current: None,
             is_replaced: false,
+            had_damaged_owner: false,
             failure: None,
             is_closing: false,
             is_closed: false,

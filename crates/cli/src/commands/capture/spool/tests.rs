@@ -12,6 +12,7 @@ use super::{
     super::timestamp::{ClockSample, Uptime},
     backlog::MEMORY_MAX_BYTES,
     directory::TEMPORARY,
+    owner::{OWNER, OWNER_COPY},
     *,
 };
 
@@ -89,7 +90,7 @@ async fn times_and_order_survive_restarts() {
     synchronize(&spool, clock_sample(4, 100, TRUE_MS + 999_000, true));
     let expected = [(TRUE_MS, 1, "a".into()), (TRUE_MS + 52_000, 1, "b".into()), (700, 1, "c".into())];
     assert_eq!(drain(spool).await, expected);
-    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "only the prefix is left");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "only the prefix and its copy are left");
 }
 
 #[tokio::test]
@@ -270,6 +271,54 @@ async fn spool_has_one_user_and_one_prefix() {
     assert!(other().await.unwrap().ends_with("has pictures for cams/a/"));
     drain(open(dir.path(), 1).await).await;
     assert_eq!(other().await, None);
+}
+
+/// Returns a closed spool in which one picture waits for `cams/a/`.
+async fn spool_with_a_picture() -> tempfile::TempDir {
+    let dir = tempdir().unwrap();
+    let spool = open(dir.path(), 1).await;
+    add(&spool, "a", 1).await;
+    spool.close().await;
+    dir
+}
+
+#[tokio::test]
+async fn damaged_prefix_is_repaired_and_loses_no_picture() {
+    for name in [OWNER, OWNER_COPY] {
+        // `a` and `c` differ in one bit.
+        for damaged in [&b""[..], &[0; 7], b"cams/a.", b"cams/c/", b"\xff\xffms/a/"] {
+            let dir = spool_with_a_picture().await;
+            fs::write(dir.path().join(name), damaged).unwrap();
+            assert!(open_for(dir.path(), "other/", 1).await.is_err());
+
+            let spool = open(dir.path(), 1).await;
+            assert_eq!(spool.take_owner_damage(), name == OWNER);
+            assert_eq!(drain(spool).await, [(1, 1, "a".into())]);
+            assert_eq!(fs::read(dir.path().join(name)).unwrap(), b"cams/a/");
+        }
+    }
+}
+
+#[tokio::test]
+async fn damaged_prefix_without_a_copy_stops_no_capture() {
+    let dir = spool_with_a_picture().await;
+    fs::remove_file(dir.path().join(OWNER_COPY)).unwrap();
+    fs::write(dir.path().join(OWNER), [0; 7]).unwrap();
+    assert_eq!(drain(open(dir.path(), 1).await).await.len(), 1);
+}
+
+#[tokio::test]
+async fn intact_prefix_counts_until_it_is_deleted() {
+    let dir = spool_with_a_picture().await;
+    let refusal = async |prefix: &str| open_for(dir.path(), prefix, 1).await.err().map(|error| error.kind);
+    assert_eq!(refusal("cams/c/").await, Some(Kind::Usage));
+
+    // An older version changes the prefix, but not its copy.
+    fs::write(dir.path().join(OWNER), "cams/b/").unwrap();
+    assert_eq!(refusal("cams/a/").await, Some(Kind::Usage));
+
+    fs::remove_file(dir.path().join(OWNER)).unwrap();
+    assert_eq!(drain(open_for(dir.path(), "other/", 1).await.unwrap()).await.len(), 1);
 }
 
 #[tokio::test]

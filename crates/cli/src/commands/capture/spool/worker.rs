@@ -121,6 +121,7 @@ impl DiskWorker {
             match Directory::open(&self.path, &self.prefix) {
                 Ok((mut directory, files)) => {
                     self.shared.lock().backlog.adopt(directory.id, files);
+                    self.shared.lock().had_damaged_owner |= directory.had_damaged_owner;
                     self.record_result(directory.claim());
                     self.current = Some(directory.id);
                     self.directories.insert(directory.id, directory);
