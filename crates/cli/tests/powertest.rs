@@ -204,3 +204,30 @@ fn a_board_keeps_no_ledger_unless_it_must() {
     assert!(stderr.contains("--here-anyway") && !user.home.join("ledger").exists(), "{stderr}");
     expect(user.run(&[&args[..], &["--here-anyway"]].concat()), 0);
 }
+
+#[test]
+fn hints_quote_the_ledger() {
+    let (user, node) = (User::new("powertest-hints"), Fake::start());
+    fs::write(user.home.join("my ledger"), "").unwrap();
+    let (_, stderr) = expect(user.run(&["powertest", "verify", "my ledger", "--addr", &node.addr]), 2);
+    assert!(stderr.contains("powertest run --ledger 'my ledger'`"), "{stderr}");
+
+    let child =
+        user.spawn(&mut user.command(&["powertest", "run", "--ledger", "my ledger", "--addr", &node.addr]));
+    until("a write is recorded", || {
+        fs::read_to_string(user.home.join("my ledger")).unwrap().contains(" done ")
+    });
+    expect(user.shell(&node.addr, &format!("kill {}", child.id())), 0);
+    let (_, stderr) = expect(child.wait_with_output().unwrap(), 0);
+    assert!(stderr.contains("powertest verify 'my ledger'"), "{stderr}");
+}
+
+#[test]
+fn only_the_hint_gets_the_address_and_not_the_name() {
+    let (user, node) = (User::new("powertest-name"), Fake::start());
+    let name = "a (rusty-kv test)";
+    fs::write(user.home.join(name), "").unwrap();
+    let stderr =
+        String::from_utf8(user.run(&["powertest", "verify", name, "--addr", &node.addr]).stderr).unwrap();
+    assert_eq!([name, "--addr"].map(|text| stderr.matches(text).count()), [2, 1], "{stderr}");
+}

@@ -1,9 +1,13 @@
 //! The name of this program in a command that the user is meant to paste.
 //!
 //! Such a command must reach the same cluster as the one that printed it. So it repeats the *cluster options*
-//! of the command line: `--addr` and `--cluster`.
+//! of the command line: `--addr` and `--cluster`. A name that only looks like a command stays as it is, if it
+//! is in quotes or comes from the command line.
 
-use std::{env, sync::OnceLock};
+use std::{
+    env,
+    sync::{LazyLock, OnceLock},
+};
 
 use super::quote::quote;
 
@@ -16,6 +20,16 @@ const WITHOUT_CLUSTER: [&str; 4] = ["discover", "help", "download --stale", "bac
 
 /// The cluster options as shell words, each with a space in front.
 static CLUSTER_OPTIONS: OnceLock<String> = OnceLock::new();
+/// The lines of this process's arguments that could be mistaken for commands.
+static LOOKALIKE_ARGUMENTS: LazyLock<Vec<String>> = LazyLock::new(|| {
+    let arguments: Vec<_> = env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
+    arguments
+        .iter()
+        .flat_map(|word| word.lines())
+        .filter(|line| line.contains("rusty-kv "))
+        .map(String::from)
+        .collect()
+});
 
 /// Records the cluster options. Values from the environment are left out, because the next command has them
 /// too. Only the first call counts.
@@ -43,14 +57,17 @@ pub fn program() -> String {
 /// Adds the cluster options to the commands in a message that lack them. Much advice comes from the libraries
 /// and from the nodes, which do not know the command line.
 pub fn with_cluster_options(message: &str) -> String {
-    message.split_inclusive('\n').map(|line| add_options(line, cluster_options())).collect()
+    message
+        .split_inclusive('\n')
+        .map(|line| add_options(line, cluster_options(), &LOOKALIKE_ARGUMENTS))
+        .collect()
 }
 
 fn cluster_options() -> &'static str {
     CLUSTER_OPTIONS.get().map_or("", String::as_str)
 }
 
-fn add_options(line: &str, options: &str) -> String {
+fn add_options(line: &str, options: &str, arguments: &[String]) -> String {
     let mut result = String::new();
     let mut copied = 0;
     let mut command_start = None;
@@ -58,6 +75,11 @@ fn add_options(line: &str, options: &str) -> String {
     for (start, _) in line.match_indices("rusty-kv ") {
         // A key in a command may contain any text, which must stay as it is.
         if command_start.is_some_and(|command_start| ends_inside_quotes(&line[command_start..start])) {
+            continue;
+        }
+        if is_in_quoted_name(line, start)
+            || arguments.iter().any(|argument| is_in_argument(line, start, argument))
+        {
             continue;
         }
         command_start = Some(start);
@@ -74,6 +96,38 @@ fn add_options(line: &str, options: &str) -> String {
         }
     }
     result + &line[copied..]
+}
+
+/// Returns whether the byte at `position` belongs to a name in single or double quotes. An apostrophe, or a
+/// quote without a partner, begins no name.
+fn is_in_quoted_name(line: &str, position: usize) -> bool {
+    // Blank out the escaped quotes, and keep all offsets.
+    let line = line.replace(r"'\''", "____").replace("\\\"", "__");
+
+    let mut name_end = 0;
+    for (open, mark) in line[..position].match_indices(['\'', '"']) {
+        if open < name_end || line[..open].ends_with(char::is_alphanumeric) {
+            continue;
+        }
+        // A second quote at the start of a word opens another name, and does not close this one.
+        if let Some((name, rest)) = line[open + 1..].split_once(mark)
+            && !name.ends_with(' ')
+            && !rest.starts_with(char::is_alphanumeric)
+        {
+            name_end = line.len() - rest.len();
+        }
+    }
+    position < name_end
+}
+
+/// Returns whether the program's name at `position` is a part of `argument`, which the line repeats.
+fn is_in_argument(line: &str, position: usize, argument: &str) -> bool {
+    // An argument that begins with the program's name may equal a real hint. It counts only as the subject of
+    // an error.
+    if line[..position] == *"rusty-kv: " && line[position..].starts_with(argument) {
+        return true;
+    }
+    line.match_indices(argument).any(|(start, _)| start < position && position < start + argument.len())
 }
 
 /// Returns whether a command is still inside single quotes at the end of `text`. A backtick outside of them
@@ -106,7 +160,23 @@ mod tests {
             "`sudo rusty-kv token new` on a board, or `rusty-kv discover`",
             "another rusty-kv process is using /etc/rusty-kv now",
         ] {
-            assert_eq!(add_options(&expected.replace('@', ""), "@"), expected);
+            assert_eq!(add_options(&expected.replace('@', ""), "@", &[]), expected);
+        }
+    }
+
+    #[test]
+    fn names_stay_as_they_are() {
+        let arguments = ["old (rusty-kv 1)", "rusty-kv status"].map(String::from);
+        for expected in [
+            r#"no key begins with "a: rusty-kv list"; see `rusty-kv@ list`"#,
+            r#"the name "a\": rusty-kv list" is taken"#,
+            r"first: mkdir 'it'\''s (rusty-kv list)' && rusty-kv@ download a",
+            "the node's disk is full: rusty-kv@ status shows the boards' space",
+            r"skipped '90s.jpg: rusty-kv@ get ''\''90s.jpg'",
+            "there is no key old (rusty-kv 1): rusty-kv@ list",
+            "rusty-kv: rusty-kv status is no file; see `rusty-kv@ status`",
+        ] {
+            assert_eq!(add_options(&expected.replace('@', ""), "@", &arguments), expected);
         }
     }
 }

@@ -19,6 +19,8 @@ async fn album_is_never_without_a_copy_in_silence() {
     home.cluster.cli(&["set", "holiday/1.jpg", "picture"], 0);
     waiting.end().assert_failure("bucket create holiday");
     home.cli.run(&command).assert_failure("bucket create holiday");
+    home.cluster.cli(&["set", "a b/1.jpg", "picture"], 0);
+    home.cli.run(&[&["mirror", "a b/"], &command[2..]].concat()).assert_failure("bucket create 'a b'");
 
     home.cluster.cli(&["bucket", "create", "holiday"], 0);
     eventually(LIMIT_S, "doctor names it", doctor, |text| text.contains("no mirror of holiday/,")).await;

@@ -4,7 +4,7 @@
 use proto::v1::{Bucket, WhenFull};
 
 use super::audit::has_files;
-use crate::terminal::escape::escape;
+use crate::terminal::{escape::escape, quote::quote};
 use client::{Client, Error, Kind};
 
 const OUTSIDE_BUCKET: &str = "has keys, but is no bucket, so the mirror cannot copy them";
@@ -39,7 +39,7 @@ pub async fn is_awaited(client: &Client, prefix: &[u8]) -> Result<bool, Error> {
         return Err(Error::new(
             Kind::Rejected,
             format!("{} {OUTSIDE_BUCKET}", escape(prefix)),
-            format!("make it one, with its keys: sudo rusty-kv bucket create {}", escape(name)),
+            format!("make it one, with its keys: sudo rusty-kv bucket create {}", quote(&escape(name))),
         ));
     }
     Ok(true)

@@ -174,7 +174,8 @@ impl Ledger {
         // This also cuts off a damaged last line, because the line written over it may be shorter.
         let end = self.bytes + line.len() as u64;
         let synced = written.and_then(|()| self.file.set_len(end)).and_then(|()| self.file.sync_data());
-        synced.and_then(|()| if is_new { sync_directory_of(&self.path) } else { Ok(()) }).map_err(|error| {
+        let checked = synced.and_then(|()| atomic_file::close_duplicate(&self.file));
+        checked.and_then(|()| if is_new { sync_directory_of(&self.path) } else { Ok(()) }).map_err(|error| {
             let next = "what was acknowledged until then can be verified; free or check this machine's disk \
                         before the next run";
             Error { next: next.into(), ..file_error("write", &self.path, error) }

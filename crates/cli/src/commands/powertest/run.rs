@@ -26,7 +26,7 @@ use crate::{
     local_node::socket,
     settings::Settings,
     survey,
-    terminal::{console::Console, spinner::Spinner, text::counted},
+    terminal::{console::Console, quote::quote, spinner::Spinner, text::counted},
 };
 use client::{Client, Condition, Error, Kind, Source, Written, view::ClusterView};
 
@@ -43,7 +43,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 const BOARD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let verify_command = format!("rusty-kv powertest verify {}", args.ledger.display());
+    let verify_command = format!("rusty-kv powertest verify {}", quote(&args.ledger.to_string_lossy()));
     if !args.here_anyway && socket::present().is_some() {
         let message = "this machine runs a node: a ledger here would lose power with it, and could not show \
                        what the node has lost";

@@ -21,7 +21,7 @@ use crate::{
     },
     exit::Exit,
     settings::Settings,
-    terminal::{console::Console, text::counted},
+    terminal::{console::Console, quote::quote, text::counted},
 };
 use client::{Client, Error, Kind};
 use proto::v1::Reason;
@@ -32,7 +32,10 @@ const CONCURRENT_READS: usize = 8;
 pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let shown = args.ledger.display();
     let Some(history) = LedgerContents::read(&args.ledger)?.filter(|history| history.acknowledged > 0) else {
-        let next = format!("write first: `rusty-kv powertest run --ledger {shown}`");
+        let next = format!(
+            "write first: `rusty-kv powertest run --ledger {}`",
+            quote(&args.ledger.to_string_lossy())
+        );
         return Err(Error::new(
             Kind::Usage,
             format!("{shown} records no acknowledged write: there is nothing to verify"),
