@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use client::{Client, Kind, Logins, Options, Targets, Value, parse_peers};
+use client::{Client, Error, Kind, Logins, Options, Targets, Value, parse_peers};
 use linearizability::{Action, Call, History, STEPS_MAX, Verdict, check};
 use tokio::task::JoinHandle;
 
@@ -54,12 +54,15 @@ impl Recorder {
     }
 
     /// Stops, reads every key once more to detect lost writes, and checks that all answers are linearizable.
-    /// Returns the errors of the writes that were not acknowledged.
+    /// Panics if one of these reads fails. Returns the errors of the writes that were not acknowledged.
     pub async fn verify(self) -> Vec<String> {
         self.stop.store(true, Ordering::Relaxed);
         let mut journal = self.task.await.expect("nothing was refused");
         for key in 0..KEYS {
-            journal.read(&self.client, key).await;
+            journal
+                .read(&self.client, key)
+                .await
+                .expect("a final read has failed, and may hide a lost write");
         }
 
         assert!(journal.acknowledged > 0);
@@ -75,15 +78,7 @@ impl Recorder {
 
 /// Writes increasing numbers to the keys in turn, and reads each key back, until `stop` is set.
 async fn write_and_read(activity: &'static str, client: Client, stop: Arc<AtomicBool>) -> Journal {
-    let mut journal = Journal {
-        activity,
-        start: Instant::now(),
-        history: History::new(),
-        acknowledged: 0,
-        failures: Vec::new(),
-        longest_gap: Duration::ZERO,
-    };
-
+    let mut journal = Journal::new(activity);
     let mut last_ack_at = Instant::now();
     for value in 1.. {
         if stop.load(Ordering::Relaxed) {
@@ -108,13 +103,24 @@ async fn write_and_read(activity: &'static str, client: Client, stop: Arc<Atomic
             Err(error) => panic!("{error}"),
         }
 
-        journal.read(&client, key).await;
+        let _may_fail_while_boards_change = journal.read(&client, key).await;
         tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
     }
     journal
 }
 
 impl Journal {
+    fn new(activity: &'static str) -> Journal {
+        Journal {
+            activity,
+            start: Instant::now(),
+            history: History::new(),
+            acknowledged: 0,
+            failures: Vec::new(),
+            longest_gap: Duration::ZERO,
+        }
+    }
+
     /// Nanoseconds since the recording began.
     fn now(&self) -> u64 {
         u64::try_from(self.start.elapsed().as_nanos()).expect("tests are shorter than centuries")
@@ -124,22 +130,38 @@ impl Journal {
         format!("{}/{number}", self.activity).into_bytes()
     }
 
-    /// Reads a key, and adds the answer to the history.
-    async fn read(&mut self, client: &Client, key: u64) {
+    /// Reads a key, and adds the answer to the history. A failed read adds nothing.
+    async fn read(&mut self, client: &Client, key: u64) -> Result<(), Error> {
         let call = Call::new(1, key, Action::Read { found: None }, self.now());
-        let found = match client.get(&self.key(key)).await {
-            Ok(Some(Value::Inline(_, bytes))) => Some(
+        let found = match client.get(&self.key(key)).await? {
+            Some(Value::Inline(_, bytes)) => Some(
                 std::str::from_utf8(&bytes)
                     .ok()
                     .and_then(|text| text.parse().ok())
                     .expect("only numbers were written"),
             ),
-            Ok(None) => None,
-            Ok(Some(_)) => panic!("a number is no large value"),
-            // A failed read has seen nothing.
-            Err(_) => return,
+            None => None,
+            Some(_) => panic!("a number is no large value"),
         };
 
         self.history.done(call, Action::Read { found }, self.now());
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    #[should_panic(expected = "a final read has failed")]
+    async fn cluster_that_answers_no_read_is_not_verified() {
+        let silent_node = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let targets = Targets::Given(parse_peers(&silent_node.local_addr().unwrap().to_string()).unwrap());
+        let options = Options { timeout: Duration::from_millis(20), ..Options::default() };
+        let client = Client::connect(targets, options).await.unwrap();
+
+        let task = tokio::spawn(async { Journal { acknowledged: 1, ..Journal::new("outage") } });
+        Recorder { client, stop: Arc::default(), task }.verify().await;
     }
 }
