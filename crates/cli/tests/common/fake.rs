@@ -61,6 +61,8 @@ pub enum Order {
     CutAfter(usize),
     /// Changes the last byte of a download.
     WrongByte,
+    /// Deletes the key of a download just before serving it.
+    DeleteKey,
     /// Executes a `Set`, and answers with a result that the protocol does not define.
     Nonsense,
     /// On a stream of calls: executes the call, but sends its answer only after the next answer.
@@ -692,6 +694,10 @@ impl Kv for Service {
     ) -> Result<Response<Self::DownloadStream>, Status> {
         let order = self.0.enter("download").await?;
         let request = request.into_inner();
+        if matches!(order, Some(Order::DeleteKey)) {
+            self.0.data.lock().unwrap().remove(request.key.as_ref());
+            return Err(refusal(Outcome::NotExecuted, Reason::Changed, ""));
+        }
 
         let (meta, mut value) = self
             .0

@@ -1,5 +1,6 @@
 //! `get`: writes a value to stdout, or with `--prefix` many keys and their values.
 
+mod headed;
 mod prefix;
 
 use std::io::{IsTerminal, Write};
@@ -9,7 +10,6 @@ use std::task::{Context, Poll};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
-use tokio::fs::File;
 use tokio::io::AsyncWrite;
 
 use crate::{
@@ -49,20 +49,22 @@ pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Ex
         return show(&client, key, args.force, console).await;
     }
     let Some(value) = client.get(key).await? else { return Ok(report_absent(key, console)) };
-    write_json(&client, key, value, console).await
+    let is_written = write_json(&client, key, value, console).await?;
+    Ok(if is_written { Exit::Done } else { report_absent(key, console) })
 }
 
 /// Writes the key on one line and its value on the next, as `etcdctl get --prefix` does, or both as JSON. A
-/// terminal gets only the size of a binary or large value, unless `force` is set.
+/// terminal gets only the size of a binary or large value, unless `force` is set. Returns false, and writes
+/// nothing, if a large value has been deleted meanwhile.
 async fn write_pair(
     client: &Client,
     key: &[u8],
     value: Value,
     force: bool,
     console: &Console,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     if console.is_json() {
-        return write_json(client, key, value, console).await.map(drop);
+        return write_json(client, key, value, console).await;
     }
 
     let mut lines = format!("{}\n", console.key(key)).into_bytes();
@@ -70,15 +72,17 @@ async fn write_pair(
     match value {
         Value::Inline(_, value) if is_raw || is_text(&value) => lines.extend_from_slice(&value),
         Value::Large(_) if is_raw => {
-            console.data(&std::mem::take(&mut lines))?;
-            stream(client, key, console).await?;
+            let body = tokio::fs::File::from_std(stdout()?);
+            if headed::stream(client, key, &std::mem::take(&mut lines), body, console).await?.is_none() {
+                return Ok(false);
+            }
         }
         Value::Inline(meta, _) | Value::Large(meta) => {
             lines.extend_from_slice(format!("({}, not shown)", precise_size(meta.size)).as_bytes());
         }
     }
     lines.push(b'\n');
-    console.data(&lines)
+    console.data(&lines).map(|()| true)
 }
 
 /// Writes a value to stdout. A file or a pipe gets any value, but a terminal only small text values, unless
@@ -106,7 +110,7 @@ pub async fn show(client: &Client, key: &[u8], force: bool, console: &Console) -
 
 /// Streams a value to stdout, even if the value is binary and stdout is a terminal.
 pub async fn stream(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
-    let mut sink = Sink::stream("stdout", File::from_std(stdout()?));
+    let mut sink = Sink::standard("stdout", stdout()?);
     let meta = ReadSource::Cluster(client.clone()).fetch(key, &mut sink, console).await?;
     Ok(if meta.is_some() { Exit::Done } else { report_absent(key, console) })
 }
@@ -115,28 +119,28 @@ fn stdout() -> Result<std::fs::File, Error> {
     standard::stdout().map_err(|error| Error::file("cannot write to stdout", error))
 }
 
-/// Writes a key, its metadata and its value as one JSON object. A large value is streamed in base64.
-async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console) -> Result<Exit, Error> {
+/// Writes a key, its metadata and its value as one JSON object. A large value is streamed in base64. Returns
+/// false, and writes nothing, if that value has been deleted meanwhile.
+async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console) -> Result<bool, Error> {
     match value {
         Value::Inline(meta, value) => {
             let object = json_output::with("value", &value, json!(json_output::entry(key, &meta)));
-            console.object(&object).map(|()| Exit::Done)
+            console.object(&object).map(|()| true)
         }
         Value::Large(_) => {
             // The value comes first, because its revision is certain only when the value has arrived
             // completely.
-            console.data(b"{\"value_b64\":\"")?;
+            let head = b"{\"value_b64\":\"";
             let mut base64 = Base64Writer { stdout: stdout()?, rest: Vec::new() };
-            let meta = ReadSource::Cluster(client.clone())
-                .fetch(key, &mut Sink::stream("stdout", &mut base64), console)
-                .await?;
-            let Some(meta) = meta else { return Ok(report_absent(key, console)) };
+            let Some(meta) = headed::stream(client, key, head, &mut base64, console).await? else {
+                return Ok(false);
+            };
 
             // Finish the base64, and continue the open object with the entry's fields, without their `{`.
             console.data(STANDARD.encode(&base64.rest).as_bytes())?;
             let entry =
                 serde_json::to_string(&json_output::entry(key, &meta)).expect("our own types are JSON");
-            console.data(format!("\",{}\n", &entry[1..]).as_bytes()).map(|()| Exit::Done)
+            console.data(format!("\",{}\n", &entry[1..]).as_bytes()).map(|()| true)
         }
     }
 }

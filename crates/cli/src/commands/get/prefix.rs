@@ -2,8 +2,8 @@
 //!
 //! A watch delivers the keys, and then the changes made while they were listed. The keys wait for those
 //! changes in a buffer. The command warns that the values may be from different moments if a large value was
-//! replaced meanwhile, if a key changes after it has left the full buffer, or if it must fall back to a plain
-//! listing, for example because the login may read only a part of the prefix.
+//! replaced or deleted meanwhile, if a key changes after it has left the full buffer, or if it must fall back
+//! to a plain listing, for example because the login may read only a part of the prefix.
 
 use std::collections::BTreeMap;
 
@@ -177,8 +177,8 @@ impl Printer<'_> {
     }
 
     async fn print(&mut self, key: &[u8], value: Value) -> Result<(), Error> {
-        self.has_printed = true;
-        write_pair(self.client, key, value, self.args.force, self.console).await
+        self.has_printed |= write_pair(self.client, key, value, self.args.force, self.console).await?;
+        Ok(())
     }
 
     fn record_late_change(&mut self, key: &[u8]) {
