@@ -2,6 +2,7 @@
 
 mod albums;
 mod bucket;
+mod connections;
 mod parts;
 mod proof;
 

@@ -10,7 +10,7 @@ use e2e::{eventually, fetched, files_below, free_ports};
 
 use super::{Home, LIMIT_S};
 
-const PARTS: &str = ".rusty-kv-mirror-parts";
+pub const PARTS: &str = ".rusty-kv-mirror-parts";
 /// With this limit, the picture takes half a minute.
 const SLOW: [&str; 2] = ["--bwlimit", "100k"];
 const PICTURE_BYTES: u64 = 3 << 20;
@@ -22,8 +22,8 @@ async fn transfer_begins(remote: &Path) {
     eventually(LIMIT_S, "the picture is on its way", largest, |bytes| *bytes > Some(BEGUN_BYTES)).await;
 }
 
-/// Serves `folder` by FTP, as the remote `nas:`.
-async fn serve_ftp(home: &Home, folder: &Path) -> Running {
+/// Serves `folder` by FTP, as the remote `nas:`. Returns the server and its port.
+pub async fn serve_ftp(home: &Home, folder: &Path) -> (Running, u16) {
     let [port] = free_ports();
     let address = format!("127.0.0.1:{port}");
     // Debian's rclone has no FTP server.
@@ -32,18 +32,18 @@ async fn serve_ftp(home: &Home, folder: &Path) -> Running {
     let connect = async || TcpStream::connect(&address).is_ok();
     eventually(LIMIT_S, "the FTP server listens", connect, |is_connected| *is_connected).await;
 
-    let port = format!("port={port}");
+    let port_setting = format!("port={port}");
     home.rclone.run_ok(&[
         "config",
         "create",
         "nas",
         "ftp",
         "host=127.0.0.1",
-        &port,
+        &port_setting,
         "user=anonymous",
         "pass=any",
     ]);
-    server
+    (server, port)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,11 +8,17 @@ const WRAPPERS_MAX: usize = 16;
 /// rclone stores a password in base64, after a nonce of this size.
 const NONCE_BYTES: usize = 16;
 const PASSWORD_MIN_BYTES: usize = 8;
-/// The rclone backends of file servers, where a file is visible under its name while it is being written.
-const FILE_SERVER_BACKENDS: [&str; 3] = ["sftp", "smb", "ftp"];
 
 /// The output of `rclone config dump`: the settings of each remote, by its name.
 pub type Remotes = HashMap<String, HashMap<String, String>>;
+
+/// The protocol of a file server, where a file is visible under its name while it is being written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileServer {
+    Sftp,
+    Smb,
+    Ftp,
+}
 
 /// The facts about a destination that affect how a mirror treats it.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -21,8 +27,8 @@ pub struct Destination {
     pub local_folder: Option<PathBuf>,
     /// The name of a `crypt` remote whose key can be guessed.
     pub weak_remote: Option<String>,
-    /// Whether the innermost remote is an SFTP, SMB or FTP server.
-    pub is_file_server: bool,
+    /// The protocol of the innermost remote; `None` if that is no file server.
+    pub file_server: Option<FileServer>,
 }
 
 impl Destination {
@@ -42,8 +48,12 @@ impl Destination {
                 parameter(parameters, key).or_else(|| Some(remotes.get(name)?.get(key)?.as_str()))
             };
             let backend = name.strip_prefix(':').or_else(|| setting("type"));
-            destination.is_file_server =
-                backend.is_some_and(|backend| FILE_SERVER_BACKENDS.contains(&backend));
+            destination.file_server = match backend {
+                Some("sftp") => Some(FileServer::Sftp),
+                Some("smb") => Some(FileServer::Smb),
+                Some("ftp") => Some(FileServer::Ftp),
+                _ => None,
+            };
             if setting("type") == Some("crypt") && setting("password").is_some_and(is_weak) {
                 destination.weak_remote = Some(name.into());
             }
@@ -141,14 +151,19 @@ mod tests {
         .unwrap();
         assert_eq!(
             Destination::of("photos:", &remotes),
-            Destination { is_file_server: true, ..Destination::default() }
+            Destination { file_server: Some(FileServer::Sftp), ..Destination::default() }
         );
-        assert!(!Destination::of("offsite:", &remotes).is_file_server);
+        assert_eq!(Destination::of("offsite:", &remotes).file_server, None);
     }
 
     #[test]
     fn file_servers_are_recognized_by_their_backend() {
-        for (backend, expected) in [("sftp", true), ("smb", true), ("ftp", true), ("s3", false)] {
+        for (backend, expected) in [
+            ("sftp", Some(FileServer::Sftp)),
+            ("smb", Some(FileServer::Smb)),
+            ("ftp", Some(FileServer::Ftp)),
+            ("s3", None),
+        ] {
             let remotes: Remotes = serde_json::from_value(serde_json::json!({
                 "away": {"type": backend},
                 "offsite": {"type": "crypt", "remote": "away:cams"},
@@ -156,7 +171,7 @@ mod tests {
             .unwrap();
             let connection_string = format!(":{backend},host=nas:cams");
             for to in ["away:cams", "offsite:", connection_string.as_str()] {
-                assert_eq!(Destination::of(to, &remotes).is_file_server, expected, "{backend}: {to}");
+                assert_eq!(Destination::of(to, &remotes).file_server, expected, "{backend}: {to}");
             }
         }
     }

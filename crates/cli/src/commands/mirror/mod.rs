@@ -38,6 +38,7 @@ mod record;
 mod remote;
 mod session;
 mod tmpfs;
+mod turns;
 mod worker;
 
 use serde_json::json;

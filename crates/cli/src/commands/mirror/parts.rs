@@ -9,6 +9,7 @@
 
 use std::{cell::Cell, io, path::Path, time::Duration};
 
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 
 use super::{
@@ -54,10 +55,11 @@ impl PartWriter {
         // A disk is synced once for all files. On a slow link, each file should get its name as soon as it
         // can.
         let group_size = if session.is_local() { usize::MAX } else { 1 };
-        let mut verdicts = Vec::new();
-        for group in uploads.chunks(group_size) {
-            verdicts.extend(self.write_group(session, group).await?);
-        }
+        let verdicts: Vec<_> = stream::iter(uploads.chunks(group_size))
+            .map(|group| self.write_group(session, group))
+            .buffer_unordered(session.files_at_once())
+            .try_concat()
+            .await?;
         Ok(RcloneResult::of_verdicts(verdicts))
     }
 

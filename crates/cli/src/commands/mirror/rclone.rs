@@ -5,7 +5,7 @@
 
 use std::{
     collections::HashMap,
-    env, fs,
+    env,
     io::{self, ErrorKind},
     path::{Path, PathBuf},
     process::{Output, Stdio},
@@ -127,8 +127,9 @@ impl Rclone {
         }
 
         let disk = destination.local_folder.map(|folder| Arc::new(LocalDisk::new(folder)));
-        let is_file_system = destination.is_file_server || disk.is_some();
-        let session = is_file_system.then(|| Session::new(rclone.root(), rclone.command(), disk.clone()));
+        let is_file_system = destination.file_server.is_some() || disk.is_some();
+        let session = is_file_system
+            .then(|| Session::new(rclone.root(), rclone.command(), disk.clone(), destination.file_server));
         Ok(Rclone { disk, session, ..rclone })
     }
 
@@ -358,7 +359,7 @@ pub async fn with_retries<T>(mut request: impl AsyncFnMut() -> Result<T, Error>)
 fn limit_to_names(command: &mut Command, names: &[String]) -> Result<TempDir, Error> {
     let folder = temp_dir_in_memory()?;
     let list = folder.path().join("names");
-    fs::write(&list, names.join("\n")).map_err(cannot_stage)?;
+    atomic_file::write(&list, names.join("\n")).map_err(cannot_stage)?;
     command.arg(format!("--checkers={}", LOOKUP_NAMES_MAX / 2)).arg("--files-from-raw").arg(list);
     Ok(folder)
 }

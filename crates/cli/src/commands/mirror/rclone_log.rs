@@ -145,7 +145,15 @@ pub fn is_refused(error: &Error) -> bool {
 
 /// Returns whether rclone's message says that it cannot reach an SFTP, SMB or FTP server, or cannot log in.
 pub fn is_failed_login(why: &str) -> bool {
-    mentions(why, &["couldn't connect ssh", "couldn't connect smb", "failed to make ftp connection"])
+    mentions(
+        why,
+        &[
+            "couldn't connect ssh",
+            "couldn't connect smb",
+            "couldn't initialize smb",
+            "failed to make ftp connection",
+        ],
+    )
 }
 
 /// Returns whether rclone's message about an upload says that no file may be created under that name.
@@ -211,6 +219,8 @@ mod tests {
         }
         for why in [
             "couldn't connect SMB: response error: The attempted logon is invalid.",
+            // Samba's `max connections` is reached.
+            "couldn't initialize SMB: response error: Insufficient system resources exist",
             r#"NewFs: failed to make FTP connection to "nas:21": 530 Login incorrect."#,
         ] {
             assert!(is_failed_login(why) && !is_name_forbidden(why), "{why}");

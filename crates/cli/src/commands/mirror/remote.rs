@@ -166,5 +166,6 @@ fn create_file(path: &Path, text: &str) -> io::Result<File> {
     std::fs::create_dir_all(path.parent().unwrap_or(path))?;
     let mut file = File::create(path)?;
     file.write_all(text.as_bytes())?;
+    atomic_file::close_duplicate(&file)?;
     Ok(file)
 }

@@ -1,20 +1,19 @@
 //! Requests to a disk, or to an SFTP, SMB or FTP server. A file takes several requests, so one long-running
 //! rclone, the [`Daemon`], makes them all.
 //!
-//! That also saves logins, which firewalls limit: `ufw limit ssh` allows five in 30 seconds, for all boards
-//! of a house. Each run of rclone logs in, and so does each concurrent request. So requests take turns, and
-//! only a large transfer runs beside the others, so that it delays no new picture.
+//! That also saves logins, which firewalls limit. [`Turns`] decides how many requests run at once.
 //!
 //! In a nested `Result`, the inner error is rclone's message about one request. The outer one means that the
 //! daemon or the login has failed.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::HashMap,
     sync::{Arc, Weak},
     time::Duration,
 };
 
+use futures_util::{StreamExt as _, stream};
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use tokio::{
@@ -25,9 +24,11 @@ use tokio::{
 };
 
 use super::{
+    config::FileServer,
     daemon::Daemon,
     disk::LocalDisk,
     rclone_log::{is_failed_login, remote_error},
+    turns::Turns,
 };
 use crate::files::walk::LocalFile;
 use client::Error;
@@ -39,8 +40,6 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 const LIFETIME: Duration = Duration::from_hours(1);
 /// The lifetime for a local disk, which has no logins to save.
 const LOCAL_LIFETIME: Duration = Duration::from_secs(30);
-/// The largest transfer for which other requests wait.
-const EXCLUSIVE_MAX_BYTES: u64 = 1 << 20;
 
 /// A file to send, and where rclone reads it from.
 pub struct Upload {
@@ -88,19 +87,29 @@ pub struct Session {
     rclone: Command,
     /// `None` for a server.
     disk: Option<Arc<LocalDisk>>,
-    /// The daemon to use. Requests take turns by holding this lock.
+    /// The daemon to use. The lock is held while one starts.
     current: Mutex<StartedDaemon>,
+    /// Whether a request of that daemon has succeeded.
+    has_logged_in: Cell<bool>,
+    turns: Turns,
     /// The task that keeps the daemon alive between requests. Replacing the set aborts it.
     idle_timer: RefCell<JoinSet<()>>,
 }
 
 impl Session {
-    pub fn new(root: String, rclone: Command, disk: Option<Arc<LocalDisk>>) -> Session {
+    pub fn new(
+        root: String,
+        rclone: Command,
+        disk: Option<Arc<LocalDisk>>,
+        server: Option<FileServer>,
+    ) -> Session {
         Session {
             root,
             rclone,
             disk,
             current: Mutex::new(StartedDaemon { daemon: Weak::new(), started_at: Instant::now() }),
+            has_logged_in: false.into(),
+            turns: Turns::new(server),
             idle_timer: RefCell::default(),
         }
     }
@@ -109,11 +118,19 @@ impl Session {
         self.disk.is_some()
     }
 
+    /// Returns how many files of one batch should be in transit at once.
+    pub fn files_at_once(&self) -> usize {
+        self.turns.files_at_once()
+    }
+
     /// Returns the sizes of the files that exist. Stops at the first lookup that fails.
     pub async fn look_up(&self, names: &[String]) -> Result<Result<HashMap<String, i64>, String>, Error> {
         let mut sizes = HashMap::new();
-        for name in names {
-            match self.size(name).await? {
+        let mut lookups = stream::iter(names)
+            .map(|name| async move { (name, self.size(name).await) })
+            .buffer_unordered(self.files_at_once());
+        while let Some((name, lookup)) = lookups.next().await {
+            match lookup? {
                 Ok(size) => sizes.extend(size.map(|size| (name.clone(), size))),
                 Err(why) => return Ok(Err(why)),
             }
@@ -195,7 +212,7 @@ impl Session {
         let parameters =
             json!({"srcFs": source_root, "srcRemote": source_path, "dstFs": self.root, "dstRemote": to});
         let transfer =
-            self.request(*size, async |daemon| daemon.call("operations/copyfile", parameters).await);
+            self.request(*size, async |daemon| daemon.call("operations/copyfile", parameters.clone()).await);
         Ok(Box::pin(transfer).await?.map(drop))
     }
 
@@ -217,31 +234,31 @@ impl Session {
 
     /// Calls an operation of rclone's remote control API that transfers no file.
     async fn call(&self, operation: &str, parameters: Value) -> Result<Result<Value, String>, Error> {
-        Box::pin(self.request(0, async |daemon| daemon.call(operation, parameters).await)).await
+        Box::pin(self.request(0, async |daemon| daemon.call(operation, parameters.clone()).await)).await
     }
 
-    /// Waits for this request's turn, and runs `send` with the daemon, which it starts if necessary.
+    /// Waits for this request's turn, and runs `send` with the daemon.
     ///
     /// A failed login is an outer error, so that the caller pauses instead of trying the next file.
     async fn request<T>(
         &self,
         transfer_bytes: u64,
-        send: impl AsyncFnOnce(&Daemon) -> Result<Result<T, String>, Error>,
+        send: impl AsyncFn(&Daemon) -> Result<Result<T, String>, Error>,
     ) -> Result<Result<T, String>, Error> {
-        let lifetime = if self.is_local() { LOCAL_LIFETIME } else { LIFETIME };
-        let mut current = self.current.lock().await;
-        let daemon = match current.daemon.upgrade().filter(|_| current.started_at.elapsed() < lifetime) {
-            Some(daemon) => daemon,
-            None => {
-                let daemon = Arc::new(Daemon::start(self.rclone.as_std()).await?);
-                *current = StartedDaemon { daemon: Arc::downgrade(&daemon), started_at: Instant::now() };
-                daemon
-            }
-        };
+        let (daemon, response) = loop {
+            let turn = self.turns.take(transfer_bytes).await;
+            let daemon = self.running_daemon().await?;
+            let had_only_turn = self.turns.is_single();
+            let response = send(&daemon).await;
 
-        // A large transfer releases the lock here. Any other request holds it to the end.
-        let _exclusive = (transfer_bytes <= EXCLUSIVE_MAX_BYTES).then_some(current);
-        let response = send(&daemon).await;
+            // A server that has accepted this login before may limit its connections, so try with fewer.
+            let may_be_limit =
+                self.has_logged_in.get() && matches!(&response, Ok(Err(why)) if is_failed_login(why));
+            if !may_be_limit || had_only_turn {
+                break (daemon, response);
+            }
+            self.turns.remove(turn).await;
+        };
 
         // Cancel the idle timer first, so that it does not keep the daemon alive after an outer error. The
         // next daemon then reads settings that were corrected.
@@ -254,10 +271,28 @@ impl Session {
             return Err(remote_error(why));
         }
 
+        self.has_logged_in.update(|has_logged_in| has_logged_in || response.is_ok());
         idle_timer.spawn(async move {
             sleep(IDLE_TIMEOUT).await;
             drop(daemon);
         });
         Ok(response)
+    }
+
+    /// Returns the current daemon. Starts a new one if that has ended, or is too old.
+    async fn running_daemon(&self) -> Result<Arc<Daemon>, Error> {
+        let lifetime = if self.is_local() { LOCAL_LIFETIME } else { LIFETIME };
+        let mut current = self.current.lock().await;
+        if let Some(daemon) = current.daemon.upgrade()
+            && current.started_at.elapsed() < lifetime
+        {
+            return Ok(daemon);
+        }
+
+        let daemon = Arc::new(Daemon::start(self.rclone.as_std()).await?);
+        *current = StartedDaemon { daemon: Arc::downgrade(&daemon), started_at: Instant::now() };
+        self.has_logged_in.set(false);
+        self.turns.restore();
+        Ok(daemon)
     }
 }
