@@ -15,7 +15,7 @@ use tonic::{Response, Status, Streaming};
 use crate::connection::calls::CallError;
 use crate::connection::inquiry;
 use crate::connection::liveness::{Patience, Verdict, Wait};
-use crate::connection::node::{InFlight, Node};
+use crate::connection::node::{IDLE_CHECK_PERIOD, InFlight, Node};
 use crate::connection::pool::Pool;
 use crate::connection::time_limit::TimeLimit;
 use crate::fault::{Effect, Fault};
@@ -113,8 +113,9 @@ impl<'a> Attempt<'a> {
     async fn until_given_up(&mut self) -> Fault {
         let mut now = Instant::now();
         let mut wait = Wait::new(now, self.patience);
+        let period = if self.patience == Patience::LongPoll { IDLE_CHECK_PERIOD } else { CHECK_PERIOD };
         loop {
-            sleep_until(self.limit.deadline().min(now + CHECK_PERIOD)).await;
+            sleep_until(self.limit.deadline().min(now + period)).await;
             let connection = self.node.check_while_waiting();
             now = Instant::now();
 

@@ -32,8 +32,10 @@ use crate::connection::liveness::{Inquiry, Liveness, SILENCE_MAX};
 
 /// The flow-control window of an answer, and so the most bytes that one request has on their way to this client.
 pub const WINDOW_BYTES: usize = 1 << 20;
-/// How often `until_silent` looks at the connection.
-const CHECK_PERIOD: Duration = Duration::from_millis(250);
+/// How often a watch or a long poll looks at its connection. They run for months, and should mostly sleep.
+pub const IDLE_CHECK_PERIOD: Duration = Duration::from_millis(750);
+/// How much one ping can add to the estimate of the round trip, besides doubling it.
+const ROUND_TRIP_STEP: Duration = Duration::from_millis(250);
 
 /// A node that is connected and has identified itself.
 pub struct Node {
@@ -225,8 +227,8 @@ impl Node {
     /// stream, because it is not pinged otherwise.
     pub async fn until_silent(&self) {
         // Life is noticed up to one period late.
-        while self.liveness().heard_at.elapsed() + CHECK_PERIOD < SILENCE_MAX + self.round_trip() {
-            sleep(CHECK_PERIOD).await;
+        while self.liveness().heard_at.elapsed() + IDLE_CHECK_PERIOD < SILENCE_MAX + self.round_trip() {
+            sleep(IDLE_CHECK_PERIOD).await;
         }
     }
 
@@ -264,7 +266,7 @@ impl Node {
             let _any_answer = uploads.upload_progress(UploadProgressRequest::default()).await;
             let mut ping = ping.lock().unwrap();
             // The estimate grows in steps, so that one drop-out does not delay the next inquiry by its length.
-            ping.round_trip = sent_at.elapsed().min(2 * ping.round_trip + CHECK_PERIOD);
+            ping.round_trip = sent_at.elapsed().min(2 * ping.round_trip + ROUND_TRIP_STEP);
             ping.is_running = false;
         });
     }
