@@ -132,7 +132,7 @@ pub fn advice(condition: Condition, node: Option<NodeId>) -> String {
         Condition::BackupDamaged => {
             "Check the disk and its cable, and replace it if new damage appears. A backup repairs the files that it \
              needs itself; others stay damaged until their backups expire. The alert ends with the first backup after a \
-             successful `sudo rusty-kv backup --verify DIR`."
+             successful `sudo rusty-kv backup --verify DIR`, which also names any command that a repair needs."
         }
         Condition::BackupOld => {
             "Run `sudo rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` \

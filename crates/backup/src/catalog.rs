@@ -95,6 +95,10 @@ impl Catalog {
                 if is_outdated && !self.expects_policy {
                     policy.inventory.clear();
                 }
+                if policy.inventory.is_empty() && self.expects_policy {
+                    let copy = read_policy(repository, POLICY_COPY)?.unwrap_or_default();
+                    policy.take_over(&copy, &self.backups);
+                }
                 return Ok(policy);
             }
             Err(unusable) => unusable,

@@ -66,10 +66,18 @@ impl Faults {
 
     /// Says how to end the faults. `program` is how the user runs `rusty-kv`.
     pub fn advice(&self, program: &str) -> String {
-        format!(
+        let mut advice = format!(
             "no backup is deleted meanwhile; check the disk and its cable, and to go on without what is \
              damaged, run `{program} backup {}`",
             self.repair_arguments
-        )
+        );
+        if self.repair_arguments.contains(" --keep N") {
+            advice += ". N is how many backups to keep";
+        }
+        if self.repair_arguments.contains(" --release ") {
+            advice += ". --release deletes that backup's data for good; if you have a copy of its file, put \
+                       that back instead";
+        }
+        advice
     }
 }

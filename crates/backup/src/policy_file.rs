@@ -1,7 +1,7 @@
 //! Reads and writes the retention policy, which is in `retention.json` and in a copy of that file.
 //!
 //! The first field is a hash of all bytes after it. Versions up to 0.8 ignore the copy, and rewrite the file
-//! without the hash and the inventory. So the copy counts only if the file is damaged or missing.
+//! without the hash and the inventory. So beside an intact file, the copy can only add protections.
 
 use std::{io::ErrorKind, path::Path};
 

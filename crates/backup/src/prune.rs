@@ -12,7 +12,7 @@ use crate::{
     faults::Faults,
     loss::FolderLoss,
     manifest::Manifest,
-    policy_file::{POLICY_FILE, read_policy, save_policy},
+    policy_file::{POLICY_COPY, POLICY_FILE, read_policy, save_policy},
     referenced::ReferencedFiles,
     repository::{ManifestName, Repository, ignore_disk_full, is_disk_full},
     retention::{BackupSummary, Policy},
@@ -110,6 +110,10 @@ impl Pruner {
         let repairs_policy = policy.is_recovered && keep.is_some();
         if let Some(keep) = keep {
             policy.is_recovered = false;
+            // A full disk may have no block for a new file.
+            if repairs_policy && read_policy(&repository, POLICY_COPY)?.is_ok_and(|copy| copy == policy) {
+                ignore_disk_full(repository.rename(POLICY_COPY, POLICY_FILE))?;
+            }
             if policy.keep_for(prefix).is_some_and(|before| before < keep) {
                 policy.set_keep(keep, prefix);
             }

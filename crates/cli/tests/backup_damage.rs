@@ -296,6 +296,25 @@ fn manifests_that_an_older_version_has_pruned_are_not_missed() {
 }
 
 #[test]
+fn protections_outlast_the_policy_of_an_older_version() {
+    let site = Site::new();
+    let write_policy = |protected: &[&str]| {
+        let policy = json!({"keep": 3, "protected": protected, "released": []});
+        fs::write(site.user.home.join("b/retention.json"), policy.to_string()).unwrap();
+    };
+
+    // That version has replaced a lost file.
+    write_policy(&[]);
+    site.assert_undamaged();
+
+    write_policy(&[site.shell("cd b/moments; ls 000001-*").trim()]);
+    site.shell("rm b/moments/000001-* b/retention-copy.json");
+    site.run("backup --verify", 6);
+    site.run("backup", 0);
+    site.assert_pictures_are_safe();
+}
+
+#[test]
 fn restore_says_that_the_only_backup_is_gone() {
     let site = Site::new();
     site.shell("rm b/moments/*");

@@ -332,6 +332,12 @@ impl Repository {
         Ok(path)
     }
 
+    /// Durably renames a file at the top of the folder, which needs no free block.
+    pub fn rename(&self, from: &str, to: &str) -> Result<(), Error> {
+        let renamed = fs::rename(self.dir.join(from), self.dir.join(to));
+        renamed.and_then(|()| sync_folder(&self.dir)).map_err(|error| self.io_error("write to", error))
+    }
+
     /// Reads a file by its path relative to the folder. The inner error says that this file is missing, or
     /// that the disk cannot return it; the outer one is any other failure.
     pub fn read(&self, path: &Path) -> Result<io::Result<Vec<u8>>, Error> {
@@ -585,7 +591,7 @@ impl ManifestName {
         ManifestName { number, file: format!("{number:06}-{date}-{check}.json") }
     }
 
-    fn parse(file: String) -> Option<ManifestName> {
+    pub(crate) fn parse(file: String) -> Option<ManifestName> {
         let number = file.strip_suffix(".json")?.split('-').next()?.parse().ok()?;
         Some(ManifestName { number, file })
     }

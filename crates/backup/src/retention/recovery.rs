@@ -35,6 +35,29 @@ impl Policy {
         policy
     }
 
+    /// Completes a policy that an older version wrote last, and that therefore has no inventory.
+    pub fn take_over(&mut self, copy: &Policy, backups: &[BackupSummary]) {
+        // That version prunes no protected backup, so those must exist. A trim changes only the file's name.
+        let Some(newest) = backups.last() else { return };
+        for name in self.protected.iter().cloned().filter_map(ManifestName::parse) {
+            if backups.iter().all(|backup| backup.name.number != name.number) {
+                let known = copy.inventory.iter().find(|backup| backup.name == name).cloned();
+                let unknown =
+                    BackupSummary { name, time: "an unknown time".into(), keys: 0, ..newest.clone() };
+                self.inventory.push(known.unwrap_or(unknown));
+            }
+        }
+
+        // It replaces a missing file by one without the earlier protections.
+        for file in copy.protected.difference(&self.released) {
+            if self.protected.insert(file.clone()) {
+                self.replaceable.extend(copy.replaceable.get(file).cloned());
+                self.compared
+                    .extend(copy.compared.get(file).map(|comparison| (file.clone(), comparison.clone())));
+            }
+        }
+    }
+
     /// Whether the backup is protected because a lost policy may have protected it.
     pub fn is_precautionary(&self, name: &ManifestName) -> bool {
         self.precautionary.contains_key(&name.file)

@@ -80,6 +80,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
     let dir = args.dir.clone();
     let pruner_prefix = prefix.clone();
+    let released = args.release.clone();
     let started_at = Instant::now();
     let opened = spawn_blocking(move || {
         let repository = Arc::new(Repository::open(&dir, OpenMode::Write)?);
@@ -87,9 +88,12 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             .map(|pruner| (repository, pruner))
     });
     let (repository, pruner) = opened.await.expect("reading files does not panic")?;
+    for number in released {
+        console.message(&format!("releasing backup {number}"));
+    }
     if pruner.repairs_policy {
         console.warn(&format!(
-            "{POLICY_FILE} in {} was damaged or missing, and is rebuilt; protected backups stay protected",
+            "{POLICY_FILE} in {} was damaged or missing; rebuilding it, which ends no protection",
             repository.quoted()
         ));
     }
