@@ -36,7 +36,7 @@ fn examples_can_be_pasted_again() {
 
     let blocks = PAGES.iter().flat_map(|page| page.split("```")).filter_map(|text| text.strip_prefix("sh\n"));
     let examples: Vec<&str> = blocks.filter(|block| block.contains("target/debug/server ")).collect();
-    assert_eq!(examples.len(), 4);
+    assert_eq!(examples.len(), 3);
     let there_and_back: String = examples.iter().chain(examples.iter().rev()).copied().collect();
 
     // /tmp may be in memory, where a node raises a critical alert. Here it is missing, so that using it fails.
