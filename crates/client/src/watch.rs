@@ -82,7 +82,8 @@ pub struct Watch {
     /// The changes received since `position`. They are dropped on reconnecting, because the next node resumes
     /// from there.
     batch: PendingBatch,
-    /// Changes to keys that were already listed, held back until the initial listing is complete.
+    /// Changes to keys that were already listed, held back until the initial listing is complete or they
+    /// exceed `DEFERRED_MAX_BYTES`.
     deferred: Vec<KeyChanged>,
     deferred_bytes: usize,
     /// Whether `Current` was just delivered, so that `deferred` is delivered next.
