@@ -29,6 +29,9 @@ pub struct Output {
     /// This entry is committed here, but the leader lacks it or sends a different one at its index: the other
     /// nodes have lost acknowledged entries. The node must stop and keep its data.
     pub contradicted: Option<LogId>,
+    /// This leader has begun to transfer its leadership to this voter, because its own disk is slow. Only for
+    /// logging.
+    pub slow_disk_successor: Option<NodeId>,
 }
 
 /// The result of a read given to `Node::read`.

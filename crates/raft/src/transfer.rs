@@ -149,6 +149,7 @@ impl Node {
         if let Some(successor) = self.best_successor(is_fit) {
             self.transfer(Some(successor)).expect("the successor is a voter");
             self.slow_disk_transfer_at = Some(self.now);
+            self.out.slow_disk_successor = Some(successor);
         }
     }
 

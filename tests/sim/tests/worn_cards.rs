@@ -77,6 +77,10 @@ fn worn_leader_hands_over(rng: &mut Rng) -> Result<(), String> {
 
     let has_successor = |world: &World| world.settled_leader().is_some_and(|now| now != leader);
     world.until(45_000, has_successor).ok_or("it still leads")?;
+    let reported = world.slow_disk_successors(leader);
+    if reported != world.leader().as_slice() {
+        return Err(format!("it reports transfers to {reported:?}, but {:?} leads", world.leader()));
+    }
     expect_elections(&mut world, 0)
 }
 

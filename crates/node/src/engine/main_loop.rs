@@ -250,6 +250,13 @@ impl EngineLoop {
             self.blobs.collect_applied(collect);
         }
 
+        if let Some(successor) = effects.slow_disk_successor {
+            log::warn!(
+                successor:% = successor;
+                "transferring the leadership: this board's card or disk syncs much more slowly than the \
+                 others, and may be worn"
+            );
+        }
         if let Some(alarm) = effects.alarm {
             log::error!(message_id = events::STATES_DIFFER, alarm = alarm.as_str(); "the members' states \
                                                                                      differ");

@@ -141,6 +141,9 @@ pub struct Effects {
     /// A `collect` entry at this index is applied: unreferenced blobs may be deleted once the state is
     /// flushed up to there.
     pub collected: Option<Index>,
+    /// This leader has begun to transfer its leadership to this voter, because its own disk is slow. Only for
+    /// logging.
+    pub slow_disk_successor: Option<NodeId>,
 }
 
 /// Work on the state. Entries are answered by [`Input::Applied`], a switch by [`Input::Switched`].

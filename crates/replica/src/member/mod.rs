@@ -310,6 +310,7 @@ impl Replica {
             contradiction: output.contradicted.map(Contradiction),
             alarm: self.alarm.take(),
             collected: self.collected.take(),
+            slow_disk_successor: output.slow_disk_successor,
         }
     }
 

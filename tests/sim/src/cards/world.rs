@@ -60,6 +60,8 @@ struct Board {
     /// The messages on their way to this board, each with its time of arrival.
     inbox: VecDeque<(u64, Envelope)>,
     applied: Index,
+    /// The successor of each transfer that the core has attributed to its slow disk.
+    slow_disk_successors: Vec<NodeId>,
 }
 
 /// A write that the leader `by` accepted at the time `at`, and has not answered yet.
@@ -134,8 +136,17 @@ impl World {
 
         let waiting = Vec::new();
         let inbox = VecDeque::new();
-        let board =
-            Board { node, speed, hangs: false, waiting, syncing: None, synced: Seq(0), inbox, applied: 0 };
+        let board = Board {
+            node,
+            speed,
+            hangs: false,
+            waiting,
+            syncing: None,
+            synced: Seq(0),
+            inbox,
+            applied: 0,
+            slow_disk_successors: Vec::new(),
+        };
         self.boards.insert(id, board);
     }
 
@@ -179,6 +190,11 @@ impl World {
     /// The leader of the newest term, once it has committed an entry of that term.
     pub fn settled_leader(&self) -> Option<NodeId> {
         self.leader().filter(|id| self.boards[id].node.is_settled_leader())
+    }
+
+    /// The successor of each transfer that this board has attributed to its slow disk.
+    pub fn slow_disk_successors(&self, id: NodeId) -> &[NodeId] {
+        &self.boards[&id].slow_disk_successors
     }
 
     /// The newest term that any board knows.
@@ -332,6 +348,7 @@ impl Board {
         let out = self.node.output();
         assert!(out.need_entries.is_empty() && !out.need_snapshot, "so few entries all stay in memory");
 
+        self.slow_disk_successors.extend(out.slow_disk_successor);
         self.waiting.extend(out.persist.map(|(seq, _)| seq));
         if self.syncing.is_none()
             && let Some(newest) = self.waiting.last().copied()

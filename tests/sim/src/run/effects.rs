@@ -70,6 +70,7 @@ impl World {
             collected,
             release_checkpoint,
             contradiction,
+            slow_disk_successor: _,
         } = effects;
         if let Some(contradiction) = contradiction {
             return Err(Property::CommittedIsImmutable.broken(format!("{id:?}: {contradiction}")));
