@@ -102,11 +102,11 @@ fn key_new_explains_missing_http() {
 }
 
 #[test]
-fn a_lost_answer_is_asked_for_again_but_never_at_the_price_of_a_second_access_key() {
+fn a_lost_answer_repeats_bucket_create_but_not_key_new() {
     let (user, node) = (User::new("lost-key"), Fake::start());
     node.order([Order::LoseAnswer]);
     run(&user, &node, &["bucket", "create", "cams"], 0);
-    assert_eq!(node.calls(), ["create_bucket", "create_bucket", "list_buckets"]);
+    node.assert_calls(&["create_bucket", "create_bucket", "list_buckets"]);
 
     node.order([Order::Obey, Order::LoseAnswer]);
     let (stdout, stderr) = run(&user, &node, &["key", "new", "camera"], 4);

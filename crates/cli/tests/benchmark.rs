@@ -43,9 +43,8 @@ fn measures_and_deletes_its_keys() {
         assert!(number("median_ms") > 0.0 && number("median_ms") <= number("p99_ms"), "{row}");
     }
 
-    let calls = |name| node.calls().into_iter().filter(|call| *call == name).count();
-    assert_eq!(rows[4]["requests"], calls("upload"));
-    assert_eq!(rows[5]["requests"], calls("download"));
+    node.assert_call_count("upload", rows[4]["requests"].as_u64().unwrap() as usize);
+    node.assert_call_count("download", rows[5]["requests"].as_u64().unwrap() as usize);
     assert_eq!(keys(&node), [OWN_KEY]);
 }
 
@@ -65,7 +64,7 @@ fn writes_nothing_without_known_free_space() {
     ] {
         let (_, stderr) = expect(user.shell(&node.addr, "rusty-kv benchmark"), 3);
         assert!(stderr.contains(why), "{stderr}");
-        assert_eq!(node.calls(), ["list_buckets"]);
+        node.assert_calls(&["list_buckets"]);
     }
 }
 
@@ -76,7 +75,7 @@ fn deletes_its_keys_after_an_error() {
     node.order([Order::Obey, Order::Obey, Order::Obey, Order::Obey]);
     node.order([Order::Answer(refusal(Outcome::Rejected, Reason::Permission, ""))]);
     expect(user.shell(&node.addr, "rusty-kv benchmark --time 1m"), 5);
-    assert_eq!(node.calls().iter().filter(|call| **call == "delete").count(), 2);
+    node.assert_call_count("delete", 2);
     assert_eq!(keys(&node), [OWN_KEY]);
 }
 

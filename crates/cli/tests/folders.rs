@@ -72,7 +72,7 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
     let (_, stderr) = run(&user, &node, &args, 0);
     assert!(stderr.contains("stored 0 files") && stderr.contains("4 unchanged"), "{stderr}");
     // The buckets are listed for their rules, and for the hint about the web page.
-    assert_eq!(take_calls(&node), ["list", "list_buckets", "list_buckets"]);
+    node.assert_attempts(&take_calls(&node), &["list", "list_buckets", "list_buckets"]);
 
     fs::write(user.home.join("a.jpg"), "A.jpg").unwrap();
     let (stdout, _) = run(&user, &node, &[&args[..], &["-o", "json"]].concat(), 0);
@@ -91,9 +91,9 @@ fn compares_values_without_hashes() {
     *node.state.clock.lock().unwrap() = None;
     create_files(&user, &["p/1", "p/2", "p/large"]);
     run(&user, &node, &["upload", "p", "--to", "x"], 0);
-    assert_eq!(take_calls(&node), ["list", "list_buckets", "set", "set", "upload"]);
+    node.assert_attempts(&take_calls(&node), &["list", "list_buckets", "set", "set", "upload"]);
     run(&user, &node, &["upload", "p", "--to", "x"], 0);
-    assert_eq!(take_calls(&node), ["get", "get", "list", "list_buckets"]);
+    node.assert_attempts(&take_calls(&node), &["get", "get", "list", "list_buckets"]);
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn everything_below_a_prefix_is_written_to_a_folder_and_only_there() {
     take_calls(&node);
     let (_, stderr) = run(&user, &node, &args, 7);
     assert!(stderr.contains("wrote 0 files") && stderr.contains("3 unchanged"), "{stderr}");
-    assert_eq!(take_calls(&node), ["list"]);
+    node.assert_attempts(&take_calls(&node), &["list"]);
 
     run(&user, &node, &["download", "nothing/", "new"], 1);
     assert!(!user.home.join("new").exists());
@@ -496,7 +496,7 @@ fn keys_are_copied_and_moved_inside_the_cluster() {
     node.order([Order::Obey, Order::Obey, Order::Obey, not_executed(Reason::Changed)]);
     take_calls(&node);
     run(&user, &node, &["move", "small", "end"], 0);
-    assert_eq!(take_calls(&node).iter().filter(|call| **call == "copy").count(), 2);
+    node.assert_call_count("copy", 2);
     assert_eq!(node.value(b"end").unwrap(), content("large"));
 }
 

@@ -87,7 +87,7 @@ fn depth_skips_over_folders() {
         node.insert(format!("cams/front/{number}").as_bytes(), b"");
     }
     assert_eq!(run_piped(&user, &node, "ls --depth 1", 0), "a\ncams/\ncams2/\n");
-    assert_eq!(*node.state.calls.lock().unwrap(), ["list"; 3]);
+    node.assert_calls(&["list"; 3]);
 
     // The listing skips to `cams/\xff`, and these keys sort after that.
     for number in 0..300 {

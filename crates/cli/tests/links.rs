@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::common::fake::{Fake, Order, not_executed};
+use crate::common::timing::{growing_timeouts, open_connections};
 
 const LONG: Duration = Duration::from_secs(60);
 /// A time limit that the tests outlast on purpose.
@@ -112,6 +113,12 @@ async fn an_idle_connection_sends_nothing() {
     let link = Link::fast(&node).await;
     let client = connect(&[&link.addr], LONG).await;
 
+    // On a busy machine, the client may have begun a second dial, whose bytes must not count.
+    sleep(Duration::from_millis(100)).await;
+    if link.connections() > 1 {
+        sleep(SHORT).await;
+    }
+
     let bytes_before = link.bytes.load(Ordering::Relaxed);
     sleep(Duration::from_secs(6)).await;
     assert!(link.bytes.load(Ordering::Relaxed) - bytes_before < 300, "at most a late ping");
@@ -142,7 +149,7 @@ async fn a_write_leaves_for_a_newer_leader_with_its_session() {
     };
     elect(&old, 1);
     let client = connect(&[&old.addr, &new.addr], 10 * LONG).await;
-    while client.survey(LONG).await.answers.len() < 2 {}
+    open_connections(&client, 2).await;
 
     // The old leader answers pings, so nothing else ends this attempt before the stall time.
     old.order([Order::HangAtEnd]);
@@ -151,7 +158,7 @@ async fn a_write_leaves_for_a_newer_leader_with_its_session() {
             sleep(Duration::from_millis(10)).await;
         }
         elect(&new, 2);
-        while client.survey(LONG).await.answers.len() < 2 {}
+        open_connections(&client, 2).await;
     };
     let upload = async { client.put(b"k", large(), None, &mut |_, _| {}).await.unwrap() };
     timeout(LONG, async { tokio::join!(upload, election) }).await.unwrap();
@@ -175,24 +182,33 @@ async fn only_the_calls_of_a_transfer_outlast_their_limit_while_bytes_move() {
 
 #[tokio::test]
 async fn a_stuck_upload_times_out_beside_downloads_that_move() {
-    let node = Fake::start();
-    node.insert(b"other", &[7; 1_000_000]);
-    let client = connect(&[&node.addr], SHORT).await;
-    node.order([Order::HangAtEnd]);
+    for time in growing_timeouts(SHORT) {
+        let node = Fake::start();
+        node.insert(b"other", &[7; 1_000_000]);
+        let client = connect(&[&node.addr], time).await;
+        let mut downloader = client.clone();
+        downloader.options = Options { timeout: LONG, stall: LONG, ..Options::default() };
+        node.order([Order::HangAtEnd]);
 
-    let downloads = async {
-        loop {
-            sleep(Duration::from_millis(100)).await;
-            if !node.stamps().is_empty() {
-                let mut sink = Sink::stream("nowhere", tokio::io::sink());
-                client.download(b"other", &mut sink, &mut |_, _| {}).await.unwrap();
+        let downloads = async {
+            loop {
+                sleep(Duration::from_millis(100)).await;
+                if !node.stamps().is_empty() {
+                    let mut sink = Sink::stream("nowhere", tokio::io::sink());
+                    downloader.download(b"other", &mut sink, &mut |_, _| {}).await.unwrap();
+                }
             }
+        };
+        let upload = async { client.put(b"k", large(), None, &mut |_, _| {}).await };
+        let error = tokio::select! {
+            result = timeout(time + LONG, upload) => result.unwrap().unwrap_err(),
+            never = downloads => never,
+        };
+
+        if node.calls().contains(&"download") {
+            assert_eq!(error.kind, Kind::Unknown);
+            break;
         }
-    };
-    let upload = async { client.put(b"k", large(), None, &mut |_, _| {}).await };
-    tokio::select! {
-        result = timeout(LONG, upload) => assert_eq!(result.unwrap().unwrap_err().kind, Kind::Unknown),
-        _ = downloads => {}
     }
 }
 

@@ -4,7 +4,9 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::time::Duration;
 
+use crate::common::timing::run_until_it_says;
 use crate::common::{User, expect, nowhere};
 use client::{Login, Logins};
 use proto::v1::{AdmitResponse, Certificate};
@@ -92,8 +94,8 @@ fn a_damaged_login_is_named_with_the_way_out_and_is_in_the_way_of_no_other() {
 fn a_token_may_come_on_stdin_alone_or_in_the_line_it_was_printed_in() {
     let user = User::new("token-stdin");
     let nowhere = nowhere();
-    let login = |input: &str| {
-        user.run_with_input(&["login", "-", "--timeout", "300ms", "--addr", &nowhere], input.as_bytes())
+    let login = |input: &str, timeout: &str| {
+        user.run_with_input(&["login", "-", "--timeout", timeout, "--addr", &nowhere], input.as_bytes())
     };
 
     let token = Token::make([7; 32]).unwrap().to_string();
@@ -103,15 +105,15 @@ fn a_token_may_come_on_stdin_alone_or_in_the_line_it_was_printed_in() {
         .into_iter()
         .chain(saved)
     {
-        let (_, stderr) = expect(login(&input), 3);
-        assert!(stderr.contains(&nowhere), "it was read, and nobody answers: {stderr}");
+        // An error that names the address shows that the token was read.
+        expect(run_until_it_says(&nowhere, Duration::from_millis(300), |timeout| login(&input, timeout)), 3);
     }
 
     let half = &token[..token.len() - 7];
     for (input, why) in
         [("", "no token came on stdin"), ("\n", "no token came on stdin"), (half, "copied in full")]
     {
-        let (_, stderr) = expect(login(input), 2);
+        let (_, stderr) = expect(login(input, "60s"), 2);
         assert!(stderr.contains(why), "{stderr}");
     }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::cluster::{NEW, PI2, PI3, follower_of, leader};
 use crate::common::fake::{Fake, Order, member, not_executed, refusal};
+use crate::common::timing::run_until_it_says;
 use crate::common::{User, expect, object, without_addr};
 use proto::v1::change_member_request::Change;
 use proto::v1::{
@@ -109,15 +110,15 @@ fn no_wait_reports_next_step() {
 }
 
 #[test]
-fn at_the_deadline_the_change_goes_on_without_us() {
+fn a_membership_change_continues_after_the_timeout() {
     let (user, leader) = (User::new("deadline"), leader());
     leader.state.polls_to_catch_up.store(1_000_000, Ordering::Relaxed);
-    let (_, stderr) =
-        expect(user.run(&["--addr", &leader.addr, "--timeout", "2s", "member", "add", "pi4"]), 3);
-    assert!(
-        stderr.contains("pi4 catches up (120 entries to go)") && stderr.contains("the change continues"),
-        "{stderr}"
-    );
+    let output = run_until_it_says("pi4 catches up (120 entries to go)", Duration::from_secs(2), |timeout| {
+        user.run(&["--addr", &leader.addr, "--timeout", timeout, "member", "add", "pi4"])
+    });
+
+    let (_, stderr) = expect(output, 3);
+    assert!(stderr.contains("the change continues"), "{stderr}");
     assert_eq!(changes(&leader).len(), 1);
 }
 
@@ -399,7 +400,7 @@ fn the_lead_is_handed_over_and_the_new_leader_is_waited_for() {
 }
 
 #[test]
-fn the_lead_goes_to_the_best_fit_also_if_the_answer_is_lost() {
+fn transfer_without_a_target_succeeds_even_if_its_answer_is_lost() {
     for orders in [vec![], vec![Order::LoseAnswer]] {
         let (user, leader) = (User::new("best"), leader());
         let follower = follower_of(&leader);
@@ -411,7 +412,7 @@ fn the_lead_goes_to_the_best_fit_also_if_the_answer_is_lost() {
             object(stdout),
             json!({"result": "done", "node_id": format!("{PI2:016x}"), "name": "pi2"})
         );
-        assert_eq!(leader.calls(), ["transfer_leader"]);
+        leader.assert_calls(&["transfer_leader"]);
     }
 }
 
@@ -419,26 +420,29 @@ fn the_lead_goes_to_the_best_fit_also_if_the_answer_is_lost() {
 fn transfer_times_out() {
     let (user, leader) = (User::new("keeps"), leader());
     let _follower = follower_of(&leader);
-    let args = ["--addr", &leader.addr, "--timeout", "2s", "leader", "transfer", "pi3"];
+    let transfer = |timeout: &str| {
+        user.run(&["--addr", &leader.addr, "--timeout", timeout, "leader", "transfer", "pi3"])
+    };
     leader.order((0..1_000).map(|_| not_executed(Reason::NotCaughtUp)));
 
     // If the deadline falls within an attempt rather than a pause, the outcome is rightly unknown.
-    let known = (0..5).map(|_| user.run(&args)).find(|output| output.status.code() != Some(4));
-    let (_, stderr) = expect(known.expect("one run ends in a pause"), 3);
-    assert!(stderr.contains("REASON_NOT_CAUGHT_UP") && stderr.contains("once it has caught up"), "{stderr}");
+    let output = run_until_it_says("once it has caught up", Duration::from_secs(1), transfer);
+    let (_, stderr) = expect(output, 3);
+    assert!(stderr.contains("REASON_NOT_CAUGHT_UP"), "{stderr}");
 
     edit_members(&leader, |members| members[2] = member(PI3, "pi3", MemberKind::Learner, ""));
-    let (_, stderr) = expect(user.run(&args), 5);
+    let (_, stderr) = expect(transfer("60s"), 5);
     assert!(stderr.contains("pi3 is a learner and cannot lead"), "{stderr}");
 }
 
 #[test]
-fn a_lead_given_away_to_nobody_is_missed() {
-    let (user, leader) = (User::new("nobody-leads"), leader());
-    let _follower = follower_of(&leader);
-    let (_, stderr) =
-        expect(user.run(&["--addr", &leader.addr, "--timeout", "2s", "leader", "transfer", "pi3"]), 3);
-    assert!(stderr.contains("no leader is elected"), "{stderr}");
+fn transfer_to_a_dead_voter_reports_that_no_leader_is_elected() {
+    let output = run_until_it_says("no leader is elected", Duration::from_secs(2), |timeout| {
+        let (user, leader) = (User::new("nobody-leads"), leader());
+        let _follower = follower_of(&leader);
+        user.run(&["--addr", &leader.addr, "--timeout", timeout, "leader", "transfer", "pi3"])
+    });
+    expect(output, 3);
 }
 
 #[test]

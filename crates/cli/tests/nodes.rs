@@ -2,9 +2,11 @@
 //! clusters.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crate::common::cluster::{NEW, PI3, another_cluster, follower_of, leader};
 use crate::common::fake::{Fake, member, not_executed};
+use crate::common::timing::run_until_it_says;
 use crate::common::{User, expect, object};
 use proto::v1::{LearnerIntent, Member, MemberKind, Reason, Role};
 use serde_json::{Value, json};
@@ -74,11 +76,11 @@ fn a_member_whose_address_only_the_leader_knows_is_asked_too() {
 }
 
 #[test]
-fn a_node_without_a_cluster_has_no_log_to_cut() {
+fn compact_needs_a_formed_cluster() {
     let (user, blank) = (User::new("blank"), Fake::start());
     blank.state.identity.lock().unwrap().cluster_id = Vec::new().into();
-    let (_, stderr) = expect(user.run(&["--addr", &blank.addr, "--timeout", "2s", "compact"]), 3);
-    assert!(stderr.contains("no cluster is formed"), "{stderr}");
+    let compact = |timeout: &str| user.run(&["--addr", &blank.addr, "--timeout", timeout, "compact"]);
+    expect(run_until_it_says("no cluster is formed", Duration::from_secs(2), compact), 3);
     assert_eq!(blank.calls(), [""; 0]);
 }
 

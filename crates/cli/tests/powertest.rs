@@ -6,6 +6,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use crate::common::fake::{Fake, Order};
+use crate::common::timing::growing_timeout_args;
 use crate::common::{User, expect, until};
 
 /// How many keys with small values `powertest run` writes.
@@ -97,24 +98,15 @@ fn a_writer_notices_a_loss_and_leaves_it_for_whoever_verifies() {
 #[test]
 fn unknown_outcome_is_not_a_loss() {
     let (user, node) = (User::new("powertest-unknown"), Fake::start());
-    let args = [
-        "powertest",
-        "run",
-        "--ledger",
-        "ledger",
-        "--timeout",
-        "300ms",
-        "--rate",
-        "400",
-        "--addr",
-        &node.addr,
-    ];
+    let args = ["powertest", "run", "--ledger", "ledger", "--rate", "400", "--addr", &node.addr];
+    let mut timeouts = growing_timeout_args(Duration::from_millis(300));
+    let mut start = || user.spawn(user.command(&args).args(["--timeout", &timeouts.next().unwrap()]));
 
-    let mut running = user.spawn(&mut user.command(&args));
+    let mut running = start();
     // On a busy machine, the short timeout may end the command while it starts, so start it again.
     until("it writes", || {
         if running.try_wait().unwrap().is_some() {
-            running = user.spawn(&mut user.command(&args));
+            running = start();
         }
         keys(&node).len() >= VALUES
     });

@@ -216,7 +216,7 @@ fn restore_stops_when_a_second_copy_is_refused() {
         &card.run("trash restore cams/", 5),
         &["the fake says", "(restored 70 files before)", "same command again"],
     );
-    assert_eq!(card.count_calls("restore"), 3);
+    card.node.assert_call_count("restore", 3);
 
     card.node.state.trashes.lock().unwrap().room = None;
     assert_says(&card.run("trash restore cams/", 0), &["restored 330 files"]);

@@ -53,7 +53,7 @@ fn a_reader_that_has_seen_enough_ends_it_quietly() {
 }
 
 #[test]
-fn what_was_asked_for_is_done_also_if_nobody_listens() {
+fn delete_finishes_although_stdout_has_no_reader() {
     let (user, node) = (User::new("deaf"), Fake::start());
     for key in [b"a", b"b", b"c"] {
         node.insert(key, b"v");
@@ -62,7 +62,8 @@ fn what_was_asked_for_is_done_also_if_nobody_listens() {
     // Descriptor 3 is a pipe whose reader has exited.
     let without_reader = "exec 3> >(true); wait $!; rusty-kv -o json delete a b c >&3";
     expect(user.shell(&node.addr, without_reader), 0);
-    assert_eq!(node.calls(), ["delete", "delete", "delete"]);
+    node.assert_calls(&["delete", "delete", "delete"]);
+    assert!(node.state.data.lock().unwrap().is_empty());
 }
 
 #[test]

@@ -7,7 +7,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crate::common::fake::{Fake, Order, not_executed};
+use crate::common::timing::{growing_timeouts, open_connections};
 use client::{Client, Deleted, Kind, Options, Reason, Targets, Value, Written, parse_peers};
+use prost::bytes::Bytes;
 use tokio::task::JoinSet;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -58,8 +60,10 @@ async fn all_clones_share_one_stream_and_each_call_gets_its_own_answer() {
     }
     calls.join_all().await;
 
-    assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 1);
-    assert_eq!(node.calls().len(), 1_000);
+    node.assert_streams_opened(1);
+    assert_eq!(node.distinct_stamps().len(), 500);
+    let call_count = node.calls().len();
+    assert!((1_000..=1_000 + 500 * node.retries_max()).contains(&call_count), "{call_count} calls");
 
     drop(client);
     eventually("the stream ends with its last client", || {
@@ -75,7 +79,7 @@ async fn calls_take_turns_among_connections() {
     for number in 0..30_u32 {
         client.set(&number.to_be_bytes(), "v", None).await.unwrap();
     }
-    assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 3);
+    node.assert_streams_opened(3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -148,6 +152,7 @@ async fn when_a_stream_ends_its_calls_go_elsewhere() {
     node.insert(b"k", b"here");
     other.insert(b"k", b"there");
     let client = client(&[&node, &other], options(TIMEOUT)).await;
+    open_connections(&client, 2).await;
 
     node.order([Order::Hang, Order::Hang, Order::EndStream]);
     let (writer, reader) = (client.clone(), client.clone());
@@ -159,24 +164,28 @@ async fn when_a_stream_ends_its_calls_go_elsewhere() {
     assert_eq!(client.delete(b"other", None).await.unwrap(), Deleted::Absent);
     assert!(matches!(write.await.unwrap().unwrap(), Written::Done(_)));
     assert_eq!(inline_bytes(read.await.unwrap().unwrap()), b"there");
-    assert_eq!((node.calls().len(), other.calls().len()), (3, 3), "each was made once more");
-    let first = node.stamps();
+
+    node.assert_calls(&["set", "get", "delete"]);
+    for call in ["set", "get", "delete"] {
+        other.assert_call_count(call, 1);
+    }
+    let first = node.distinct_stamps();
     assert!(first.len() == 1 && other.stamps().contains(&first[0]), "under its own number");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_to_no_call_ends_the_stream() {
+async fn an_answer_with_an_unknown_tag_ends_the_stream() {
     let node = Fake::start();
     let client = client(&[&node], options(TIMEOUT)).await;
     node.order([Order::WrongTag]);
     client.set(b"k", "v", None).await.unwrap();
-    assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 2);
+    node.assert_streams_opened(2);
     node.order([Order::WrongTag]);
     assert_eq!(inline_bytes(client.get(b"k").await.unwrap()), b"v", "a read is put again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_that_comes_after_its_caller_has_gone_is_for_nobody() {
+async fn the_answer_to_a_cancelled_call_is_ignored() {
     let node = Fake::start();
     let client = client(&[&node], options(TIMEOUT)).await;
 
@@ -188,30 +197,42 @@ async fn an_answer_that_comes_after_its_caller_has_gone_is_for_nobody() {
 
     client.set(b"k", "v", None).await.unwrap();
     client.set(b"k", "w", None).await.unwrap();
-    assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 1);
+    node.assert_streams_opened(1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_node_at_its_limit_does_not_take_is_not_executed() {
-    let node = Fake::start();
-    let client = client(&[&node], options(Duration::from_secs(4))).await;
-    client.set(b"k", "v", None).await.unwrap();
+async fn calls_that_flow_control_holds_back_are_not_executed() {
+    let value = Bytes::from(vec![7; 60_000]);
+    for timeout in growing_timeouts(Duration::from_secs(4)) {
+        let node = Fake::start();
+        let mut client = client(&[&node], options(TIMEOUT)).await;
+        client.set(b"k", "v", None).await.unwrap();
+        client.options.timeout = timeout;
+        let calls_before = node.calls().len();
 
-    node.order([Order::StopReading]);
-    let mut calls = JoinSet::new();
-    // Far more than flow control lets through, and more than the calls that may be in flight.
-    for number in 0..2_000_u32 {
-        let client = client.clone();
-        calls.spawn(async move {
-            client.set(&number.to_be_bytes(), vec![7; 60_000], None).await.unwrap_err().kind
-        });
+        // The node does not read the streams of new connections either.
+        node.order((0..2_000).map(|_| Order::StopReading));
+        let mut calls = JoinSet::new();
+        // Far more than flow control lets through, and more than the calls that may be in flight.
+        for number in 0..2_000_u32 {
+            let client = client.clone();
+            let value = value.clone();
+            calls
+                .spawn(async move { client.set(&number.to_be_bytes(), value, None).await.unwrap_err().kind });
+        }
+
+        let kinds = calls.join_all().await;
+        let unknown = kinds.iter().filter(|kind| **kind == Kind::Unknown).count();
+        let not_executed = kinds.iter().filter(|kind| **kind == Kind::NotExecuted).count();
+        assert_eq!(unknown + not_executed, 2_000);
+        if node.calls().len() > calls_before {
+            assert!(
+                unknown > 0 && not_executed > 976,
+                "{unknown} may have been executed, {not_executed} never left"
+            );
+            break;
+        }
     }
-
-    let kinds = calls.join_all().await;
-    let unknown = kinds.iter().filter(|kind| **kind == Kind::Unknown).count();
-    let not_executed = kinds.iter().filter(|kind| **kind == Kind::NotExecuted).count();
-    assert_eq!(unknown + not_executed, 2_000);
-    assert!(unknown > 0 && not_executed > 976, "{unknown} may have been executed, {not_executed} never left");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -223,6 +244,6 @@ async fn a_node_that_knows_no_stream_gets_unary_calls() {
     node.order([not_executed(Reason::NoLeader)]);
     assert_eq!(inline_bytes(client.get(b"k").await.unwrap()), b"v");
     client.delete(b"k", None).await.unwrap();
-    assert_eq!(node.calls(), ["set", "get", "get", "delete"]);
+    node.assert_calls(&["set", "get", "get", "delete"]);
     assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 0);
 }

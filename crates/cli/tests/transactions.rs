@@ -16,8 +16,8 @@ fn a_transaction_from_stdin_takes_effect_once_though_its_answer_was_lost() {
     let (stdout, stderr) = expect(user.run_with_input(&args, text), 0);
     assert!(stdout.is_empty() && stderr.starts_with("committed: 2 sets, 0 deletes; revision "), "{stderr}");
     assert_eq!((node.value(b"anna").unwrap(), node.value(b"b\xffn").unwrap()), (b"7".into(), b" 3".into()));
-    assert_eq!(node.calls(), ["transact", "transact"]);
-    assert_eq!(node.stamps()[0], node.stamps()[1], "both attempts are the same write");
+    node.assert_calls(&["transact", "transact"]);
+    assert_eq!(node.distinct_stamps().len(), 1, "all attempts are the same write");
 
     let args = [&args[..], &["-o", "json"]].concat();
     let (stdout, stderr) = expect(user.run_with_input(&args, text), 1);

@@ -108,14 +108,20 @@ fn a_file_is_stored_once_its_writer_has_closed_it() {
 }
 
 #[test]
-fn an_outage_is_waited_for() {
+fn watch_stores_its_files_after_an_outage() {
     let (user, node) = (User::new("watch-outage"), Fake::start());
     let child = watch(&user, &node, &["--timeout", "1s"]);
-    // Enough for two or three attempts, after each of which the pause is twice as long.
-    node.order((0..20).map(|_| not_executed(Reason::NoLeader)));
+    node.order((0..100_000).map(|_| not_executed(Reason::NoLeader)));
     for number in 0..20 {
         fs::write(user.home.join(format!("dir/{number}")), "v").unwrap();
     }
+
+    // The outage lasts until a request has timed out, and a later one is refused too.
+    child.wait_for("the files wait here");
+    let calls_before = node.calls().len();
+    until("it tries again", || node.calls().len() > calls_before);
+    node.cancel_orders();
+
     until("all files are stored", || node.state.data.lock().unwrap().len() == 20);
     stop(&user, &node, child);
 }

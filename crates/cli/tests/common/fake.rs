@@ -7,12 +7,12 @@
 //!
 //! This file has the services `Kv` and `Admin`. The others are in the `fake_*` modules.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use prost::Message;
 use proto::v1::admin_server::{Admin, AdminServer};
@@ -81,6 +81,7 @@ pub enum Order {
 pub struct Fake {
     pub addr: String,
     pub state: Arc<State>,
+    pub(super) started_at: Instant,
     /// Receives the notifications of orders such as `Order::Hang`.
     arrived: Receiver<()>,
     /// Runs the server; `None` once the node is killed.
@@ -232,12 +233,17 @@ impl Fake {
         runtime.spawn(server);
         drop(runtime_guard);
 
-        Fake { addr: addr.to_string(), state, arrived, runtime: Some(runtime) }
+        Fake { addr: addr.to_string(), state, started_at: Instant::now(), arrived, runtime: Some(runtime) }
     }
 
     /// Queues orders for the next recorded calls, one for each.
     pub fn order(&self, orders: impl IntoIterator<Item = Order>) {
         self.state.orders.lock().unwrap().extend(orders);
+    }
+
+    /// Drops the orders that no call has taken yet.
+    pub fn cancel_orders(&self) {
+        self.state.orders.lock().unwrap().clear();
     }
 
     /// Waits until an order such as `Order::Hang` notifies the test. Panics after a minute.
@@ -258,6 +264,12 @@ impl Fake {
     /// Returns each write's stamp as (session id, index at which the session was opened, serial number).
     pub fn stamps(&self) -> Vec<(u64, u64, u64)> {
         self.state.stamps.lock().unwrap().iter().map(|stamp| (stamp.id, stamp.opened, stamp.serial)).collect()
+    }
+
+    /// Like `stamps`, without the retries.
+    pub fn distinct_stamps(&self) -> Vec<(u64, u64, u64)> {
+        let mut earlier_stamps = BTreeSet::new();
+        self.stamps().into_iter().filter(|stamp| earlier_stamps.insert(*stamp)).collect()
     }
 
     pub fn value(&self, key: &[u8]) -> Option<Vec<u8>> {

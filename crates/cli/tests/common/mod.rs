@@ -9,6 +9,7 @@ mod fake_keys;
 mod fake_listing;
 mod fake_objects;
 mod fake_trash;
+pub mod timing;
 
 use std::io::Write;
 use std::path::PathBuf;

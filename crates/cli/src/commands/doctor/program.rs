@@ -80,14 +80,16 @@ mod tests {
 
     #[test]
     fn failing_programs_give_no_answer() {
-        assert_eq!(stdout_of("sh", &["-c", "echo yes"]).as_deref(), Some("yes"));
+        // On a busy machine, even a shell may exceed the time limit.
+        let answer_of = |script| (0..5).find_map(|_| stdout_of("sh", &["-c", script]));
+        assert_eq!(answer_of("echo yes").as_deref(), Some("yes"));
         assert_eq!(stdout_of("sh", &["-c", "echo no; exit 1"]), None);
         assert_eq!(stdout_of("no-such-program", &[]), None);
 
         let start = Instant::now();
         assert_eq!(stdout_of("sleep", &["60"]), None);
         assert_eq!(
-            stdout_of("sh", &["-c", "echo yes; sleep 60 &"]).as_deref(),
+            answer_of("echo yes; sleep 60 &").as_deref(),
             Some("yes"),
             "what it started is not waited for"
         );
