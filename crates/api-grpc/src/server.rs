@@ -187,10 +187,7 @@ mod tests {
         time::{Instant, sleep},
     };
     use tokio_stream::{StreamExt as _, wrappers::TcpListenerStream};
-    use tonic::{
-        Code,
-        transport::{Channel, Endpoint},
-    };
+    use tonic::{Code, transport::Endpoint};
     use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
     use super::*;
@@ -213,12 +210,18 @@ mod tests {
     }
 
     /// Sends a request, and repeats it if the connection ended just then: the error then says that the
-    /// request was not sent.
-    async fn assert_served(client: &mut HealthClient<Channel>) {
-        if let Err(crossed) = client.check(HealthCheckRequest::default()).await {
-            assert!(matches!(crossed.code(), Code::Cancelled | Code::Unavailable), "{crossed:?}");
-            client.check(HealthCheckRequest::default()).await.expect("a new connection replaces the old one");
+    /// request was not sent. The repetition may fail only if it was so slow that its connection grew old too.
+    async fn send<T>(max_age: Duration, mut request: impl AsyncFnMut() -> Result<T, tonic::Status>) -> T {
+        for attempt in 0..20 {
+            let sent_at = Instant::now();
+            let error = match request().await {
+                Ok(response) => return response,
+                Err(error) => error,
+            };
+            assert!(matches!(error.code(), Code::Cancelled | Code::Unavailable), "{error:?}");
+            assert!(attempt == 0 || sent_at.elapsed() >= max_age, "the new connection failed: {error:?}");
         }
+        panic!("no new connection replaces the old one");
     }
 
     #[tokio::test]
@@ -274,7 +277,8 @@ mod tests {
         let (address, connection_count) = spawn_server(age).await;
         let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
         let mut client = HealthClient::new(channel);
-        let mut watch = client.watch(HealthCheckRequest::default()).await.unwrap().into_inner();
+        let mut watch =
+            send(age, async || client.watch(HealthCheckRequest::default()).await).await.into_inner();
         assert!(watch.message().await.unwrap().is_some());
 
         let started_at = Instant::now();
@@ -284,7 +288,7 @@ mod tests {
                 "{} connections",
                 connection_count.available_permits()
             );
-            assert_served(&mut client).await;
+            send(age, async || client.check(HealthCheckRequest::default()).await).await;
             sleep(Duration::from_millis(5)).await;
         }
 

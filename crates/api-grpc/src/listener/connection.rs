@@ -293,9 +293,18 @@ mod tests {
         idle: Duration::from_millis(300),
     };
 
+    /// Returns the caller's end of a socket, and the node's, at which `bytes` have arrived. Reading them does
+    /// not yield to the runtime, so no timer can fire first.
+    async fn socket_with(bytes: &[u8]) -> (UnixStream, UnixStream) {
+        let (mut caller_end, node_end) = UnixStream::pair().unwrap();
+        caller_end.write_all(bytes).await.unwrap();
+        node_end.readable().await.unwrap();
+        (caller_end, node_end)
+    }
+
     /// Connects a caller and sends its preface. Returns the caller's end, and the node's.
     async fn connect(proven: ProvenIdentity) -> (UnixStream, Connection) {
-        let (mut caller_end, node_end) = UnixStream::pair().unwrap();
+        let (caller_end, node_end) = socket_with(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await;
         let mut connection = Connection::with_timeouts(
             Timeouts { preface: Duration::from_secs(60), ..SHORT },
             node_end,
@@ -303,7 +312,6 @@ mod tests {
             Vec::new(),
         );
 
-        caller_end.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
         connection.read_exact(&mut [0; PREFACE_BYTES]).await.unwrap();
         (caller_end, connection)
     }
@@ -328,13 +336,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_does_not_begin_in_time_is_gone() {
-        let (mut caller_end, node_end) = UnixStream::pair().unwrap();
+    async fn an_incomplete_preface_times_out() {
+        let (_caller_end, node_end) = socket_with(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r").await;
         let started_at = Instant::now();
         let mut connection =
             Connection::with_timeouts(SHORT, node_end, Caller { remote: None, proven: client() }, Vec::new());
 
-        caller_end.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r").await.unwrap();
         connection.read_exact(&mut [0; PREFACE_BYTES - 1]).await.unwrap();
         let outcome = connection.read(&mut [0; 8]).await.unwrap_err();
         assert_eq!(outcome.kind(), io::ErrorKind::TimedOut);
@@ -359,7 +366,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_client_without_a_stream_is_gone_after_a_while_and_one_with_a_stream_is_not() {
+    async fn a_client_is_disconnected_as_idle_only_without_a_stream() {
         let (mut caller_end, mut connection) = connect(client()).await;
         let stream = connection.activity.begin(1).unwrap();
         let still = timeout(SHORT.idle * 3, read_until_closed(&mut caller_end, &mut connection)).await;

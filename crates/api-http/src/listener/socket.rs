@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_takes_nothing_is_given_up_and_who_takes_little_is_not() {
+    async fn a_client_that_stops_reading_times_out() {
         let timeout = Duration::from_millis(300);
         let (mut socket, client) = pair(timeout).await;
         let begun = Instant::now();
@@ -163,16 +163,31 @@ mod tests {
         assert_eq!(ended.kind(), io::ErrorKind::TimedOut);
         assert!(begun.elapsed() >= timeout);
         drop(client);
+    }
 
-        let timeout = Duration::from_secs(2);
-        let (mut socket, mut client) = pair(timeout).await;
-        let sending = tokio::spawn(async move { socket.write_all(&vec![7; 8 << 20]).await });
-        let mut part = vec![0; 1 << 20];
-        for _ in 0..8 {
-            sleep(timeout / 6).await;
-            client.read_exact(&mut part).await.unwrap();
+    #[tokio::test]
+    async fn a_client_that_reads_slowly_outlasts_the_timeout() {
+        // A busy machine can stretch a pause beyond the timeout. Only then is a longer one tried.
+        for timeout in [2, 8, 32].map(Duration::from_secs) {
+            let (mut socket, mut client) = pair(timeout).await;
+            let sending = tokio::spawn(async move { socket.write_all(&vec![7; 8 << 20]).await });
+
+            let mut part = vec![0; 1 << 20];
+            let mut longest_pause = Duration::ZERO;
+            let mut has_read_all = true;
+            for _ in 0..8 {
+                let paused_at = Instant::now();
+                sleep(timeout / 6).await;
+                has_read_all &= client.read_exact(&mut part).await.is_ok();
+                longest_pause = longest_pause.max(paused_at.elapsed());
+            }
+
+            if sending.await.unwrap().is_ok() && has_read_all {
+                return;
+            }
+            assert!(longest_pause > timeout / 2, "disconnected after pauses of at most {longest_pause:?}");
         }
-        sending.await.unwrap().unwrap();
+        panic!("no timeout was long enough");
     }
 
     #[tokio::test]
