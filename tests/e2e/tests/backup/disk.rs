@@ -258,5 +258,11 @@ fn damage_is_noted_on_a_full_disk_and_repaired_in_the_space_of_one_file() {
         assert!(printed.contains("backup /run/usb/home --keep 3 --release 3`"), "{printed}");
         cluster.cli(&["backup", "/run/usb/home", "--keep", "3", "--release", "3"], 0);
         cluster.cli(&["backup", "--verify", "/run/usb/home"], 0);
+
+        // The policy is repaired even if nothing can be pruned, so that the new backup does not fit.
+        Noise::new(10, 5_000_000).store(&client, "photos/0").await;
+        shell("cd /run/usb; rm home/retention.json; ! cat /dev/urandom >>filler");
+        cluster.cli(&["backup", "/run/usb/home", "--keep", "3"], 7);
+        cluster.cli(&["backup", "--verify", "/run/usb/home"], 0);
     });
 }
