@@ -2,47 +2,32 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::Ordering},
+    sync::atomic::Ordering,
     time::Duration,
 };
 
-use dial::Channel;
-use proto::v1::{self as wire, raft_client::RaftClient};
 use raft::{Membership, NodeId};
 use replica::Input;
 use rules::health::is_far_behind;
 use storage::SpaceState;
-use tokio::{
-    task::JoinSet,
-    time::{Instant, timeout},
-};
 
 use super::{
+    host::{CapacityRequests, Host, Report, Reports},
     projection::{DiskProjection, MemberReport, project, reported_disk},
-    space::Disk,
+    space::MemberDisk,
 };
-use crate::{
-    Member, Node,
-    engine::EngineStatus,
-    peers::{PolledConnection, dial_services},
-};
+use crate::{Node, disk::Disk, engine::EngineStatus};
 
-const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs
 /// no space.
-const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+pub const REPORT_LIFETIME: Duration = Duration::from_secs(10);
 
-/// A member's report on its disk.
-pub type Report = wire::TellRoomResponse;
-
-/// The connections to other members, and their latest reports.
+/// The latest reports of the other members.
 #[derive(Default)]
 pub struct DiskReports {
-    connections: BTreeMap<NodeId, PolledConnection>,
-    reports: BTreeMap<NodeId, (Instant, Report)>,
-    /// The members that the next request asks to measure their capacity, each with whether all data fits on
-    /// its disk (see `Disk::fits_backlog`).
-    to_measure: BTreeMap<NodeId, Option<bool>>,
+    reports: Reports,
+    /// The requests to send with the next poll.
+    to_measure: CapacityRequests,
     /// The members in `to_measure` whose last clear verdict was that the data does not fit.
     too_small: BTreeSet<NodeId>,
 }
@@ -60,7 +45,7 @@ pub fn space_report(node: &Node) -> Report {
         (missing.bytes(), missing.unchecked().len())
     };
 
-    Report {
+    let report = Report {
         // Count frozen copies of the state as free space: evicting for one would only give it more to hold.
         spare_bytes: space.spare_bytes().saturating_add_unsigned(frozen_bytes),
         // With its cache, the cameras' board could look like one that other files have filled, and be
@@ -71,10 +56,6 @@ pub fn space_report(node: &Node) -> Report {
         lacks_snapshot: node.disk.is_short_for_snapshot.load(Ordering::Relaxed),
         reclaimed_index,
         uncollected_bytes,
-        overshoot_bytes: node.disk.overshoot_bytes.load(Ordering::Relaxed),
-        headroom_bytes: node.disk.headroom.cluster_bytes(),
-        protected_bytes: node.disk.protected_bytes.load(Ordering::Relaxed),
-        allowance_bytes: node.disk.allowance.left_bytes(),
         capacity_bytes: node.disk.capacity_bytes(),
         missing_bytes: Some(missing_bytes),
         // A single unchecked folder is normal: the scrub has one folder at a time checked again.
@@ -82,11 +63,24 @@ pub fn space_report(node: &Node) -> Report {
         cache_bytes,
         node_id: node.id.0,
         is_at_floor: space.state == SpaceState::Floor,
+        ..Report::default()
+    };
+    with_limits(report, &node.disk)
+}
+
+/// Completes a report with the limits that the retention task has published on `disk`.
+pub fn with_limits(report: Report, disk: &Disk) -> Report {
+    Report {
+        overshoot_bytes: disk.overshoot_bytes.load(Ordering::Relaxed),
+        headroom_bytes: disk.headroom.cluster_bytes(),
+        protected_bytes: disk.protected_bytes.load(Ordering::Relaxed),
+        allowance_bytes: disk.allowance.left_bytes(),
+        ..report
     }
 }
 
 /// Returns this node's disk as its report describes it.
-pub fn disk_of(node: &Node) -> Disk {
+pub fn disk_of(node: &Node) -> MemberDisk {
     reported_disk(&space_report(node))
 }
 
@@ -98,26 +92,26 @@ pub fn is_newcomer(membership: &Membership, id: NodeId) -> bool {
 impl DiskReports {
     /// Polls the voters and the newcomers for the leader. Returns the disks of those with a valid report, and
     /// the leader's own.
-    pub async fn poll_disks(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, Disk> {
-        let status = member.engine.status();
+    pub async fn poll_disks(&mut self, host: &mut impl Host) -> BTreeMap<NodeId, MemberDisk> {
+        let status = host.status();
         let membership = &status.membership;
         let is_polled =
-            |id: &NodeId| *id != node.id && (membership.is_voter(*id) || is_newcomer(membership, *id));
-        self.poll(node, member, membership.members().filter(is_polled).collect()).await;
+            |id: &NodeId| *id != status.id && (membership.is_voter(*id) || is_newcomer(membership, *id));
+        self.poll(host, membership.members().filter(is_polled).collect()).await;
 
         // The poll may have taken a second.
-        let status = member.engine.status();
+        let status = host.status();
         let mut reports: BTreeMap<NodeId, MemberReport> = self
             .reports
             .iter()
             .map(|(id, (_, space))| (*id, follower_report(&status, *id, *space)))
             .collect();
-        reports.insert(node.id, MemberReport::of_leader(space_report(node)));
+        reports.insert(status.id, MemberReport::of_leader(host.own_report()));
 
-        let low_mark_bytes = node.disk.space.borrow().low_mark_bytes;
-        let DiskProjection { mut disks, to_measure } = project(&reports, node.id, low_mark_bytes);
-        if to_measure.contains(&node.id) {
-            node.disk.request_capacity();
+        let low_mark_bytes = host.disk().space.borrow().low_mark_bytes;
+        let DiskProjection { mut disks, to_measure } = project(&reports, status.id, low_mark_bytes);
+        if to_measure.contains(&status.id) {
+            host.request_capacity();
         }
         self.to_measure =
             to_measure.into_iter().map(|id| (id, disks[&id].fits_backlog(low_mark_bytes))).collect();
@@ -125,12 +119,12 @@ impl DiskReports {
         let has_disk_come_to_fit = self.update_too_small();
         if has_disk_come_to_fit {
             // The checkpoint may date from when the data was too large for that disk.
-            member.engine.inbox().complete([Input::CheckpointUnusable]);
+            host.notify_replica(Input::CheckpointUnusable);
         }
 
         // Free extra space on this disk if the next snapshot transfer needs it.
-        let reserve_bytes = node.disk.transfers.reserve_bytes.load(Ordering::Relaxed);
-        let own_disk = disks.get_mut(&node.id).expect("every report has a disk");
+        let reserve_bytes = host.disk().transfers.reserve_bytes.load(Ordering::Relaxed);
+        let own_disk = disks.get_mut(&status.id).expect("every report has a disk");
         own_disk.spare_bytes = own_disk.spare_bytes.saturating_sub_unsigned(reserve_bytes);
         disks
     }
@@ -151,43 +145,18 @@ impl DiskReports {
     }
 
     /// Polls the leader. Returns `None` if this node leads, knows no leader, or has no valid report from it.
-    pub async fn poll_leader(&mut self, node: &Arc<Node>, member: &Member) -> Option<Report> {
-        let leader = member.engine.status().leader.filter(|leader| *leader != node.id)?;
-        self.poll(node, member, vec![leader]).await;
+    pub async fn poll_leader(&mut self, host: &mut impl Host) -> Option<Report> {
+        let status = host.status();
+        let leader = status.leader.filter(|leader| *leader != status.id)?;
+        self.poll(host, vec![leader]).await;
         self.reports.remove(&leader).map(|(_, report)| report)
     }
 
-    /// Asks the members in `ids` for their reports concurrently, and forgets all other members.
-    async fn poll(&mut self, node: &Arc<Node>, member: &Member, ids: Vec<NodeId>) {
-        let mut connections = std::mem::take(&mut self.connections);
-        let to_measure = std::mem::take(&mut self.to_measure);
-        let mut requests = JoinSet::new();
-        for id in ids.iter().copied() {
-            let node = node.clone();
-            let request = wire::TellRoomRequest {
-                cluster_id: member.cluster_id.to_vec().into(),
-                from: node.id.0,
-                wants_capacity: to_measure.contains_key(&id),
-                data_fits: to_measure.get(&id).copied().flatten(),
-            };
-            let mut connection = connections.remove(&id).unwrap_or_default();
-            requests.spawn(async move {
-                let dial = async move { dial_services(&node, id).await };
-                let response = connection.call(dial, |channel| request_report(channel, request.clone(), id));
-                let report = timeout(REPORT_TIMEOUT, response).await.ok().flatten();
-                (id, connection, report)
-            });
-        }
-
-        while let Some(response) = requests.join_next().await {
-            if let Ok((id, connection, report)) = response {
-                self.connections.insert(id, connection);
-                self.reports.extend(report.map(|report| (id, (Instant::now(), report))));
-            }
-        }
-
+    /// Asks the members in `ids` for their reports, and forgets all other members.
+    async fn poll(&mut self, host: &mut impl Host, ids: Vec<NodeId>) {
+        self.reports.extend(host.request_reports(&ids, std::mem::take(&mut self.to_measure)).await);
         self.reports
-            .retain(|id, (reported_at, _)| ids.contains(id) && reported_at.elapsed() < REPORT_LIFETIME);
+            .retain(|id, (reported_at, _)| ids.contains(id) && host.now() - *reported_at < REPORT_LIFETIME);
     }
 }
 
@@ -208,12 +177,4 @@ fn follower_report(status: &EngineStatus, id: NodeId, space: Report) -> MemberRe
         report.space.is_at_floor |= peer.is_at_floor;
     }
     report
-}
-
-/// Asks member `id` for its report; `None` if the call fails or another node answers.
-async fn request_report(channel: Channel, request: wire::TellRoomRequest, id: NodeId) -> Option<Report> {
-    let report = RaftClient::new(channel).tell_room(request).await.ok()?.into_inner();
-
-    // In an open cluster, a new card answers at the address of the voter that it replaces.
-    [0, id.0].contains(&report.node_id).then_some(report)
 }

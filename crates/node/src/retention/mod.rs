@@ -16,7 +16,7 @@
 //! # Modules
 //!
 //! Two tasks run on every member:
-//! - `task` enforces the rules, using the modules below;
+//! - `task` enforces the rules, using the modules below. It sees only a `host`, which `node_host` provides;
 //! - `clock_task` advances the `expiry_clock`, by which values, uploads and keys with a time to live expire.
 //!
 //! Which values to delete:
@@ -44,10 +44,12 @@ mod choice;
 mod clock_task;
 mod deletion;
 mod fit;
+mod host;
 #[cfg(test)]
 mod key_scenarios;
 mod limit;
 mod members;
+mod node_host;
 mod order;
 mod peak;
 mod planted;
@@ -73,8 +75,8 @@ use crate::Node;
 pub use clock_task::run_expiry_clock;
 pub use limit::SizeLimit;
 pub use members::{disk_of, space_report};
+pub use node_host::enforce_bucket_rules;
 pub(crate) use space::margin;
-pub use task::enforce_bucket_rules;
 
 /// Returns how much more of this disk the cache of thumbnails may take now.
 pub fn cache_growth_bytes(node: &Node) -> u64 {

@@ -252,6 +252,15 @@ mod tests {
     }
 
     #[test]
+    fn an_adopted_limit_exceeds_the_buckets_only_by_its_overshoot() {
+        let peak = &mut Peak::default();
+        for (overshoot_bytes, expected) in [(100, 500), (0, 400)] {
+            peak.adopt_limit(500, overshoot_bytes);
+            assert_eq!(limit_after(peak, 400, 600, None), expected);
+        }
+    }
+
+    #[test]
     fn overwrites_do_not_lower_the_peak() {
         let peak = &mut Peak::resumed(PEAK);
         for round in 0..1_000 {

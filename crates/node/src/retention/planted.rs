@@ -40,6 +40,14 @@ pub enum Bug {
     FetchingVoterCounts,
     /// Pictures are evicted again for a voter that has yet to reclaim the deletions that it missed.
     MissedDeletionsForgotten,
+    /// A new leader ignores the higher peak of another member.
+    LeaderAdoptsNoPeak,
+    /// A follower ignores the leader's peak.
+    FollowerAdoptsNoPeak,
+    /// Pictures are evicted ahead for short-lived versions that were just purged.
+    TargetNotLowered,
+    /// The chooser stays past the trash entries that a failed write did not purge.
+    ChooserKeptAfterFailure,
 }
 
 #[cfg(test)]

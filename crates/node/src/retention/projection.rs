@@ -13,7 +13,7 @@ use storage::Reserve;
 use super::{
     fit::DiskRole,
     planted::{Bug, is_planted},
-    space::{Backlog, Disk, margin, working_bytes},
+    space::{Backlog, MemberDisk, margin, working_bytes},
 };
 
 /// A member's report on its disk, together with the leader's knowledge of that member.
@@ -32,7 +32,7 @@ pub struct MemberReport {
 
 #[derive(Debug)]
 pub struct DiskProjection {
-    pub disks: BTreeMap<NodeId, Disk>,
+    pub disks: BTreeMap<NodeId, MemberDisk>,
     /// The members whose capacity is needed.
     pub to_measure: BTreeSet<NodeId>,
 }
@@ -103,7 +103,7 @@ pub fn project(
             role == DiskRole::Voter && report.needs_snapshot && !is_planted(Bug::FetchingVoterCounts);
         disks.insert(
             *id,
-            Disk { id: Some(*id), role, awaits_snapshot, backlog, ..reported_disk(&report.space) },
+            MemberDisk { id: Some(*id), role, awaits_snapshot, backlog, ..reported_disk(&report.space) },
         );
     }
 
@@ -126,23 +126,23 @@ fn choose_reference(reports: &BTreeMap<NodeId, MemberReport>, leader: NodeId, lo
 }
 
 /// Converts a report into a disk, with the defaults for its id, role and backlog.
-pub fn reported_disk(report: &TellRoomResponse) -> Disk {
-    Disk {
+pub fn reported_disk(report: &TellRoomResponse) -> MemberDisk {
+    MemberDisk {
         spare_bytes: report.spare_bytes,
         used_bytes: report.used_bytes,
         total_bytes: report.disk_bytes,
         reclaimed_index: report.reclaimed_index,
         uncollected_bytes: report.uncollected_bytes,
-        ..Disk::default()
+        ..MemberDisk::default()
     }
 }
 
 /// Predicts the disk of `report` with all files. Returns `None` until both members have measured their
 /// capacity.
-fn complete_disk(report: &TellRoomResponse, reference: &TellRoomResponse) -> Option<Disk> {
+fn complete_disk(report: &TellRoomResponse, reference: &TellRoomResponse) -> Option<MemberDisk> {
     let larger_by = capacity_for_data(report)?.saturating_sub(capacity_for_data(reference)?);
     let spare_bytes = reference.spare_bytes.saturating_add(larger_by);
-    Some(Disk {
+    Some(MemberDisk {
         spare_bytes,
         used_bytes: report.used_bytes.saturating_add_signed(report.spare_bytes.saturating_sub(spare_bytes)),
         total_bytes: report.disk_bytes,

@@ -1,14 +1,18 @@
 //! Checks rules 20 and 22 of `docs/safety.md` under seeded random histories: a camera, files that are too
 //! large, an album that grows and shrinks, other files that fill the disks, slow disks, users who delete,
-//! copy and move pictures, and restarts. The state, the choice, the peak, the eviction target and the
-//! allowance are the real ones.
+//! copy and move pictures, restarts, new leaders, replaced boards and failed writes. Each board runs the real
+//! retention task (`cluster`).
 //!
 //! This module checks that each deletion has a reason, `history` that enough stays, `unequal` which disks
-//! count, and `stalling` the cost of a voter that applies no entries.
+//! count, and `stalling` the cost of a voter that applies no entries. `rare` has the histories that are too
+//! unlikely to arise at random.
 
+mod cluster;
 mod history;
-mod leader;
+mod random;
+mod rare;
 mod stalling;
+mod stores;
 mod unequal;
 
 use std::{
@@ -20,12 +24,15 @@ use replica::{
     Condition, Key, LEVEL, Metadata, Operation, Value, WallTime,
     state::{self, BucketChange, BucketRules, WhenFull},
 };
-use tokio::time::Instant;
 
-use self::leader::{Leader, Random};
+use self::{
+    cluster::{Cluster, WriteOutcome, voter},
+    random::Random,
+    stores::{RealStore, Store},
+};
 use super::{
+    host::Report,
     planted::{Bug, PLANTED},
-    space::{Disk, EvictionTarget},
 };
 
 const SEEDS: u64 = 60;
@@ -73,9 +80,20 @@ struct Counts {
     evictions_at_limit: u64,
     album_refusals: u64,
     moves: u64,
+    failed_writes: u64,
 }
 
-/// The leader, and an independent model of the files and disks against which its deletions are checked.
+/// A deletion that the leader has made.
+struct Deletion {
+    index: u64,
+    files: usize,
+    /// Whether it has deleted the oldest pictures.
+    took_oldest: bool,
+    /// The leader's limit when it chose them.
+    limit_bytes: u64,
+}
+
+/// The cluster, and an independent model of the files and disks against which its deletions are checked.
 struct World {
     random: Random,
     /// The maximum size of the bucket `cams`, if it has one.
@@ -98,18 +116,19 @@ struct World {
     /// The most that the bucket has held at any check, less what users deleted or copied.
     most_held_bytes: u64,
     last_picture_s: u64,
-    leader: Leader,
+    cluster: Cluster<RealStore>,
     counts: Counts,
 }
 
 impl World {
     fn new(seed: u64) -> World {
+        let boards = if seed.is_multiple_of(2) { 1 } else { 3 };
         let mut world = World {
             random: Random::new(seed),
             max_bytes: seed.is_multiple_of(3).then_some(256_000 + seed * 5_000),
             has_album: seed % 5 >= 2,
             has_other_files: seed % 5 <= 2,
-            other_bytes: vec![0; if seed.is_multiple_of(2) { 1 } else { 3 }],
+            other_bytes: vec![0; boards],
             pictures: VecDeque::new(),
             album: Vec::new(),
             references: BTreeMap::new(),
@@ -118,19 +137,15 @@ impl World {
             reclaimed_index: 0,
             most_held_bytes: 0,
             last_picture_s: 0,
-            leader: Leader::new(LOW_MARK_BYTES),
+            cluster: Cluster::new(RealStore::at_level(LEVEL), boards, LOW_MARK_BYTES),
             counts: Counts::default(),
         };
 
-        let name = String::from("cams");
         let at = WallTime::default();
         let rules =
             BucketRules { max_bytes: world.max_bytes, when_full: WhenFull::DeleteOldest, keep_s: None };
-        world.leader.apply(Operation::Level(LEVEL));
-        world.leader.apply(Operation::Bucket(BucketChange::Make { name: "album".into(), at }));
-        world.leader.apply(Operation::Bucket(BucketChange::Make { name: name.clone(), at }));
-        world.leader.apply(Operation::Bucket(BucketChange::SetRules { name: name.clone(), rules, now: at }));
-        world.leader.apply(Operation::Bucket(BucketChange::ListOlder { name }));
+        world.cluster.store.write(BucketChange::Make { name: "album".into(), at });
+        world.cluster.store.create_bucket("cams", rules, false);
         world
     }
 
@@ -160,18 +175,18 @@ impl World {
         self.garbage.iter().map(|(_, bytes, _)| bytes).sum()
     }
 
-    fn disks(&self) -> Vec<Disk> {
+    fn disks(&self) -> Vec<Report> {
         let own = (self.blob_bytes + self.garbage_bytes()) as i64;
-        let disk = |other_bytes: &i64| Disk {
+        let disk = |other_bytes: &i64| Report {
             spare_bytes: DISK_BYTES - own - other_bytes,
             used_bytes: (own + other_bytes) as u64,
             reclaimed_index: self.reclaimed_index,
-            ..Disk::default()
+            ..Report::default()
         };
         self.other_bytes.iter().map(disk).collect()
     }
 
-    fn has_quorum(&self, counts: impl Fn(&Disk) -> bool) -> bool {
+    fn has_quorum(&self, counts: impl Fn(&Report) -> bool) -> bool {
         self.disks().iter().filter(|disk| counts(disk)).count() > self.other_bytes.len() / 2
     }
 
@@ -182,7 +197,7 @@ impl World {
     }
 
     /// Stores a new file if the disks and the leader accept it.
-    fn store(&mut self, bucket: &str, size: u64, now: Instant) -> Option<File> {
+    fn store(&mut self, bucket: &str, size: u64) -> Option<File> {
         let key = self.new_key(bucket);
         let blob = self.below(u64::MAX);
         let value = Value::Blob { hash: *blake3::hash(&blob.to_le_bytes()).as_bytes(), size };
@@ -193,34 +208,36 @@ impl World {
         if !self.has_quorum(|disk| disk.spare_bytes >= size as i64) {
             return None;
         }
-        if !self.leader.memory.allowance.admits(&store, now.into_std()) {
+        if !self.cluster.leader().disk.allowance.admits(&store, self.cluster.now.into_std()) {
             self.counts.album_refusals += 1;
             return None;
         }
 
-        let (revision, is_stored) = self.leader.apply(store);
+        let (revision, is_stored) = self.cluster.store.apply(store);
         if !is_stored {
             return None;
         }
         self.references.insert(blob, 1);
         self.blob_bytes += size;
+        self.cluster.added_blob_bytes += size;
         Some(File { key, revision, blob, size })
     }
 
     fn delete(&mut self, file: File, second: u64) {
         let freed = self.release(&file);
-        let (index, _) = self.leader.apply(Operation::Delete { key: file.key, condition: Condition::Always });
+        let (index, _) =
+            self.cluster.store.apply(Operation::Delete { key: file.key, condition: Condition::Always });
         self.add_garbage(index, freed, second);
     }
 
     /// Lets the camera upload a picture, or rarely a file of about the bucket's maximum size.
-    fn camera_sends(&mut self, second: u64, now: Instant) -> Result<(), Violation> {
+    fn camera_sends(&mut self, second: u64) -> Result<(), Violation> {
         let size = match (self.below(100), self.max_bytes) {
             (0, Some(max)) if !self.has_album => max - 5 + self.below(10),
             _ => PICTURE_BYTES.0 + self.below(PICTURE_BYTES.1 - PICTURE_BYTES.0),
         };
 
-        if let Some(file) = self.store("cams", size, now) {
+        if let Some(file) = self.store("cams", size) {
             if self.max_bytes.is_some_and(|max| size > max) {
                 return Err(Violation::OversizedStored);
             }
@@ -233,11 +250,11 @@ impl World {
     }
 
     /// Uploads files to the album. Now and then, also deletes some, or copies all pictures there.
-    fn album_changes(&mut self, second: u64, now: Instant) {
+    fn album_changes(&mut self, second: u64) {
         let uploads = if self.below(4) == 0 { 50 } else { 1 };
         for _ in 0..uploads {
             let size = PICTURE_BYTES.0 + self.below(PICTURE_BYTES.1);
-            let Some(file) = self.store("album", size, now) else { break };
+            let Some(file) = self.store("album", size) else { break };
             self.album.push(file);
         }
 
@@ -253,14 +270,19 @@ impl World {
                 for file in self.pictures.clone() {
                     let from = file.key.clone();
                     let key = self.new_key("album");
-                    let allowance = &self.leader.memory.allowance;
-                    if allowance.admits_copy(from.as_bytes(), key.as_bytes(), file.size, true, now.into_std())
-                    {
+                    let allowance = &self.cluster.leader().disk.allowance;
+                    if allowance.admits_copy(
+                        from.as_bytes(),
+                        key.as_bytes(),
+                        file.size,
+                        true,
+                        self.cluster.now.into_std(),
+                    ) {
                         *self.references.entry(file.blob).or_default() += 1;
                         self.album.push(File { key: key.clone(), ..file });
                         let condition = Condition::Always;
                         let metadata = Metadata::default();
-                        self.leader.apply(Operation::Copy {
+                        self.cluster.store.apply(Operation::Copy {
                             from,
                             revision: file.revision,
                             key,
@@ -276,7 +298,7 @@ impl World {
     }
 
     /// Lets the other files grow, and reclaims the garbage that is due. Now and then, also removes the other
-    /// files, restarts the leader, or deletes or moves pictures.
+    /// files, deletes or moves pictures, or disturbs the cluster.
     fn random_event(&mut self, second: u64) {
         // Another program's log grows on each disk in the second half of the run, now and then much faster.
         for disk in 0..self.other_bytes.len() {
@@ -287,7 +309,7 @@ impl World {
 
         match self.below(100) {
             0 => self.other_bytes.fill(0),
-            1..=4 => self.leader.restart(),
+            1..=4 => self.cluster.restart_all(),
             5 => {
                 let deletions = if self.below(4) == 0 { self.pictures.len() * 9 / 10 } else { 1 };
                 for _ in 0..deletions {
@@ -303,7 +325,7 @@ impl World {
                 let File { key: from, revision, .. } = self.pictures[at].clone();
                 let condition = Condition::Always;
                 let metadata = Metadata::default();
-                let (revision, is_moved) = self.leader.apply(Operation::Move {
+                let (revision, is_moved) = self.cluster.store.apply(Operation::Move {
                     from,
                     revision,
                     key: key.clone(),
@@ -314,6 +336,14 @@ impl World {
                 self.pictures[at].key = key;
                 self.pictures[at].revision = revision;
             }
+            event @ 16..=21 if self.other_bytes.len() > 1 => {
+                self.cluster.leader_index = event as usize % self.other_bytes.len();
+                if event > 18 {
+                    self.cluster.replace(self.cluster.leader_index);
+                }
+            }
+            22..=24 => self.cluster.next_write = WriteOutcome::Refused,
+            25..=27 => self.cluster.next_write = WriteOutcome::Unconfirmed,
             _ => {}
         }
 
@@ -322,38 +352,46 @@ impl World {
         }
     }
 
-    /// Runs one pass of the leader, and checks each deletion against the true state of the model.
-    fn run_pass(&mut self, second: u64, now: Instant) -> Result<(), Violation> {
+    /// Runs one pass on each board, and checks each deletion against the true state of the model.
+    fn run_pass(&mut self, second: u64) -> Result<(), Violation> {
         self.most_held_bytes =
             self.most_held_bytes.min(self.max_bytes.unwrap_or(u64::MAX)).max(self.held_bytes());
-        let disks = self.disks();
-        let mut target = self.leader.plan(&disks, 12_500, now);
+
+        let members = Vec::from_iter(self.disks().into_iter().map(voter));
+        let mut pictures = self.pictures.iter();
+        let mut deletions = Vec::new();
+        let pass = self.cluster.run_pass(Duration::from_secs(1), &members, |store, choice, limit_bytes| {
+            let is_gone = |file: &File| state::head(&store.state, file.key.as_bytes()).unwrap().is_none();
+            let took_oldest = pictures.by_ref().take(choice.values).all(is_gone);
+            deletions.push(Deletion {
+                index: store.applied(),
+                files: choice.values,
+                took_oldest,
+                limit_bytes,
+            });
+        });
+        self.counts.failed_writes += u64::from(pass.has_failed);
 
         let largest_file_bytes = self.max_bytes.unwrap_or(PICTURE_BYTES.1);
-        if self.leader.memory.peak.persistent_limit_bytes() > self.held_bytes() + largest_file_bytes {
+        if pass.limit_bytes > self.held_bytes() + largest_file_bytes {
             return Err(Violation::ReservedInVain);
         }
 
-        while self.evict(&mut target, second, now)? {}
-        Ok(())
+        deletions.into_iter().try_for_each(|deletion| self.check_deletion(deletion, second))
     }
 
-    /// Applies and checks the leader's next deletion. Returns false if there is none.
-    fn evict(&mut self, target: &mut EvictionTarget, second: u64, now: Instant) -> Result<bool, Violation> {
+    /// Applies a deletion to the model, and checks it.
+    fn check_deletion(&mut self, deletion: Deletion, second: u64) -> Result<(), Violation> {
         let held_bytes = self.held_bytes();
         let bucket_bytes: u64 = self.pictures.iter().map(|file| file.size).sum();
-        let Some(choice) = self.leader.delete_next(target, now) else { return Ok(false) };
-        let protected = self.leader.memory.peak.persistent_limit_bytes();
+        let protected = deletion.limit_bytes;
         let freed_at_most = (held_bytes + self.garbage_bytes()) as i64;
         let can_help = self.has_quorum(|disk| disk.spare_bytes + freed_at_most > 0);
 
-        let evicted_files: Vec<File> = self.pictures.drain(..choice.values).collect();
+        let evicted_files: Vec<File> = self.pictures.drain(..deletion.files).collect();
         let freed = evicted_files.iter().map(|file| self.release(file)).sum();
-        self.add_garbage(self.leader.applied(), freed, second);
-        if evicted_files
-            .iter()
-            .any(|file| state::head(&self.leader.state, file.key.as_bytes()).unwrap().is_some())
-        {
+        self.add_garbage(deletion.index, freed, second);
+        if !deletion.took_oldest {
             return Err(Violation::NotTheOldest);
         } else if self.pictures.is_empty() {
             return Err(Violation::NewestGone);
@@ -364,7 +402,7 @@ impl World {
         if self.max_bytes.is_some_and(|max| bucket_bytes > max) {
             // This deletion was for the bucket's size, which the limit does not restrict.
             self.most_held_bytes = self.most_held_bytes.min(2 * self.held_bytes());
-            return Ok(true);
+            return Ok(());
         } else if !can_help {
             return Err(Violation::InVain);
         } else if held_with_last <= protected {
@@ -374,21 +412,19 @@ impl World {
         self.counts.evicted_bytes += freed;
         self.counts.evictions_at_limit += u64::from(self.held_bytes() < protected + PICTURE_BYTES.1);
         // The saved peak may be a sixteenth behind.
-        if held_with_last < self.most_held_bytes * 7 / 16 { Err(Violation::BelowHalf) } else { Ok(true) }
+        if held_with_last < self.most_held_bytes * 7 / 16 { Err(Violation::BelowHalf) } else { Ok(()) }
     }
 }
 
 fn run(seed: u64) -> Result<Counts, Violation> {
     let mut world = World::new(seed);
-    let start = Instant::now();
     for second in 0..SECONDS {
-        let now = start + Duration::from_secs(second);
-        world.camera_sends(second, now)?;
+        world.camera_sends(second)?;
         if world.has_album && second > SECONDS / 4 {
-            world.album_changes(second, now);
+            world.album_changes(second);
         }
         world.random_event(second);
-        world.run_pass(second, now)?;
+        world.run_pass(second)?;
     }
     Ok(world.counts)
 }
@@ -402,6 +438,7 @@ fn cameras_go_on_and_deletions_have_a_reason() {
     assert!(mean(|run| run.evicted_bytes) > DISK_BYTES as u64, "the disks are filled several times over");
     let means = [mean(|run| run.evictions_at_limit), mean(|run| run.album_refusals), mean(|run| run.moves)];
     assert!(means.iter().all(|times| *times >= 10), "{means:?} events of each kind prove little");
+    assert!(mean(|run| run.failed_writes) >= 5, "too few writes have failed");
 }
 
 #[test]
@@ -412,6 +449,7 @@ fn planted_bugs_are_found() {
         (Bug::PeakFollowsDeletions, Violation::BelowHalf),
         (Bug::OvershootForgotten, Violation::BelowHalf),
         (Bug::PeakNotSaved, Violation::BelowHalf),
+        (Bug::LeaderAdoptsNoPeak, Violation::BelowHalf),
         (Bug::ProtectsMoreThanHeld, Violation::ReservedInVain),
         (Bug::NoWorkingSpace, Violation::CameraStopped),
         (Bug::EvictsProtected, Violation::MoreThanAccepted),

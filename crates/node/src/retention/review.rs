@@ -12,7 +12,7 @@ use replica::state::Bucket;
 use super::{
     fit::{CandidateDisk, DiskFit, DiskRole, Occupancy},
     remedy,
-    space::{Disk, EvictionPlanner, Load, working_bytes},
+    space::{EvictionPlanner, Load, MemberDisk, working_bytes},
 };
 use crate::disk::{DiskReview, StalledVoter, UnfitDisk};
 
@@ -31,7 +31,7 @@ pub struct ClassifiedDisk {
 /// Returns each disk with the planner's verdict on it.
 pub fn classified(
     planner: &EvictionPlanner,
-    disks: &BTreeMap<NodeId, Disk>,
+    disks: &BTreeMap<NodeId, MemberDisk>,
     load: Load,
 ) -> Vec<ClassifiedDisk> {
     let fits = planner.classify(&Vec::from_iter(disks.values().cloned()), load).fits;

@@ -70,7 +70,7 @@ const MISSED_COLLECT_PERIOD: Duration = Duration::from_secs(30);
 
 /// A member's disk, as reported or as projected with all files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Disk {
+pub struct MemberDisk {
     /// The member that the disk belongs to; `None` for a projection.
     pub id: Option<NodeId>,
     /// Free space above the low mark; negative below it.
@@ -96,7 +96,7 @@ pub enum Backlog {
     /// Many files may be missing, and the measurement is not available yet.
     Unmeasured,
     /// The disk as it will be with all files.
-    Measured(Box<Disk>),
+    Measured(Box<MemberDisk>),
 }
 
 impl Default for Backlog {
@@ -202,10 +202,10 @@ impl Load {
     }
 }
 
-impl Disk {
+impl MemberDisk {
     /// Returns the disk to plan for. A voter gets space as it fills up, so that is its current disk. A
     /// learner's snapshot has to fit beforehand, so that is its disk with all files.
-    fn for_eviction(&self) -> &Disk {
+    fn for_eviction(&self) -> &MemberDisk {
         match &self.backlog {
             Backlog::Measured(complete) if self.role == DiskRole::Learner => complete,
             _ => self,
@@ -296,14 +296,14 @@ impl EvictionPlanner {
     }
 
     /// Decides which of these disks count, that is, for which files may be evicted.
-    pub fn classify(&self, disks: &[Disk], load: Load) -> Classification {
+    pub fn classify(&self, disks: &[MemberDisk], load: Load) -> Classification {
         let candidates: Vec<CandidateDisk> = disks.iter().map(|disk| self.candidate(disk, load)).collect();
         fit::classify(&candidates, load.spare_minimum(), load.quorum)
     }
 
     /// Describes a disk for `fit`, with the space of recent deletions counted as free.
-    pub fn candidate(&self, disk: &Disk, load: Load) -> CandidateDisk {
-        let occupancy = |disk: &Disk| Occupancy {
+    pub fn candidate(&self, disk: &MemberDisk, load: Load) -> CandidateDisk {
+        let occupancy = |disk: &MemberDisk| Occupancy {
             spare_bytes: self.projected_spare(disk, load),
             used_bytes: disk.used_bytes,
         };
@@ -333,7 +333,7 @@ impl EvictionPlanner {
     ///
     /// `disks` are those of the running members that vote or are to become voters. `collect` is the index of
     /// the newest `collect` entry in the log.
-    pub fn plan(&mut self, disks: &[Disk], load: Load, collect: Index, now: Instant) -> EvictionTarget {
+    pub fn plan(&mut self, disks: &[MemberDisk], load: Load, collect: Index, now: Instant) -> EvictionTarget {
         for disk in disks {
             if let Some(id) = disk.id {
                 self.reclaims.record_report(id, disk.is_paused(), disk.reclaimed_index);
@@ -343,7 +343,7 @@ impl EvictionPlanner {
         let deletable_bytes = load.deletable_bytes();
         let Classification { fits, has_quorum } = self.classify(disks, load);
         let counted = disks.iter().zip(&fits).filter(|(_, fit)| **fit == DiskFit::Counts);
-        let counted: Vec<&Disk> = counted.map(|(disk, _)| disk.for_eviction()).collect();
+        let counted: Vec<&MemberDisk> = counted.map(|(disk, _)| disk.for_eviction()).collect();
         if !has_quorum || counted.is_empty() {
             // Evicting would not help, so only report the space that is left.
             let voters = disks.iter().filter(|disk| disk.role == DiskRole::Voter);
@@ -397,10 +397,11 @@ impl EvictionPlanner {
     ///
     /// Other buckets must not outgrow a voter that falls behind their uploads. Otherwise the pictures that
     /// were evicted for it until then would be lost for nothing.
-    fn spare_for_others(&self, disks: &[Disk], fits: &[DiskFit], load: Load) -> i64 {
+    fn spare_for_others(&self, disks: &[MemberDisk], fits: &[DiskFit], load: Load) -> i64 {
         let voters = disks.iter().zip(fits).filter(|(disk, _)| disk.role == DiskRole::Voter);
-        let will_count =
-            |disk: &Disk, fit| fit == DiskFit::Counts || (fit == DiskFit::Waiting && disk.awaits_snapshot);
+        let will_count = |disk: &MemberDisk, fit| {
+            fit == DiskFit::Counts || (fit == DiskFit::Waiting && disk.awaits_snapshot)
+        };
         let lagging = voters.filter_map(|(disk, fit)| match &disk.backlog {
             Backlog::Unmeasured => Some(disk),
             Backlog::Measured(complete) if will_count(disk, *fit) => Some(&**complete),
@@ -434,7 +435,7 @@ impl EvictionPlanner {
     }
 
     /// Returns the spare space of a disk once it has reclaimed the deleted data.
-    fn projected_spare(&self, disk: &Disk, load: Load) -> i64 {
+    fn projected_spare(&self, disk: &MemberDisk, load: Load) -> i64 {
         match self.bytes_with_missed(disk) {
             Some(bytes) => disk.spare_after_reclaiming(bytes, load),
             None => self.spare_after_pending(disk, load),
@@ -442,12 +443,12 @@ impl EvictionPlanner {
     }
 
     /// Like [`Self::projected_spare`], but without the deletions that only this disk has missed.
-    fn spare_after_pending(&self, disk: &Disk, load: Load) -> i64 {
+    fn spare_after_pending(&self, disk: &MemberDisk, load: Load) -> i64 {
         disk.spare_after_reclaiming(self.reclaims.pending_bytes_after(disk.reclaimed_index), load)
     }
 
     /// Returns the bytes that a voter has yet to reclaim after it has resumed. `None` for any other disk.
-    fn bytes_with_missed(&self, disk: &Disk) -> Option<u64> {
+    fn bytes_with_missed(&self, disk: &MemberDisk) -> Option<u64> {
         if disk.is_paused() || is_planted(Bug::MissedDeletionsForgotten) {
             return None;
         }
@@ -459,7 +460,7 @@ impl EvictionPlanner {
     ///
     /// After a snapshot or a restart, only a new collection lets the voter report those deletions as
     /// reclaimed. Until then, too little may be evicted for it.
-    fn take_collection_for_missed(&mut self, disks: &[&Disk], now: Instant) -> bool {
+    fn take_collection_for_missed(&mut self, disks: &[&MemberDisk], now: Instant) -> bool {
         let is_due = disks.iter().any(|disk| self.bytes_with_missed(disk).is_some())
             && self.collected_for_missed_at.is_none_or(|at| now - at >= MISSED_COLLECT_PERIOD);
         if is_due {
@@ -469,7 +470,7 @@ impl EvictionPlanner {
     }
 
     /// Drops the deletions that every disk has reclaimed, and updates the estimate of the cycle.
-    fn drop_reclaimed(&mut self, disks: &[&Disk], now: Instant) {
+    fn drop_reclaimed(&mut self, disks: &[&MemberDisk], now: Instant) {
         let reclaimed_index = disks.iter().map(|disk| disk.reclaimed_index).min().expect("a disk counts");
         while let Some(took) = self.reclaims.pop_reclaimed(reclaimed_index, now) {
             // One fast cycle does not make the next one fast.

@@ -1,6 +1,6 @@
 //! Checks how many pictures stay on a full card: seeded histories run against the real state and against an
 //! ideal store (`space_model`). The card is filled by the values and blobs that the state really has; records
-//! take no space.
+//! take no space. The ideal store never evicts ahead of need, so the board measures no incoming data.
 //!
 //! - Check A: a move or a restore, of any number of files, stores nothing and evicts nothing.
 //! - Check B: the cameras' history is never more than [`SLACK_BYTES`] shorter than the ideal store's.
@@ -13,14 +13,16 @@ use replica::{
     state::{self, BucketChange, BucketRules, Head, TrashEntry, WhenFull},
 };
 use space_model::{Bucket, Card, Model};
-use storage::{Scan, StateStore};
-use tokio::time::Instant;
 
-use super::leader::{Leader, Random};
+use super::{
+    cluster::{Cluster, WriteOutcome, voter},
+    random::Random,
+    stores::{RealStore, Store},
+};
 use crate::retention::{
     deletion::ENTRY_BYTES,
+    host::Report,
     planted::{Bug, PLANTED},
-    space::Disk,
 };
 
 const SEEDS: u64 = 24;
@@ -53,12 +55,11 @@ enum Violation {
     WrongChoice,
 }
 
-/// The real store (`leader`) and the ideal one (`model`), which get the same operations.
+/// The real store (`cluster`) and the ideal one (`model`), which get the same operations.
 struct World {
     random: Random,
-    leader: Leader,
+    cluster: Cluster<RealStore>,
     model: Model,
-    now: Instant,
     /// The space that other programs take on the card.
     other_bytes: u64,
     /// The size of the values and blobs in the state.
@@ -75,32 +76,21 @@ struct World {
 
 impl World {
     fn new(seed: u64, level: u32) -> World {
-        let mut leader = Leader::new(CARD.low_mark_bytes);
+        let mut store = RealStore::at_level(level);
         let mut model = Model::new(CARD);
-        leader.apply(Operation::Level(level));
 
         for (name, bucket) in BUCKETS {
             model.create_bucket(name, bucket);
-            let now = leader.wall_time;
             let when_full = if bucket.deletes_oldest { WhenFull::DeleteOldest } else { WhenFull::Refuse };
             // With any rule, a bucket stores the smallest pictures apart, which is where `measure` looks.
             let rules = BucketRules { when_full, keep_s: Some(u32::MAX.into()), max_bytes: None };
-            let keep_s = if bucket.has_trash { rules::TRASH_DEFAULT_S } else { 0 };
-            for change in [
-                BucketChange::Make { name: name.into(), at: now },
-                BucketChange::SetRules { name: name.into(), rules, now },
-                BucketChange::ListOlder { name: name.into() },
-                BucketChange::SetTrash { name: name.into(), keep_s, may_shorten: true },
-            ] {
-                leader.apply(Operation::Bucket(change));
-            }
+            store.create_bucket(name, rules, bucket.has_trash);
         }
 
         World {
             random: Random::new(seed),
-            leader,
+            cluster: Cluster::new(store, 1, CARD.low_mark_bytes),
             model,
-            now: Instant::now(),
             other_bytes: 0,
             stored_bytes: 0,
             garbage_bytes: 0,
@@ -112,24 +102,20 @@ impl World {
     }
 
     fn files(&self, prefix: &str) -> Vec<(String, Head)> {
-        let heads = state::heads(&self.leader.state, prefix.as_bytes(), b"", usize::MAX, usize::MAX).unwrap();
+        let heads =
+            state::heads(&self.cluster.store.state, prefix.as_bytes(), b"", usize::MAX, usize::MAX).unwrap();
         heads.into_iter().map(|(key, head)| (String::from_utf8(key).unwrap(), head)).collect()
     }
 
     fn entries(&self, prefix: &str) -> Vec<TrashEntry> {
-        state::trash_entries(&self.leader.state, prefix.as_bytes(), None, usize::MAX, usize::MAX).unwrap()
+        state::trash_entries(&self.cluster.store.state, prefix.as_bytes(), None, usize::MAX, usize::MAX)
+            .unwrap()
     }
 
     /// Updates `stored_bytes`, and counts the bytes that the state has lost since the last call as garbage.
     /// `written_bytes` were added to the state meanwhile.
     fn measure(&mut self, written_bytes: u64) {
-        let state = &self.leader.state;
-        let blobs = state::blobs(state, None, usize::MAX).unwrap().into_iter().map(|blob| blob.size);
-        let scan =
-            Scan { start: b"v".into(), end: Some(b"w".into()), max_items: usize::MAX, max_bytes: usize::MAX };
-        let values = state.scan(&scan).unwrap().into_iter().map(|(_, value)| value.len() as u64);
-        let stored_bytes = blobs.chain(values).sum();
-
+        let stored_bytes = self.cluster.store.stored_bytes();
         self.garbage_bytes += (self.stored_bytes + written_bytes).saturating_sub(stored_bytes);
         self.stored_bytes = stored_bytes;
     }
@@ -148,32 +134,33 @@ impl World {
         (bytes_of("cams"), bytes_of("trash"))
     }
 
-    fn disk(&self) -> Disk {
+    fn disk(&self) -> Report {
         let used_bytes = self.other_bytes + self.stored_bytes + self.garbage_bytes;
-        Disk {
+        Report {
             spare_bytes: (CARD.bytes - CARD.low_mark_bytes) as i64 - used_bytes as i64,
             used_bytes,
             reclaimed_index: self.reclaimed_index,
             uncollected_bytes: self.garbage_bytes,
-            ..Disk::default()
+            ..Report::default()
         }
     }
 
-    /// Runs one pass of the leader, a few seconds later. Garbage is collected only when the leader asks for
-    /// that.
+    /// Runs one pass of the leader, a few seconds later, and another if a write fails. Garbage is collected
+    /// only when the leader asks for that.
     fn run_pass(&mut self) -> Result<(), Violation> {
         let pause = Duration::from_secs(3);
-        self.now += pause;
         self.model.pass(pause);
-        self.leader.wall_time.ms += pause.as_millis() as u64;
+        self.cluster.store.wall_time.ms += pause.as_millis() as u64;
 
-        let disk = self.disk();
-        let mut target = self.leader.plan(&[disk], 0, self.now);
-        let collects = target.collect || target.bytes > 0;
+        let members = [voter(self.disk())];
+        let mut deletions = Vec::new();
+        let pass = self.cluster.run_pass(pause, &members, |store, choice, _| {
+            deletions.push((choice.clone(), store.stored_bytes()));
+        });
 
-        while let Some(choice) = self.leader.delete_next(&mut target, self.now) {
-            let stored_before = self.stored_bytes;
-            self.measure(0);
+        for (choice, stored_bytes) in deletions {
+            let stored_before = std::mem::replace(&mut self.stored_bytes, stored_bytes);
+            self.garbage_bytes += stored_before - stored_bytes;
             let purged = choice.changes.iter().map(|change| match change {
                 BucketChange::Purge { ids, .. } => ids.len() as u64,
                 _ => 0,
@@ -185,15 +172,15 @@ impl World {
             self.evicted_bytes += choice.evicted_bytes;
         }
 
-        if collects {
+        if pass.collects {
             self.garbage_bytes = 0;
-            self.reclaimed_index = self.leader.applied();
+            self.reclaimed_index = self.cluster.store.applied();
         }
-        Ok(())
+        if pass.has_failed { self.run_pass() } else { Ok(()) }
     }
 
     fn new_name(&self, folder: &str) -> String {
-        format!("{folder}/{:06}", self.leader.applied())
+        format!("{folder}/{:06}", self.cluster.store.applied())
     }
 
     /// Writes a new file to both stores and runs a pass. Returns false if either store refuses the file. A
@@ -206,7 +193,7 @@ impl World {
         } else {
             Value::Inline([&hash[..], &vec![0; size as usize - hash.len()]].concat())
         };
-        let metadata = Metadata::written(self.leader.wall_time);
+        let metadata = Metadata::written(self.cluster.store.wall_time);
         let store = Operation::Store {
             key: key(name),
             value,
@@ -219,11 +206,13 @@ impl World {
             let would_fit = name.starts_with("cams/") && self.model.clone().put(name, SLACK_BYTES);
             return if would_fit { Err(Violation::CameraRefused) } else { Ok(false) };
         }
-        if !self.leader.memory.allowance.admits(&store, self.now.into_std()) || !self.model.put(name, size) {
+        if !self.cluster.leader().disk.allowance.admits(&store, self.cluster.now.into_std())
+            || !self.model.put(name, size)
+        {
             return Ok(false);
         }
 
-        self.leader.apply(store);
+        self.cluster.store.apply(store);
         self.measure(size);
         self.run_pass()?;
         Ok(true)
@@ -231,14 +220,20 @@ impl World {
 
     /// Copies a file in both stores. Returns false instead if the copy would take the cameras' working space.
     fn copy(&mut self, from: &str, head: &Head, to: &str) -> bool {
-        let allowance = &self.leader.memory.allowance;
-        if !allowance.admits_copy(from.as_bytes(), to.as_bytes(), head.meta.size, true, self.now.into_std()) {
+        let allowance = &self.cluster.leader().disk.allowance;
+        if !allowance.admits_copy(
+            from.as_bytes(),
+            to.as_bytes(),
+            head.meta.size,
+            true,
+            self.cluster.now.into_std(),
+        ) {
             return false;
         }
 
-        let metadata = Metadata::written(self.leader.wall_time);
+        let metadata = Metadata::written(self.cluster.store.wall_time);
         let revision = head.meta.modified;
-        self.leader.apply(Operation::Copy {
+        self.cluster.store.apply(Operation::Copy {
             from: key(from),
             revision,
             key: key(to),
@@ -252,7 +247,7 @@ impl World {
     fn rename(&mut self, from: &str, head: &Head, to: &str) {
         let metadata = head.metadata.clone().unwrap();
         let revision = head.meta.modified;
-        self.leader.apply(Operation::Move {
+        self.cluster.store.apply(Operation::Move {
             from: key(from),
             revision,
             key: key(to),
@@ -263,7 +258,7 @@ impl World {
     }
 
     fn delete(&mut self, name: &str) {
-        self.leader.apply(Operation::Delete { key: key(name), condition: Condition::Always });
+        self.cluster.store.apply(Operation::Delete { key: key(name), condition: Condition::Always });
         self.model.delete(name);
     }
 
@@ -321,7 +316,7 @@ impl World {
             if let Some(entry) = self.entries(&name).pop()
                 && self.model.restore(&name)
             {
-                self.leader.apply(Operation::Undelete {
+                self.cluster.store.apply(Operation::Undelete {
                     id: entry.id,
                     key: key(&name),
                     condition: Condition::Absent,
@@ -352,7 +347,7 @@ impl World {
                 self.other_bytes = self.random.below(CARD.bytes / 4);
                 self.model.set_other_bytes(self.other_bytes);
             }
-            14 => self.leader.restart(),
+            14 => self.cluster.restart_all(),
             // A webcam overwrites its snapshot.
             15..25 => {
                 for _ in 0..6 {
@@ -386,7 +381,7 @@ impl World {
     /// Checks the account, and the length of the cameras' history (check B).
     fn check(&mut self) -> Result<(), Violation> {
         let (history_bytes, trash_bytes) = self.count_distinct_bytes();
-        let held = self.leader.observe().held;
+        let held = self.cluster.store.view().held;
         if self.checks_account && (held.file_bytes, held.trash_bytes) != (history_bytes, trash_bytes) {
             return Err(Violation::WrongAccount);
         }
@@ -414,6 +409,10 @@ impl World {
         for step in 0..STEPS {
             if step == video_at {
                 self.put("cams/video", VIDEO_BYTES)?;
+            }
+            if step % 10 == 0 {
+                self.cluster.next_write =
+                    if step % 20 == 0 { WriteOutcome::Refused } else { WriteOutcome::Unconfirmed };
             }
             self.step()?;
             self.check()?;

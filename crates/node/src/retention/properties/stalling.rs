@@ -5,23 +5,21 @@
 //! below its floor follows Raft's rule: it takes entries only from a leader that refuses new data. The first
 //! board leads.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
-};
+use std::collections::BTreeMap;
 
 use proto::v1::TellRoomResponse;
-use raft::NodeId;
 use storage::FLOOR_DIVISOR;
-use tokio::time::Instant;
 
-use super::leader::Random;
+use super::{
+    cluster::Cluster,
+    random::Random,
+    stores::{Files, ListEntry, PictureList},
+};
 use crate::retention::{
-    account::StoredBytes,
+    members::REPORT_LIFETIME,
     planted::{Bug, PLANTED},
-    projection::{MemberReport, project},
-    review::{classified, review},
-    space::{EvictionPlanner, Load, margin},
+    projection::MemberReport,
+    space::margin,
 };
 
 const SEEDS: u64 = 60;
@@ -46,19 +44,13 @@ enum Violation {
     NeverRecovers,
 }
 
-/// A log entry, with the number of its picture.
-#[derive(Clone, Copy)]
-enum Entry {
-    Put(u64),
-    Delete(u64),
-}
-
 #[derive(Default)]
 struct Board {
     /// The space that other programs take on the card.
     other_bytes: i64,
-    /// The sizes of the files on its disk, by their numbers.
-    files: BTreeMap<u64, u64>,
+    files: Files,
+    /// The sizes of the files whose entries it has applied, but which it has not fetched, by their numbers.
+    unfetched: BTreeMap<u64, u64>,
     /// The number of log entries that the board has applied.
     applied: usize,
     /// The number of log entries whose deleted files have left the disk.
@@ -71,7 +63,7 @@ struct Board {
 
 impl Board {
     fn free_bytes(&self) -> i64 {
-        CARD_BYTES - self.other_bytes - self.files.values().sum::<u64>() as i64
+        CARD_BYTES - self.other_bytes - self.files.bytes as i64
     }
 
     fn spare_bytes(&self) -> i64 {
@@ -90,15 +82,9 @@ impl Board {
 
 struct World {
     random: Random,
-    start: Instant,
     passes: u64,
     boards: Vec<Board>,
-    log: Vec<Entry>,
-    /// The number and the size of each live picture, oldest first.
-    pictures: VecDeque<(u64, u64)>,
-    peak_bytes: u64,
-    evicted_bytes: u64,
-    planner: EvictionPlanner,
+    cluster: Cluster<PictureList>,
 }
 
 impl World {
@@ -109,24 +95,28 @@ impl World {
         let mut world = World {
             boards: (0..boards).map(board).collect(),
             random,
-            start: Instant::now(),
             passes: 0,
-            log: Vec::new(),
-            pictures: VecDeque::new(),
-            peak_bytes: 0,
-            evicted_bytes: 0,
-            planner: EvictionPlanner::default(),
+            cluster: Cluster::new(PictureList::default(), boards, LOW_MARK_BYTES),
         };
 
         while world.passes < (CARD_BYTES as u64 - 2 * LOW_MARK_BYTES) / FILE_MAX_BYTES {
-            world.pictures.push_back((world.passes, FILE_MAX_BYTES));
+            world.cluster.store.put(world.passes, FILE_MAX_BYTES);
             world.passes += 1;
         }
 
         world.run_camera(FILLING_PASSES);
         world.idle(5);
-        assert!(world.evicted_bytes > 0);
+        assert!(world.evicted_bytes() > 0);
         world
+    }
+
+    fn evicted_bytes(&self) -> u64 {
+        self.cluster.store.usage.retired_bytes
+    }
+
+    /// Returns the number of the oldest live picture.
+    fn oldest_live(&self) -> u64 {
+        self.cluster.store.pictures[0].0
     }
 
     fn quorum(&self) -> usize {
@@ -144,8 +134,7 @@ impl World {
         for _ in 0..passes {
             let size = FILE_MAX_BYTES - self.random.below(FILE_MAX_BYTES / 2);
             if !self.is_refusing() {
-                self.pictures.push_back((self.passes, size));
-                self.log.push(Entry::Put(self.passes));
+                self.cluster.store.put(self.passes, size);
             }
             self.idle(1);
         }
@@ -164,10 +153,12 @@ impl World {
     /// space.
     fn replicate(&mut self) {
         let is_refusing = self.is_refusing();
+        let oldest_live = self.oldest_live();
+        let log = &self.cluster.store.log;
         for board in self.boards.iter_mut().filter(|board| !board.is_off && !board.needs_snapshot) {
             if self.passes.is_multiple_of(board.reclaim_period) {
-                for entry in &self.log[board.reclaimed..board.applied] {
-                    if let Entry::Delete(number) = entry {
+                for entry in &log[board.reclaimed..board.applied] {
+                    if let ListEntry::Delete { number } = *entry {
                         board.files.remove(number);
                     }
                 }
@@ -177,23 +168,25 @@ impl World {
             if board.is_at_floor() && !is_refusing {
                 continue;
             }
-            board.applied = self.log.len();
-            for (number, size) in &self.pictures {
-                if !board.files.contains_key(number) && board.spare_bytes() >= 0 {
-                    board.files.insert(*number, *size);
+            for entry in &log[board.applied..] {
+                if let ListEntry::Put { number, size } = *entry {
+                    board.unfetched.insert(number, size);
+                }
+            }
+            board.applied = log.len();
+
+            while board.spare_bytes() >= 0
+                && let Some((number, size)) = board.unfetched.pop_first()
+            {
+                if number >= oldest_live {
+                    board.files.insert(number, size);
                 }
             }
         }
     }
 
     fn report(&self, board: &Board) -> MemberReport {
-        // A board knows only of the files whose entries it has applied.
-        let is_known = |number| {
-            !self.log[board.applied..].iter().any(|entry| matches!(entry, Entry::Put(put) if put == number))
-        };
-        let missing =
-            self.pictures.iter().filter(|(number, _)| !board.files.contains_key(number) && is_known(number));
-
+        let missing = board.unfetched.range(self.oldest_live()..);
         let space = TellRoomResponse {
             spare_bytes: board.spare_bytes(),
             used_bytes: (CARD_BYTES - board.free_bytes()) as u64,
@@ -206,58 +199,39 @@ impl World {
         };
         MemberReport {
             space,
-            is_behind: board.needs_snapshot || self.log.len() - board.applied > BEHIND_ENTRIES,
+            is_behind: board.needs_snapshot || self.cluster.store.log.len() - board.applied > BEHIND_ENTRIES,
             needs_snapshot: board.needs_snapshot,
             leader_refuses_data: self.is_refusing(),
             is_learner: false,
         }
     }
 
-    /// Plans from the boards' reports, and appends the deletions to the log.
+    /// Runs one pass on each board, so much later that the last report of a board that is off has expired.
     fn evict(&mut self) {
-        let file_bytes = self.pictures.iter().map(|(_, size)| size).sum();
-        self.peak_bytes = self.peak_bytes.max(file_bytes);
-        let load = Load {
-            held: StoredBytes { file_bytes, ..StoredBytes::default() },
-            protected_bytes: self.peak_bytes / 2,
-            quorum: self.quorum(),
-            low_mark_bytes: LOW_MARK_BYTES,
-            ..Load::default()
-        };
+        let members =
+            Vec::from_iter(self.boards.iter().map(|board| (!board.is_off).then(|| self.report(board))));
+        self.cluster.run_pass(REPORT_LIFETIME, &members, |_, _, _| {});
 
-        let up = (0..).map(NodeId).zip(&self.boards).filter(|(_, board)| !board.is_off);
-        let mut reports: BTreeMap<_, _> = up.map(|(id, board)| (id, self.report(board))).collect();
-        reports.insert(NodeId(0), MemberReport::of_leader(reports[&NodeId(0)].space));
-        let disks = project(&reports, NodeId(0), LOW_MARK_BYTES).disks;
-
-        let review = review(&classified(&self.planner, &disks, load), load, &[], None);
+        let review = &self.cluster.leader().disk.findings.lock().unwrap().review;
         for stalled in &review.stalled {
             assert!(review.unfit.iter().all(|disk| disk.id != stalled.id || disk.remedy.is_empty()));
-        }
-
-        let now = self.start + Duration::from_secs(self.passes);
-        let mut target = self.planner.plan(&Vec::from_iter(disks.into_values()), load, 0, now);
-        while target.bytes > 0 {
-            let (number, size) = self.pictures.pop_front().unwrap();
-            self.log.push(Entry::Delete(number));
-            self.planner.record_deletion(size, self.log.len() as u64, now);
-            self.evicted_bytes += size;
-            target.record_freed(size);
         }
     }
 
     /// Runs idle passes, after which every board must have space and all files. If that took an eviction, it
     /// must not have been too large.
     fn settle(&mut self) -> Result<(), Violation> {
-        let evicted_before = self.evicted_bytes;
+        let evicted_before = self.evicted_bytes();
         self.idle(SETTLING_PASSES);
 
         let least_spare = self.boards.iter().map(Board::spare_bytes).min().unwrap();
-        if least_spare <= 0 || self.boards.iter().any(|board| board.files.len() != self.pictures.len()) {
+        if least_spare <= 0
+            || self.boards.iter().any(|board| board.files.sizes.len() != self.cluster.store.pictures.len())
+        {
             return Err(Violation::NeverRecovers);
         }
         let is_excessive = least_spare as u64 > margin(LOW_MARK_BYTES) + SLACK_BYTES;
-        if is_excessive && self.evicted_bytes > evicted_before {
+        if is_excessive && self.evicted_bytes() > evicted_before {
             return Err(Violation::EvictedTwice);
         }
         Ok(())
@@ -281,7 +255,7 @@ fn stop_and_resume(seed: u64) -> Result<(), Violation> {
         let run = random.pick(&[World::run_camera, World::run_camera, World::idle]);
         run(&mut world, passes);
         run(&mut control, passes);
-        if world.evicted_bytes > control.evicted_bytes {
+        if world.evicted_bytes() > control.evicted_bytes() {
             return Err(Violation::CostsMoreThanOff);
         }
     }
@@ -307,7 +281,7 @@ fn fill_all_cards(seed: u64) -> Result<u64, Violation> {
         board.leave_free(world.random.below(FLOOR_BYTES));
     }
     world.settle()?;
-    Ok(world.evicted_bytes)
+    Ok(world.evicted_bytes())
 }
 
 #[test]

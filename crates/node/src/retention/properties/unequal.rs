@@ -1,31 +1,27 @@
 //! Checks that one board's disk does not delete the history of all (rule 20 in `docs/safety.md`), under
 //! seeded random histories: unequal cards, other files, an album, boards that are off, boot from another card
-//! or are replaced, and new leaders.
+//! or are replaced, new leaders, and failed writes.
 //!
-//! The planner sees only what the boards report. The checks use what is really on their disks. The state is a
+//! The leader sees only what the boards report. The checks use what is really on their disks. The state is a
 //! list of sizes, because the other modules test the choice of files.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use proto::v1::TellRoomResponse;
 use raft::NodeId;
-use replica::state::{Bucket, BucketRules, BucketUsage, WhenFull};
 use storage::Reserve;
-use tokio::time::Instant;
 
-use super::leader::Random;
-use crate::{
-    disk::DiskReview,
-    retention::{
-        account::StoredBytes,
-        fit::DiskFit,
-        peak::{Peak, SavedPeak},
-        planted::{Bug, PLANTED},
-        projection::{MemberReport, project},
-        review::{classified, review},
-        space::{EvictionPlanner, Load, margin, working_bytes},
-        view::StateView,
-    },
+use super::{
+    cluster::{Cluster, WriteOutcome},
+    random::Random,
+    stores::{Files, PictureList, Store},
+};
+use crate::retention::{
+    fit::DiskFit,
+    members::REPORT_LIFETIME,
+    planted::{Bug, PLANTED},
+    projection::MemberReport,
+    space::{margin, working_bytes},
 };
 
 const SEEDS: u64 = 200;
@@ -54,24 +50,6 @@ enum Violation {
     UnfitDiskNotNamed,
     /// The advised `--max` does not make the disk fit.
     AdviceDoesNotFit,
-}
-
-/// The sizes of files, by their numbers.
-#[derive(Default)]
-struct Files {
-    sizes: BTreeMap<u64, u64>,
-    bytes: u64,
-}
-
-impl Files {
-    fn insert(&mut self, number: u64, size: u64) {
-        self.sizes.insert(number, size);
-        self.bytes += size;
-    }
-
-    fn remove(&mut self, number: u64) {
-        self.bytes -= self.sizes.remove(&number).unwrap_or(0);
-    }
 }
 
 #[derive(Default)]
@@ -119,68 +97,34 @@ struct Counts {
 
 struct World {
     random: Random,
-    now: Instant,
     boards: Vec<Board>,
-    leader_index: usize,
-    planner: EvictionPlanner,
-    peak: Peak,
-    saved_peak: SavedPeak,
+    cluster: Cluster<PictureList>,
     allowance_bytes: i64,
-    max_bytes: Option<u64>,
-    retired_bytes: u64,
     uploads: u64,
     pictures: Files,
     album: Files,
     most_held_bytes: u64,
     /// The boards whose disks counted in the last pass.
     counted: Vec<NodeId>,
-    review: DiskReview,
     counts: Counts,
 }
 
 impl World {
     fn new(seed: u64) -> World {
         let mut random = Random::new(seed);
-        let boards = (0..random.pick(&[3, 3, 3, 5])).map(|_| Board::blank(&mut random)).collect();
+        let boards: Vec<_> = (0..random.pick(&[3, 3, 3, 5])).map(|_| Board::blank(&mut random)).collect();
         World {
             random,
-            now: Instant::now(),
+            cluster: Cluster::new(PictureList::default(), boards.len(), LOW_MARK_BYTES),
             boards,
-            leader_index: 0,
-            planner: EvictionPlanner::default(),
-            peak: Peak::default(),
-            saved_peak: SavedPeak::default(),
             allowance_bytes: 0,
-            max_bytes: None,
-            retired_bytes: 0,
             uploads: 0,
             pictures: Files::default(),
             album: Files::default(),
             most_held_bytes: 0,
             counted: Vec::new(),
-            review: DiskReview::default(),
             counts: Counts::default(),
         }
-    }
-
-    /// Builds a view of the bucket `cams`, and updates the peak from it.
-    fn observe(&mut self) -> StateView {
-        let buckets = vec![Bucket {
-            name: "cams".into(),
-            made: Default::default(),
-            rules: BucketRules { max_bytes: self.max_bytes, when_full: WhenFull::DeleteOldest, keep_s: None },
-            usage: Some(BucketUsage {
-                bytes: self.pictures.bytes,
-                retired_bytes: self.retired_bytes,
-                ..BucketUsage::default()
-            }),
-            is_being_indexed: false,
-            trash: None,
-        }];
-
-        let view = StateView { held: StoredBytes::nominal(&buckets, &[]), buckets, ..StateView::default() };
-        self.saved_peak = self.peak.observe(&view).unwrap_or(self.saved_peak);
-        view
     }
 
     fn quorum(&self) -> usize {
@@ -208,8 +152,12 @@ impl World {
         }
 
         self.allowance_bytes -= size as i64;
-        let files = if bucket == "cams" { &mut self.pictures } else { &mut self.album };
-        files.insert(number, size);
+        if bucket == "cams" {
+            self.pictures.insert(number, size);
+            self.cluster.store.put(number, size);
+        } else {
+            self.album.insert(number, size);
+        }
         for board in self.boards.iter_mut().filter(|board| accepts(board)) {
             board.files.insert(number, size);
         }
@@ -240,31 +188,33 @@ impl World {
         }
     }
 
-    /// Now and then, lets a board fail, boot, lead, or change its card or its other files, or uploads to the
-    /// album.
+    /// Now and then, lets a board fail, boot, lead, or change its card or its other files, uploads to the
+    /// album, or lets a write fail.
     fn random_event(&mut self) {
         let at = self.random.below(self.boards.len() as u64) as usize;
         let voting = self.boards.iter().filter(|board| board.is_voting()).count();
-        let may_fail = at != self.leader_index && voting > self.quorum();
+        let may_fail = at != self.cluster.leader_index && voting > self.quorum();
         let board = &mut self.boards[at];
 
         match self.random.below(120) {
             0 | 1 if may_fail => board.is_off = true,
-            2 if may_fail => *board = Board { is_learner: true, ..Board::blank(&mut self.random) },
-            // The board boots from a forgotten card.
-            3 if may_fail => *board = Board::blank(&mut self.random),
+            // The board is replaced by a learner, or boots from a forgotten card.
+            event @ (2 | 3) if may_fail => {
+                *board = Board { is_learner: event == 2, ..Board::blank(&mut self.random) };
+                self.cluster.replace(at);
+            }
             4 => board.other_bytes = board.size_bytes / 100 * self.random.pick(&OTHER_PERCENT),
             5..=10 => {
                 board.is_off = false;
                 board.is_checking = true;
                 board.is_measured = false;
+                self.cluster.restart(at);
             }
-            11..=16 if board.is_voting() => {
-                self.leader_index = at;
-                self.planner = EvictionPlanner::default();
-                self.peak = Peak::resumed(self.saved_peak);
-            }
+            11..=16 if board.is_voting() => self.cluster.leader_index = at,
             17 => (0..10).for_each(|_| self.upload("album")),
+            18..=20 => self.cluster.next_write = WriteOutcome::Refused,
+            21..=23 => self.cluster.next_write = WriteOutcome::Unconfirmed,
+            24..=29 => self.cluster.restart_all(),
             _ => {}
         }
     }
@@ -274,6 +224,7 @@ impl World {
             spare_bytes: board.spare(),
             used_bytes: (board.size_bytes - LOW_MARK_BYTES).saturating_sub_signed(board.spare()),
             disk_bytes: board.size_bytes,
+            reclaimed_index: self.cluster.store.applied(),
             capacity_bytes: board
                 .is_measured
                 .then(|| (board.size_bytes - board.other_bytes - LOW_MARK_BYTES) as i64),
@@ -296,7 +247,7 @@ impl World {
         let known = self.boards.iter().filter(|board| board.is_voting() && !board.is_checking);
         let least_missing = known.map(|board| self.missing_bytes(board)).min().unwrap_or(picture_bytes);
         let complete_spare = board.spare_with(self.live_bytes());
-        let leader_missing = self.missing_bytes(&self.boards[self.leader_index]);
+        let leader_missing = self.missing_bytes(&self.boards[self.cluster.leader_index]);
         let is_exact = board.is_learner && leader_missing == 0;
         let best_spare = complete_spare + if is_exact { 0 } else { working_bytes.max(least_missing) as i64 };
 
@@ -313,64 +264,52 @@ impl World {
         self.run_idle_pass()
     }
 
-    /// Runs and checks one pass of the leader, without a new picture.
+    /// Runs and checks one pass on each board, without a new picture.
     fn run_idle_pass(&mut self) -> Result<(), Violation> {
-        self.now += Duration::from_secs(5);
-        self.shrink_to(self.max_bytes.unwrap_or(u64::MAX));
+        self.shrink_to(self.cluster.store.max_bytes.unwrap_or(u64::MAX));
         self.fetch_and_promote();
         self.most_held_bytes = self.most_held_bytes.max(self.pictures.bytes);
 
-        let view = self.observe();
-        let up = || (0..).map(NodeId).zip(&self.boards).filter(|(_, board)| !board.is_off);
-        let reports = up().map(|(id, board)| (id, self.report(board))).collect();
-        let projection = project(&reports, NodeId(self.leader_index as u64), LOW_MARK_BYTES);
-        let load = Load {
-            held: view.held,
-            protected_bytes: self.peak.protected_bytes(&view),
-            quorum: self.quorum(),
-            low_mark_bytes: LOW_MARK_BYTES,
-            ..Load::default()
-        };
+        // Passes are so far apart that the last report of a board that is off has expired.
+        let members =
+            Vec::from_iter(self.boards.iter().map(|board| (!board.is_off).then(|| self.report(board))));
+        let pass = self.cluster.run_pass(REPORT_LIFETIME, &members, |_, _, _| {});
+        let leader = self.cluster.leader();
+        let counted = leader.task.verdicts.iter().filter(|member| member.fit == DiskFit::Counts);
+        self.counted = counted.map(|member| member.id).collect();
+        self.allowance_bytes = leader.disk.allowance.left_bytes().unwrap();
 
-        let members = classified(&self.planner, &projection.disks, load);
-        self.counted =
-            members.iter().filter(|member| member.fit == DiskFit::Counts).map(|member| member.id).collect();
-        self.review = review(&members, load, &view.buckets, None);
-
-        let target = self.planner.plan(&Vec::from_iter(projection.disks.into_values()), load, 0, self.now);
-        self.allowance_bytes = target.allowance_bytes;
-        let is_evicting = target.bytes > 0;
-        if is_evicting && !up().any(|(_, board)| self.deserves_eviction(board, load.protected_bytes)) {
+        let kept_bytes = self.cluster.store.usage.bytes;
+        let is_evicting = kept_bytes < self.pictures.bytes || pass.has_failed;
+        let mut running = self.boards.iter().filter(|board| !board.is_off);
+        if is_evicting && !running.any(|board| self.deserves_eviction(board, pass.limit_bytes)) {
             return Err(Violation::EvictedForUnfitDisk);
         }
-
-        self.shrink_to(view.held.file_bytes - target.bytes);
-        self.peak.record_eviction(view.held.file_bytes - self.pictures.bytes);
-        self.observe();
+        self.shrink_to(kept_bytes);
 
         // A measurement takes a random number of passes.
         for (id, board) in (0..).map(NodeId).zip(&mut self.boards) {
             let has_measured = board.is_measured || self.random.below(2) == 0;
-            board.is_measured = has_measured && (projection.to_measure.contains(&id) || board.spare() < 0);
+            board.is_measured = has_measured && (pass.to_measure.contains(&id) || board.spare() < 0);
             board.is_checking = false;
         }
 
         self.counts.evictions += u64::from(is_evicting);
-        if is_evicting && self.is_below_limit(load) { Err(Violation::BelowLimit) } else { Ok(()) }
+        if is_evicting && self.is_below_limit(pass.limit_bytes) { Err(Violation::BelowLimit) } else { Ok(()) }
     }
 
-    fn is_below_limit(&self, load: Load) -> bool {
+    fn is_below_limit(&self, leader_limit_bytes: u64) -> bool {
         // The saved peak may be a sixteenth behind.
-        let limit_bytes = load.protected_bytes.max(self.most_held_bytes * 15 / 32);
+        let limit_bytes = leader_limit_bytes.max(self.most_held_bytes * 15 / 32);
         self.pictures.bytes + FILE_MAX_BYTES < limit_bytes
     }
 
     /// Deletes the oldest pictures, each one whole, until at most `bytes` remain.
     fn shrink_to(&mut self, bytes: u64) {
+        self.cluster.store.shrink_to(bytes);
         while self.pictures.bytes > bytes {
-            let (&number, &size) = self.pictures.sizes.first_key_value().unwrap();
+            let (&number, _) = self.pictures.sizes.first_key_value().unwrap();
             self.pictures.remove(number);
-            self.retired_bytes += size;
             self.boards.iter_mut().for_each(|board| board.files.remove(number));
         }
     }
@@ -381,7 +320,7 @@ impl World {
         (0..SETTLING_PASSES).try_for_each(|_| self.run_pass())?;
 
         // Whether a disk fits that is this close to the limit depends on the last few pictures.
-        let least_bytes = self.album.bytes + self.peak.persistent_limit_bytes();
+        let least_bytes = self.album.bytes + self.cluster.leader().limit_bytes();
         let is_borderline = |board: &Board| board.spare_with(least_bytes).unsigned_abs() <= LOW_MARK_BYTES;
         if !self.boards.iter().any(is_borderline) {
             self.check_same_disks_count(World::run_pass)?;
@@ -418,7 +357,8 @@ impl World {
         // A disk that counts lacks files only while the others leave no quorum.
         let mut left_out = (0..self.boards.len()).filter(|at| !self.counted.contains(&NodeId(*at as u64)));
         let Some(at) = left_out.find(|at| lacks_much(&self.boards[*at])) else { return Ok(()) };
-        let unfit_disk = self.review.unfit.iter().find(|disk| disk.id == NodeId(at as u64));
+        let findings = self.cluster.leader().disk.findings_to_wire();
+        let unfit_disk = findings.unfit_disks.iter().find(|disk| disk.node_id == at as u64);
         let remedy = &unfit_disk.ok_or(Violation::UnfitDiskNotNamed)?.remedy;
 
         let Some((_, size)) = remedy.split_once("bucket set cams --max ") else { return Ok(()) };
@@ -426,7 +366,7 @@ impl World {
         let units = BTreeMap::from([("B`", 1), ("kB`", 1_000), ("KiB`", 1 << 10), ("MB`", 1_000_000)]);
         let max_bytes = number.parse::<u64>().unwrap() * units[unit];
 
-        self.max_bytes = Some(max_bytes);
+        self.cluster.store.set_max(max_bytes);
         self.shrink_to(max_bytes);
         self.most_held_bytes = 0;
         self.counts.followed_advice += 1;
@@ -453,6 +393,7 @@ fn run(seed: u64) -> Result<Counts, Violation> {
         world.run_pass()?;
     }
 
+    world.cluster.next_write = WriteOutcome::Done;
     world.check_settling()?;
     world.check_advice()?;
     Ok(world.counts)

@@ -19,7 +19,7 @@ const MB: u64 = 1_000_000;
 struct Boards {
     start: Instant,
     second: u64,
-    disks: [Disk; 3],
+    disks: [MemberDisk; 3],
     /// The bytes that the camera's bucket holds.
     held: u64,
     peak: u64,
@@ -33,7 +33,12 @@ struct Boards {
 
 impl Boards {
     fn new(spare: u64) -> Boards {
-        let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed_index: 0, ..Disk::default() };
+        let disk = MemberDisk {
+            spare_bytes: spare as i64,
+            used_bytes: 0,
+            reclaimed_index: 0,
+            ..MemberDisk::default()
+        };
         let planner = EvictionPlanner::default();
         let garbage = VecDeque::new();
         let start = Instant::now();
@@ -117,31 +122,32 @@ fn idle(held_bytes: u64) -> Load {
 
 #[test]
 fn nothing_goes_unless_a_quorum_gains_space() {
-    let disk = |spare: i64| Disk {
+    let disk = |spare: i64| MemberDisk {
         spare_bytes: spare * MB as i64,
         used_bytes: 0,
         reclaimed_index: 0,
-        ..Disk::default()
+        ..MemberDisk::default()
     };
     let load = Load { quorum: 2, ..idle(100 * MB) };
-    let evicted = |disks: &[Disk]| EvictionPlanner::default().plan(disks, load, 0, Instant::now()).bytes;
+    let evicted =
+        |disks: &[MemberDisk]| EvictionPlanner::default().plan(disks, load, 0, Instant::now()).bytes;
 
     assert_eq!(evicted(&[disk(-10), disk(-60), disk(-60)]), 0);
     assert_eq!(evicted(&[disk(900), disk(900), disk(-60)]), 0, "the others need nothing");
     assert_eq!(evicted(&[disk(-40), disk(-40), disk(-60)]), 50 * MB);
 }
 
-fn disk(spare_mb: i64, used_mb: u64) -> Disk {
-    Disk {
+fn disk(spare_mb: i64, used_mb: u64) -> MemberDisk {
+    MemberDisk {
         spare_bytes: spare_mb * MB as i64,
         used_bytes: used_mb * MB,
         reclaimed_index: 0,
-        ..Disk::default()
+        ..MemberDisk::default()
     }
 }
 
 /// Returns the target of a planner that knows of no earlier deletions.
-fn first_target(disks: &[Disk], load: Load) -> EvictionTarget {
+fn first_target(disks: &[MemberDisk], load: Load) -> EvictionTarget {
     EvictionPlanner::default().plan(disks, load, 0, Instant::now())
 }
 
@@ -156,15 +162,15 @@ fn a_burst_evicts_a_few_times_its_size_at_most() {
 }
 
 /// Returns a disk that lacks files, and will have `complete_mb` of spare space with all of them.
-fn lacking(spare_mb: i64, complete_mb: i64) -> Disk {
-    Disk { backlog: Backlog::Measured(Box::new(disk(complete_mb, 12_000))), ..disk(spare_mb, 2_000) }
+fn lacking(spare_mb: i64, complete_mb: i64) -> MemberDisk {
+    MemberDisk { backlog: Backlog::Measured(Box::new(disk(complete_mb, 12_000))), ..disk(spare_mb, 2_000) }
 }
 
 #[test]
 fn a_learner_may_cost_a_tenth_or_the_working_space_but_nothing_below_the_limit() {
     let evicted = |load: Load, voters: usize, spare_mb| {
         let mut disks = vec![disk(300, 12_000); voters];
-        disks.push(Disk { role: DiskRole::Learner, ..lacking(9_000, spare_mb) });
+        disks.push(MemberDisk { role: DiskRole::Learner, ..lacking(9_000, spare_mb) });
         first_target(&disks, Load { quorum: 2, ..load }).bytes / MB
     };
 
@@ -184,8 +190,8 @@ fn a_voter_counts_only_if_it_can_fit_and_gets_what_its_reported_space_calls_for(
     let load = Load { quorum: 2, ..idle(10_000 * MB) };
     let evicted = |third| first_target(&[disk(900, 12_000), disk(900, 12_000), third], load).bytes / MB;
     assert_eq!([evicted(lacking(0, -4_999)), evicted(lacking(0, -5_000))], [256 + 32, 0]);
-    assert_eq!(evicted(Disk { backlog: Backlog::Unmeasured, ..disk(0, 2_000) }), 0);
-    assert_eq!(evicted(Disk { role: DiskRole::StalledVoter, ..disk(10, 2_000) }), 0);
+    assert_eq!(evicted(MemberDisk { backlog: Backlog::Unmeasured, ..disk(0, 2_000) }), 0);
+    assert_eq!(evicted(MemberDisk { role: DiskRole::StalledVoter, ..disk(10, 2_000) }), 0);
 }
 
 #[test]
@@ -193,7 +199,7 @@ fn a_voter_that_does_not_count_is_part_of_the_quorum_while_it_has_space() {
     let load = Load { quorum: 2, ..idle(10_000 * MB) };
     for backlog in [Backlog::Unmeasured, lacking(0, -9_000).backlog] {
         let evicted = |spare_mb| {
-            let second = Disk { backlog: backlog.clone(), ..disk(spare_mb, 2_000) };
+            let second = MemberDisk { backlog: backlog.clone(), ..disk(spare_mb, 2_000) };
             first_target(&[disk(200, 12_000), second], load).bytes / MB
         };
         assert_eq!([evicted(1), evicted(-1)], [56 + 32, 0]);
@@ -206,7 +212,7 @@ fn other_buckets_do_not_outgrow_a_voter_that_lags_and_can_fit() {
     let allowance = |third| {
         first_target(&[disk(9_000, 12_000), disk(9_000, 12_000), third], load).allowance_bytes / MB as i64
     };
-    assert_eq!(allowance(Disk { backlog: Backlog::Unmeasured, ..disk(100, 2_000) }), 100 + 5_000 - 512);
+    assert_eq!(allowance(MemberDisk { backlog: Backlog::Unmeasured, ..disk(100, 2_000) }), 100 + 5_000 - 512);
     assert_eq!(allowance(lacking(100, -3_000)), -3_000 + 5_000 - 512);
     assert_eq!(allowance(lacking(100, -6_000)), 9_000 + 5_000 - 512);
 }
@@ -216,7 +222,7 @@ fn missing_files_bring_no_crowded_disk_into_the_count() {
     let load = Load { quorum: 2, ..idle(10_000 * MB) };
     let also_crowded = Backlog::Measured(Box::new(disk(900, 17_000)));
     for backlog in [Backlog::Unmeasured, lacking(0, -9_000).backlog, also_crowded] {
-        let disks = [disk(5_000, 12_000), disk(-1, 17_000), Disk { backlog, ..disk(900, 2_000) }];
+        let disks = [disk(5_000, 12_000), disk(-1, 17_000), MemberDisk { backlog, ..disk(900, 2_000) }];
         assert_eq!(first_target(&disks, load).bytes, 0);
     }
 }
@@ -230,7 +236,7 @@ fn a_disk_that_the_quorum_needs_counts_whatever_fills_it() {
 #[test]
 fn other_buckets_leave_the_working_space_on_the_smallest_disk() {
     let load = Load { quorum: 2, ..idle(1_000 * MB) };
-    let allowance = |disks: &[Disk]| first_target(disks, load).allowance_bytes / MB as i64;
+    let allowance = |disks: &[MemberDisk]| first_target(disks, load).allowance_bytes / MB as i64;
     assert_eq!(allowance(&[disk(9_000, 2_000), disk(9_000, 2_000), disk(300, 2_000)]), 300 + 500 - 512);
     assert_eq!(allowance(&[disk(9_000, 2_000), disk(9_000, 2_000), disk(300, 9_000)]), 9_000 + 500 - 512);
     assert_eq!(working_bytes(u64::MAX), 1 << 30);
@@ -255,8 +261,9 @@ fn the_space_below_the_limit_stays_reserved() {
 
 #[test]
 fn garbage_is_collected_before_anything_is_evicted() {
-    let target_with =
-        |uncollected_bytes| first_target(&[Disk { uncollected_bytes, ..disk(250, 0) }], idle(9_000 * MB));
+    let target_with = |uncollected_bytes| {
+        first_target(&[MemberDisk { uncollected_bytes, ..disk(250, 0) }], idle(9_000 * MB))
+    };
     assert!(target_with(32 * MB).bytes == 0 && target_with(32 * MB).collect);
     assert!(target_with(31 * MB).bytes > 0, "too little to be worth a collection of its own");
 }
@@ -301,14 +308,15 @@ fn deletion_waits_until_space_is_reclaimed() {
 
 #[test]
 fn a_board_that_something_else_has_filled_does_not_count() {
-    let disk = |spare: i64, used: u64| Disk {
+    let disk = |spare: i64, used: u64| MemberDisk {
         spare_bytes: spare,
         used_bytes: used * MB,
         reclaimed_index: 9,
-        ..Disk::default()
+        ..MemberDisk::default()
     };
     let load = idle(10_000 * MB);
-    let evicted = |disks: &[Disk]| EvictionPlanner::default().plan(disks, load, 9, Instant::now()).bytes;
+    let evicted =
+        |disks: &[MemberDisk]| EvictionPlanner::default().plan(disks, load, 9, Instant::now()).bytes;
     let usual = || disk(5_000 * MB as i64, 12_000);
 
     assert_eq!(evicted(&[usual(), usual(), disk(-(MB as i64), 17_000)]), 0);
@@ -323,7 +331,12 @@ fn reclaim_is_urgent_only_when_space_is_short_or_much() {
     let collects = |deleted: u64, spare: u64, collect| {
         let mut planner = EvictionPlanner::default();
         planner.record_deletion(deleted, 7, start);
-        let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed_index: 3, ..Disk::default() };
+        let disk = MemberDisk {
+            spare_bytes: spare as i64,
+            used_bytes: 0,
+            reclaimed_index: 3,
+            ..MemberDisk::default()
+        };
         planner.plan(&[disk], load, collect, start).collect
     };
 
@@ -337,7 +350,7 @@ fn reclaim_is_urgent_only_when_space_is_short_or_much() {
 fn a_board_counts_up_to_a_quarter_of_its_disk_in_other_files() {
     let load = Load { quorum: 2, ..idle(10_000 * MB) };
     for (extra_mb, evicts) in [(8_000, true), (8_001, false)] {
-        let shared = Disk { total_bytes: 32_000 * MB, ..disk(1, 14_000 + extra_mb) };
+        let shared = MemberDisk { total_bytes: 32_000 * MB, ..disk(1, 14_000 + extra_mb) };
         let voters = [disk(8_000, 14_000), disk(8_000, 14_000), shared];
         assert_eq!(first_target(&voters, load).bytes > 0, evicts);
     }
@@ -359,8 +372,9 @@ fn a_voter_that_resumes_gets_a_collection_instead_of_an_eviction() {
     let mut planner = EvictionPlanner::default();
     planner.record_deletion(400 * MB, 7, start);
     let mut plan = |awaits_snapshot, reclaimed_index, after| {
-        let other = Disk { reclaimed_index: 8, ..disk(900, 12_000) };
-        let voter = Disk { id: Some(NodeId(3)), awaits_snapshot, reclaimed_index, ..disk(-100, 13_000) };
+        let other = MemberDisk { reclaimed_index: 8, ..disk(900, 12_000) };
+        let voter =
+            MemberDisk { id: Some(NodeId(3)), awaits_snapshot, reclaimed_index, ..disk(-100, 13_000) };
         let target = planner.plan(&[other.clone(), other, voter], load, 8, start + after);
         (target.bytes / MB, target.collect)
     };
@@ -370,4 +384,16 @@ fn a_voter_that_resumes_gets_a_collection_instead_of_an_eviction() {
     assert_eq!(plan(false, 0, MISSED_COLLECT_PERIOD / 2), (0, false));
     assert_eq!(plan(false, 0, MISSED_COLLECT_PERIOD), (0, true));
     assert_eq!(plan(false, 8, MISSED_COLLECT_PERIOD), (356 + 32, false), "it had none of those files");
+}
+
+#[test]
+fn a_target_is_lowered_to_the_shortfall_and_a_portion_but_never_raised() {
+    // The margin is 800 bytes, and a portion 100.
+    let held = StoredBytes { file_bytes: 100_000, ..StoredBytes::default() };
+    let load = Load { held, low_mark_bytes: 1_600, ..Load::default() };
+    for (bytes, projected_spare_bytes, expected) in [(5_000, 500, 400), (5_000, 1_000, 0), (50, 500, 50)] {
+        let mut target = EvictionTarget { bytes, projected_spare_bytes, ..EvictionTarget::default() };
+        EvictionPlanner::default().lower_target(&mut target, load);
+        assert_eq!(target.bytes, expected);
+    }
 }
