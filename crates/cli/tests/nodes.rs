@@ -1,8 +1,9 @@
 //! Commands that ask each node (`status`, `compact`, `scrub` and `can-stop`), and the choice between two
 //! clusters.
 
+use std::process::Output;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::common::cluster::{NEW, PI3, another_cluster, follower_of, leader};
 use crate::common::fake::{Fake, member, not_executed};
@@ -11,11 +12,31 @@ use crate::common::{User, expect, object};
 use proto::v1::{LearnerIntent, Member, MemberKind, Reason, Role};
 use serde_json::{Value, json};
 
+/// Runs a command with the addresses of two new clusters, `home` and `other_name`, and checks that neither gets a
+/// call. Returns the output, which says that both are in sight.
+fn run_with_two_clusters(other_name: &str, args: &[&str]) -> Output {
+    /// How long the client waits for the second address. Only a run that took longer may have missed it.
+    const SETTLE_TIME: Duration = Duration::from_millis(500);
+
+    for _ in 0..10 {
+        let (user, leader, other) = (User::new("two-clusters"), leader(), another_cluster(other_name));
+        let both = format!("{},{}", leader.addr, other.addr);
+        let started_at = Instant::now();
+        let output = user.run(&[&["--addr", &both], args].concat());
+
+        let names_both = |text| String::from_utf8_lossy(text).contains("2 clusters are in sight");
+        if names_both(&output.stdout) || names_both(&output.stderr) {
+            assert_eq!((leader.calls(), other.calls()), (vec![], vec![]));
+            return output;
+        }
+        assert!(started_at.elapsed() >= SETTLE_TIME, "{args:?}: {output:?}");
+    }
+    panic!("{args:?} never notices the second cluster");
+}
+
 #[test]
 fn two_clusters_behind_one_list_of_addresses_are_refused_by_every_command() {
     for name in ["attic", "home"] {
-        let (user, leader, other) = (User::new(&format!("two-{name}")), leader(), another_cluster(name));
-        let both = format!("{},{}", leader.addr, other.addr);
         for verb in [
             &["set", "k", "v"][..],
             &["get", "k"],
@@ -30,7 +51,7 @@ fn two_clusters_behind_one_list_of_addresses_are_refused_by_every_command() {
             &["can-stop", "pi2"],
             &["cluster", "recover", "--accept-loss", "--yes", "home"],
         ] {
-            let (stdout, stderr) = expect(user.run(&[&["--addr", &both][..], verb].concat()), 2);
+            let (stdout, stderr) = expect(run_with_two_clusters(name, verb), 2);
             assert!(stdout.is_empty(), "{verb:?}");
             for part in [
                 "2 clusters are in sight",
@@ -41,18 +62,23 @@ fn two_clusters_behind_one_list_of_addresses_are_refused_by_every_command() {
                 assert!(stderr.contains(part), "{verb:?}: {part}: {stderr}");
             }
         }
-        assert_eq!((leader.calls(), other.calls()), (vec![], vec![]));
 
-        let (stdout, _) = expect(user.run(&["--addr", &both, "status"]), 0);
+        let (stdout, _) = expect(run_with_two_clusters(name, &["status"]), 0);
         assert!(String::from_utf8(stdout).unwrap().contains("warning: 2 clusters are in sight"));
 
         // A user who says which cluster is meant is served; the name is enough only if it is unique.
+        let (user, leader, other) = (User::new(&format!("two-{name}")), leader(), another_cluster(name));
+        let both = format!("{},{}", leader.addr, other.addr);
         expect(user.run(&["--addr", &both, "--cluster", "cdcd", "set", "k", "v"]), 0);
-        assert_eq!((leader.calls().len(), other.calls().len()), (0, 1));
-        expect(
-            user.run(&["--addr", &both, "--cluster", "home", "set", "k", "v"]),
-            if name == "home" { 2 } else { 0 },
-        );
+        leader.assert_calls(&[]);
+        other.assert_calls(&["set"]);
+
+        let by_name = ["--cluster", "home", "set", "k", "v"];
+        if name == "home" {
+            expect(run_with_two_clusters(name, &by_name), 2);
+        } else {
+            expect(user.run(&[&["--addr", &both][..], &by_name].concat()), 0);
+        }
     }
 }
 

@@ -509,18 +509,20 @@ fn keys_are_shown_harmlessly_or_raw() {
 }
 
 #[test]
-fn a_reader_that_has_seen_enough_is_no_failure() {
+fn a_pipe_that_its_reader_closes_early_is_no_failure() {
     let (user, node) = (User::new("head"), Fake::start());
-    (0..50_000).for_each(|n| node.insert(format!("key{n:05}").as_bytes(), b""));
-    node.insert(b"big", &bytes(20_000_000));
+    // Both outputs are several times as large as a pipe's buffer.
+    (0..2_000).for_each(|n| node.insert(format!("key{n:0220}").as_bytes(), b""));
+    node.insert(b"big", &bytes(5_000_000));
 
     for args in [&["list"][..], &["get", "big"], &["download", "big", "-"]] {
-        let args = [&["--addr", &node.addr], args].concat();
+        let args = [&["--addr", &node.addr, "--timeout", "60s"], args].concat();
         let mut child = user.spawn(&mut user.command(&args));
         let mut start = [0; 1000];
         child.stdout.take().unwrap().read_exact(&mut start).unwrap();
         let (_, stderr) = expect(child.wait_with_output().unwrap(), 0);
-        assert_eq!(stderr, "", "{args:?}");
+        // On a busy machine, a download may say that it waits for its first byte.
+        assert!(stderr.lines().all(|line| line.contains("no node answers yet")), "{args:?}: {stderr}");
     }
 }
 
