@@ -266,8 +266,9 @@ async fn video_in_pieces_evicts_nothing_if_it_fits() {
     eventually(LIMIT_S, "beginnings are purged", entries, |entries| *entries < 40).await;
     assert_eq!(keys(&cluster).len() as u64, pictures + 1);
 
+    // Take only half of the margin. Two whole ones would cost half of the pictures, and then the trash is next.
     let squeeze = async || {
-        card.fill_but(low_mark_bytes + MB);
+        card.fill_but(low_mark_bytes * 5 / 4);
         keys(&cluster).len() as u64
     };
     eventually(LIMIT_S, "pictures are evicted", squeeze, |left| *left < pictures).await;
