@@ -21,7 +21,7 @@ const VIDEO_BYTES: u64 = (4 << 20) + 1;
 pub enum Recorded {
     /// The log was cut after the write.
     InDatabase,
-    InBoth,
+    Twice,
     /// The node was killed before a flush. A lagging neighbour lacks these writes.
     InLog,
 }
@@ -52,7 +52,7 @@ impl Original {
         original.write(Recorded::InDatabase, &[VIDEO_BYTES]).await;
         original.write(Recorded::InDatabase, &SIZES).await;
         original.cluster.cli(&["--timeout", "60s", "compact"], 0);
-        original.write(Recorded::InBoth, &SIZES).await;
+        original.write(Recorded::Twice, &SIZES).await;
         original.cluster.cli(&["--timeout", "60s", "backup", &original.backup_dir()], 0);
         original.cluster.converged().await;
 
