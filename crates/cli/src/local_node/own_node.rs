@@ -135,6 +135,13 @@ impl StoppedNode {
     pub fn addresses(&self) -> impl Iterator<Item = &Peer> {
         self.others.iter().flat_map(|other| &other.addresses)
     }
+
+    /// Returns whether another member has no remembered address, as after the loss of `peers.toml`.
+    pub fn lacks_addresses(&self) -> bool {
+        let has_address =
+            |id: u64| self.others.iter().any(|other| other.node_id == id && !other.addresses.is_empty());
+        self.members.iter().any(|&id| Some(id) != self.node_id && !has_address(id))
+    }
 }
 
 impl From<Description> for StoppedNode {

@@ -8,7 +8,9 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use client::Source;
-use e2e::{Cluster, Discovery, Node, client_command, eventually, in_sandbox, output_text, require_root};
+use e2e::{
+    Cluster, Discovery, Node, client_command, eventually, expect_exit, in_sandbox, output_text, require_root,
+};
 use rustix::process::Signal;
 
 const BLOB_BYTES: usize = 300_000;
@@ -203,6 +205,31 @@ async fn start_keeps_the_tables_of_an_outdated_manifest() {
     cluster.nodes[0].start();
     cluster.nodes[0].logged("the disk has lost data", 60).await;
     assert!(before > 0 && count_tables() == before);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn majority_is_found_without_remembered_addresses() {
+    let mut cluster = Cluster::closed_of_three("recover-no-peers").await;
+    cluster.converged().await;
+    let leader = cluster.settled().await;
+    let stopped = cluster.followers(leader)[0];
+    cluster.nodes[stopped].stop(Signal::TERM);
+
+    // The damage adds up, so the second attempt has neither addresses nor credentials.
+    for (file, reason) in [("peers.toml", "has a leader"), ("papers.toml", "turns this machine away")] {
+        let data_dir = cluster.nodes[stopped].data_dir();
+        fs::write(data_dir.join(file), "").unwrap();
+
+        // A new home has no login and no cached addresses.
+        let home = cluster.path().join(format!("home-{file}"));
+        fs::create_dir(&home).unwrap();
+        let args = ["--addr", "127.0.0.1:1", "cluster", "recover", "--accept-loss", "--yes", cluster.name()];
+        let output = client_command(&home, &args).arg("--data-dir").arg(data_dir).output().unwrap();
+
+        let refusal = expect_exit(&output, 5);
+        assert!(refusal.contains(reason), "{file}: {refusal}");
+    }
 }
 
 fn each_below(path: &Path, work: &mut dyn FnMut(&Path)) {

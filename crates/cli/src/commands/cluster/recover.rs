@@ -3,8 +3,8 @@
 //! - This program looks for other nodes, shows what may be lost and asks for confirmation. `rusty-kvd` does
 //!   the work, on the survivor's machine.
 //! - While a majority answers as one cluster with a leader, nothing is lost and nothing is recovered. The
-//!   node's own directory names the cluster and the last addresses of its members, so addresses given by
-//!   hand, or none, do not bypass this check.
+//!   node's own directory names the cluster and the last addresses of its members, and mDNS is asked for those
+//!   that it lacks. So addresses given by hand, or none, do not bypass this check.
 //! - The node of this machine is stopped meanwhile, so it is normal if no node answers.
 //! - If a node that answers holds more, it is better to recover from that one. What is unknown never counts as
 //!   less: neither unreadable data, nor a node that turns this machine away.
@@ -164,16 +164,22 @@ async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Surv
     let cluster = own.cluster_id.map(|id| id.to_string()).or(settings.cluster.clone());
     let mut settings = Settings { cluster, login: own.login.clone(), ..settings.clone() };
 
-    let mut peers = match settings.peers.take() {
-        Some(peers) => peers,
-        None => match connect(&settings).await {
-            Ok(client) => client.addresses(),
-            Err(error) if error.kind == Kind::NotExecuted => Vec::new(),
+    let given = settings.peers.take();
+    let mut found = Vec::new();
+    if given.is_none() || own.lacks_addresses() {
+        match connect(&settings).await {
+            Ok(client) => found = client.addresses(),
+            Err(error) if error.kind == Kind::NotExecuted => {}
             Err(error) => return Err(error),
-        },
-    };
-    let remembered: Vec<_> = own.addresses().filter(|peer| !peers.contains(peer)).cloned().collect();
-    peers.extend(remembered);
+        }
+    }
+
+    let mut peers = given.unwrap_or_default();
+    for peer in found.iter().chain(own.addresses()) {
+        if !peers.contains(peer) {
+            peers.push(peer.clone());
+        }
+    }
     if peers.is_empty() {
         return Ok(Survey::default());
     }
