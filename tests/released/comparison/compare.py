@@ -42,6 +42,7 @@ RELEASES = [
     Release("0.5.0", "9015f8b", 780),
     Release("0.6.0", "10284eb", 780),
     Release("0.7.0", "d6fef7d", 780),
+    Release("0.8.0", "d82cdc7", 780),
 ]
 NEW = "Unreleased"
 PROGRAMS_VARIABLE = "RUSTY_KV_TEST_RELEASED"

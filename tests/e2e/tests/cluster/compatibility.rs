@@ -77,6 +77,12 @@ fn opens_data_of_0_7_0() {
 
 #[test]
 #[ignore = "end-to-end"]
+fn opens_data_of_0_8_0() {
+    check_release(Release { version: (0, 8), commit: "d82cdc7" });
+}
+
+#[test]
+#[ignore = "end-to-end"]
 fn released_login_can_be_revoked() {
     with_fixed_ports(PORTS, || {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(revoke_login())
