@@ -14,6 +14,7 @@ mod v0_5_0;
 mod v0_6_0;
 mod v0_7_0;
 mod v0_8_0;
+mod v0_9_0;
 
 /// Stands for a value that a user's program has.
 fn any<T>() -> T {
