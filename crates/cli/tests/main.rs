@@ -13,6 +13,7 @@ mod files;
 mod folders;
 mod habits;
 mod hints;
+mod key_watches;
 mod links;
 mod logins;
 mod members;

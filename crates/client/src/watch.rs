@@ -204,7 +204,13 @@ impl Watch {
                     return Ok(OpenResult::FirstResponse(first));
                 }
                 Ok(Err(status)) => {
-                    too_old.extend(begin_after(&status).map(|revision| (node.identity.node_id, revision)));
+                    if let Some(revision) = begin_after(&status) {
+                        if too_old.is_empty() {
+                            // A member that failed earlier may be back by now, so each gets another chance.
+                            retry = self.client.retry();
+                        }
+                        too_old.insert(node.identity.node_id, revision);
+                    }
                     Fault::of(&status, Effect::None)
                 }
                 Err(fault) => fault,

@@ -1,4 +1,4 @@
-//! The fake node's service `Keys`, which supports transactions but no watches.
+//! The fake node's service `Keys`, which supports transactions. A watch begins, but reports no changes.
 
 use proto::v1::keys_server::Keys;
 use proto::v1::transact_request::condition::Must;
@@ -24,8 +24,13 @@ impl State {
 impl Keys for Service {
     type WatchStream = ReceiverStream<Result<v1::WatchResponse, Status>>;
 
-    async fn watch(&self, _: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        Err(Status::unimplemented("no test watches this node"))
+    async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+        self.0.enter("watch").await?;
+
+        let complete = request.into_inner().after.unwrap_or_default();
+        let (sender, responses) = tokio::sync::mpsc::channel(1);
+        sender.try_send(Ok(v1::WatchResponse { complete, ..Default::default() })).unwrap();
+        Ok(Response::new(ReceiverStream::new(responses)))
     }
 
     async fn transact(
