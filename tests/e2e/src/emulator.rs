@@ -36,6 +36,11 @@ impl Emulator {
         Emulator::new(QEMU_7, &["-p", "16384"])
     }
 
+    /// An emulator whose programs get only `bytes` of address space. It does not support multicast.
+    pub fn with_address_space(bytes: u64) -> Emulator {
+        Emulator::new(QEMU_7, &["-R", &format!("{bytes:#x}")])
+    }
+
     /// A Cortex-A72, which in QEMU has the crypto extension.
     pub fn cortex_a72() -> Emulator {
         Emulator::new(QEMU_7, &["-cpu", "cortex-a72"])

@@ -18,6 +18,8 @@ const LIBRARIES: [&str; 5] =
     ["libc.so.6", "libm.so.6", "libgcc_s.so.1", "libstdc++.so.6", "ld-linux-aarch64.so.1"];
 /// The largest page size of a kernel for arm64.
 const PAGE_BYTES: u64 = 64 * 1024;
+/// The address space of a process on a Pi 3 or 4.
+const PI_ADDRESS_SPACE_BYTES: u64 = 1 << 39;
 
 #[test]
 #[ignore = "end-to-end"]
@@ -211,6 +213,29 @@ async fn works_with_16k_pages() {
     upload_and_fail_over("arm64-pages", Discovery::Peers, &emulator).await;
 }
 
+/// The kernel of a Pi 3 or 4 has addresses of 39 bits. mimalloc asks for higher ones, and must fall back to those
+/// that it gets. The stage `emulated` tests the thumbnail decoder, but not with such addresses.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn works_with_39_bit_addresses() {
+    let emulator = Emulator::with_address_space(PI_ADDRESS_SPACE_BYTES);
+    let highest = highest_mapping(&emulator);
+    assert!(highest < PI_ADDRESS_SPACE_BYTES, "the emulator ignores the limit: {highest:#x}");
+    upload_and_fail_over("arm64-addresses", Discovery::Peers, &emulator).await;
+}
+
+/// Returns the highest address at which the node maps memory while it prints its version.
+fn highest_mapping(emulator: &Emulator) -> u64 {
+    let mut node = emulator.command(&board_binary("rusty-kvd"));
+    let output = node.arg("--version").env("QEMU_STRACE", "1").output().unwrap();
+    let trace = String::from_utf8_lossy(&output.stderr);
+
+    // "1415 mmap(NULL,65536,PROT_READ,MAP_PRIVATE,-1,0) = 0x00000054fee7c000"
+    let calls = trace.lines().filter(|line| line.contains(" mmap("));
+    let addresses = calls.filter_map(|line| u64::from_str_radix(line.rsplit_once(" = 0x")?.1, 16).ok());
+    addresses.max().unwrap_or_else(|| panic!("nothing was mapped: {trace}"))
+}
+
 /// QEMU has no processor without the crypto extension. So the test hides it from the programs, and its
 /// instructions are replaced by undefined ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -296,10 +321,13 @@ async fn upload_and_fail_over(test: &str, discovery: Discovery, emulator: &Emula
         client.args(["--addr", &addresses, "--timeout", "60s"]).args(args);
         let output = client.current_dir(&home).env_clear().env("HOME", &home).output().unwrap();
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        output.stdout
     };
 
+    cli(&["set", "gate", "open"]);
     cli(&["upload", KEY, &picture.to_string_lossy()]);
     cluster.nodes[leader].kill();
+    assert_eq!(cli(&["get", "gate"]), b"open");
     cli(&["download", KEY, "restored.png"]);
     let picture = fs::read(picture).unwrap();
     assert_eq!(fs::read(home.join("restored.png")).unwrap(), picture);
