@@ -52,7 +52,8 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
         println!("The first release takes over an hour on two cores.");
     }
     collection::build(&dir)?;
-    for arch in [Arch::Arm64, Arch::Amd64] {
+    // Most stages need only the packages for amd64, so those come first.
+    for arch in [Arch::Amd64, Arch::Arm64] {
         dist::build_into(&ReleaseBuild::for_debian_12(arch)?, &dir)?;
         let mut archive = Command::new(root.join("packaging/make-archive"));
         shell::run(archive.arg(&dir).args([VERSION, arch.name()]))?;
