@@ -42,6 +42,8 @@ pub struct StoppedNode {
     pub members: Vec<u64>,
     /// The other members, from `peers.toml`.
     pub others: Vec<OtherMember>,
+    /// The addresses in the node's `cluster.peers`. mDNS does not find such nodes.
+    pub configured_peers: Vec<Peer>,
     /// The login for asking the other members, in a closed cluster.
     pub login: Option<Login>,
     /// The error if the data directory cannot be used: it is missing, in use, or holds no node.
@@ -63,6 +65,8 @@ struct Description {
     data_dir: PathBuf,
     #[serde(default)]
     node_name: String,
+    #[serde(default)]
+    configured_peers: Vec<String>,
     trouble: Option<String>,
     message: Option<String>,
     node_id: Option<String>,
@@ -188,6 +192,7 @@ impl From<Description> for StoppedNode {
             lost_values: description.recovery_lost_values,
             members: description.recovery_members.into_iter().filter_map(parse_id).collect(),
             others: Vec::new(),
+            configured_peers: parse_addresses(&description.configured_peers),
             login: None,
             trouble,
             why_unknown: message,
@@ -236,10 +241,13 @@ fn parse(text: &str) -> Vec<OtherMember> {
     let members: BTreeMap<String, Remembered> = toml::from_str(text).unwrap_or_default();
     let other = |(id, member): (String, Remembered)| {
         let node_id = u64::from_str_radix(&id, 16).ok()?;
-        let addresses = member.addresses.iter().filter_map(|address| address.parse().ok()).collect();
-        Some(OtherMember { node_id, name: member.name, addresses })
+        Some(OtherMember { node_id, name: member.name, addresses: parse_addresses(&member.addresses) })
     };
     members.into_iter().filter_map(other).collect()
+}
+
+fn parse_addresses(addresses: &[String]) -> Vec<Peer> {
+    addresses.iter().filter_map(|address| address.parse().ok()).collect()
 }
 
 #[cfg(test)]

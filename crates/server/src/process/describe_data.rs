@@ -11,7 +11,7 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
-use config::Config;
+use config::{Config, Formation};
 use node::startup::Survivor;
 use serde::Serialize;
 use storage::{CurrentNode, DatabaseCheck, Error};
@@ -23,6 +23,8 @@ struct DataDescription {
     data_dir: String,
     /// The node's name in the configuration.
     node_name: String,
+    /// The addresses in `cluster.peers`; absent if the configuration has none.
+    configured_peers: Option<Vec<String>>,
     /// Why the directory cannot be described: `in_use`, `uninhabited` (it holds no node) or `unreadable`.
     trouble: Option<&'static str>,
     /// The trouble, described for users.
@@ -68,9 +70,14 @@ pub fn describe(config: &Config, check: DatabaseCheck) -> ExitCode {
 
 fn inspect(config: &Config, check: DatabaseCheck) -> DataDescription {
     let path = &config.data_dir;
+    let configured_peers = match &config.formation {
+        Formation::Peers(peers) => Some(peers.iter().map(ToString::to_string).collect()),
+        _ => None,
+    };
     let mut description = DataDescription {
         data_dir: path.display().to_string(),
         node_name: config.node_name.to_string(),
+        configured_peers,
         ..DataDescription::default()
     };
 

@@ -232,6 +232,25 @@ async fn majority_is_found_without_remembered_addresses() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn majority_is_found_at_the_configured_peers() {
+    let mut cluster = Cluster::of_three("recover-configured").await;
+    cluster.converged().await;
+    let leader = cluster.settled().await;
+    let stopped = cluster.followers(leader)[0];
+    cluster.nodes[stopped].stop(Signal::TERM);
+    let data_dir = cluster.nodes[stopped].data_dir();
+    fs::remove_file(data_dir.join("peers.toml")).unwrap();
+
+    let args = ["cluster", "recover", "--accept-loss", "--yes", cluster.name()];
+    let mut recover = client_command(cluster.path(), &args);
+    recover.arg("--data-dir").arg(data_dir).env("RUSTY_KV_CLUSTER_PEERS", cluster.addresses());
+
+    let refusal = expect_exit(&recover.output().unwrap(), 5);
+    assert!(refusal.contains("has a leader"), "{refusal}");
+}
+
 fn each_below(path: &Path, work: &mut dyn FnMut(&Path)) {
     work(path);
     for entry in fs::read_dir(path).into_iter().flatten() {

@@ -3,8 +3,8 @@
 //! - This program looks for other nodes, shows what may be lost and asks for confirmation. `rusty-kvd` does
 //!   the work, on the survivor's machine.
 //! - While a majority answers as one cluster with a leader, nothing is lost and nothing is recovered. The
-//!   node's own directory names the cluster and the last addresses of its members, and mDNS is asked for those
-//!   that it lacks. So addresses given by hand, or none, do not bypass this check.
+//!   node's own directory names the cluster and the last addresses of its members. Those that it lacks come
+//!   from mDNS and from its `cluster.peers`. So addresses given by hand, or none, do not bypass this check.
 //! - The node of this machine is stopped meanwhile, so it is normal if no node answers.
 //! - If a node that answers holds more, it is better to recover from that one. What is unknown never counts as
 //!   less: neither unreadable data, nor a node that turns this machine away.
@@ -172,6 +172,9 @@ async fn survey_survivors(settings: &Settings, own: &StoppedNode) -> Result<Surv
             Err(error) if error.kind == Kind::NotExecuted => {}
             Err(error) => return Err(error),
         }
+    }
+    if own.lacks_addresses() {
+        found.extend(own.configured_peers.iter().cloned());
     }
 
     let mut peers = given.unwrap_or_default();
