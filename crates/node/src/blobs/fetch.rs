@@ -16,7 +16,7 @@ use proto::{
 };
 use raft::NodeId;
 use replica::state::{self, BlobRef};
-use storage::{BlobHash, Blobs, StagedBlob};
+use storage::{BlobHash, Blobs, SpaceMonitor, StagedBlob};
 use tokio::{
     task::{JoinError, spawn_blocking},
     time::{Instant, timeout},
@@ -219,10 +219,12 @@ fn record_repair(node: &Node, blob: BlobRef) {
 /// Whether the blob fits and leaves the disk above its low mark. If not, its partly fetched file is removed,
 /// as that may be what fills the disk.
 async fn has_space_for(node: &Arc<Node>, blob: BlobRef) -> bool {
-    let space = *node.disk.space.borrow();
+    // The node's own reading is up to a second old, and fetches can fill a small disk in that time.
+    let monitor = SpaceMonitor::new(&node.config().data_dir, node.config().storage.low_mark_bytes);
     let blobs = node.blobs.files.clone();
     let hash = BlobHash(blob.hash);
     let fits = move || {
+        let space = monitor.read()?;
         if space.free_bytes + blobs.pulled_bytes(&hash)? >= space.low_mark_bytes + blob.size {
             return Ok(true);
         }

@@ -12,6 +12,8 @@ const SMALL_BYTES: u64 = 60_000;
 const CARD_BYTES: u64 = 256 * MIB;
 const SMALLER_CARD_BYTES: u64 = 240 * MIB;
 const FAR_SMALLER_CARD_BYTES: u64 = 176 * MIB;
+/// The free space below which a node of `with_low_marks` takes no log entries.
+const FLOOR_BYTES: u64 = 3 * MIB;
 /// Pictures that the new rule may evict, because the cards were filled up to its mark.
 const SLACK_PICTURES: u64 = 4;
 /// More pictures of 1 MiB than the working space holds.
@@ -271,6 +273,15 @@ async fn far_smaller_card_joins_only_after_the_advised_command() {
     let refusal = site.cluster.cli(&["member", "replace", &old_id, &new_id], 3);
     site.wait_for_alerts("the card is named", |text| text.contains("disk-crowded")).await;
     assert!(site.newest_pictures() >= site.pictures - SLACK_PICTURES);
+
+    // The fetches must leave space for the log, which brings the deletions.
+    let card = site.cards.last().unwrap();
+    let free_bytes = async || card.free_bytes();
+    eventually(LIMIT_S, "the fetches fill the card", free_bytes, |bytes| *bytes < 16 * MIB).await;
+    for _ in 0..50 {
+        assert!(card.free_bytes() >= FLOOR_BYTES, "{} bytes are free", card.free_bytes());
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 
     site.follow_advice(&refusal);
     site.wait_for_voter(new).await;
