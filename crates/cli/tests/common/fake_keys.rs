@@ -1,4 +1,5 @@
-//! The fake node's service `Keys`, which supports transactions. A watch begins, but reports no changes.
+//! The fake node's service `Keys`, which supports transactions. A watch can only be resumed, and reports no
+//! changes. So `get --prefix` falls back to a listing.
 
 use proto::v1::keys_server::Keys;
 use proto::v1::transact_request::condition::Must;
@@ -25,9 +26,11 @@ impl Keys for Service {
     type WatchStream = ReceiverStream<Result<v1::WatchResponse, Status>>;
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
+        let Some(complete) = request.into_inner().after.filter(|&revision| revision > 0) else {
+            return Err(Status::unimplemented("this node only resumes watches"));
+        };
         self.0.enter("watch").await?;
 
-        let complete = request.into_inner().after.unwrap_or_default();
         let (sender, responses) = tokio::sync::mpsc::channel(1);
         sender.try_send(Ok(v1::WatchResponse { complete, ..Default::default() })).unwrap();
         Ok(Response::new(ReceiverStream::new(responses)))
