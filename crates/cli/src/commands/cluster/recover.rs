@@ -4,7 +4,7 @@
 //!   the work, on the survivor's machine.
 //! - While a majority answers as one cluster with a leader, nothing is lost and nothing is recovered. The
 //!   node's own directory names the cluster and the last addresses of its members. Those that it lacks come
-//!   from mDNS and from its `cluster.peers`. So addresses given by hand, or none, do not bypass this check.
+//!   from mDNS, `cluster.peers` and `--addr`. A member whose address none of these has counts as gone.
 //! - The node of this machine is stopped meanwhile, so it is normal if no node answers.
 //! - If a node that answers holds more, it is better to recover from that one. What is unknown never counts as
 //!   less: neither unreadable data, nor a node that turns this machine away.
