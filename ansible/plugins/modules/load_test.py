@@ -125,7 +125,7 @@ def status() -> dict:
 
 
 def becomes_healthy(timeout_s: int) -> bool:
-    """Unlike `rusty-kv wait`, this also waits for the socket of a node that is starting."""
+    """Repeats `rusty-kv wait`, which before 0.9.0 does not wait for the socket of a node that is starting."""
     deadline = time.monotonic() + timeout_s
     while cli("--timeout", "5s", "wait", "--healthy").returncode != 0:
         if time.monotonic() > deadline:

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::ArgGroup;
+use proto::v1::Reason;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -40,20 +41,50 @@ pub struct Wait {
 pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let timeout = settings.timeout.unwrap_or(DEFAULT_TIMEOUT);
     let deadline = Instant::now() + timeout;
-    let mut client = connect_until(settings, deadline).await?;
 
-    let result = if args.healthy { "healthy" } else { "ready" };
-    if args.healthy {
-        wait_until_healthy(&client, deadline, timeout).await?;
-    } else {
-        let key = client.options.login.as_ref().map_or_else(|| PROBE_KEY.to_vec(), Login::readable_key);
-        client.options.timeout = time_until(deadline);
-        client.get(&key).await?;
+    while let Err(error) = connect_and_wait(&args, settings, deadline, timeout).await {
+        // The other boards lock root out until this board's node has started, and can log root in.
+        let is_login_pending = error.reason == Reason::Permission && logs_in_through_own_node(settings);
+        if !is_login_pending || Instant::now() >= deadline {
+            return Err(error);
+        }
+        sleep(POLL_INTERVAL).await;
     }
 
+    let result = if args.healthy { "healthy" } else { "ready" };
     let printed = console.json(&json!({"result": result}));
     console.message(&format!("the cluster is {result}"));
     console.answer(Exit::Done, printed)
+}
+
+/// Waits with one login, or with none if none can be had yet. `timeout` is only for the message.
+async fn connect_and_wait(
+    args: &Wait,
+    settings: &Settings,
+    deadline: Instant,
+    timeout: Duration,
+) -> Result<(), Error> {
+    let mut client = connect_until(settings, deadline).await?;
+    if args.healthy {
+        return wait_until_healthy(&client, deadline, timeout).await;
+    }
+
+    let key = client.options.login.as_ref().map_or_else(|| PROBE_KEY.to_vec(), Login::readable_key);
+    client.options.timeout = time_until(deadline);
+    client.get(&key).await?;
+    Ok(())
+}
+
+/// Returns whether the command relies on this board's node for a login, even if that node does not run now.
+fn logs_in_through_own_node(settings: &Settings) -> bool {
+    // In this order, a socket that appears between the two checks is not missed.
+    !is_cluster_chosen(settings) && (socket::is_missing_service() || socket::present().is_some())
+}
+
+/// Returns whether the user has chosen a cluster, by an option or a login.
+fn is_cluster_chosen(settings: &Settings) -> bool {
+    let has_logged_in = || Logins::of_user().is_some_and(|logins| !logins.load().is_empty());
+    settings.peers.is_some() || settings.cluster.is_some() || settings.login.is_some() || has_logged_in()
 }
 
 /// Connects, retrying until the deadline, because nodes that are still booting cannot be found yet.
@@ -72,11 +103,8 @@ async fn connect_until(settings: &Settings, deadline: Instant) -> Result<Client,
 /// Points the settings at the cluster of this board's node, if that cluster is open and the user has chosen
 /// none by an option or a login. This works even if other clusters are in sight, or no node announces itself.
 async fn prefer_own_cluster(settings: Settings) -> Settings {
-    let has_logged_in = || Logins::of_user().is_some_and(|logins| !logins.load().is_empty());
-    let is_cluster_chosen =
-        settings.peers.is_some() || settings.cluster.is_some() || settings.login.is_some() || has_logged_in();
     let Some(socket) = socket::present() else { return settings };
-    if is_cluster_chosen {
+    if is_cluster_chosen(&settings) {
         return settings;
     }
 

@@ -1,15 +1,15 @@
 //! A closed cluster: it is created on one board, joined with a token, and inaccessible without one.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
 
 use e2e::{
-    Node, Scratch, admit_request, client, connect_with, eventually, expect_exit, fake_identity, free_ports,
-    token_in, within,
+    Node, Scratch, admit_request, client, client_command, connect_with, eventually, expect_exit,
+    fake_identity, free_ports, token_in, within,
 };
 use proto::v1::admit_request::Who;
 use proto::v1::{ClientApplicant, NodeApplicant};
@@ -440,6 +440,36 @@ async fn local_status_without_quorum() {
     );
     boards.nodes[1].start();
     expect_exit(&boards.by_root(&["wait", "--ready"]), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn wait_outlasts_the_start_of_its_own_node() {
+    let mut boards = Boards::up::<3>("starting");
+    within(90, "the boards come together", boards.close()).await;
+
+    // The owner of the first board has no login, and does not name the socket, which is at a default path.
+    let owner = boards.home("owner");
+    let state = owner.join(".local/state/rusty-kv");
+    fs::create_dir_all(&state).unwrap();
+    symlink(boards.nodes[0].data_dir(), state.join("50051")).unwrap();
+
+    boards.nodes[0].kill();
+    let waits = ["--ready", "--healthy"].map(|until| {
+        let mut wait = client_command(&owner, &["--timeout", "60s", "wait", until]);
+        wait.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    });
+
+    // The other boards are in sight, and lock out whoever has no login.
+    let refusal = expect_exit(&client(&boards.home("stranger"), &["--timeout", "60s", "wait", "--ready"]), 5);
+    assert!(refusal.contains("no login"), "{refusal}");
+    let impatient = client(&owner, &["--timeout", "3s", "wait", "--ready"]);
+    assert!(matches!(impatient.status.code(), Some(3 | 5)), "{impatient:?}");
+
+    boards.nodes[0].start();
+    for wait in waits {
+        expect_exit(&wait.wait_with_output().unwrap(), 0);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
