@@ -45,10 +45,9 @@ pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<
     while let Err(error) = connect_and_wait(&args, settings, deadline, timeout).await {
         // The other boards lock root out until this board's node has started, and can log root in.
         let is_login_pending = error.reason == Reason::Permission && logs_in_through_own_node(settings);
-        if !is_login_pending || Instant::now() >= deadline {
+        if !is_login_pending || !own_node_starts_before(deadline).await {
             return Err(error);
         }
-        sleep(POLL_INTERVAL).await;
     }
 
     let result = if args.healthy { "healthy" } else { "ready" };
@@ -79,6 +78,19 @@ async fn connect_and_wait(
 fn logs_in_through_own_node(settings: &Settings) -> bool {
     // In this order, a socket that appears between the two checks is not missed.
     !is_cluster_chosen(settings) && (socket::is_missing_service() || socket::present().is_some())
+}
+
+/// Polls this board's node until it grants a login, or refuses one for good. Returns false at the deadline.
+async fn own_node_starts_before(deadline: Instant) -> bool {
+    while Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        let Some(socket) = socket::present() else { continue };
+        let login = admission::log_in_locally(&socket, time_until(deadline)).await;
+        if !login.is_err_and(|error| error.kind == Kind::NotExecuted) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns whether the user has chosen a cluster, by an option or a login.

@@ -463,8 +463,8 @@ async fn wait_outlasts_the_start_of_its_own_node() {
     // The other boards are in sight, and lock out whoever has no login.
     let refusal = expect_exit(&client(&boards.home("stranger"), &["--timeout", "60s", "wait", "--ready"]), 5);
     assert!(refusal.contains("no login"), "{refusal}");
-    let impatient = client(&owner, &["--timeout", "3s", "wait", "--ready"]);
-    assert!(matches!(impatient.status.code(), Some(3 | 5)), "{impatient:?}");
+    let refusal = expect_exit(&client(&owner, &["--timeout", "8s", "wait", "--ready"]), 5);
+    assert!(refusal.contains("no login"), "{refusal}");
 
     boards.nodes[0].start();
     for wait in waits {
