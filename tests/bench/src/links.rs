@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use e2e::web::{Program, Running};
-use e2e::{Cluster, Lan, SlowLink, compare_dirs, on_lan, write_noise_files};
+use e2e::{Cluster, Lan, SlowLink, compare_dirs, on_lan, within, write_noise_files};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
 
@@ -34,6 +34,8 @@ const DROP_OUT: Duration = Duration::from_secs(10);
 const BETWEEN_DROP_OUTS: Duration = Duration::from_secs(30);
 /// A transfer fails if it takes this much longer than twice its ideal time.
 const GRACE: Duration = Duration::from_secs(70);
+/// How long the node may take to free the deleted files before a restore.
+const COLLECTION_S: u64 = 60;
 const POLL: Duration = Duration::from_millis(50);
 
 const UPLOAD: &[&str] = &["upload", "card/", "--to", "box/card/"];
@@ -167,6 +169,9 @@ impl Transfer {
     /// Starts the node, and puts the files where the transfer takes them from.
     async fn prepare(&self, lan: &Lan) -> Cluster {
         let mut cluster = Cluster::on_lan("bench-links", &lan.boards);
+        if self.work == Work::Restore {
+            cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
+        }
         cluster.close(1).await;
         cluster.bucket("box").await;
 
@@ -185,6 +190,14 @@ impl Transfer {
             cluster.cli(BACKUP, 0);
             cluster.cli(&["delete", "-r", "--yes", "box/card/"], 0);
             cluster.cli(&["trash", "empty", "--yes", "box/"], 0);
+
+            // A restore does not send the blobs that the node still has.
+            let freed = async {
+                while !cluster.nodes[0].blobs().is_empty() {
+                    sleep(POLL).await;
+                }
+            };
+            within(COLLECTION_S, "the deleted files are freed", freed).await;
         }
         cluster
     }
