@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use e2e::web::{Program, Running};
-use e2e::{Cluster, Lan, SlowLink, compare_dirs, on_lan, within, write_noise_files};
+use e2e::{Cluster, Lan, SlowLink, compare_dirs, eventually, on_lan, write_noise_files};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
 
@@ -192,12 +192,8 @@ impl Transfer {
             cluster.cli(&["trash", "empty", "--yes", "box/"], 0);
 
             // A restore does not send the blobs that the node still has.
-            let freed = async {
-                while !cluster.nodes[0].blobs().is_empty() {
-                    sleep(POLL).await;
-                }
-            };
-            within(COLLECTION_S, "the deleted files are freed", freed).await;
+            let blobs = || async { cluster.nodes[0].blobs() };
+            eventually(COLLECTION_S, "the deleted files are freed", blobs, |blobs| blobs.is_empty()).await;
         }
         cluster
     }
