@@ -5,10 +5,14 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use crate::common::fake::{Fake, not_executed};
 use crate::common::{User, expect, fill_bucket, until};
 use proto::v1::Reason;
+
+/// The size of a file that must not delay pictures.
+const VIDEO_BYTES: usize = 5 << 20;
 
 /// A running `rusty-kv sync --watch`, which is killed when it is dropped.
 struct Watch {
@@ -104,6 +108,65 @@ fn a_file_is_stored_once_its_writer_has_closed_it() {
     until("the closed file is stored", || node.value(b"x/growing.jpg").is_some());
     assert_eq!(node.value(b"x/growing.jpg").unwrap(), b"half and whole");
     assert_eq!(node.value(b"x/.new"), None, "only its last name counts");
+    stop(&user, &node, child);
+}
+
+#[test]
+fn pictures_pass_a_renamed_video_whose_old_key_waits_for_it() {
+    let (user, node) = (User::new("watch-video"), Fake::start());
+    let line =
+        format!("mkdir dir; head -c {VIDEO_BYTES} /dev/zero > dir/a.mp4; touch -d '1 minute ago' dir/a.mp4");
+    expect(user.shell(&node.addr, &line), 0);
+    let child = watch(&user, &node, &["--delete"]);
+    child.wait_for("stored 1 file");
+    let dir = user.home.join("dir");
+
+    node.state.holds_uploads.send_replace(true);
+    fs::rename(dir.join("a.mp4"), dir.join("b.mp4")).unwrap();
+    node.wait_until_it_hangs();
+    for picture in ["first", "overwritten", "and larger each time"] {
+        fs::write(dir.join("latest.jpg"), picture).unwrap();
+        until(picture, || node.value(b"x/latest.jpg").is_some_and(|value| value == picture.as_bytes()));
+    }
+    assert!(node.value(b"x/a.mp4").is_some(), "it is the only copy");
+
+    node.state.holds_uploads.send_replace(false);
+    wait_until_deleted(&node, "x/a.mp4");
+    assert!(node.value(b"x/b.mp4").is_some());
+    stop(&user, &node, child);
+}
+
+#[test]
+fn a_scan_does_not_undo_a_newer_change() {
+    let (user, node) = (User::new("watch-scan"), Fake::start());
+    let line = format!("mkdir dir; head -c {VIDEO_BYTES} /dev/zero > dir/a; touch -d yesterday dir/a");
+    expect(user.shell(&node.addr, &line), 0);
+    node.state.holds_uploads.send_replace(true);
+    let child = watch(&user, &node, &[]);
+    node.wait_until_it_hangs();
+
+    expect(user.shell(&node.addr, "echo newer > new; mv new dir/a; touch dir/b"), 0);
+    wait_until_stored(&node, "x/b");
+    node.state.holds_uploads.send_replace(false);
+    child.wait_for("stored 1 file");
+    until("the newer file is stored", || node.value(b"x/a").is_some_and(|value| value == b"newer\n"));
+    stop(&user, &node, child);
+}
+
+#[test]
+fn a_growing_file_rests_and_its_last_state_is_stored() {
+    let (user, node) = (User::new("watch-growing"), Fake::start());
+    let child = watch(&user, &node, &[]);
+    let append = |lines: &str| {
+        expect(user.shell(&node.addr, "echo >> dir/log"), 0);
+        until("the log is stored", || node.value(b"x/log").is_some_and(|value| value == lines.as_bytes()));
+    };
+
+    append("\n");
+    let before_growth = Instant::now();
+    append("\n\n");
+    append("\n\n\n");
+    assert!(before_growth.elapsed() >= Duration::from_secs(5), "it was sent again without a rest");
     stop(&user, &node, child);
 }
 

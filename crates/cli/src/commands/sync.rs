@@ -117,6 +117,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         unstored: args.delete.then_some(&history.unstored),
         inventory: None,
         roots: Some(&roots),
+        claims: None,
         console,
         bar: &bar,
     };

@@ -226,6 +226,7 @@ async fn upload_many(
         is_only_new,
         evicts_newer: args.evict_newer,
         is_watching: false,
+        claims: None,
         is_dry_run: args.dry_run,
         unstored: None,
         inventory: None,

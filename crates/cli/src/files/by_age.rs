@@ -115,9 +115,8 @@ impl<'a> AgeSorter<'a> {
             return Some((file, existing));
         }
 
-        let time_ms = file_time_ms(&file.path, file.modified);
-        let is_new = self.is_watching && time_ms >= millis(SystemTime::now() - RECENT);
-        let time_ms = if is_new { NEW } else { time_ms };
+        let is_new = self.is_watching && is_recent(&file.path, file.modified);
+        let time_ms = if is_new { NEW } else { file_time_ms(&file.path, file.modified) };
         let incoming = IncomingFile { bucket, file: DatedFile { bytes, time_ms }, needs_disk: true };
         self.held.push(PackedCandidate::new(incoming, (file, existing), self.held.last()));
         None
@@ -165,6 +164,11 @@ impl<'a> AgeSorter<'a> {
             (None, None) => 0,
         }
     }
+}
+
+/// Returns whether a file is so young that a watch never skips it.
+pub fn is_recent(path: &Path, modified: SystemTime) -> bool {
+    file_time_ms(path, modified) >= millis(SystemTime::now() - RECENT)
 }
 
 /// Dates a file by its modification time. If that is before 1990 or in the future, uses the inode's change

@@ -34,6 +34,7 @@ use crate::{
         roots::UploadRoots,
         unstored::UnstoredFiles,
         walk::{LocalFile, WalkEntry},
+        watch::{PendingChanges, SMALL_MAX_BYTES},
     },
     json_output,
     terminal::{
@@ -87,6 +88,8 @@ pub struct FileSender<'a> {
     /// The source folders, which must stay in place. `None` for a watch, which ignores vanished files, and
     /// waits for a folder that is away.
     pub roots: Option<&'a UploadRoots>,
+    /// Where to claim each file before it is sent, if a watch may be sending it too.
+    pub claims: Option<&'a Arc<PendingChanges>>,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -131,10 +134,12 @@ struct SendTask {
     client: Client,
     limits: Arc<UploadLimits>,
     in_flight: WritesInFlight,
+    claims: Option<Arc<PendingChanges>>,
     key: Bytes,
     file: LocalFile,
     existing: Option<Item>,
     is_only_new: bool,
+    is_watching: bool,
     is_dry_run: bool,
     when_full: WhenFull,
 }
@@ -264,10 +269,12 @@ impl FileSender<'_> {
             client: self.client.clone(),
             limits: limits.clone(),
             in_flight: report.in_flight.clone(),
+            claims: self.claims.cloned(),
             key: self.key_of(&file),
             file,
             existing,
             is_only_new: self.is_only_new,
+            is_watching: self.is_watching,
             is_dry_run: self.is_dry_run,
             when_full,
         };
@@ -473,7 +480,7 @@ impl SendTask {
                 return Err(error);
             } else if error.kind == Kind::File && is_gone(&self.file.path) {
                 return Ok(SendOutcome::Gone);
-            } else if error.kind == Kind::File && read_tries < READ_TRIES {
+            } else if error.kind == Kind::File && read_tries < READ_TRIES && !self.is_left_to_watch().await {
                 read_tries += 1;
                 sleep(READ_PAUSE).await;
             } else if (error.kind, error.reason) == (Kind::NotExecuted, Reason::Overloaded)
@@ -501,15 +508,39 @@ impl SendTask {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
         let _ready_permit = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
         self.limits.check_no_fatal_error()?;
-        let value = share.while_reading(Ready::with_mtime(&self.file.path)).await?;
+        let mut value = share.while_reading(Ready::with_mtime(&self.file.path)).await?;
 
         let pacer = if value.is_large() { &self.limits.large } else { &self.limits.small };
         let upload = async {
+            // Claim only now, so that the watch does not wait for a file that waits for its turn.
+            let _claim = match &self.claims {
+                Some(claims) => Some(claims.claim(&self.file.path).await),
+                None => None,
+            };
+            // The watch may have stored a newer state since the file was opened.
+            if self.claims.is_some() && self.has_changed().await {
+                value = share.while_reading(Ready::with_mtime(&self.file.path)).await?;
+            }
+
             self.limits.check_no_fatal_error()?;
             self.in_flight.begin(&self.key, effect).await;
             self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
         };
         pacer.run(self.file.size, upload).await
+    }
+
+    /// Returns whether this is a large file that has changed in a watch. The watch sends it again anyway, and
+    /// spaces out the attempts if it keeps growing.
+    async fn is_left_to_watch(&self) -> bool {
+        self.is_watching && self.file.size > SMALL_MAX_BYTES && self.has_changed().await
+    }
+
+    /// Returns whether the file has changed or vanished since it was listed.
+    async fn has_changed(&self) -> bool {
+        let meta = tokio::fs::symlink_metadata(&self.file.path).await;
+        !meta.is_ok_and(|meta| {
+            meta.len() == self.file.size && meta.modified().ok() == Some(self.file.modified)
+        })
     }
 
     /// Returns whether the cluster has no intact copy of this value. The nodes are asked only on the first

@@ -104,6 +104,9 @@ pub struct State {
     pub ttls_s: Mutex<BTreeMap<Vec<u8>, u64>>,
     /// A value that `Set` always refuses for lack of space.
     pub never_fits: Mutex<Option<Vec<u8>>>,
+    /// Whether uploads of large values wait just before they are executed, as on a slow link. Each one
+    /// notifies the test.
+    pub holds_uploads: tokio::sync::watch::Sender<bool>,
     orders: Mutex<VecDeque<Order>>,
     /// The names of the recorded calls, in the order in which they arrived.
     pub calls: Mutex<Vec<&'static str>>,
@@ -203,6 +206,7 @@ impl Fake {
             written: Mutex::default(),
             ttls_s: Mutex::default(),
             never_fits: Mutex::default(),
+            holds_uploads: tokio::sync::watch::Sender::new(false),
             orders: Mutex::default(),
             calls: Mutex::default(),
             stamps: Mutex::default(),
@@ -666,6 +670,10 @@ impl Kv for Service {
                     let stamp = self.0.record_stamp(header.session);
                     if matches!(order, Some(Order::HangAtEnd)) {
                         self.0.hang::<()>().await;
+                    }
+                    if *self.0.holds_uploads.borrow() {
+                        self.0.arrived.send(()).unwrap();
+                        self.0.holds_uploads.subscribe().wait_for(|holds| !holds).await.unwrap();
                     }
 
                     let (result, meta) =

@@ -1,11 +1,13 @@
 //! `sync --watch`: stores the files of a folder as they appear, until the user ends the command.
 //!
-//! `watcher` records changed paths in the `queue`, and this module syncs them. A *scan* syncs the whole
-//! folder instead. To *prune* is to delete the keys whose files are gone; keys in doubt are *withheld*.
+//! `watcher` records changed paths in the `queue`, which hands them out as *jobs*. This module runs the
+//! jobs: it `inspect`s their paths, and syncs them. `growth` spaces out the uploads of growing files. A *scan*
+//! syncs the whole folder instead. To *prune* is to delete the keys whose files are gone; keys in doubt are
+//! *withheld*.
 //!
 //! Promises:
 //! - A file is stored soon after its writer has closed it, or after it was renamed into the folder. It does
-//!   not wait for a running scan of the whole folder.
+//!   not wait for a running scan of the whole folder, and a new picture does not wait for a video.
 //! - While the cluster is unavailable, the files wait in the folder, and this program remembers a limited
 //!   number of them. If there are more, or if the kernel has missed some, the whole folder is scanned.
 //! - If the folder vanishes, as with an unplugged disk, nothing is deleted, and the watch goes on when it is
@@ -13,18 +15,21 @@
 //! - Disks that are mounted in the folder later, and files and folders that become readable later, are found
 //!   within seconds.
 
+mod growth;
+mod inspect;
 mod queue;
 mod watcher;
 
-use std::fs::{metadata, symlink_metadata};
+use std::cell::RefCell;
+use std::fs::metadata;
 use std::io::ErrorKind;
-use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -36,13 +41,16 @@ use crate::{
         prune::{DeletionEvidence, KeyPruner, SyncHistory, WithheldKeys, has_files},
         report::{TransferAction, TransferReport},
         send::FileSender,
-        walk::{LocalFile, Walk, WalkEntry},
+        walk::{Walk, WalkEntry},
     },
     terminal::{console::Console, files_bar::FilesBar},
 };
 use client::{Client, Error, Kind};
-use queue::ChangeKind;
-use watcher::{PendingChanges, Watcher, is_denied};
+use inspect::{Inspection, folder_name, inspect, may_change, name_of};
+pub use queue::SMALL_MAX_BYTES;
+use queue::{ChangeKind, Finding, Job, Lane};
+pub use watcher::PendingChanges;
+use watcher::{Watcher, is_denied};
 
 /// How often the folder itself, the mounts in it and its unreadable paths are checked.
 const FOLDER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -71,17 +79,16 @@ struct Outage<'a> {
     last_pause: Option<Duration>,
 }
 
-/// The changed paths, grouped by their present state on the disk.
-#[derive(Default)]
-struct ClassifiedPaths {
-    files: Vec<LocalFile>,
-    folders: Vec<PathBuf>,
-    gone: Vec<(PathBuf, ChangeKind)>,
-    /// Paths that this user may not read. Such a file can also be in `files`, so that its error is reported.
-    denied: Vec<PathBuf>,
-    /// Files that were modified too recently to be stored yet.
-    still_changing: Vec<(PathBuf, ChangeKind)>,
+/// How a job has ended.
+struct JobOutcome {
+    /// The paths that the job has kept after their triage. Without any, it has not asked the cluster.
+    paths: Vec<PathBuf>,
+    result: Result<(), Error>,
 }
+
+/// The deleted files whose keys were withheld, typically because the deletion left the folder empty. They are
+/// queued again as soon as a file or a folder appears.
+type LastFiles = RefCell<Vec<PathBuf>>;
 
 impl FolderWatch<'_> {
     /// Watches and syncs the folder. Returns only with an error that waiting does not fix.
@@ -108,7 +115,11 @@ impl FolderWatch<'_> {
                 continue;
             };
 
-            let changes = Arc::new(PendingChanges::default());
+            // Delete only for the original folder. Checking for an empty one is not enough, because a program
+            // may have written to the mount point of an unplugged disk.
+            let deletes = self.deletes && original_folder == Some(folder);
+
+            let changes = Arc::new(PendingChanges::new(deletes));
             let path = self.folder.to_path_buf();
             let watcher_changes = changes.clone();
             let watcher = spawn_blocking(move || Watcher::begin(&path, &watcher_changes)).await;
@@ -123,10 +134,6 @@ impl FolderWatch<'_> {
                 }
             };
             self.announce(&watcher);
-
-            // Delete only for the original folder. Checking for an empty one is not enough, because a program
-            // may have written to the mount point of an unplugged disk.
-            let deletes = self.deletes && original_folder == Some(folder);
             if self.deletes && !deletes {
                 self.console.warn("the folder was replaced: nothing is deleted until you start this again");
             }
@@ -226,28 +233,27 @@ impl FolderWatch<'_> {
         }
     }
 
-    /// Syncs single paths as their changes become due. During an outage, it puts them back into the queue.
+    /// Runs the queue's jobs as they become due. During an outage, it puts their paths back into the queue.
     async fn follow(&self, changes: &Arc<PendingChanges>, deletes: bool) -> Result<(), Error> {
         let mut outage = Outage { console: self.console, last_pause: None };
-        let mut last_files = Vec::new();
+        let last_files = LastFiles::default();
+        let mut jobs = FuturesUnordered::new();
         loop {
-            let due =
-                changes.wait(|queue, now| Some(queue.take_due(now)).filter(|due| !due.is_empty())).await;
-
-            let mut report = TransferReport::default();
-            let result = self.sync_paths(due.clone(), &mut last_files, changes, deletes, &mut report).await;
-            self.show_notices(&report).await;
-
-            match result {
-                Ok(()) => outage.end(),
-                Err(error) => {
-                    let now = Instant::now();
-                    let retry_at = now + outage.pause(error)?;
-                    changes.update_queue(|queue| {
-                        due.into_iter()
-                            .for_each(|(path, change_kind)| queue.put_back(path, change_kind, now, retry_at))
-                    });
+            let JobOutcome { paths, result } = tokio::select! {
+                job = changes.wait(|queue, now| queue.take_job(now)) => {
+                    jobs.push(self.run_job(job, changes, &last_files, deletes));
+                    continue;
                 }
+                Some(outcome) = jobs.next() => outcome,
+            };
+
+            let now = Instant::now();
+            if let Err(error) = result {
+                let retry_at = now + outage.pause(error)?;
+                changes.update_queue(|queue| paths.iter().for_each(|path| queue.put_back(path, retry_at)));
+            } else if !paths.is_empty() {
+                outage.end();
+                changes.update_queue(|queue| paths.iter().for_each(|path| queue.finish(path, now)));
             }
         }
     }
@@ -260,89 +266,107 @@ impl FolderWatch<'_> {
         }
     }
 
-    /// Brings the cluster up to date with the paths in `due`.
-    ///
-    /// `last_files` carries over the deleted files whose keys were withheld, typically because the deletion
-    /// left the folder empty. They are queued again as soon as a file or a folder appears.
-    async fn sync_paths(
+    /// Brings the cluster up to date with those paths of a job that belong in its lane.
+    async fn run_job(
         &self,
-        mut due: Vec<(PathBuf, ChangeKind)>,
-        last_files: &mut Vec<PathBuf>,
+        job: Job,
         changes: &Arc<PendingChanges>,
+        last_files: &LastFiles,
         deletes: bool,
-        report: &mut TransferReport,
-    ) -> Result<(), Error> {
-        due.retain(|(path, _)| !self.exclude.has(&name_of(self.folder, path)));
+    ) -> JobOutcome {
         let folder = self.folder.to_path_buf();
-        let mut classified = spawn_blocking(move || classify(&folder, due, SystemTime::now()))
-            .await
-            .expect("looking at files does not panic");
-        classified.folders.retain(|path| !self.exclude.has(&self.folder_name(path)));
+        let exclude = self.exclude.clone();
+        let inspections = spawn_blocking(move || {
+            let now = SystemTime::now();
+            job.paths.into_iter().map(|due| inspect(&folder, &exclude, due, now)).collect()
+        });
+        let mut inspections: Vec<Inspection> = inspections.await.expect("looking at files does not panic");
+
+        for inspection in inspections.iter().filter(|inspection| inspection.is_denied) {
+            if deletes {
+                self.history.unstored.add_unreadable(&inspection.due.path);
+            }
+            changes.deny(inspection.due.path.clone());
+        }
 
         let now = Instant::now();
         changes.update_queue(|queue| {
-            classified
-                .still_changing
-                .into_iter()
-                .for_each(|(path, change_kind)| queue.record(path, change_kind, now))
-        });
-        for path in classified.denied {
-            if deletes {
-                self.history.unstored.add_unreadable(&path);
+            inspections.retain(|inspection| queue.triage(&inspection.due.path, inspection.finding, now));
+            if job.lane != Lane::Deletions && !inspections.is_empty() {
+                for path in last_files.take() {
+                    queue.record_unless_queued(path, ChangeKind::Removed, now);
+                }
             }
-            changes.deny(path);
-        }
-        if !classified.files.is_empty() || !classified.folders.is_empty() {
-            changes.update_queue(|queue| {
-                last_files.drain(..).for_each(|path| queue.put_back(path, ChangeKind::Removed, now, now))
-            });
-        }
+        });
+        let paths: Vec<PathBuf> = inspections.iter().map(|inspection| inspection.due.path.clone()).collect();
 
-        // A file that cannot be stored is named, and tried again when it changes or becomes readable.
+        let mut report = TransferReport::default();
+        let result = match job.lane {
+            Lane::Small | Lane::Large | Lane::OldFiles => self.send_files(inspections, &mut report).await,
+            Lane::Folders => self.send_folders(&paths, changes, &mut report).await,
+            Lane::Deletions => self.prune_paths(inspections, last_files, &mut report).await,
+        };
+        self.show_notices(&report).await;
+        JobOutcome { paths, result }
+    }
+
+    /// Stores files. One that cannot be stored is named, and tried again when it changes or becomes readable.
+    async fn send_files(
+        &self,
+        inspections: Vec<Inspection>,
+        report: &mut TransferReport,
+    ) -> Result<(), Error> {
+        let mut files: Vec<_> = inspections.into_iter().filter_map(|inspection| inspection.file).collect();
+        files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
+        self.sender(&FilesBar::hidden()).send(files.into_iter().map(WalkEntry::File), report).await
+    }
+
+    async fn send_folders(
+        &self,
+        paths: &[PathBuf],
+        changes: &Arc<PendingChanges>,
+        report: &mut TransferReport,
+    ) -> Result<(), Error> {
+        for path in paths {
+            self.send(Walk::within(path, folder_name(self.folder, path), self.exclude), changes, report)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the keys at and below these paths whose files are gone.
+    async fn prune_paths(
+        &self,
+        inspections: Vec<Inspection>,
+        last_files: &LastFiles,
+        report: &mut TransferReport,
+    ) -> Result<(), Error> {
         let mut withheld = WithheldKeys::default();
         let bar = FilesBar::hidden();
         let pruner = self.pruner(&bar);
-        self.sender(&bar).send(classified.files.into_iter().map(WalkEntry::File), report).await?;
-        for path in &classified.folders {
-            let walk = Walk::within(path, self.folder_name(path), self.exclude);
-            self.send(walk, changes, report).await?;
-        }
 
-        if !deletes {
-            return Ok(());
-        }
         // In reverse order, so that the files of a folder come before the folder.
-        for (path, change_kind) in classified.gone.into_iter().rev() {
-            let name = name_of(self.folder, &path);
+        for Inspection { due, finding, .. } in inspections.into_iter().rev() {
+            let name = name_of(self.folder, &due.path);
             let deleted_before = report.deleted;
             let withheld_before = withheld.keys();
             let renamed_before = withheld.renamed;
-            if change_kind == ChangeKind::Removed {
+            if due.change_kind == ChangeKind::Removed && matches!(finding, Finding::Gone) {
                 pruner.prune(&name, DeletionEvidence::Observed, &mut withheld, report).await?;
             }
 
             if withheld.keys() > withheld_before {
-                last_files.push(path);
+                last_files.borrow_mut().push(due.path);
             } else if report.deleted == deleted_before && withheld.renamed == renamed_before {
-                // No key was affected so far. The path may have been a folder, so include the keys below it.
+                // No key was affected so far. The path may be or have been a folder, so include the keys below it.
                 pruner.prune(&name, DeletionEvidence::None, &mut withheld, report).await?;
             }
-        }
-
-        // A folder may have replaced a file or another folder.
-        for path in &classified.folders {
-            pruner.prune(&name_of(self.folder, path), DeletionEvidence::None, &mut withheld, report).await?;
         }
 
         if let Some(refusal) = withheld.refusal(self.folder, self.prefix, self.exclude) {
             self.console.fail(&refusal);
         }
         Ok(())
-    }
-
-    /// Returns the name of a subfolder below the prefix, with a trailing slash.
-    fn folder_name(&self, path: &Path) -> Vec<u8> {
-        [&name_of(self.folder, path)[..], b"/"].concat()
     }
 
     /// Stores the files of a walk. Files that may still be written to are queued instead, and unreadable
@@ -353,13 +377,18 @@ impl FolderWatch<'_> {
         changes: &Arc<PendingChanges>,
         report: &mut TransferReport,
     ) -> Result<(), Error> {
+        let bar = FilesBar::hidden();
+        let sender = FileSender { claims: Some(changes), ..self.sender(&bar) };
+
         let changes = changes.clone();
         let at_rest = walk.filter(move |entry| {
             match entry {
                 WalkEntry::File(file)
                     if may_change(file.modified, ChangeKind::Changed.pause(), SystemTime::now()) =>
                 {
-                    changes.update_queue(|queue| queue.record_found(file.path.clone(), Instant::now()));
+                    changes.update_queue(|queue| {
+                        queue.record_unless_queued(file.path.clone(), ChangeKind::Changed, Instant::now())
+                    });
                     return false;
                 }
                 WalkEntry::File(file) if is_denied(&file.path) => changes.deny(file.path.clone()),
@@ -371,7 +400,7 @@ impl FolderWatch<'_> {
             true
         });
 
-        self.sender(&FilesBar::hidden()).send(at_rest, report).await
+        sender.send(at_rest, report).await
     }
 
     fn pruner<'b>(&'b self, bar: &'b FilesBar) -> KeyPruner<'b> {
@@ -397,6 +426,7 @@ impl FolderWatch<'_> {
             is_watching: true,
             inventory: None,
             roots: None,
+            claims: None,
             is_dry_run: false,
             unstored: self.deletes.then_some(&self.history.unstored),
             console: self.console,
@@ -444,98 +474,9 @@ async fn identity(folder: &Path) -> Option<FolderIdentity> {
     meta.is_dir().then(|| (meta.dev(), meta.ino(), meta.created().ok()))
 }
 
-/// Returns `path` relative to `folder`, which is its name below the prefix.
-fn name_of(folder: &Path, path: &Path) -> Vec<u8> {
-    path.strip_prefix(folder).unwrap_or(path).as_os_str().as_bytes().to_vec()
-}
-
-/// Looks up each changed path on the disk. Symbolic links and special files are ignored.
-fn classify(folder: &Path, due: Vec<(PathBuf, ChangeKind)>, now: SystemTime) -> ClassifiedPaths {
-    let mut classified = ClassifiedPaths::default();
-    for (path, change_kind) in due {
-        let meta = match symlink_metadata(&path) {
-            Ok(meta) => meta,
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-                classified.gone.push((path, change_kind));
-                continue;
-            }
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                classified.denied.push(path);
-                continue;
-            }
-            // The next scan of the whole folder reports it.
-            Err(_) => continue,
-        };
-
-        let modified = meta.modified().unwrap_or(SystemTime::UNIX_EPOCH);
-        if meta.is_dir() {
-            classified.folders.push(path);
-        } else if meta.is_file()
-            && change_kind != ChangeKind::Ended
-            && may_change(modified, change_kind.pause(), now)
-        {
-            classified.still_changing.push((path, change_kind));
-        } else if meta.is_file() {
-            if is_denied(&path) {
-                classified.denied.push(path.clone());
-            }
-            let name = name_of(folder, &path);
-            let size = meta.len();
-            classified.files.push(LocalFile { name, path, size, modified });
-        }
-    }
-
-    classified.files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
-    // Changes of the watched folder itself are left to `maintain`.
-    classified.folders.retain(|path| path != folder);
-    classified.gone.retain(|(path, _)| path != folder);
-    classified
-}
-
-/// Returns whether the last change is less than `pause` away from `now`, so that another one may follow. A
-/// time far in the future comes from another clock, and must not hold the file back.
-fn may_change(modified: SystemTime, pause: Duration, now: SystemTime) -> bool {
-    now.duration_since(modified).unwrap_or_else(|error| error.duration()) < pause
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn paths_are_sorted_by_what_they_are_now() {
-        let temp = tempfile::tempdir().unwrap();
-        let dir = temp.path().to_path_buf();
-        std::fs::create_dir_all(dir.join("sea")).unwrap();
-        let hour_ago = SystemTime::now() - Duration::from_secs(3_600);
-        let now = SystemTime::now();
-        for (name, modified) in [("b", hour_ago), ("a", now), ("growing", now)] {
-            std::fs::write(dir.join(name), "v").unwrap();
-            let file = std::fs::File::options().write(true).open(dir.join(name)).unwrap();
-            file.set_modified(modified).unwrap();
-        }
-        std::os::unix::fs::symlink("a", dir.join("link")).unwrap();
-
-        let due = [
-            ("b", ChangeKind::Changed),
-            ("a", ChangeKind::Ended),
-            ("growing", ChangeKind::Changed),
-            ("sea", ChangeKind::Ended),
-            ("sea/gone", ChangeKind::Ended),
-            ("link", ChangeKind::Ended),
-        ];
-        let due = due
-            .map(|(name, change_kind)| (dir.join(name), change_kind))
-            .into_iter()
-            .chain([(dir.clone(), ChangeKind::Ended)]);
-        let classified = classify(&dir, due.collect(), now);
-
-        let names: Vec<&[u8]> = classified.files.iter().map(|file| &file.name[..]).collect();
-        assert_eq!(names, [b"a", b"b"]);
-        assert_eq!(classified.folders, [dir.join("sea")]);
-        assert_eq!(classified.gone, [(dir.join("sea/gone"), ChangeKind::Ended)]);
-        assert_eq!(classified.still_changing, [(dir.join("growing"), ChangeKind::Changed)]);
-    }
 
     #[test]
     fn only_a_missing_cluster_is_waited_for() {

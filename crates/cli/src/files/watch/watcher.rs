@@ -28,6 +28,7 @@ use super::queue::{ChangeKind, ChangeQueue};
 use crate::files::mounts::MountTable;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// The shortest wait for the next due path, so that the paths of a burst share a job.
 const MIN_SLEEP: Duration = Duration::from_millis(100);
 /// Maximum number of paths that wait to become readable. Beyond that, the whole folder is scanned every
 /// [`RESCAN_INTERVAL`].
@@ -50,6 +51,12 @@ pub struct PendingChanges {
     is_stale: AtomicBool,
 }
 
+/// A file that a walk is uploading. No job gets its path until this is dropped.
+pub struct Claim<'a> {
+    changes: &'a PendingChanges,
+    path: &'a Path,
+}
+
 /// Records the changes of a folder in `PendingChanges`, until it is dropped.
 pub struct Watcher {
     folder: PathBuf,
@@ -66,7 +73,23 @@ pub struct Watcher {
     pub polls_because: Option<&'static str>,
 }
 
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        self.changes.update_queue(|queue| queue.release(self.path));
+    }
+}
+
 impl PendingChanges {
+    pub fn new(deletes: bool) -> PendingChanges {
+        PendingChanges { queue: Mutex::new(ChangeQueue::new(deletes)), ..PendingChanges::default() }
+    }
+
+    /// Waits until nothing else syncs this file, and reserves it.
+    pub async fn claim<'a>(&'a self, path: &'a Path) -> Claim<'a> {
+        self.wait(|queue, _| queue.claim(path).then_some(())).await;
+        Claim { changes: self, path }
+    }
+
     /// Remembers an unreadable path, so that it is queued once this user may read it.
     pub fn deny(&self, path: PathBuf) {
         let mut denied = self.denied.lock().unwrap();
@@ -88,14 +111,13 @@ impl PendingChanges {
             let wakeup = self.wakeup.notified();
             let next = {
                 let mut queue = self.queue.lock().unwrap();
-                if let Some(work) = take(&mut queue, Instant::now()) {
+                let now = Instant::now();
+                if let Some(work) = take(&mut queue, now) {
                     return work;
                 }
-                queue.next()
+                queue.next(now)
             };
 
-            // The due entry may be for the other task, which is busy. The minimum sleep avoids spinning on
-            // it.
             let earliest = Instant::now() + MIN_SLEEP;
             let timer = async {
                 match next {
@@ -149,8 +171,9 @@ impl Watcher {
         }
 
         let now = Instant::now();
-        self.changes
-            .update_queue(|queue| readable.into_iter().for_each(|path| queue.record_found(path, now)));
+        self.changes.update_queue(|queue| {
+            readable.into_iter().for_each(|path| queue.record_unless_queued(path, ChangeKind::Changed, now))
+        });
         Ok(())
     }
 
@@ -217,6 +240,12 @@ impl Watcher {
                 Ok(event) if is_native && loses_watches(&event, &folder) => {
                     changes.is_stale.store(true, Ordering::Relaxed);
                 }
+                // This follows the events of the two names.
+                Ok(Event { kind: EventKind::Modify(ModifyKind::Name(RenameMode::Both)), paths, .. }) => {
+                    if let [from, to] = &paths[..] {
+                        changes.update_queue(|queue| queue.record_rename(from, to));
+                    }
+                }
                 Ok(event) => {
                     if let Some(change_kind) = classify_event(event.kind, is_native) {
                         changes.update_queue(|queue| {
@@ -261,8 +290,6 @@ fn classify_event(event: EventKind, is_native: bool) -> Option<ChangeKind> {
         EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(RenameMode::From)) if is_native => {
             Some(ChangeKind::Removed)
         }
-        // Each of the two names has an event of its own.
-        EventKind::Modify(ModifyKind::Name(RenameMode::Both)) => None,
         EventKind::Access(AccessKind::Close(AccessMode::Write))
         | EventKind::Create(CreateKind::Folder)
         | EventKind::Modify(ModifyKind::Name(_))
