@@ -1,6 +1,8 @@
-//! A mirror sends several files at once by FTP, but needs no more connections than the server allows.
+//! A mirror sends several files at once by FTP, but needs no more connections than the server allows, and
+//! closes the spare ones afterwards.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use e2e::{eventually, files_below};
 use tokio::io::{self, AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional};
@@ -13,6 +15,7 @@ use super::{
 };
 
 const PICTURES: usize = 4;
+const CONNECTIONS_MAX: usize = 4;
 
 /// Points the remote `nas:` at a new listener.
 async fn intercept_remote(home: &Home) -> TcpListener {
@@ -42,9 +45,8 @@ async fn forward_without_renames(listener: TcpListener, server_port: u16) {
     }
 }
 
-/// Forwards one control connection at a time to an FTP server, and refuses others as vsftpd does.
-async fn forward_one_connection(listener: TcpListener, server_port: u16) {
-    let connections = Arc::new(Semaphore::new(1));
+/// Forwards a control connection to an FTP server for each permit, and refuses others as vsftpd does.
+async fn forward_limited(listener: TcpListener, server_port: u16, connections: Arc<Semaphore>) {
     while let Ok((mut client, _)) = listener.accept().await {
         let permit = connections.clone().try_acquire_owned();
         tokio::spawn(async move {
@@ -81,7 +83,7 @@ async fn ftp_server_with_one_connection_gets_all_files() {
     let mut home = Home::new("mirror-limited", 1).await;
     let remote = home.empty_folder();
     let (_server, server_port) = serve_ftp(&home, &remote).await;
-    tokio::spawn(forward_one_connection(intercept_remote(&home).await, server_port));
+    tokio::spawn(forward_limited(intercept_remote(&home).await, server_port, Semaphore::new(1).into()));
     for number in 0..PICTURES {
         home.store(&format!("rome/{number}.jpg"), 1_000);
     }
@@ -89,4 +91,36 @@ async fn ftp_server_with_one_connection_gets_all_files() {
     let _mirror = home.mirror("nas:", &[]);
     let pictures = async || files_below(&remote.join("rome")).len();
     eventually(LIMIT_S, "all pictures arrive", pictures, |count| *count == PICTURES).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "end-to-end"]
+async fn spare_ftp_connections_close_while_single_pictures_go_on() {
+    let mut home = Home::new("mirror-spares", 1).await;
+    let remote = home.empty_folder();
+    let (_server, server_port) = serve_ftp(&home, &remote).await;
+    let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    tokio::spawn(forward_limited(intercept_remote(&home).await, server_port, connections.clone()));
+    let open_connections = || CONNECTIONS_MAX - connections.available_permits();
+    for number in 0..PICTURES {
+        home.store(&format!("rome/{number}.jpg"), 1_000);
+    }
+
+    let _mirror = home.mirror("nas:", &[]);
+    eventually(LIMIT_S, "the backlog opens connections", async || open_connections(), |open| *open > 1).await;
+    let pictures = async || files_below(&remote.join("rome")).len();
+    eventually(LIMIT_S, "the backlog arrives", pictures, |count| *count == PICTURES).await;
+
+    // Each picture keeps rclone from becoming idle.
+    let deadline = Instant::now() + Duration::from_secs(LIMIT_S);
+    for number in 0.. {
+        let name = format!("live/{number}.jpg");
+        home.store(&name, 1_000);
+        eventually(LIMIT_S, "a picture arrives", async || remote.join(&name).exists(), |exists| *exists)
+            .await;
+        if open_connections() <= 1 {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{} connections stay open", open_connections());
+    }
 }

@@ -11,7 +11,8 @@
 //! - `rclone` runs the program; `config` and `rclone_log` interpret its settings and its log.
 //! - `tmpfs` holds files until they are sent, and `http_source` streams those that are too large for it.
 //! - `session` reaches file servers and disks through an rclone `daemon`, and `parts` writes to them under
-//!   temporary names. `disk` checks that a local destination is mounted.
+//!   temporary names. `turns` and `spares` limit its connections, and `disk` checks that a local destination
+//!   is mounted.
 //! - `adopt`, `check` and `list` are the subcommands; the first two reach the remote through `open`.
 
 mod adopt;
@@ -37,6 +38,7 @@ mod rclone_log;
 mod record;
 mod remote;
 mod session;
+mod spares;
 mod tmpfs;
 mod turns;
 mod worker;

@@ -1,7 +1,8 @@
 //! Requests to a disk, or to an SFTP, SMB or FTP server. A file takes several requests, so one long-running
 //! rclone, the [`Daemon`], makes them all.
 //!
-//! That also saves logins, which firewalls limit. [`Turns`] decides how many requests run at once.
+//! That also saves logins, which firewalls limit. [`Turns`] decides how many requests run at once, and
+//! [`SpareConnections`] when the daemon ends early, which is the only way to close its connections.
 //!
 //! In a nested `Result`, the inner error is rclone's message about one request. The outer one means that the
 //! daemon or the login has failed.
@@ -20,7 +21,7 @@ use tokio::{
     process::Command,
     sync::Mutex,
     task::{JoinSet, spawn_blocking},
-    time::{Instant, sleep},
+    time::{Instant, sleep_until},
 };
 
 use super::{
@@ -28,6 +29,7 @@ use super::{
     daemon::Daemon,
     disk::LocalDisk,
     rclone_log::{is_failed_login, remote_error},
+    spares::SpareConnections,
     turns::Turns,
 };
 use crate::files::walk::LocalFile;
@@ -76,6 +78,7 @@ impl Upload {
 /// The newest daemon. It runs only while a request or the idle timer holds a strong reference.
 struct StartedDaemon {
     daemon: Weak<Daemon>,
+    /// A daemon that replaces one with spare connections inherits this time.
     started_at: Instant,
 }
 
@@ -89,9 +92,10 @@ pub struct Session {
     disk: Option<Arc<LocalDisk>>,
     /// The daemon to use. The lock is held while one starts.
     current: Mutex<StartedDaemon>,
-    /// Whether a request of that daemon has succeeded.
+    /// Whether a request has succeeded since `started_at` of that daemon.
     has_logged_in: Cell<bool>,
     turns: Turns,
+    spares: SpareConnections,
     /// The task that keeps the daemon alive between requests. Replacing the set aborts it.
     idle_timer: RefCell<JoinSet<()>>,
 }
@@ -110,6 +114,7 @@ impl Session {
             current: Mutex::new(StartedDaemon { daemon: Weak::new(), started_at: Instant::now() }),
             has_logged_in: false.into(),
             turns: Turns::new(server),
+            spares: SpareConnections::new(server),
             idle_timer: RefCell::default(),
         }
     }
@@ -249,7 +254,9 @@ impl Session {
             let turn = self.turns.take(transfer_bytes).await;
             let daemon = self.running_daemon().await?;
             let had_only_turn = self.turns.is_single();
+            let request = self.spares.begin_request();
             let response = send(&daemon).await;
+            self.spares.end_request(request, Instant::now());
 
             // A server that has accepted this login before may limit its connections, so try with fewer.
             let may_be_limit =
@@ -272,10 +279,16 @@ impl Session {
         }
 
         self.has_logged_in.update(|has_logged_in| has_logged_in || response.is_ok());
-        idle_timer.spawn(async move {
-            sleep(IDLE_TIMEOUT).await;
-            drop(daemon);
-        });
+
+        // Each running request holds the daemon too, so its end interrupts no transfer.
+        let now = Instant::now();
+        let keep_until = self.spares.close_at().unwrap_or(now + IDLE_TIMEOUT);
+        if keep_until > now {
+            idle_timer.spawn(async move {
+                sleep_until(keep_until).await;
+                drop(daemon);
+            });
+        }
         Ok(response)
     }
 
@@ -283,16 +296,25 @@ impl Session {
     async fn running_daemon(&self) -> Result<Arc<Daemon>, Error> {
         let lifetime = if self.is_local() { LOCAL_LIFETIME } else { LIFETIME };
         let mut current = self.current.lock().await;
+        let is_too_old = current.started_at.elapsed() >= lifetime;
         if let Some(daemon) = current.daemon.upgrade()
-            && current.started_at.elapsed() < lifetime
+            && !is_too_old
         {
             return Ok(daemon);
         }
 
         let daemon = Arc::new(Daemon::start(self.rclone.as_std()).await?);
-        *current = StartedDaemon { daemon: Arc::downgrade(&daemon), started_at: Instant::now() };
-        self.has_logged_in.set(false);
-        self.turns.restore();
+        current.daemon = Arc::downgrade(&daemon);
+
+        // Closing spare connections keeps what is known about the server's limit. Otherwise each burst would
+        // take a refused connection for a failed login.
+        let has_closed_spares = self.spares.close_at().is_some_and(|time| time <= Instant::now());
+        self.spares.reset();
+        if is_too_old || !has_closed_spares {
+            current.started_at = Instant::now();
+            self.has_logged_in.set(false);
+            self.turns.restore();
+        }
         Ok(daemon)
     }
 }
