@@ -78,6 +78,11 @@ fn stop(user: &User, node: &Fake, mut watch: Watch) {
     assert_eq!(watch.child.wait().unwrap().code(), Some(0), "this is its normal end");
 }
 
+/// Holds the uploads of these keys, and lets all others go on.
+fn hold_uploads(node: &Fake, keys: &[&str]) {
+    node.state.held_uploads.send_replace(keys.iter().map(|key| key.as_bytes().to_vec()).collect());
+}
+
 fn wait_until_stored(node: &Fake, key: &str) {
     until(key, || node.value(key.as_bytes()).is_some());
 }
@@ -117,11 +122,12 @@ fn pictures_pass_a_renamed_video_whose_old_key_waits_for_it() {
     let line =
         format!("mkdir dir; head -c {VIDEO_BYTES} /dev/zero > dir/a.mp4; touch -d '1 minute ago' dir/a.mp4");
     expect(user.shell(&node.addr, &line), 0);
-    let child = watch(&user, &node, &["--delete"]);
+    // A video that times out would make way for the pictures.
+    let child = watch(&user, &node, &["--delete", "--timeout", "10m"]);
     child.wait_for("stored 1 file");
     let dir = user.home.join("dir");
 
-    node.state.holds_uploads.send_replace(true);
+    hold_uploads(&node, &["x/b.mp4"]);
     fs::rename(dir.join("a.mp4"), dir.join("b.mp4")).unwrap();
     node.wait_until_it_hangs();
     for picture in ["first", "overwritten", "and larger each time"] {
@@ -130,9 +136,30 @@ fn pictures_pass_a_renamed_video_whose_old_key_waits_for_it() {
     }
     assert!(node.value(b"x/a.mp4").is_some(), "it is the only copy");
 
-    node.state.holds_uploads.send_replace(false);
+    hold_uploads(&node, &[]);
     wait_until_deleted(&node, "x/a.mp4");
     assert!(node.value(b"x/b.mp4").is_some());
+    stop(&user, &node, child);
+}
+
+#[test]
+fn a_scan_keeps_the_key_of_a_file_that_is_renamed_meanwhile() {
+    let (user, node) = (User::new("watch-scan-rename"), Fake::start());
+    let shell = |line: &str| expect(user.shell(&node.addr, line), 0);
+    shell(&format!("mkdir dir; head -c {VIDEO_BYTES} /dev/zero > dir/a; touch -d yesterday dir/a"));
+    hold_uploads(&node, &["x/a", "x/b"]);
+    let child = watch(&user, &node, &["--delete", "--timeout", "10m"]);
+    node.wait_until_it_hangs();
+
+    shell("mv dir/a dir/b");
+    node.wait_until_it_hangs();
+    hold_uploads(&node, &["x/b"]);
+    child.wait_for("stored 1 file");
+    assert!(node.value(b"x/a").is_some(), "it is the only copy");
+
+    hold_uploads(&node, &[]);
+    wait_until_deleted(&node, "x/a");
+    assert!(node.value(b"x/b").is_some());
     stop(&user, &node, child);
 }
 
@@ -141,13 +168,13 @@ fn a_scan_does_not_undo_a_newer_change() {
     let (user, node) = (User::new("watch-scan"), Fake::start());
     let line = format!("mkdir dir; head -c {VIDEO_BYTES} /dev/zero > dir/a; touch -d yesterday dir/a");
     expect(user.shell(&node.addr, &line), 0);
-    node.state.holds_uploads.send_replace(true);
+    hold_uploads(&node, &["x/a"]);
     let child = watch(&user, &node, &[]);
     node.wait_until_it_hangs();
 
     expect(user.shell(&node.addr, "echo newer > new; mv new dir/a; touch dir/b"), 0);
     wait_until_stored(&node, "x/b");
-    node.state.holds_uploads.send_replace(false);
+    hold_uploads(&node, &[]);
     child.wait_for("stored 1 file");
     until("the newer file is stored", || node.value(b"x/a").is_some_and(|value| value == b"newer\n"));
     stop(&user, &node, child);

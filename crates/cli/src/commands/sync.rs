@@ -127,6 +127,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         prefix: &prefix,
         history,
         exclude,
+        changes: None,
         reports_each: false,
         is_dry_run: args.dry_run,
         console,

@@ -104,9 +104,9 @@ pub struct State {
     pub ttls_s: Mutex<BTreeMap<Vec<u8>, u64>>,
     /// A value that `Set` always refuses for lack of space.
     pub never_fits: Mutex<Option<Vec<u8>>>,
-    /// Whether uploads of large values wait just before they are executed, as on a slow link. Each one
+    /// The keys whose large values wait just before they are stored, as on a slow link. Each such upload
     /// notifies the test.
-    pub holds_uploads: tokio::sync::watch::Sender<bool>,
+    pub held_uploads: tokio::sync::watch::Sender<Vec<Vec<u8>>>,
     orders: Mutex<VecDeque<Order>>,
     /// The names of the recorded calls, in the order in which they arrived.
     pub calls: Mutex<Vec<&'static str>>,
@@ -206,7 +206,7 @@ impl Fake {
             written: Mutex::default(),
             ttls_s: Mutex::default(),
             never_fits: Mutex::default(),
-            holds_uploads: tokio::sync::watch::Sender::new(false),
+            held_uploads: tokio::sync::watch::Sender::new(Vec::new()),
             orders: Mutex::default(),
             calls: Mutex::default(),
             stamps: Mutex::default(),
@@ -671,9 +671,10 @@ impl Kv for Service {
                     if matches!(order, Some(Order::HangAtEnd)) {
                         self.0.hang::<()>().await;
                     }
-                    if *self.0.holds_uploads.borrow() {
+                    let key = header.key.to_vec();
+                    if self.0.held_uploads.borrow().contains(&key) {
                         self.0.arrived.send(()).unwrap();
-                        self.0.holds_uploads.subscribe().wait_for(|holds| !holds).await.unwrap();
+                        self.0.held_uploads.subscribe().wait_for(|held| !held.contains(&key)).await.unwrap();
                     }
 
                     let (result, meta) =

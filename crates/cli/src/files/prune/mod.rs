@@ -8,6 +8,7 @@
 //! - A key stays if its file may have been renamed to one that was not uploaded ([`UnstoredFiles`]).
 //! - Except in a watch, a key stays if it may be the only copy of a file that has vanished during the run
 //!   ([`Inventory`]).
+//! - In a watch, a key stays while the removal of its file is queued, and is deleted in its turn.
 //! - A key that was written after it was listed stays, and so does one that is excluded.
 
 mod decision;
@@ -31,6 +32,7 @@ use crate::{
         mounts::MountTracker,
         report::{TransferReport, is_fatal},
         unstored::UnstoredFiles,
+        watch::PendingChanges,
     },
     json_output,
     terminal::{
@@ -59,6 +61,8 @@ pub struct KeyPruner<'a> {
     pub prefix: &'a [u8],
     pub history: &'a Arc<SyncHistory>,
     pub exclude: &'a Exclude,
+    /// The queue of a running watch.
+    pub changes: Option<&'a PendingChanges>,
     /// Whether to print a message for each deleted key, as a watch does.
     pub reports_each: bool,
     /// Whether to only print what would be deleted.
@@ -141,6 +145,8 @@ impl KeyPruner<'_> {
 
                 match verdict {
                     PruneAction::Keep => {}
+                    // The file may have been renamed, and its own deletion waits for the new name's upload.
+                    PruneAction::Delete if self.is_removal_queued(name) => {}
                     PruneAction::Delete
                         if vanished.is_some_and(|files| files.spares(name, item.meta.size)) =>
                     {
@@ -172,6 +178,11 @@ impl KeyPruner<'_> {
             self.record_result(deletes.join_next().await, report)?;
         }
         Ok(spared)
+    }
+
+    fn is_removal_queued(&self, name: &[u8]) -> bool {
+        self.changes
+            .is_some_and(|changes| changes.is_removal_queued(&self.folder.join(OsStr::from_bytes(name))))
     }
 
     /// Prunes the whole folder. Fails if keys were held back. `vanished` is `None` in a watch.

@@ -99,7 +99,7 @@ impl FolderWatch<'_> {
         // service manager starts the command again.
         if self.deletes && !has_files(self.folder) {
             match self
-                .pruner(&FilesBar::hidden())
+                .pruner(None, &FilesBar::hidden())
                 .prune_all(DeletionEvidence::None, None, &mut TransferReport::default())
                 .await
             {
@@ -206,7 +206,7 @@ impl FolderWatch<'_> {
             let mut result = self.send(walk, changes, &mut report).await;
             if result.is_ok() && deletes {
                 result = self
-                    .pruner(&FilesBar::hidden())
+                    .pruner(Some(changes), &FilesBar::hidden())
                     .prune(b"", DeletionEvidence::None, &mut withheld, &mut report)
                     .await;
             }
@@ -304,7 +304,7 @@ impl FolderWatch<'_> {
         let result = match job.lane {
             Lane::Small | Lane::Large | Lane::OldFiles => self.send_files(inspections, &mut report).await,
             Lane::Folders => self.send_folders(&paths, changes, &mut report).await,
-            Lane::Deletions => self.prune_paths(inspections, last_files, &mut report).await,
+            Lane::Deletions => self.prune_paths(inspections, changes, last_files, &mut report).await,
         };
         self.show_notices(&report).await;
         JobOutcome { paths, result }
@@ -338,12 +338,13 @@ impl FolderWatch<'_> {
     async fn prune_paths(
         &self,
         inspections: Vec<Inspection>,
+        changes: &PendingChanges,
         last_files: &LastFiles,
         report: &mut TransferReport,
     ) -> Result<(), Error> {
         let mut withheld = WithheldKeys::default();
         let bar = FilesBar::hidden();
-        let pruner = self.pruner(&bar);
+        let pruner = self.pruner(Some(changes), &bar);
 
         // In reverse order, so that the files of a folder come before the folder.
         for Inspection { due, finding, .. } in inspections.into_iter().rev() {
@@ -403,13 +404,14 @@ impl FolderWatch<'_> {
         sender.send(at_rest, report).await
     }
 
-    fn pruner<'b>(&'b self, bar: &'b FilesBar) -> KeyPruner<'b> {
+    fn pruner<'b>(&'b self, changes: Option<&'b PendingChanges>, bar: &'b FilesBar) -> KeyPruner<'b> {
         KeyPruner {
             client: self.client,
             folder: self.folder,
             prefix: self.prefix,
             history: self.history,
             exclude: self.exclude,
+            changes,
             reports_each: true,
             is_dry_run: false,
             console: self.console,

@@ -90,6 +90,10 @@ impl PendingChanges {
         Claim { changes: self, path }
     }
 
+    pub fn is_removal_queued(&self, path: &Path) -> bool {
+        self.queue.lock().unwrap().is_removal_queued(path)
+    }
+
     /// Remembers an unreadable path, so that it is queued once this user may read it.
     pub fn deny(&self, path: PathBuf) {
         let mut denied = self.denied.lock().unwrap();

@@ -333,6 +333,19 @@ impl ChangeQueue {
         }
     }
 
+    /// Returns whether the path or a folder above it was removed, and its deletion has yet to start.
+    pub fn is_removal_queued(&self, path: &Path) -> bool {
+        path.ancestors().any(|path| {
+            let in_flight = self.in_flight.get(path).map(|flight| &flight.change);
+            let in_triage = in_flight.filter(|change| change.lane != Lane::Deletions);
+            self.waiting
+                .get(path)
+                .into_iter()
+                .chain(in_triage)
+                .any(|change| change.kind == ChangeKind::Removed)
+        })
+    }
+
     /// Reserves a file that a walk has found for its upload. Returns false if the file is in flight.
     pub fn claim(&mut self, path: &Path) -> bool {
         // A job for folders uploads only by claims, and would wait for itself if one has become a file.
